@@ -82,10 +82,10 @@ pub fn optional_tags(reply: std::result::Result<Value, ApiError>, name: &str) ->
     let doing = format!("reading the tags of {name}");
     match reply {
         Err(refusal) if matches!(refusal.class, ErrorClass::Auth | ErrorClass::Rejected) => {
-            cli::note(format!("{doing}: {refusal}"));
+            cli::verbose(format!("{doing}: {refusal}"));
             Ok(None)
         }
-        reply => reply.map(Some).doing(doing),
+        reply => reply.map(Some).context(doing),
     }
 }
 

@@ -49,7 +49,7 @@ impl WriteTimes {
         let is_early = earliest.duration_since(modified_at).is_ok_and(|by| by > MAX_PAUSE);
         if is_late || is_early {
             let (modified_at, applied_at) = (cli::rfc3339(modified_at), cli::rfc3339(applied_at));
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("{name} was last modified at {modified_at}, the journal at {applied_at}"),
                 format!(
                     "if account and region are right, correct the journal's time: touch -d {modified_at} FILE"

@@ -4,7 +4,7 @@
 //! things flattens [`Account`] and asks a [`Site`], which is patient:
 //!
 //! ```no_run
-//! # fn look(account: &aws_options::Account, look: &cli::Look) -> Result<(), Box<dyn std::error::Error>> {
+//! # fn look(account: &aws_options::Account, look: &cli::RunContext) -> Result<(), Box<dyn std::error::Error>> {
 //! let mut ssm = account.site(aws::SSM, look)?;
 //! let all = ssm.pages("ListDocuments", &serde_json::json!({}), "DocumentIdentifiers")?;
 //! # Ok(())
@@ -87,7 +87,7 @@ impl Aws {
 
     fn trust(&self) -> Result<Trust> {
         match self.ca_file.clone().or_else(|| set("AWS_CA_BUNDLE").map(PathBuf::from)) {
-            Some(path) => Trust::ca_file(&path).doing("reading the certificates of --ca-file"),
+            Some(path) => Trust::ca_file(&path).context("reading the certificates of --ca-file"),
             None => Ok(Trust::System),
         }
     }
@@ -123,7 +123,7 @@ fn set(name: &str) -> Option<String> {
 
 fn of_file(path: &Path, profile: &str) -> Result<Credentials> {
     let doing = format!("reading {}", path.display());
-    let text = files::read(path, FILE_BYTES).doing(&doing)?;
+    let text = files::read(path, FILE_BYTES).context(&doing)?;
     Credentials::parse(&String::from_utf8_lossy(&text), profile)
         .ok_or_else(|| Error::invalid(doing, format!("no key and secret of [{profile}] in it")))
 }

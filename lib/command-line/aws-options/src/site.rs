@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use aws::{Api, ApiError, CredentialChain, Options, Service};
-use cli::{Context, Error, Look, Result};
+use cli::{Context, Error, Result, RunContext};
 use process::StopSignal;
 use serde_json::Value;
 
@@ -47,7 +47,7 @@ impl Account {
     ///
     /// # Errors
     /// Fails if nobody says who we are or which region is meant, or a file cannot be read.
-    pub fn site(&self, api: Api, look: &Look) -> Result<Site> {
+    pub fn site(&self, api: Api, look: &RunContext) -> Result<Site> {
         let (options, stop) = (self.options(api)?, Arc::clone(&look.stop));
         let service =
             Service::new(api, options.clone()).map_err(|why| Error::invalid("reading arguments", why))?;
@@ -66,7 +66,7 @@ impl Account {
         let finder = CredentialChain { env: &set, trust: trust.clone() };
         let credentials = match &self.aws.credentials_file {
             Some(path) => of_file(path, &set("AWS_PROFILE").unwrap_or_else(|| "default".to_owned()))?,
-            None => finder.credentials().doing(LOOKING)?.ok_or_else(|| {
+            None => finder.credentials().context(LOOKING)?.ok_or_else(|| {
                 Error::invalid(LOOKING, "none found").hint(
                     "AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or a role for this machine",
                 )
@@ -74,7 +74,7 @@ impl Account {
         };
         let region = match &self.aws.region {
             Some(region) => Some(region.clone()),
-            None => finder.region().doing("looking for the region")?,
+            None => finder.region().context("looking for the region")?,
         };
         let region = region.ok_or_else(|| {
             Error::invalid("looking for the region", "no region given").hint("--region NAME, or AWS_REGION")
@@ -117,7 +117,7 @@ impl Site {
                     if refusal.class == aws::ErrorClass::Throttled
                         && self.wait(process::backoff_delay(PAUSES.0, PAUSES.1, tried)) => {}
                 Err(refusal) => {
-                    cli::note(format!("asking STS for the account: {refusal}"));
+                    cli::verbose(format!("asking STS for the account: {refusal}"));
                     break;
                 }
             }

@@ -43,7 +43,7 @@ impl Into {
     ) -> Result<Option<Spool>> {
         let doing = "continuing from the state";
         if !self.is_asked() {
-            let (batches, rows) = batch_spool::pending_counts(state).doing(doing)?;
+            let (batches, rows) = batch_spool::pending_counts(state).context(doing)?;
             if batches == 0 {
                 return Ok(None);
             }
@@ -54,10 +54,10 @@ impl Into {
             commands: self.commands.clone(),
             max_batch_bytes: self.roll_bytes.bytes,
             max_batch_age: self.roll_age.into(),
-            batch_id_variable: cli::BATCH,
+            batch_id_variable: cli::BATCH_ID_VARIABLE,
         };
         let source = serde_json::to_value(source).invalid(doing)?;
-        Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).doing(doing)
+        Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).context(doing)
     }
 }
 
@@ -69,7 +69,7 @@ impl Into {
 /// before all was taken.
 pub fn finish(handover: Spool, state: &impl Serialize, stop: &StopSignal, endless: bool) -> Result<()> {
     let DeliverySummary { mut failures, pending_batches, pending_rows } =
-        handover.finish(state).doing("handing over")?;
+        handover.finish(state).context("handing over")?;
     // The status is that of one that another try could help.
     failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
     let last = failures.pop();

@@ -1,32 +1,34 @@
-//! What a command found out.
+//! The result of a command that ran to completion.
 
 use std::process::ExitCode;
 
-/// What a command found out. Failing to find out is an [`Error`](crate::Error).
+/// The result of a command that ran to completion, which sets the exit status. A command that could not
+/// complete returns an [`Error`](crate::Error) instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// Done, healthy, found, nothing to change: status 0.
+    /// Done, healthy, found, or nothing to change: status 0.
     Yes,
-    /// Asked and answered: unhealthy, drift found, refused by a guard, some of many failed: status 1.
+    /// A definite negative result, such as unhealthy, drift found, refused by a guard, or some items failed:
+    /// status 1.
     No,
-    /// The status of a command this one ran on the user's behalf, as the shell counts it.
-    Passed(u8),
+    /// The exit status of a child command that ran on the user's behalf, as a shell would report it.
+    ChildStatus(u8),
 }
 
 impl Answer {
-    /// The process's exit status.
+    /// Returns the exit status of the process.
     pub fn status(self) -> u8 {
         match self {
             Self::Yes => 0,
             Self::No => 1,
-            Self::Passed(status) => status,
+            Self::ChildStatus(status) => status,
         }
     }
 }
 
 impl From<bool> for Answer {
-    fn from(yes: bool) -> Self {
-        if yes { Self::Yes } else { Self::No }
+    fn from(is_yes: bool) -> Self {
+        if is_yes { Self::Yes } else { Self::No }
     }
 }
 

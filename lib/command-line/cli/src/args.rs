@@ -1,16 +1,16 @@
-//! Types arguments become at the edge.
+//! Value types for command-line arguments.
 
 use std::fmt;
 use std::ops::Deref;
 use std::str::FromStr;
-use std::time::{Duration as Span, SystemTime};
+use std::time::{Duration as StdDuration, SystemTime};
 
 use crate::Error;
 
-/// The heading of the options all commands share.
-pub(crate) const COMMON: &str = "Common options";
+/// The help heading of the options that all commands share.
+pub(crate) const COMMON_OPTIONS_HEADING: &str = "Common options";
 
-/// How records are printed.
+/// The output format of records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// One JSON object per line
@@ -20,11 +20,12 @@ pub enum Format {
     Text,
 }
 
-/// A server's URL, without a slash at its end. No error repeats it: a password may stand in it.
+/// Validates a server's URL and strips trailing slashes. Errors never echo the URL, which may contain a
+/// password.
 ///
 /// # Errors
-/// Fails if it is none, or says who we are there.
-pub fn server_url(text: &str) -> Result<String, &'static str> {
+/// Fails if the text is not an HTTP or HTTPS URL, or contains credentials.
+pub fn parse_server_url(text: &str) -> Result<String, &'static str> {
     let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
     match host {
         Some(host) if host.contains('@') => {
@@ -35,12 +36,12 @@ pub fn server_url(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// The same as the value of `--url`.
+/// Validates the value of `--url` with [`parse_server_url`].
 ///
 /// # Errors
-/// As [`server_url`].
-pub fn url(text: &str) -> crate::Result<String> {
-    server_url(text).map_err(|why| Error::invalid("reading --url", why))
+/// As [`parse_server_url`], but as an invalid-usage error that names the option.
+pub fn parse_url_option(text: &str) -> crate::Result<String> {
+    parse_server_url(text).map_err(|reason| Error::invalid("reading --url", reason))
 }
 
 /// A host and a port: `10.0.0.11:6443`, `[2001:db8::1]:6443`, `cp1.lan:6443`.
@@ -56,15 +57,15 @@ impl FromStr for HostPort {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is not HOST:PORT, such as 10.0.0.11:6443 or [2001:db8::1]:6443");
-        let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
-        let bare = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
-        if host.is_empty() || (bare.is_none() && host.contains([':', '[', ']'])) {
-            return Err(wrong());
+        let invalid = || format!("`{text}` is not HOST:PORT, such as 10.0.0.11:6443 or [2001:db8::1]:6443");
+        let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
+        let unbracketed = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
+        if host.is_empty() || (unbracketed.is_none() && host.contains([':', '[', ']'])) {
+            return Err(invalid());
         }
         match port.parse() {
-            Ok(port) if port > 0 => Ok(Self { host: bare.unwrap_or(host).to_owned(), port }),
-            _ => Err(wrong()),
+            Ok(port) if port > 0 => Ok(Self { host: unbracketed.unwrap_or(host).to_owned(), port }),
+            _ => Err(invalid()),
         }
     }
 }
@@ -79,21 +80,20 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// A length of time as people write it: `90s`, `2h 30m`. It ends: what is
-/// longer than five thousand years is that long. Counted from now, that is
-/// a date that can be written.
+/// A duration argument such as `90s` or `2h 30m`. It is capped at five thousand years, so that adding it to
+/// the current time gives a date that can still be formatted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Duration(Span);
+pub struct Duration(StdDuration);
 
 /// Five thousand years.
-const FOR_EVER: Span = Span::from_hours(24 * 365 * 5000);
+const MAX_DURATION: StdDuration = StdDuration::from_hours(24 * 365 * 5000);
 
 impl FromStr for Duration {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let time = values::parse_duration(text).map(|time| Self(time.min(FOR_EVER)));
-        time.ok_or_else(|| format!("`{text}` is not a duration such as 90s or 2h 30m"))
+        let duration = values::parse_duration(text).map(|duration| Self(duration.min(MAX_DURATION)));
+        duration.ok_or_else(|| format!("`{text}` is not a duration such as 90s or 2h 30m"))
     }
 }
 
@@ -104,26 +104,26 @@ impl fmt::Display for Duration {
 }
 
 impl Deref for Duration {
-    type Target = Span;
+    type Target = StdDuration;
 
-    fn deref(&self) -> &Span {
+    fn deref(&self) -> &StdDuration {
         &self.0
     }
 }
 
-impl From<Span> for Duration {
-    fn from(time: Span) -> Self {
-        Self(time)
+impl From<StdDuration> for Duration {
+    fn from(duration: StdDuration) -> Self {
+        Self(duration)
     }
 }
 
-impl From<Duration> for Span {
-    fn from(time: Duration) -> Self {
-        time.0
+impl From<Duration> for StdDuration {
+    fn from(duration: Duration) -> Self {
+        duration.0
     }
 }
 
-/// A moment: `2026-01-31T12:00:00Z`, or what else bareplane(7) calls a time.
+/// A time argument: `2026-01-31T12:00:00Z`, or any other time format that bareplane(7) lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Timestamp(SystemTime);
 
@@ -153,22 +153,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_longer_than_any_can_be_counted_from_now() {
-        let time = |text: &str| text.parse::<Duration>().unwrap();
-        for long in ["9000y", "500000000000y"] {
-            assert!(std::time::Instant::now().checked_add(*time(long)).is_some());
-            let end = std::time::SystemTime::now() + *time(long);
-            assert!(crate::rfc3339(end).to_string().ends_with('Z'), "{long}");
+    fn huge_duration_can_be_added_to_the_current_time() {
+        let parse = |text: &str| text.parse::<Duration>().unwrap();
+        for huge in ["9000y", "500000000000y"] {
+            assert!(std::time::Instant::now().checked_add(*parse(huge)).is_some());
+            let end = std::time::SystemTime::now() + *parse(huge);
+            assert!(crate::rfc3339(end).to_string().ends_with('Z'), "{huge}");
         }
-        assert_eq!(time("1h 30m").to_string(), "1h 30m");
+        assert_eq!(parse("1h 30m").to_string(), "1h 30m");
     }
 
     #[test]
-    fn a_url_holds_no_secret_and_ends_without_a_slash() {
-        assert_eq!(url("https://a.lan/x/").unwrap(), "https://a.lan/x");
-        let told = url("https://u:hunter2@a.lan").unwrap_err().to_string();
-        assert!(told.contains("use the options") && !told.contains("hunter2"), "{told}");
-        assert!(url("airflow.lan").is_err() && url("https://").is_err());
+    fn url_rejects_credentials_and_strips_the_trailing_slash() {
+        assert_eq!(parse_url_option("https://a.lan/x/").unwrap(), "https://a.lan/x");
+        let message = parse_url_option("https://u:hunter2@a.lan").unwrap_err().to_string();
+        assert!(message.contains("use the options") && !message.contains("hunter2"), "{message}");
+        assert!(parse_url_option("airflow.lan").is_err() && parse_url_option("https://").is_err());
     }
 
     #[test]
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_host_and_a_port_is_refused() {
+    fn rejects_invalid_host_port() {
         for text in ["", ":1", "a", "a:", "a:0", "a:65536", "::1:6443", "[::1:6443", "a:b:1"] {
             assert!(text.parse::<HostPort>().is_err(), "{text}");
         }

@@ -1,4 +1,4 @@
-//! Trying again, less and less often.
+//! Retries with exponential backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,56 +7,64 @@ use process::StopSignal;
 
 use crate::{Error, Result};
 
-/// So often something is tried without getting on.
-const TRIES: u32 = 12;
-/// The first pause, and the longest.
-const FIRST: Duration = Duration::from_millis(50);
-const MOST: Duration = Duration::from_secs(5);
+/// The default number of retries without progress.
+const DEFAULT_MAX_RETRIES: u32 = 12;
+/// The delay before the first retry; it doubles up to `MAX_DELAY`.
+const INITIAL_DELAY: Duration = Duration::from_millis(50);
+const MAX_DELAY: Duration = Duration::from_secs(5);
 
-/// Waits longer and longer, as long as nothing gets on.
+/// Exponential backoff between retries, which gives up after too many without progress.
 #[derive(Debug)]
 pub struct Backoff {
     stop: Arc<StopSignal>,
-    tried: u32,
-    tries: u32,
+    failures: u32,
+    max_retries: u32,
 }
 
 impl Backoff {
-    /// One that gives up after twelve tries, or when the end is asked for.
+    /// Creates a backoff that gives up after twelve retries, or on a stop request.
     pub fn new(stop: &Arc<StopSignal>) -> Self {
-        Self { stop: Arc::clone(stop), tried: 0, tries: TRIES }
+        Self { stop: Arc::clone(stop), failures: 0, max_retries: DEFAULT_MAX_RETRIES }
     }
 
-    /// Gives up after so many tries.
+    /// Sets the number of retries without progress after which the backoff gives up.
     #[must_use]
-    pub fn tries(self, tries: u32) -> Self {
-        Self { tries, ..self }
+    pub fn with_max_retries(self, max_retries: u32) -> Self {
+        Self { max_retries, ..self }
     }
 
-    /// Something got on.
+    /// Resets the failure count after progress.
     pub fn reset(&mut self) {
-        self.tried = 0;
+        self.failures = 0;
     }
 
-    /// Waits before another try: 50 ms, 100 ms, … up to 5 s, or as the server asks.
+    /// Waits before a retry: 50 ms, 100 ms, … up to 5 s, or for the server's `retry_after`.
     ///
     /// # Errors
-    /// `word: why` once it gives up.
-    pub fn wait(&mut self, doing: &str, word: &str, why: &str, asked: Option<Duration>) -> Result<()> {
-        self.tried += 1;
-        let wait = asked.unwrap_or_else(|| process::backoff_delay(FIRST, MOST, self.tried));
-        if self.tried > self.tries || wait > Duration::from_mins(1) {
-            return Err(Error::unavailable(doing, format!("{word}: {why}")));
+    /// Fails with the message `code: reason` if no retries are left or `retry_after` exceeds a minute. Also
+    /// fails on a stop request.
+    pub fn wait(
+        &mut self,
+        context: &str,
+        code: &str,
+        reason: &str,
+        retry_after: Option<Duration>,
+    ) -> Result<()> {
+        self.failures += 1;
+        let delay =
+            retry_after.unwrap_or_else(|| process::backoff_delay(INITIAL_DELAY, MAX_DELAY, self.failures));
+        if self.failures > self.max_retries || delay > Duration::from_mins(1) {
+            return Err(Error::unavailable(context, format!("{code}: {reason}")));
         }
-        self.stopped(doing)?;
-        if self.stop.sleep(wait) { self.stopped(doing) } else { Ok(()) }
+        self.check_stop(context)?;
+        if self.stop.sleep(delay) { self.check_stop(context) } else { Ok(()) }
     }
 
-    /// Goes on, unless the end was asked for.
+    /// Checks that no stop was requested.
     ///
     /// # Errors
-    /// Says who asked for the end.
-    pub fn stopped(&self, doing: &str) -> Result<()> {
-        if self.stop.is_requested() { Err(Error::unavailable(doing, self.stop.reason())) } else { Ok(()) }
+    /// Fails with the reason for the stop request.
+    pub fn check_stop(&self, context: &str) -> Result<()> {
+        if self.stop.is_requested() { Err(Error::unavailable(context, self.stop.reason())) } else { Ok(()) }
     }
 }

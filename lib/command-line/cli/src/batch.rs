@@ -1,48 +1,50 @@
-//! The batch a command was started for, if a source runs it.
+//! The ID of the batch that a source has started this command for.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::{Error, Result};
 
-/// The environment variable with a batch's name.
-pub const BATCH: &str = "BAREPLANE_BATCH";
+/// The name of the environment variable that holds the batch ID.
+pub const BATCH_ID_VARIABLE: &str = "BAREPLANE_BATCH";
 
-/// Rows that are given again, as they are, until the command ends well.
+/// The ID of a batch: rows that a source redelivers unchanged until the command succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Batch {
-    /// Whose batches these are: no other source or command has the same.
+pub struct BatchId {
+    /// The name of the sequence of batches, which is unique to one source and command.
     pub stream: String,
-    /// Its number among them; they come one after the other.
+    /// The position in the sequence; batches are delivered in this order.
     pub number: u64,
 }
 
-impl Batch {
-    /// The one this run was started for; none if no source runs it.
+impl BatchId {
+    /// Reads this run's batch ID from the environment; `None` if no source started the command.
     ///
     /// # Errors
-    /// Fails if the variable holds something else.
+    /// Fails if the variable does not hold a valid batch ID.
     pub fn current() -> Result<Option<Self>> {
-        let Ok(name) = std::env::var(BATCH) else { return Ok(None) };
-        name.parse().map(Some).map_err(|why: String| Error::invalid(format!("reading {BATCH}"), why))
+        let Ok(name) = std::env::var(BATCH_ID_VARIABLE) else { return Ok(None) };
+        name.parse()
+            .map(Some)
+            .map_err(|reason: String| Error::invalid(format!("reading {BATCH_ID_VARIABLE}"), reason))
     }
 }
 
-impl FromStr for Batch {
+impl FromStr for BatchId {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        let fine = |stream: &str| {
+        let is_valid_stream = |stream: &str| {
             !stream.is_empty() && stream.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_'))
         };
-        let parts = text.rsplit_once('-').filter(|(stream, _)| fine(stream));
+        let parts = text.rsplit_once('-').filter(|(stream, _)| is_valid_stream(stream));
         let parts = parts.and_then(|(stream, number)| Some((stream.to_owned(), number.parse().ok()?)));
         let (stream, number) = parts.ok_or_else(|| format!("`{text}` is not NAME-NUMBER"))?;
         Ok(Self { stream, number })
     }
 }
 
-impl fmt::Display for Batch {
+impl fmt::Display for BatchId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.stream, self.number)
     }
@@ -53,14 +55,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_is_a_name_and_a_number() {
-        let batch: Batch = "9f3a.1-42".parse().unwrap();
+    fn parses_stream_and_number() {
+        let batch: BatchId = "9f3a.1-42".parse().unwrap();
         assert_eq!(
             (batch.stream.as_str(), batch.number, batch.to_string().as_str()),
             ("9f3a.1", 42, "9f3a.1-42")
         );
         for bad in ["", "42", "-42", "a-", "a-b", "a/b-1", "a-b-1"] {
-            assert!(bad.parse::<Batch>().is_err(), "{bad}");
+            assert!(bad.parse::<BatchId>().is_err(), "{bad}");
         }
     }
 }

@@ -10,7 +10,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use crate::{Error, Result};
 
-pub(crate) fn refuse(command: &Command, matches: &ArgMatches) -> Result<()> {
+pub(crate) fn reject_empty_values(command: &Command, matches: &ArgMatches) -> Result<()> {
     for arg in command.get_arguments().filter(|arg| !accepts_empty(arg)) {
         let id = arg.get_id().as_str();
         let Ok(Some(mut occurrences)) = matches.try_get_raw_occurrences(id) else { continue };
@@ -30,7 +30,7 @@ pub(crate) fn refuse(command: &Command, matches: &ArgMatches) -> Result<()> {
         }
     }
     match matches.subcommand().and_then(|(name, matches)| Some((command.find_subcommand(name)?, matches))) {
-        Some((subcommand, matches)) => refuse(subcommand, matches),
+        Some((subcommand, matches)) => reject_empty_values(subcommand, matches),
         None => Ok(()),
     }
 }
@@ -46,7 +46,7 @@ fn accepts_empty(arg: &Arg) -> bool {
 mod tests {
     use super::*;
 
-    fn check(words: &[&str]) -> std::result::Result<(), String> {
+    fn check(args: &[&str]) -> std::result::Result<(), String> {
         let apply = Command::new("apply").args([
             Arg::new("region").long("region"),
             Arg::new("only").long("only").value_delimiter(',').num_args(0..=1),
@@ -56,25 +56,25 @@ mod tests {
             Arg::new("rest").num_args(0..).last(true),
         ]);
         let mut command = Command::new("t").subcommand(apply);
-        let matches = command.try_get_matches_from_mut(["t", "apply"].iter().chain(words)).unwrap();
-        refuse(&command, &matches).map_err(|error| error.to_string())
+        let matches = command.try_get_matches_from_mut(["t", "apply"].iter().chain(args)).unwrap();
+        reject_empty_values(&command, &matches).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn an_empty_option_or_operand_is_named() {
-        for words in [&["--region", ""][..], &["--region="]] {
-            assert_eq!(check(words).unwrap_err(), "reading arguments: --region is empty");
+    fn error_names_the_empty_option_or_operand() {
+        for args in [&["--region", ""][..], &["--region="]] {
+            assert_eq!(check(args).unwrap_err(), "reading arguments: --region is empty");
         }
         assert!(check(&["--only", ""]).unwrap_err().contains("--only"));
         assert!(check(&["a", ""]).unwrap_err().contains("IMAGE"));
     }
 
     #[test]
-    fn an_empty_value_with_a_meaning_is_accepted() {
-        for words in
+    fn accepts_empty_values_that_have_a_meaning() {
+        for args in
             [&[][..], &["--title", ""], &["--user", ""], &["--only", "a,"], &["--only"], &["--", "echo", ""]]
         {
-            assert_eq!(check(words), Ok(()), "{words:?}");
+            assert_eq!(check(args), Ok(()), "{args:?}");
         }
     }
 }

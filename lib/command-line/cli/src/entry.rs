@@ -1,4 +1,4 @@
-//! From the command line to an exit status.
+//! The entry point of every command: parses arguments, runs the command and sets the exit status.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -6,104 +6,108 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, Command, Parser, value_parser};
 
-use crate::args::COMMON;
-use crate::message::{self, Voice};
+use crate::args::COMMON_OPTIONS_HEADING;
+use crate::message::{self, LogSettings};
 use crate::{Error, Format, Out, Result, empty, header, man};
 
-/// Who the command is; made by [`tool!`](crate::tool).
+/// The metadata of a command, built by [`tool!`](crate::tool).
 #[derive(Clone, Copy, Debug)]
 pub struct Tool {
-    /// Its name, as typed.
+    /// The name of the executable.
     pub name: &'static str,
-    /// What it is for, in a line: its crate's description.
+    /// The one-line summary, from the crate's description.
     pub about: &'static str,
-    /// Its version.
+    /// The release version.
     pub version: &'static str,
-    /// The source of its `main.rs`, for the header.
+    /// The source text of `main.rs`, whose header provides the man page and examples.
     pub source: &'static str,
-    /// JSON Schema of what it reads.
-    pub reads: &'static str,
-    /// JSON Schema of what it writes.
-    pub writes: &'static str,
+    /// The JSON Schema of the input.
+    pub input_schema: &'static str,
+    /// The JSON Schema of the output.
+    pub output_schema: &'static str,
 }
 
 impl Tool {
-    /// A command without header and schemas, for tests and examples.
+    /// Creates metadata without a header and schemas, for tests and examples.
     pub const fn bare(name: &'static str) -> Self {
-        Self { name, about: "", version: "0", source: "", reads: "true\n", writes: "true\n" }
+        Self { name, about: "", version: "0", source: "", input_schema: "true\n", output_schema: "true\n" }
     }
 }
 
-const STATUSES: &str = "Exit status:\n  0 yes   1 no   2 invalid: fix it   3 unavailable: try again";
+const EXIT_STATUS_HELP: &str = "Exit status:\n  0 yes   1 no   2 invalid: fix it   3 unavailable: try again";
 
-/// Stands for a blank at which help is not broken into lines.
-const UNBROKEN: &str = "\u{a0}";
+/// Replaces spaces at which clap must not wrap the help.
+const NO_BREAK_SPACE: &str = "\u{a0}";
 
-/// Runs a command and turns its answer into a status.
+/// Parses the arguments, calls `run`, prints any error, and returns the exit status.
 pub fn main<A: Parser>(tool: &Tool, run: impl FnOnce(&A, &mut Out) -> Result) -> ExitCode {
-    let words: Vec<OsString> = std::env::args_os().collect();
-    message::set(Voice { tool: tool.name, ..voice(&words) });
-    match answer(tool, words, run) {
+    let argv: Vec<OsString> = std::env::args_os().collect();
+    message::init(LogSettings { tool: tool.name, ..scan_log_settings(&argv) });
+    match parse_and_run(tool, argv, run) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
-            let mut hint = error.known_hint();
+            let mut hint = error.hint_text();
             let messages: Vec<_> = error.messages().collect();
-            for (number, line) in messages.iter().enumerate() {
-                let last = number + 1 == messages.len();
-                message::error(line, if last { hint.take() } else { None });
+            for (index, line) in messages.iter().enumerate() {
+                let is_last = index + 1 == messages.len();
+                message::error(line, if is_last { hint.take() } else { None });
             }
             ExitCode::from(error.status())
         }
     }
 }
 
-fn answer<A: Parser>(
+fn parse_and_run<A: Parser>(
     tool: &Tool,
-    words: Vec<OsString>,
+    argv: Vec<OsString>,
     run: impl FnOnce(&A, &mut Out) -> Result,
 ) -> Result<u8> {
-    let mut command = command::<A>(tool, &words);
-    if let Some(text) = asked_for_itself(tool, &mut command, &words)? {
+    let mut command = build_command::<A>(tool, &argv);
+    if let Some(text) = schema_or_generated_text(tool, &mut command, &argv)? {
         return print(&text);
     }
-    let words = as_typed(&command, words);
-    let matches = match command.try_get_matches_from_mut(words) {
+    let argv = restore_hyphens(&command, argv);
+    let matches = match command.try_get_matches_from_mut(argv) {
         Ok(matches) => matches,
         Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
-            return print(&error.render().to_string().replace(UNBROKEN, " "));
+            // Programs that parse the help get one label, however many aliases an option has.
+            return print(
+                &error.render().to_string().replace("[alias: ", "[aliases: ").replace(NO_BREAK_SPACE, " "),
+            );
         }
-        Err(error) => return Err(usage(tool, &error)),
+        Err(error) => return Err(usage_error(tool, &error)),
     };
-    empty::refuse(&command, &matches)?;
-    let args = A::from_arg_matches(&matches).map_err(|error| usage(tool, &error))?;
-    let text = matches.get_raw("format").is_some_and(|mut given| given.next() == Some("text".as_ref()));
-    let mut out = Out::new(if text { Format::Text } else { Format::Json });
-    let answered = run(&args, &mut out);
-    // Records made before a failure go out before its message.
+    empty::reject_empty_values(&command, &matches)?;
+    let args = A::from_arg_matches(&matches).map_err(|error| usage_error(tool, &error))?;
+    let is_text = matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()));
+    let mut out = Out::new(if is_text { Format::Text } else { Format::Json });
+    let result = run(&args, &mut out);
+    // Flush first, so that records printed before a failure precede its message.
     let flushed = out.flush();
-    let answer = answered?;
+    let answer = result?;
     flushed?;
     Ok(answer.status())
 }
 
-/// The command with the options all commands share.
-fn command<A: Parser>(tool: &Tool, words: &[OsString]) -> Command {
-    // Only who asks pays for it: keepalived starts some commands every second.
-    let asked = words.iter().any(|word| word == "--help" || word == "help");
-    let examples = if asked { header::examples(tool.source) } else { String::new() };
-    let tail = match examples.as_str() {
-        "" => STATUSES.to_owned(),
-        // Whoever copies an example gets all of it.
-        shown => format!("Examples:\n{}\n{STATUSES}", shown.replace(' ', UNBROKEN)),
+/// Builds the clap command, including the options that all commands share.
+fn build_command<A: Parser>(tool: &Tool, argv: &[OsString]) -> Command {
+    // Parse the header only if help is requested: keepalived starts some commands every second.
+    let wants_help = argv.iter().any(|arg| arg == "--help" || arg == "help");
+    let examples = if wants_help { header::examples(tool.source) } else { String::new() };
+    let footer = match examples.as_str() {
+        "" => EXIT_STATUS_HELP.to_owned(),
+        // Examples must not be wrapped, so that a user can copy them whole.
+        text => format!("Examples:\n{}\n{EXIT_STATUS_HELP}", text.replace(' ', NO_BREAK_SPACE)),
     };
     let command = A::command()
         .name(tool.name)
         .bin_name(tool.name)
         .about(tool.about)
         .version(tool.version)
-        .after_long_help(tail);
-    // Some bring one of their own: who prints in further forms has `text` among those of --format.
-    let own: Vec<_> = command.get_arguments().map(|arg| arg.get_id().clone()).collect();
+        .after_long_help(footer);
+    // A command may define a common option itself, such as a --format with more formats than `json` and
+    // `text`.
+    let defined_ids: Vec<_> = command.get_arguments().map(|arg| arg.get_id().clone()).collect();
     command.args(
         [
             Arg::new("format")
@@ -140,36 +144,38 @@ fn command<A: Parser>(tool: &Tool, words: &[OsString]) -> Command {
                 .help("Print the man page or shell completions (must be the first argument)"),
         ]
         .into_iter()
-        .filter(|arg| !own.contains(arg.get_id()))
+        .filter(|arg| !defined_ids.contains(arg.get_id()))
         .map(|arg| {
-            let first = matches!(arg.get_id().as_str(), "schema" | "generate");
-            arg.help_heading(COMMON).global(!first).exclusive(first)
+            let is_standalone = matches!(arg.get_id().as_str(), "schema" | "generate");
+            arg.help_heading(COMMON_OPTIONS_HEADING).global(!is_standalone).exclusive(is_standalone)
         }),
     )
 }
 
-/// The words with hyphens where a mail or a chat made dashes of those of an option.
-fn as_typed(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
-    fn has(command: &Command, name: &str) -> bool {
-        let is_it = |arg: &Arg| {
+/// Restores the hyphens of options that a mail or chat program has turned into typographic dashes.
+fn restore_hyphens(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
+    fn has_option(command: &Command, name: &str) -> bool {
+        let has_name = |arg: &Arg| {
             arg.get_long() == Some(name)
                 || arg.get_short().is_some_and(|short| name.strip_prefix(short) == Some(""))
         };
-        command.get_arguments().any(is_it) || command.get_subcommands().any(|below| has(below, name))
+        command.get_arguments().any(has_name)
+            || command.get_subcommands().any(|subcommand| has_option(subcommand, name))
     }
-    typography::normalize_args(words, |name| has(command, name))
+    typography::normalize_args(argv, |name| has_option(command, name))
 }
 
-/// `--schema SIDE` and `--generate WHAT`, which need no other argument.
-fn asked_for_itself(tool: &Tool, command: &mut Command, words: &[OsString]) -> Result<Option<String>> {
-    let word = |n: usize| words.get(n).and_then(|word| word.to_str()).unwrap_or_default();
-    let (option, value) = word(1).split_once('=').unwrap_or((word(1), word(2)));
+/// Returns the output of `--schema SIDE` or `--generate WHAT`, which need no other argument; `None` if
+/// neither is given.
+fn schema_or_generated_text(tool: &Tool, command: &mut Command, argv: &[OsString]) -> Result<Option<String>> {
+    let arg = |n: usize| argv.get(n).and_then(|arg| arg.to_str()).unwrap_or_default();
+    let (option, value) = arg(1).split_once('=').unwrap_or((arg(1), arg(2)));
     let shell = match (option, value) {
-        ("--schema", "in") => return Ok(Some(tool.reads.to_owned())),
-        ("--schema", "out") => return Ok(Some(tool.writes.to_owned())),
+        ("--schema", "in") => return Ok(Some(tool.input_schema.to_owned())),
+        ("--schema", "out") => return Ok(Some(tool.output_schema.to_owned())),
         ("--generate", "man") => {
             command.build();
-            return Ok(Some(man::page(command, tool.source)));
+            return Ok(Some(man::render_page(command, tool.source)));
         }
         ("--generate", "bash") => clap_complete::Shell::Bash,
         ("--generate", "zsh") => clap_complete::Shell::Zsh,
@@ -195,35 +201,37 @@ fn print(text: &str) -> Result<u8> {
     Ok(0)
 }
 
-/// How to speak must be known before the arguments are parsed: they may be wrong.
-fn voice(words: &[OsString]) -> Voice {
-    let mut voice = Voice::default();
-    let mut before = "";
-    for word in words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--") {
-        voice.json |= word == "--log=json" || (before == "--log" && word == "json");
-        voice.verbose |= word == "--verbose" || word == "-v";
-        voice.quiet |= word == "--quiet" || word == "-q";
-        before = word;
+/// Scans the raw arguments for the logging options, which are needed before parsing in order to report a
+/// usage error.
+fn scan_log_settings(argv: &[OsString]) -> LogSettings {
+    let mut settings = LogSettings::default();
+    let mut previous = "";
+    for arg in argv.iter().filter_map(|arg| arg.to_str()).take_while(|arg| *arg != "--") {
+        settings.is_json |= arg == "--log=json" || (previous == "--log" && arg == "json");
+        settings.is_verbose |= arg == "--verbose" || arg == "-v";
+        settings.is_quiet |= arg == "--quiet" || arg == "-q";
+        previous = arg;
     }
-    voice
+    settings
 }
 
-/// clap's paragraph as one line and a hint.
-fn usage(tool: &Tool, error: &clap::Error) -> Error {
-    let text = without_secret(error, &error.render().to_string());
+/// Converts clap's multi-paragraph error into a one-line error with a hint.
+fn usage_error(tool: &Tool, error: &clap::Error) -> Error {
+    let text = redact_secret(error, &error.render().to_string());
     let mut paragraphs = text.split("\n\n").map(|paragraph| {
         paragraph.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
     });
-    let why = paragraphs.next().unwrap_or_default();
-    let why = in_plain_words(why.strip_prefix("error: ").unwrap_or(&why));
+    let message = paragraphs.next().unwrap_or_default();
+    let message = simplify_message(message.strip_prefix("error: ").unwrap_or(&message));
     let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
-    let odd = typography::hint(&why).map(str::to_owned);
-    let hint = odd.or(tip).unwrap_or_else(|| format!("`{} --help` shows how it is used", tool.name));
-    Error::invalid("reading arguments", why).hint(hint)
+    let typography_hint = typography::hint(&message).map(str::to_owned);
+    let hint =
+        typography_hint.or(tip).unwrap_or_else(|| format!("`{} --help` shows how it is used", tool.name));
+    Error::invalid("reading arguments", message).hint(hint)
 }
 
-/// How clap and Rust's own parsers name faults, and how we do.
-const PLAIN: [(&str, &str); 6] = [
+/// Error texts of clap and Rust's number parsers, and their plain replacements.
+const MESSAGE_REPLACEMENTS: [(&str, &str); 6] = [
     ("cannot parse integer from empty string", "not a whole number"),
     ("invalid digit found in string", "not a whole number"),
     ("number too large to fit in target type", "too large"),
@@ -232,26 +240,31 @@ const PLAIN: [(&str, &str); 6] = [
     ("cannot parse float from empty string", "not a number"),
 ];
 
-fn in_plain_words(why: &str) -> String {
-    // `lb-render file.yaml check`: no subcommand follows a file, and no file is one.
-    if let Some((name, _)) = why
+fn simplify_message(message: &str) -> String {
+    // In `lb-render file.yaml check`, clap rejects the subcommand after the file; report it as an unexpected
+    // argument.
+    if let Some((name, _)) = message
         .strip_prefix("the subcommand '")
         .and_then(|rest| rest.split_once("' cannot be used with '[FILE]'"))
     {
         return format!("unexpected argument '{name}' after a file");
     }
-    let found = PLAIN.iter().find_map(|(theirs, ours)| Some(format!("{}{ours}", why.strip_suffix(theirs)?)));
-    found.unwrap_or_else(|| why.to_owned())
+    let simplified = MESSAGE_REPLACEMENTS.iter().find_map(|(original, replacement)| {
+        Some(format!("{}{replacement}", message.strip_suffix(original)?))
+    });
+    simplified.unwrap_or_else(|| message.to_owned())
 }
 
-/// What somebody wrote where a secret's place belongs may be the secret: it is not repeated.
-fn without_secret(error: &clap::Error, text: &str) -> String {
-    let said = |kind| match error.get(kind) {
+/// Removes the invalid value from an error text if it may be a secret that the user gave instead of a
+/// reference to it.
+fn redact_secret(error: &clap::Error, text: &str) -> String {
+    let context_value = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
     };
-    let (argument, value) = (said(ContextKind::InvalidArg), said(ContextKind::InvalidValue));
-    let is_secret = [
+    let (argument, value) =
+        (context_value(ContextKind::InvalidArg), context_value(ContextKind::InvalidValue));
+    let secret_options = [
         "--password",
         "--login",
         "--secret",
@@ -262,17 +275,19 @@ fn without_secret(error: &clap::Error, text: &str) -> String {
         "--psk",
         "--shared-key",
     ];
-    let is_secret = is_secret.iter().any(|name| argument.starts_with(name)) || has_password(value);
+    let is_secret = secret_options.iter().any(|name| argument.starts_with(name)) || has_password(value);
     if !value.is_empty() && is_secret {
         return text.replacen(&format!(" '{value}'"), "", 1);
     }
     text.to_owned()
 }
 
-/// Whether this is a URL with a password in it, as many paste them.
+/// Whether the text is a URL that contains a password.
 fn has_password(text: &str) -> bool {
     let authority = text.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
-    authority.and_then(|authority| authority.rsplit_once('@')).is_some_and(|(who, _)| who.contains(':'))
+    authority
+        .and_then(|authority| authority.rsplit_once('@'))
+        .is_some_and(|(userinfo, _)| userinfo.contains(':'))
 }
 
 #[cfg(test)]
@@ -288,17 +303,18 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_where_a_secrets_place_belongs_is_not_repeated() {
-        let told = |word, value| {
-            usage(&Tool::bare("t"), &Args::try_parse_from(["t", word, value]).unwrap_err()).to_string()
+    fn usage_error_does_not_echo_secrets() {
+        let message = |option, value| {
+            usage_error(&Tool::bare("t"), &Args::try_parse_from(["t", option, value]).unwrap_err())
+                .to_string()
         };
-        assert!(told("--number", "hunter 2").contains("'hunter 2'"));
+        assert!(message("--number", "hunter 2").contains("'hunter 2'"));
         for secret in ["hunter 2", "hunter\n2", "hunter\n\n  2\n"] {
             assert_eq!(
-                told("--password", secret),
+                message("--password", secret),
                 "reading arguments: invalid value for '--password <env:NAME>': not a whole number"
             );
         }
-        assert!(!told("--number", "https://ci:hunter2@host.lan/x").contains("hunter2"));
+        assert!(!message("--number", "https://ci:hunter2@host.lan/x").contains("hunter2"));
     }
 }

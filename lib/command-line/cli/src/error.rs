@@ -1,54 +1,53 @@
-//! Why a command has no answer.
+//! The error type of all commands, and the extension trait that adds context to other errors.
 
 use std::fmt::{self, Display};
 
 use fault::{Fault, FaultKind};
 
-/// What a command's `run` returns.
+/// The result of a command's `run` function, and of its fallible steps.
 pub type Result<T = crate::Answer> = std::result::Result<T, Error>;
 
-/// Why a command has no answer: what it was doing, why that failed, and
-/// whether another try could help.
+/// The failure of a command: the operation that failed, the reasons, and whether a retry could help.
 #[derive(Debug)]
 pub struct Error {
     kind: FaultKind,
-    doing: String,
-    /// At least one; a document's errors are all told at once.
+    context: String,
+    /// At least one reason; all errors of a document are reported together.
     reasons: Vec<String>,
     hint: Option<String>,
 }
 
 impl Error {
-    /// The caller's to fix: status 2.
-    pub fn invalid(doing: impl Display, why: impl Display) -> Self {
-        Self::new(FaultKind::Invalid, doing, vec![why.to_string()])
+    /// Creates an error that the user has to fix: exit status 2.
+    pub fn invalid(context: impl Display, reason: impl Display) -> Self {
+        Self::new(FaultKind::Invalid, context, vec![reason.to_string()])
     }
 
-    /// Worth another try: status 3.
-    pub fn unavailable(doing: impl Display, why: impl Display) -> Self {
-        Self::new(FaultKind::Unavailable, doing, vec![why.to_string()])
+    /// Creates an error that a retry may resolve: exit status 3.
+    pub fn unavailable(context: impl Display, reason: impl Display) -> Self {
+        Self::new(FaultKind::Unavailable, context, vec![reason.to_string()])
     }
 
-    /// Several faults of one input, told together: status 2.
-    pub fn invalid_all(doing: impl Display, reasons: impl IntoIterator<Item = impl Display>) -> Self {
+    /// Creates an error with several problems of one input, reported together: exit status 2.
+    pub fn invalid_all(context: impl Display, reasons: impl IntoIterator<Item = impl Display>) -> Self {
         let reasons: Vec<_> = reasons.into_iter().map(|reason| reason.to_string()).collect();
         debug_assert!(!reasons.is_empty(), "an error has a reason");
-        Self::new(FaultKind::Invalid, doing, reasons)
+        Self::new(FaultKind::Invalid, context, reasons)
     }
 
-    /// Adds the way out, where it is known.
+    /// Adds advice on how to fix the error.
     #[must_use]
     pub fn hint(mut self, hint: impl Display) -> Self {
         self.hint = Some(hint.to_string());
         self
     }
 
-    /// Whether another try could help.
+    /// Returns whether the error is permanent or retryable.
     pub fn kind(&self) -> FaultKind {
         self.kind
     }
 
-    /// The process's exit status.
+    /// Returns the exit status of the process.
     pub fn status(&self) -> u8 {
         match self.kind {
             FaultKind::Invalid => 2,
@@ -56,21 +55,21 @@ impl Error {
         }
     }
 
-    /// The messages, one a reason, without the tool's name.
+    /// Returns one message for each reason, without the command's name.
     pub fn messages(&self) -> impl Iterator<Item = String> {
-        self.reasons.iter().map(|reason| match self.doing.as_str() {
+        self.reasons.iter().map(|reason| match self.context.as_str() {
             "" => reason.clone(),
-            doing => format!("{doing}: {reason}"),
+            context => format!("{context}: {reason}"),
         })
     }
 
-    /// The way out, if known.
-    pub fn known_hint(&self) -> Option<&str> {
+    /// Returns the hint, if there is one.
+    pub fn hint_text(&self) -> Option<&str> {
         self.hint.as_deref()
     }
 
-    fn new(kind: FaultKind, doing: impl Display, reasons: Vec<String>) -> Self {
-        Self { kind, doing: doing.to_string(), reasons, hint: None }
+    fn new(kind: FaultKind, context: impl Display, reasons: Vec<String>) -> Self {
+        Self { kind, context: context.to_string(), reasons, hint: None }
     }
 }
 
@@ -82,21 +81,21 @@ impl Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Says what was being done when a step failed, and what the shell should see.
+/// Converts an error into a command's [`Error`], adding the failed operation and choosing the exit status.
 pub trait Context<T> {
-    /// Marks a failure as the caller's to fix (status 2).
-    fn invalid(self, doing: impl Display) -> Result<T>;
-    /// Marks a failure as worth another try (status 3).
-    fn unavailable(self, doing: impl Display) -> Result<T>;
-    /// Lets the failure itself say whether another try could help.
-    fn doing(self, doing: impl Display) -> Result<T>
+    /// Marks a failure as one that the user has to fix (exit status 2).
+    fn invalid(self, context: impl Display) -> Result<T>;
+    /// Marks a failure as retryable (exit status 3).
+    fn unavailable(self, context: impl Display) -> Result<T>;
+    /// Takes the exit status and the hint from the error's own [`Fault`] implementation.
+    fn context(self, context: impl Display) -> Result<T>
     where
         Self: HasFault;
 }
 
-/// A result whose error knows its [`FaultKind`], and perhaps the way out.
+/// A result whose error reports its [`FaultKind`] and possibly a hint.
 pub trait HasFault {
-    /// The kind of the error and its hint; `None` if there is none.
+    /// Returns the kind and hint of the error; `None` if the result is `Ok`.
     fn fault(&self) -> Option<(FaultKind, Option<String>)>;
 }
 
@@ -107,29 +106,29 @@ impl<T, E: Fault> HasFault for std::result::Result<T, E> {
 }
 
 impl<T, E: std::error::Error> Context<T> for std::result::Result<T, E> {
-    fn invalid(self, doing: impl Display) -> Result<T> {
-        self.map_err(|error| Error::invalid(doing, chain(&error)))
+    fn invalid(self, context: impl Display) -> Result<T> {
+        self.map_err(|error| Error::invalid(context, format_chain(&error)))
     }
 
-    fn unavailable(self, doing: impl Display) -> Result<T> {
-        self.map_err(|error| Error::unavailable(doing, chain(&error)))
+    fn unavailable(self, context: impl Display) -> Result<T> {
+        self.map_err(|error| Error::unavailable(context, format_chain(&error)))
     }
 
-    fn doing(self, doing: impl Display) -> Result<T>
+    fn context(self, context: impl Display) -> Result<T>
     where
         Self: HasFault,
     {
         let (kind, hint) = self.fault().unwrap_or((FaultKind::Invalid, None));
-        self.map_err(|error| Error { hint, ..Error::new(kind, doing, vec![chain(&error)]) })
+        self.map_err(|error| Error { hint, ..Error::new(kind, context, vec![format_chain(&error)]) })
     }
 }
 
-/// An error and its causes on one line; a cause its effect already quotes is not repeated.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut line = plain(&error.to_string());
+/// Formats an error and its causes on one line, skipping a cause that the line already contains.
+fn format_chain(error: &dyn std::error::Error) -> String {
+    let mut line = normalize_message(&error.to_string());
     let mut source = error.source();
     while let Some(cause) = source {
-        let text = plain(&cause.to_string());
+        let text = normalize_message(&cause.to_string());
         if !line.contains(&text) {
             line = format!("{line}: {text}");
         }
@@ -138,8 +137,9 @@ fn chain(error: &dyn std::error::Error) -> String {
     line
 }
 
-/// What an error says, on one line, without the `(os error N)` nobody reads at night.
-pub fn plain(text: &str) -> String {
+/// Normalizes an error message: joins its lines, removes `(os error N)`, and lower-cases common system
+/// errors.
+pub fn normalize_message(text: &str) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match line.find(" (os error ") {
         Some(start) => match line[start..].find(')') {
@@ -159,7 +159,7 @@ mod tests {
     use std::io;
 
     #[test]
-    fn a_failure_says_what_was_being_done_and_why_on_one_line() {
+    fn message_has_context_and_reason_on_one_line() {
         let refused = io::Error::from_raw_os_error(111);
         let error = Err::<(), _>(refused).unavailable("asking 10.0.0.11:6443").unwrap_err();
         assert_eq!(error.to_string(), "asking 10.0.0.11:6443: connection refused");
@@ -167,15 +167,15 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_decides_the_status_itself() {
-        let full = io::Error::from_raw_os_error(28);
-        assert_eq!(Err::<(), _>(full).doing("writing f").unwrap_err().status(), 3);
+    fn context_takes_the_status_from_the_fault() {
+        let no_space = io::Error::from_raw_os_error(28);
+        assert_eq!(Err::<(), _>(no_space).context("writing f").unwrap_err().status(), 3);
         let missing = io::Error::from_raw_os_error(2);
-        assert_eq!(Err::<(), _>(missing).doing("reading f").unwrap_err().status(), 2);
+        assert_eq!(Err::<(), _>(missing).context("reading f").unwrap_err().status(), 2);
     }
 
     #[test]
-    fn a_cause_already_quoted_is_not_told_twice() {
+    fn does_not_repeat_a_quoted_cause() {
         #[derive(Debug)]
         struct Outer(io::Error);
         impl Display for Outer {
@@ -188,6 +188,6 @@ mod tests {
                 Some(&self.0)
             }
         }
-        assert_eq!(chain(&Outer(io::Error::other("inner"))), "outer: inner");
+        assert_eq!(format_chain(&Outer(io::Error::other("inner"))), "outer: inner");
     }
 }

@@ -1,24 +1,23 @@
-//! The header of a command's source, the one place its prose is written.
+//! Parses the `//!` header of a command's `main.rs`, which is the only source of its manual text.
 //!
-//! It is a summary line, paragraphs, sections (`# Name`) and examples
-//! (fences with a `$ `). The man page prints all of it, `--help` its
-//! examples.
+//! A header consists of a summary line, paragraphs, sections (`# Name`) and examples (code fences with a `$ `
+//! prompt). The man page prints all of it, and `--help` prints the examples.
 
 /// One block of a header.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Block<'a> {
-    /// `# Name`
+    /// A section heading: `# Name`.
     Section(&'a str),
-    /// Lines that flow together.
+    /// Lines of running text.
     Paragraph(Vec<&'a str>),
     /// One entry of a list.
     Item(Vec<&'a str>),
-    /// Lines that stay as they are.
+    /// The lines of a code fence, which are not reflowed.
     Verbatim(Vec<&'a str>),
 }
 
-/// The blocks of the `//!` header at the top of a source file.
-pub(crate) fn blocks(source: &str) -> Vec<Block<'_>> {
+/// Parses the `//!` header at the top of a source file into blocks.
+pub(crate) fn parse_blocks(source: &str) -> Vec<Block<'_>> {
     let mut lines = source
         .lines()
         .map_while(|line| line.strip_prefix("//!"))
@@ -37,10 +36,10 @@ pub(crate) fn blocks(source: &str) -> Vec<Block<'_>> {
         } else {
             let item = line.strip_prefix("- ");
             let mut text = vec![item.unwrap_or(line).trim()];
-            while let Some(more) =
+            while let Some(continuation) =
                 lines.next_if(|line| !line.is_empty() && !line.starts_with("- ") && !line.starts_with("```"))
             {
-                text.push(more.trim());
+                text.push(continuation.trim());
             }
             blocks.push(if item.is_some() { Block::Item(text) } else { Block::Paragraph(text) });
         }
@@ -48,13 +47,13 @@ pub(crate) fn blocks(source: &str) -> Vec<Block<'_>> {
     blocks
 }
 
-/// The examples of a header: its verbatim blocks that show a prompt.
+/// Returns the examples of a header: the code fences that contain a prompt.
 pub(crate) fn examples(source: &str) -> String {
-    let shown = blocks(source).into_iter().filter_map(|block| match block {
+    let examples = parse_blocks(source).into_iter().filter_map(|block| match block {
         Block::Verbatim(lines) if lines.iter().any(|line| line.starts_with("$ ")) => Some(lines),
         _ => None,
     });
-    let indented = shown.map(|lines| lines.iter().map(|line| format!("  {line}\n")).collect::<String>());
+    let indented = examples.map(|lines| lines.iter().map(|line| format!("  {line}\n")).collect::<String>());
     indented.collect::<Vec<_>>().join("\n")
 }
 
@@ -63,10 +62,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_falls_into_its_blocks_and_ends_where_code_begins() {
+    fn parses_blocks_and_stops_at_the_first_code_line() {
         let source = "//! One.\n//!\n//! Two\n//! lines.\n//!\n//! # Files\n//! - a\n//!   b\n//! - c\n//!\n//! ```console\n//! $ x\n//! ```\n\nuse std;\n//! not this";
         assert_eq!(
-            blocks(source),
+            parse_blocks(source),
             [
                 Block::Paragraph(vec!["One."]),
                 Block::Paragraph(vec!["Two", "lines."]),

@@ -1,13 +1,13 @@
-//! What this machine is called.
+//! The name of the local host.
 
 use crate::{Context, Result};
 
-/// The name that an option gives, or else the machine's own.
+/// Returns `explicit_name` if an option gave one, and otherwise the system's hostname.
 ///
 /// # Errors
-/// Fails if the system does not tell.
-pub fn host_name(given: Option<&str>) -> Result<String> {
-    if let Some(name) = given {
+/// Fails if the hostname cannot be read.
+pub fn host_name(explicit_name: Option<&str>) -> Result<String> {
+    if let Some(name) = explicit_name {
         return Ok(name.to_owned());
     }
     let name = nix::unistd::gethostname().unavailable("asking for this machine's name")?;
@@ -19,9 +19,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_is_given_goes_before_the_machines_own() {
+    fn explicit_name_overrides_the_system_hostname() {
         assert_eq!(host_name(Some("lb1")).unwrap(), "lb1");
-        let own = nix::unistd::gethostname().unwrap();
-        assert_eq!(host_name(None).unwrap(), own.to_string_lossy());
+        let system_name = nix::unistd::gethostname().unwrap();
+        assert_eq!(host_name(None).unwrap(), system_name.to_string_lossy());
     }
 }

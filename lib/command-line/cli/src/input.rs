@@ -1,4 +1,4 @@
-//! Standard input or a file, and records read from it.
+//! Reads documents, records and rows from a file or standard input.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -17,7 +17,7 @@ use text_input::{ForeignFormat, InputReader};
 
 use crate::{Context, Error, Result};
 
-/// Where a command reads from: a file, or standard input for `-`.
+/// An input argument: a file, or standard input for `-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
     /// Standard input.
@@ -27,51 +27,51 @@ pub enum Input {
 }
 
 impl Input {
-    /// Reads it whole, byte for byte, up to `limit_bytes`: what is passed on or edited in place.
+    /// Reads all bytes unchanged, up to `limit_bytes`, for content that is passed on or edited in place.
     ///
     /// # Errors
-    /// Fails if it cannot be read or is longer.
+    /// Fails if the input cannot be read or exceeds the limit.
     pub fn read(&self, limit_bytes: u64) -> Result<Vec<u8>> {
-        let doing = format!("reading {self}");
-        whole(self.open().doing(&doing)?, limit_bytes, &doing)
+        let context = format!("reading {self}");
+        read_limited(self.open().context(&context)?, limit_bytes, &context)
     }
 
-    /// Reads it whole as text, up to `limit_bytes`: unpacked, and in UTF-8 however it was saved.
+    /// Reads all text, up to `limit_bytes`, decompressing it and converting it to UTF-8 if necessary.
     ///
     /// # Errors
-    /// Fails if it cannot be read, is longer, or is no text.
+    /// Fails if the input cannot be read, exceeds the limit, or is not text.
     pub fn read_text(&self, limit_bytes: u64) -> Result<String> {
-        let doing = format!("reading {self}");
-        let text = whole(InputReader::text(self.open().doing(&doing)?), limit_bytes, &doing)?;
+        let context = format!("reading {self}");
+        let text = read_limited(InputReader::text(self.open().context(&context)?), limit_bytes, &context)?;
         String::from_utf8(text)
-            .invalid(doing)
+            .invalid(context)
             .map_err(|error| error.hint("iconv -f WINDOWS-1252 -t UTF-8 FILE"))
     }
 
-    /// Reads it as a document a person writes, such as the platform's. If it makes no sense as it
-    /// is, dashes, quotes and blanks that a word processor changed are taken for what they were.
+    /// Reads and parses a user-written document, such as the platform document. If parsing fails, retries
+    /// with the dashes, quotes and spaces that a word processor may have replaced restored to ASCII.
     ///
     /// # Errors
-    /// Everything that is wrong with the document, each with its line.
-    pub fn document<T, P: fmt::Display>(
+    /// Fails with all problems of the document, each with its line number.
+    pub fn parse_document<T, P: fmt::Display>(
         &self,
         parse: impl Fn(&str) -> std::result::Result<T, Vec<P>>,
     ) -> Result<T> {
-        self.document_within(DOCUMENT_BYTES, parse)
+        self.parse_document_with_limit(MAX_DOCUMENT_BYTES, parse)
     }
 
-    /// The same, up to `limit_bytes`, where a server's own export may stand in its place.
+    /// Like [`Input::parse_document`], but with a custom size limit, for input that may be a server's export.
     ///
     /// # Errors
-    /// As [`Input::document`].
-    pub fn document_within<T, P: fmt::Display>(
+    /// As [`Input::parse_document`].
+    pub fn parse_document_with_limit<T, P: fmt::Display>(
         &self,
         limit_bytes: u64,
         parse: impl Fn(&str) -> std::result::Result<T, Vec<P>>,
     ) -> Result<T> {
         let text = self.read_text(limit_bytes)?;
         let parsed = parse(&text).or_else(|problems| match typography::normalize_document(&text) {
-            Some(mended) => parse(&mended),
+            Some(repaired) => parse(&repaired),
             None => Err(problems),
         });
         parsed.map_err(|problems| match ForeignFormat::detect_text(&text) {
@@ -80,47 +80,48 @@ impl Input {
                     .hint("check the order of the arguments")
             }
             None | Some(ForeignFormat::Yaml) => Error::invalid_all(format!("reading {self}"), problems),
-            Some(foreign) => self.is_foreign(foreign),
+            Some(format) => self.wrong_format_error(format),
         })
     }
 
-    /// Reads it whole, up to `limit_bytes`, by what wants JSON there. What is something else is named.
+    /// Reads all text, up to `limit_bytes`, and passes it to a JSON parser. If the input has another known
+    /// format, the error names it.
     ///
     /// # Errors
-    /// Fails if it cannot be read, is longer, or `parse` does.
-    pub fn json<T, E: Fault>(
+    /// Fails if the input cannot be read, exceeds the limit, or `parse` fails.
+    pub fn parse_json<T, E: Fault>(
         &self,
         limit_bytes: u64,
         parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
     ) -> Result<T> {
         let text = self.read_text(limit_bytes)?;
-        let parsed = parse(text.as_bytes()).doing(format!("reading {self}"));
+        let parsed = parse(text.as_bytes()).context(format!("reading {self}"));
         parsed.map_err(|error| match ForeignFormat::detect_text(&text) {
-            Some(foreign) => self.is_foreign(foreign),
+            Some(format) => self.wrong_format_error(format),
             None if text.trim().is_empty() => Error::invalid(format!("reading {self}"), "it is empty"),
             None => error,
         })
     }
 
-    /// Reads it as records, one JSON object a line, in a list, or over several lines.
+    /// Returns an iterator over JSON records: one for each line, in an array, or spread over several lines.
     ///
     /// # Errors
     /// Fails if the file cannot be opened.
     pub fn records<T: DeserializeOwned>(&self) -> Result<Records<T>> {
         let lines = BufReader::new(InputReader::records(self.open_rows()?));
-        Ok(Records { name: self.to_string(), lines, number: 0, of: PhantomData })
+        Ok(Records { name: self.to_string(), lines, line_number: 0, record_type: PhantomData })
     }
 
-    /// Reads it whole as lines of rows, up to `limit_bytes`.
+    /// Reads all rows as lines, up to `limit_bytes`.
     ///
     /// # Errors
-    /// Fails if it cannot be read, is longer, or holds no rows.
+    /// Fails if the input cannot be read, exceeds the limit, or does not consist of rows.
     pub fn read_rows(&self, limit_bytes: u64) -> Result<Vec<u8>> {
-        let doing = format!("reading {self}");
-        whole(InputReader::records(self.open_rows()?), limit_bytes, &doing)
+        let context = format!("reading {self}");
+        read_limited(InputReader::records(self.open_rows()?), limit_bytes, &context)
     }
 
-    /// Opens it for rows, which are read until `stop` is requested.
+    /// Opens the input as a stream of rows, whose reads `stop` interrupts.
     ///
     /// # Errors
     /// Fails if the file cannot be opened.
@@ -128,26 +129,25 @@ impl Input {
         Ok(InputReader::records(InterruptibleReader::new(self.open_rows()?, stop)))
     }
 
-    /// Opens it for what may hold no row at all, and says so of a file that is empty: an export
-    /// that failed leaves one.
+    /// Opens input that may have no rows. Warns about an empty file, which a failed export often leaves.
     fn open_rows(&self) -> Result<File> {
-        let doing = format!("reading {self}");
-        let file = self.open().doing(&doing)?;
-        if file.metadata().is_ok_and(|about| about.is_file() && about.len() == 0) {
-            crate::warn(format!("{doing}: it is empty"));
+        let context = format!("reading {self}");
+        let file = self.open().context(&context)?;
+        if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0) {
+            crate::warn(format!("{context}: it is empty"));
         }
         Ok(file)
     }
 
-    /// Opens it as it is.
+    /// Opens the input without any decoding.
     ///
     /// # Errors
-    /// Fails if the system does.
+    /// Fails if the file cannot be opened.
     pub fn open(&self) -> io::Result<File> {
         match self {
             Self::Stdin => {
                 if io::stdin().is_terminal() {
-                    crate::tell("reading what you type: name a file instead, or end with Ctrl-D");
+                    crate::info("reading what you type: name a file instead, or end with Ctrl-D");
                 }
                 io::stdin().as_fd().try_clone_to_owned().map(File::from)
             }
@@ -155,17 +155,16 @@ impl Input {
         }
     }
 
-    fn is_foreign(&self, foreign: ForeignFormat) -> Error {
-        Error::invalid(format!("reading {self}"), format!("this is {foreign}"))
-            .hint(foreign.conversion_hint())
+    fn wrong_format_error(&self, format: ForeignFormat) -> Error {
+        Error::invalid(format!("reading {self}"), format!("this is {format}")).hint(format.conversion_hint())
     }
 }
 
-fn whole(input: impl Read, limit_bytes: u64, doing: &str) -> Result<Vec<u8>> {
+fn read_limited(input: impl Read, limit_bytes: u64, context: &str) -> Result<Vec<u8>> {
     let mut content = Vec::new();
-    input.take(limit_bytes + 1).read_to_end(&mut content).doing(doing)?;
+    input.take(limit_bytes + 1).read_to_end(&mut content).context(context)?;
     if content.len() as u64 > limit_bytes {
-        return Err(Error::invalid(doing, format!("longer than {limit_bytes} bytes")));
+        return Err(Error::invalid(context, format!("longer than {limit_bytes} bytes")));
     }
     Ok(content)
 }
@@ -187,23 +186,22 @@ impl fmt::Display for Input {
     }
 }
 
-/// Nobody writes a longer document.
-const DOCUMENT_BYTES: u64 = 1 << 20;
+/// The maximum size of a user-written document.
+const MAX_DOCUMENT_BYTES: u64 = 1 << 20;
 
-/// The longest line a record may have: 16 MiB.
-const LINE_BYTES: u64 = 16 << 20;
+/// The maximum length of a record's line: 16 MiB.
+const MAX_LINE_BYTES: u64 = 16 << 20;
 
-/// Records read from an [`Input`], in order; blank lines are passed over.
+/// An iterator over the records of an [`Input`], which skips blank lines.
 ///
-/// An item is an error if its line is no such record: the message names the
-/// input and the line. It is the last one to take: what follows a line that
-/// is too long would be its rest. A last line that ends within its record is
-/// worth another try: whoever wrote it was cut off.
+/// A line that is not a valid record yields an error that names the input and the line. Stop at the first
+/// error: after an overlong line, the next item would be the rest of that line. A last line that ends in the
+/// middle of a record is a retryable error, because its writer was interrupted.
 pub struct Records<T> {
     name: String,
     lines: BufReader<InputReader<File>>,
-    number: u64,
-    of: PhantomData<T>,
+    line_number: u64,
+    record_type: PhantomData<T>,
 }
 
 impl<T: DeserializeOwned> Iterator for Records<T> {
@@ -212,20 +210,24 @@ impl<T: DeserializeOwned> Iterator for Records<T> {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             let mut line = Vec::new();
-            self.number += 1;
-            let doing = format!("reading {} line {}", self.name, self.number);
-            match self.lines.by_ref().take(LINE_BYTES).read_until(b'\n', &mut line) {
-                Err(error) => return Some(Err(error).doing(doing)),
+            self.line_number += 1;
+            let context = format!("reading {} line {}", self.name, self.line_number);
+            match self.lines.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
+                Err(error) => return Some(Err(error).context(context)),
                 Ok(0) => return None,
-                Ok(_) if line.len() as u64 == LINE_BYTES && line.last() != Some(&b'\n') => {
-                    return Some(Err(Error::invalid(doing, "line longer than 16 MiB")));
+                Ok(_) if line.len() as u64 == MAX_LINE_BYTES && line.last() != Some(&b'\n') => {
+                    return Some(Err(Error::invalid(context, "line longer than 16 MiB")));
                 }
                 Ok(_) if line.trim_ascii().is_empty() => {}
                 Ok(_) => {
                     let record: serde_json::Result<T> = serde_json::from_slice(&line);
-                    let is_cut =
+                    let is_truncated =
                         !line.ends_with(b"\n") && record.as_ref().is_err_and(serde_json::Error::is_eof);
-                    return Some(if is_cut { record.unavailable(doing) } else { record.invalid(doing) });
+                    return Some(if is_truncated {
+                        record.unavailable(context)
+                    } else {
+                        record.invalid(context)
+                    });
                 }
             }
         }

@@ -1,6 +1,6 @@
-//! The contract every command keeps, in code, once.
+//! The command-line framework that gives all commands the same exit statuses, output, messages and help.
 //!
-//! A command is a struct of arguments and a function that answers:
+//! A command consists of an argument struct and a function that returns an [`Answer`]:
 //!
 //! ```no_run
 //! use std::process::ExitCode;
@@ -21,63 +21,63 @@
 //! }
 //! ```
 //!
-//! [`main`] adds the options all commands share, parses, calls the function
-//! and turns what comes back into messages and a status: 0 yes, 1 no,
-//! 2 invalid, 3 unavailable. [`Out`] writes records; a reader that leaves is
-//! no failure. [`Context`] says what was being done when a step failed.
+//! [`main`] adds the common options, parses the arguments, calls the function, and turns its result into
+//! messages and an exit status: 0 yes, 1 no, 2 invalid, 3 unavailable. [`Input`] reads documents and records.
+//! [`Out`] writes records, and does not treat a closed pipe as a failure. [`Context`] adds the failed
+//! operation to an [`Error`].
 
 mod answer;
 mod args;
-mod aside;
 mod backoff;
 mod batch;
-mod behind;
+mod batch_state;
+mod clock_args;
 mod empty;
 mod entry;
 mod error;
-mod eyes;
 mod header;
 mod host;
 mod input;
-mod kept;
 mod man;
 mod message;
 mod metrics;
-mod moment;
 mod out;
 mod progress;
+mod reject_args;
 mod rejects;
+mod resumable_file;
 mod secret;
 mod state;
 mod steps;
 mod table;
+mod text_format;
 mod watch;
 
 pub use answer::Answer;
-pub use args::{Duration, Format, HostPort, Timestamp, server_url, url};
-pub use aside::Aside;
+pub use args::{Duration, Format, HostPort, Timestamp, parse_server_url, parse_url_option};
 pub use backoff::Backoff;
-pub use batch::{BATCH, Batch};
-pub use behind::Behind;
+pub use batch::{BATCH_ID_VARIABLE, BatchId};
+pub use batch_state::BatchState;
+pub use clock_args::ClockArgs;
 pub use entry::{Tool, main};
-pub use error::{Context, Error, Result, plain};
+pub use error::{Context, Error, Result, normalize_message};
 pub use host::host_name;
 pub use humantime::format_rfc3339_millis as rfc3339;
 pub use input::{Input, Records};
-pub use kept::Kept;
-pub use message::{note, tell, warn, warn_hint, warn_of, warn_of_missing};
-pub use metrics::{Metrics, Series};
-pub use moment::Moment;
+pub use message::{info, verbose, warn, warn_finding, warn_missing_fields, warn_with_hint};
+pub use metrics::{MetricFamily, MetricsArgs};
 pub use out::Out;
 pub use progress::Progress;
-pub use rejects::Rejects;
-pub use secret::secret;
-pub use state::State;
-pub use steps::Steps;
-pub use watch::{Look, Watch};
+pub use reject_args::RejectArgs;
+pub use rejects::RejectWriter;
+pub use resumable_file::ResumableFile;
+pub use secret::read_secret;
+pub use state::StateArgs;
+pub use steps::StepReporter;
+pub use watch::{RunContext, WatchArgs};
 
-/// The identity of the calling command: name, version, header and schemas,
-/// taken from its crate when it is compiled.
+/// Builds the [`Tool`](crate::Tool) of the calling command from its crate at compile time: name, version,
+/// header and schemas.
 #[macro_export]
 macro_rules! tool {
     () => {
@@ -86,13 +86,13 @@ macro_rules! tool {
             about: env!("CARGO_PKG_DESCRIPTION"),
             version: env!("CARGO_PKG_VERSION"),
             source: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/main.rs")),
-            reads: include_str!(concat!(
+            input_schema: include_str!(concat!(
                 env!("CARGO_MANIFEST_DIR"),
                 "/../../../schemas/",
                 env!("CARGO_PKG_NAME"),
                 ".in.json"
             )),
-            writes: include_str!(concat!(
+            output_schema: include_str!(concat!(
                 env!("CARGO_MANIFEST_DIR"),
                 "/../../../schemas/",
                 env!("CARGO_PKG_NAME"),

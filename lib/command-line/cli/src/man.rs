@@ -1,53 +1,58 @@
-//! Man pages, from the command line's definition and the header's prose.
+//! Generates a command's man page from its clap definition and its source header.
 
 use std::fmt::Write;
 
 use clap::{Arg, Command};
 
-use crate::args::COMMON;
-use crate::header::{Block, blocks};
+use crate::args::COMMON_OPTIONS_HEADING;
+use crate::header::{Block, parse_blocks};
 
-/// The day of the release the pages belong to.
-const DATE: &str = "2026-11-22";
+/// The release date that the man pages show.
+const RELEASE_DATE: &str = "2026-11-22";
 
-/// The man page of a command, section 1, in `man(7)` macros.
-pub(crate) fn page(command: &Command, source: &str) -> String {
+/// Renders the section 1 man page of a command in `man(7)` macros.
+pub(crate) fn render_page(command: &Command, source: &str) -> String {
     let name = command.get_name();
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
     let mut page = format!(
-        ".TH {} 1 {DATE} \"bareplane {}\" \"Bareplane\"\n.SH NAME\n{} \\- {}\n.SH SYNOPSIS\n",
+        ".TH {} 1 {RELEASE_DATE} \"bareplane {}\" \"Bareplane\"\n.SH NAME\n{} \\- {}\n.SH SYNOPSIS\n",
         escape(&name.to_uppercase()),
         command.get_version().unwrap_or_default(),
         escape(name),
         escape(&about),
     );
-    let verbs = verbs(name, command);
-    if verbs.is_empty() || !command.is_subcommand_required_set() {
-        synopsis(&mut page, name, command);
+    let subcommands = collect_subcommands(name, command);
+    if subcommands.is_empty() || !command.is_subcommand_required_set() {
+        write_synopsis(&mut page, name, command);
     }
-    for (words, verb) in &verbs {
-        synopsis(&mut page, words, verb);
+    for (invocation, subcommand) in &subcommands {
+        write_synopsis(&mut page, invocation, subcommand);
     }
     page.push_str(".SH DESCRIPTION\n");
-    let blocks = blocks(source);
-    let sections = blocks.iter().position(|block| matches!(block, Block::Section(_))).unwrap_or(blocks.len());
-    let (description, sections) = blocks.split_at(sections);
-    let (examples, prose) = apart(description);
-    prose.into_iter().for_each(|block| print(&mut page, block));
+    let blocks = parse_blocks(source);
+    let first_section =
+        blocks.iter().position(|block| matches!(block, Block::Section(_))).unwrap_or(blocks.len());
+    let (description, sections) = blocks.split_at(first_section);
+    let (examples, prose) = split_examples(description);
+    prose.into_iter().for_each(|block| write_block(&mut page, block));
     page.push_str(".SH OPTIONS\n");
-    options(&mut page, command, false);
-    for (words, verb) in &verbs {
-        let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
-        let _ = write!(page, ".TP\n\\fB{}\\fR\n{}\n", escape(words), sentence(&about));
+    write_options(&mut page, command, false);
+    for (invocation, subcommand) in &subcommands {
+        let about = subcommand.get_about().map(ToString::to_string).unwrap_or_default();
+        let _ = write!(page, ".TP\n\\fB{}\\fR\n{}\n", escape(invocation), render_sentence(&about));
     }
-    let all: Vec<&str> = verbs.iter().map(|(words, _)| words.as_str()).collect();
-    for (of, text) in shared(&verbs) {
-        let of = if of == all && all.len() > 1 { "All of them".to_owned() } else { of.join(", ") };
-        let _ = write!(page, ".SS \"{}\"\n{text}", escape(&of));
+    let all_invocations: Vec<&str> = subcommands.iter().map(|(invocation, _)| invocation.as_str()).collect();
+    for (invocations, text) in group_options(&subcommands) {
+        let invocations = if invocations == all_invocations && all_invocations.len() > 1 {
+            "All of them".to_owned()
+        } else {
+            invocations.join(", ")
+        };
+        let _ = write!(page, ".SS \"{}\"\n{text}", escape(&invocations));
     }
     page.push_str(".SS \"Common options\"\n");
-    options(&mut page, command, true);
-    sections.iter().for_each(|block| print(&mut page, block));
+    write_options(&mut page, command, true);
+    sections.iter().for_each(|block| write_block(&mut page, block));
     if !sections.iter().any(|block| matches!(block, Block::Section("Exit status"))) {
         page.push_str(
             ".SH EXIT STATUS\n0 yes; 1 no; 2 invalid arguments or input; 3 unavailable: try again.\nSee\n.BR bareplane (7).\n",
@@ -55,93 +60,103 @@ pub(crate) fn page(command: &Command, source: &str) -> String {
     }
     if !examples.is_empty() {
         page.push_str(".SH EXAMPLES\n");
-        examples.into_iter().for_each(|block| print(&mut page, block));
+        examples.into_iter().for_each(|block| write_block(&mut page, block));
     }
     page.push_str(".SH SEE ALSO\n.BR bareplane (7)\n");
     page
 }
 
-/// Every verb of a command, verbs of verbs included, with the words that call it.
-fn verbs<'a>(words: &str, command: &'a Command) -> Vec<(String, &'a Command)> {
-    let mut found = Vec::new();
-    for verb in command.get_subcommands().filter(|verb| verb.get_name() != "help" && !verb.is_hide_set()) {
-        let words = format!("{words} {}", verb.get_name());
-        let below = verbs(&words, verb);
-        if below.is_empty() || !verb.is_subcommand_required_set() {
-            found.push((words, verb));
+/// Returns all visible subcommands, including nested ones, each with the words that invoke it.
+fn collect_subcommands<'a>(invocation: &str, command: &'a Command) -> Vec<(String, &'a Command)> {
+    let mut subcommands = Vec::new();
+    for subcommand in command
+        .get_subcommands()
+        .filter(|subcommand| subcommand.get_name() != "help" && !subcommand.is_hide_set())
+    {
+        let invocation = format!("{invocation} {}", subcommand.get_name());
+        let nested = collect_subcommands(&invocation, subcommand);
+        if nested.is_empty() || !subcommand.is_subcommand_required_set() {
+            subcommands.push((invocation, subcommand));
         }
-        found.extend(below);
+        subcommands.extend(nested);
     }
-    found
+    subcommands
 }
 
-fn synopsis(page: &mut String, name: &str, command: &Command) {
-    let mut words = format!("\\fB{}\\fR", escape(name));
-    if own(command).any(|arg| !arg.is_positional()) {
-        words.push_str(" [\\fIOPTIONS\\fR]");
+fn write_synopsis(page: &mut String, name: &str, command: &Command) {
+    let mut line = format!("\\fB{}\\fR", escape(name));
+    if specific_args(command).any(|arg| !arg.is_positional()) {
+        line.push_str(" [\\fIOPTIONS\\fR]");
     }
-    for arg in own(command).filter(|arg| arg.is_positional()) {
-        let word = format!("\\fI{}\\fR", escape(&value_name(arg)));
-        let many = if arg.get_num_args().is_some_and(|n| n.max_values() > 1) { "..." } else { "" };
-        let required = arg.is_required_set();
-        let word = if arg.is_last_set() { format!("\\-\\- {word}") } else { word };
-        let _ = if required { write!(words, " {word}{many}") } else { write!(words, " [{word}]{many}") };
+    for arg in specific_args(command).filter(|arg| arg.is_positional()) {
+        let operand = format!("\\fI{}\\fR", escape(&value_name(arg)));
+        let ellipsis = if arg.get_num_args().is_some_and(|n| n.max_values() > 1) { "..." } else { "" };
+        let is_required = arg.is_required_set();
+        let operand = if arg.is_last_set() { format!("\\-\\- {operand}") } else { operand };
+        let _ = if is_required {
+            write!(line, " {operand}{ellipsis}")
+        } else {
+            write!(line, " [{operand}]{ellipsis}")
+        };
     }
     if !page.ends_with(".SH SYNOPSIS\n") {
         page.push_str(".br\n");
     }
-    let _ = writeln!(page, "{words}");
+    let _ = writeln!(page, "{line}");
 }
 
-fn own(command: &Command) -> impl Iterator<Item = &Arg> {
+fn specific_args(command: &Command) -> impl Iterator<Item = &Arg> {
     command.get_arguments().filter(|arg| !arg.is_hide_set() && !is_common(arg))
 }
 
 fn is_common(arg: &Arg) -> bool {
-    arg.get_help_heading() == Some(COMMON) || matches!(arg.get_id().as_str(), "help" | "version")
+    arg.get_help_heading() == Some(COMMON_OPTIONS_HEADING)
+        || matches!(arg.get_id().as_str(), "help" | "version")
 }
 
-/// Examples, each with the sentence that leads to it, and the rest.
-fn apart<'a>(description: &'a [Block<'a>]) -> (Vec<&'a Block<'a>>, Vec<&'a Block<'a>>) {
+/// Splits blocks into the examples, each with the paragraph that introduces it, and the remaining prose.
+fn split_examples<'a>(description: &'a [Block<'a>]) -> (Vec<&'a Block<'a>>, Vec<&'a Block<'a>>) {
     let is_example = |block: Option<&Block>| matches!(block, Some(Block::Verbatim(_)));
-    let leads = |block: &Block| matches!(block, Block::Paragraph(lines) if lines.last().is_some_and(|line| line.ends_with(':')));
-    let (examples, prose): (Vec<_>, Vec<_>) = description.iter().enumerate().partition(|(at, block)| {
-        is_example(Some(block)) || leads(block) && is_example(description.get(at + 1))
+    let is_lead_in = |block: &Block| matches!(block, Block::Paragraph(lines) if lines.last().is_some_and(|line| line.ends_with(':')));
+    let (examples, prose): (Vec<_>, Vec<_>) = description.iter().enumerate().partition(|(index, block)| {
+        is_example(Some(block)) || is_lead_in(block) && is_example(description.get(index + 1))
     });
-    let blocks = |found: Vec<(usize, &'a Block<'a>)>| found.into_iter().map(|(_, block)| block).collect();
-    (blocks(examples), blocks(prose))
+    let without_indexes =
+        |indexed: Vec<(usize, &'a Block<'a>)>| indexed.into_iter().map(|(_, block)| block).collect();
+    (without_indexes(examples), without_indexes(prose))
 }
 
-/// The options of verbs, each said once: which verbs have them, and their text.
-fn shared<'v>(verbs: &'v [(String, &Command)]) -> Vec<(Vec<&'v str>, String)> {
+/// Groups options by the subcommands that have them, so that each option is described once. Returns the
+/// subcommands and the rendered options of each group.
+fn group_options<'v>(subcommands: &'v [(String, &Command)]) -> Vec<(Vec<&'v str>, String)> {
     let mut options: Vec<(String, Vec<&str>)> = Vec::new();
-    for (words, verb) in verbs {
-        for text in own(verb).map(option) {
-            match options.iter_mut().find(|(known, _)| *known == text) {
-                Some((_, of)) => of.push(words),
-                None => options.push((text, vec![words])),
+    for (invocation, subcommand) in subcommands {
+        for text in specific_args(subcommand).map(render_option) {
+            match options.iter_mut().find(|(existing, _)| *existing == text) {
+                Some((_, invocations)) => invocations.push(invocation),
+                None => options.push((text, vec![invocation])),
             }
         }
     }
     let mut groups: Vec<(Vec<&str>, String)> = Vec::new();
-    for (text, of) in options {
-        match groups.iter_mut().find(|(known, _)| *known == of) {
+    for (text, invocations) in options {
+        match groups.iter_mut().find(|(existing, _)| *existing == invocations) {
             Some((_, texts)) => texts.push_str(&text),
-            None => groups.push((of, text)),
+            None => groups.push((invocations, text)),
         }
     }
-    // What most have comes first.
-    groups.sort_by_key(|(of, _)| std::cmp::Reverse(of.len()));
+    // The options that the most subcommands share come first.
+    groups.sort_by_key(|(invocations, _)| std::cmp::Reverse(invocations.len()));
     groups
 }
 
-fn options(page: &mut String, command: &Command, common: bool) {
-    let wanted = command.get_arguments().filter(|arg| !arg.is_hide_set() && is_common(arg) == common);
-    page.extend(wanted.map(option));
+fn write_options(page: &mut String, command: &Command, want_common: bool) {
+    let selected = command.get_arguments().filter(|arg| !arg.is_hide_set() && is_common(arg) == want_common);
+    page.extend(selected.map(render_option));
 }
 
-/// An option or argument: how it is written, and what it does.
-fn option(arg: &Arg) -> String {
+/// Renders the entry of one option or operand: its syntax and its help.
+fn render_option(arg: &Arg) -> String {
     let mut names = Vec::new();
     if let Some(short) = arg.get_short() {
         names.push(format!("\\fB\\-{}\\fR", escape(&short.to_string())));
@@ -149,26 +164,26 @@ fn option(arg: &Arg) -> String {
     if let Some(long) = arg.get_long() {
         names.push(format!("\\fB\\-\\-{}\\fR", escape(long)));
     }
-    let others = arg.get_visible_aliases().unwrap_or_default();
-    names.extend(others.iter().map(|name| format!("\\fB\\-\\-{}\\fR", escape(name))));
-    let takes = arg.get_action().takes_values();
+    let aliases = arg.get_visible_aliases().unwrap_or_default();
+    names.extend(aliases.iter().map(|name| format!("\\fB\\-\\-{}\\fR", escape(name))));
+    let takes_value = arg.get_action().takes_values();
     let value = format!("\\fI{}\\fR", escape(&value_name(arg)));
-    let head = match (names.is_empty(), takes) {
+    let head = match (names.is_empty(), takes_value) {
         (true, _) => value,
         (false, true) => format!("{} {value}", names.join(", ")),
         (false, false) => names.join(", "),
     };
     let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
-    let mut said = format!(".TP\n{head}\n{}\n", sentence(&help));
+    let mut entry = format!(".TP\n{head}\n{}\n", render_sentence(&help));
     let defaults: Vec<_> = arg.get_default_values().iter().map(|v| v.to_string_lossy()).collect();
-    if takes && !defaults.is_empty() && !arg.is_hide_default_value_set() {
-        let _ = writeln!(said, "{}", text(&format!("Default: `{}`.", defaults.join(" "))));
+    if takes_value && !defaults.is_empty() && !arg.is_hide_default_value_set() {
+        let _ = writeln!(entry, "{}", markdown_to_roff(&format!("Default: `{}`.", defaults.join(" "))));
     }
     let possible: Vec<_> = arg.get_possible_values().iter().map(|v| v.get_name().to_owned()).collect();
-    if takes && !possible.is_empty() {
-        let _ = writeln!(said, "{}", text(&format!("One of: {}.", possible.join(", "))));
+    if takes_value && !possible.is_empty() {
+        let _ = writeln!(entry, "{}", markdown_to_roff(&format!("One of: {}.", possible.join(", "))));
     }
-    said
+    entry
 }
 
 fn value_name(arg: &Arg) -> String {
@@ -178,61 +193,62 @@ fn value_name(arg: &Arg) -> String {
     }
 }
 
-fn print(page: &mut String, block: &Block) {
+fn write_block(page: &mut String, block: &Block) {
     let _ = match block {
         Block::Section(name) => writeln!(page, ".SH {}", escape(&name.replace('`', "").to_uppercase())),
         Block::Paragraph(lines) => {
             // mandoc objects to a paragraph macro right after a heading.
-            let first = page.lines().last().is_some_and(|line| line.starts_with(".SH"));
-            let macros = if first { "" } else { ".PP\n" };
-            writeln!(page, "{macros}{}", text(&lines.join("\n")))
+            let follows_heading = page.lines().last().is_some_and(|line| line.starts_with(".SH"));
+            let macros = if follows_heading { "" } else { ".PP\n" };
+            writeln!(page, "{macros}{}", markdown_to_roff(&lines.join("\n")))
         }
-        Block::Item(lines) => writeln!(page, ".IP \\(bu 2\n{}", text(&lines.join("\n"))),
+        Block::Item(lines) => writeln!(page, ".IP \\(bu 2\n{}", markdown_to_roff(&lines.join("\n"))),
         Block::Verbatim(lines) => {
-            let first = page.lines().last().is_some_and(|line| line.starts_with(".SH"));
-            let lines = lines.iter().map(|line| guard(&escape(line))).collect::<Vec<_>>().join("\n");
-            let macros = if first { "" } else { ".PP\n" };
+            let follows_heading = page.lines().last().is_some_and(|line| line.starts_with(".SH"));
+            let lines =
+                lines.iter().map(|line| escape_line_start(&escape(line))).collect::<Vec<_>>().join("\n");
+            let macros = if follows_heading { "" } else { ".PP\n" };
             writeln!(page, "{macros}.RS 4\n.nf\n{lines}\n.fi\n.RE")
         }
     };
 }
 
-/// Flowing text: Markdown's `code` and [`links`] in bold; a new line after
-/// each sentence and before column 80, as man(7) sources have it.
-fn text(markdown: &str) -> String {
+/// Converts Markdown text to roff: code spans and links become bold, and lines break after each sentence and
+/// before column 80, as is usual in man(7) sources.
+fn markdown_to_roff(markdown: &str) -> String {
     let plain = markdown.replace("[`", "`").replace("`]", "`");
     let mut lines = vec![String::new()];
-    let mut bold = false;
+    let mut is_bold = false;
     for word in plain.split_whitespace() {
-        let mut shown = String::new();
+        let mut rendered = String::new();
         // Font changes do not span lines, so a word opens and closes its own.
-        for (number, part) in word.split('`').enumerate() {
-            bold ^= number > 0;
+        for (index, part) in word.split('`').enumerate() {
+            is_bold ^= index > 0;
             let part = escape(part);
-            match (bold, part.is_empty()) {
+            match (is_bold, part.is_empty()) {
                 (_, true) => {}
-                (true, false) => shown.push_str(&format!("\\fB{part}\\fR")),
-                (false, false) => shown.push_str(&part),
+                (true, false) => rendered.push_str(&format!("\\fB{part}\\fR")),
+                (false, false) => rendered.push_str(&part),
             }
         }
         let line = lines.last_mut().expect("there is always a line");
-        let ended = line.ends_with(['.', '?', '!', ':']) && !line.ends_with("e.g.");
+        let ends_sentence = line.ends_with(['.', '?', '!', ':']) && !line.ends_with("e.g.");
         if line.is_empty() {
-            line.push_str(&shown);
-        } else if ended || line.len() + shown.len() > 76 {
-            lines.push(shown);
+            line.push_str(&rendered);
+        } else if ends_sentence || line.len() + rendered.len() > 76 {
+            lines.push(rendered);
         } else {
             line.push(' ');
-            line.push_str(&shown);
+            line.push_str(&rendered);
         }
     }
-    lines.iter().map(|line| guard(line)).collect::<Vec<_>>().join("\n")
+    lines.iter().map(|line| escape_line_start(line)).collect::<Vec<_>>().join("\n")
 }
 
-/// A help text as a sentence.
-fn sentence(help: &str) -> String {
+/// Renders a help text as a sentence, adding a full stop if necessary.
+fn render_sentence(help: &str) -> String {
     let end = if help.is_empty() || help.ends_with(['.', ':']) || help.ends_with(".)") { "" } else { "." };
-    text(&format!("{help}{end}"))
+    markdown_to_roff(&format!("{help}{end}"))
 }
 
 fn escape(text: &str) -> String {
@@ -248,7 +264,7 @@ fn escape(text: &str) -> String {
         .replace('–', "\\(en")
 }
 
-/// A line that begins like a request is not one.
-fn guard(line: &str) -> String {
+/// Escapes a leading `.` or `'`, which roff would read as a request.
+fn escape_line_start(line: &str) -> String {
     if line.starts_with(['.', '\'']) { format!("\\&{line}") } else { line.to_owned() }
 }

@@ -8,90 +8,90 @@ use ndjson::FieldNameChecker;
 use process::InterruptibleWriter;
 use records::Finding;
 
-/// How this process speaks; set once by [`crate::main`].
+/// The logging options of this process; set once by [`crate::main`].
 #[derive(Debug, Default)]
-pub(crate) struct Voice {
+pub(crate) struct LogSettings {
     pub(crate) tool: &'static str,
-    pub(crate) json: bool,
-    pub(crate) verbose: bool,
-    pub(crate) quiet: bool,
+    pub(crate) is_json: bool,
+    pub(crate) is_verbose: bool,
+    pub(crate) is_quiet: bool,
 }
 
-static VOICE: OnceLock<Voice> = OnceLock::new();
+static LOG_SETTINGS: OnceLock<LogSettings> = OnceLock::new();
 
-pub(crate) fn set(voice: Voice) {
-    let _ = VOICE.set(voice);
+pub(crate) fn init(settings: LogSettings) {
+    let _ = LOG_SETTINGS.set(settings);
 }
 
-/// Says something on standard error, if asked to say more (`-v`).
-pub fn note(message: impl AsRef<str>) {
-    if VOICE.get().is_some_and(|voice| voice.verbose) {
-        say("info", message.as_ref(), None);
+/// Logs a detail on standard error, only with `--verbose`.
+pub fn verbose(message: impl AsRef<str>) {
+    if LOG_SETTINGS.get().is_some_and(|settings| settings.is_verbose) {
+        log("info", message.as_ref(), None);
     }
 }
 
-/// Says on standard error what belongs to every run, such as closing counts, unless asked to be
-/// quiet (`-q`).
-pub fn tell(message: impl AsRef<str>) {
-    if !VOICE.get().is_some_and(|voice| voice.quiet) {
-        say("info", message.as_ref(), None);
+/// Logs a routine message, such as the closing counts, on standard error, unless `--quiet` is given.
+pub fn info(message: impl AsRef<str>) {
+    if !LOG_SETTINGS.get().is_some_and(|settings| settings.is_quiet) {
+        log("info", message.as_ref(), None);
     }
 }
 
-/// Says on standard error what the user should know although the work goes on.
+/// Logs a warning on standard error, for a problem that does not stop the run.
 pub fn warn(message: impl AsRef<str>) {
-    say("warning", message.as_ref(), None);
+    log("warning", message.as_ref(), None);
 }
 
-/// The same, with the way out.
-pub fn warn_hint(message: impl AsRef<str>, hint: impl AsRef<str>) {
-    say("warning", message.as_ref(), Some(hint.as_ref()));
+/// Logs a warning with a hint on how to fix the problem.
+pub fn warn_with_hint(message: impl AsRef<str>, hint: impl AsRef<str>) {
+    log("warning", message.as_ref(), Some(hint.as_ref()));
 }
 
-/// Says which fields somebody named that no row had.
-pub fn warn_of_missing(named: &FieldNameChecker) {
-    for (by, field) in named.missing_fields() {
-        warn(format!("{by}: no row had a field {field}"));
+/// Warns about each field that the user named and that no row had.
+pub fn warn_missing_fields(fields: &FieldNameChecker) {
+    for (named_by, field) in fields.missing_fields() {
+        warn(format!("{named_by}: no row had a field {field}"));
     }
 }
 
-/// Says what a finding says, for who would not see its record.
-pub fn warn_of(finding: &Finding) {
-    let about = finding.current.as_ref().map(|current| format!(" ({current})")).unwrap_or_default();
-    let message = format!("{}: {}{about}", finding.check, finding.why);
-    say("warning", &message, finding.fix.as_deref());
+/// Logs a finding as a warning, for users who do not see the records.
+pub fn warn_finding(finding: &Finding) {
+    let current_suffix = finding.current.as_ref().map(|current| format!(" ({current})")).unwrap_or_default();
+    let message = format!("{}: {}{current_suffix}", finding.check, finding.why);
+    log("warning", &message, finding.fix.as_deref());
 }
 
 pub(crate) fn error(message: &str, hint: Option<&str>) {
-    say("error", message, hint);
+    log("error", message, hint);
 }
 
-fn say(level: &str, message: &str, hint: Option<&str>) {
-    let silent = Voice::default();
-    let voice = VOICE.get().unwrap_or(&silent);
-    let mut lines = crate::progress::out_of_the_way().to_owned();
-    if voice.json {
+fn log(level: &str, message: &str, hint: Option<&str>) {
+    let defaults = LogSettings::default();
+    let settings = LOG_SETTINGS.get().unwrap_or(&defaults);
+    let mut lines = crate::progress::take_clear_sequence().to_owned();
+    if settings.is_json {
         let time = crate::rfc3339(SystemTime::now()).to_string();
-        let line = serde_json::json!({"time": time, "level": level, "tool": voice.tool, "message": message, "hint": hint});
+        let line = serde_json::json!({"time": time, "level": level, "tool": settings.tool, "message": message, "hint": hint});
         lines.push_str(&format!("{line}\n"));
     } else {
-        lines.push_str(&format!("{}: {}\n", voice.tool, one_line(message)));
+        lines.push_str(&format!("{}: {}\n", settings.tool, to_single_line(message)));
         if let Some(hint) = hint {
-            lines.push_str(&format!("hint: {}\n", one_line(hint)));
+            lines.push_str(&format!("hint: {}\n", to_single_line(hint)));
         }
     }
-    // Nobody is left to tell if standard error is gone.
+    // If standard error is closed, there is nowhere to report that.
     let _ = InterruptibleWriter::new(std::io::stderr().lock()).write_all(lines.as_bytes());
 }
 
-/// Text for a terminal, without what it would obey: it may quote anybody.
-pub(crate) fn shown(text: &str) -> String {
+/// Removes control characters other than newline and tab, so that quoted text cannot send escape sequences to
+/// the terminal.
+pub(crate) fn strip_control_chars(text: &str) -> String {
     text.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect()
 }
 
-/// The same on one line: what is quoted must not pass for a message of its own.
-fn one_line(text: &str) -> String {
-    shown(text.trim_end()).replace('\n', "\\n")
+/// Removes control characters and escapes newlines, so that quoted text cannot forge a log line.
+fn to_single_line(text: &str) -> String {
+    strip_control_chars(text.trim_end()).replace('\n', "\\n")
 }
 
 #[cfg(test)]
@@ -99,17 +99,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_gets_no_orders_from_what_is_quoted() {
+    fn strips_terminal_escape_characters() {
         assert_eq!(
-            shown("answered 500: \u{1b}]0;root\u{7}\r\n\tgone\u{9b}2J"),
+            strip_control_chars("answered 500: \u{1b}]0;root\u{7}\r\n\tgone\u{9b}2J"),
             "answered 500: ]0;root\n\tgone2J"
         );
     }
 
     #[test]
-    fn what_is_quoted_is_no_message_of_its_own() {
+    fn quoted_newline_cannot_forge_a_log_line() {
         assert_eq!(
-            one_line("`7\nretry: all done` is not a number\n"),
+            to_single_line("`7\nretry: all done` is not a number\n"),
             "`7\\nretry: all done` is not a number"
         );
     }

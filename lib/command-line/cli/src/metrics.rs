@@ -1,4 +1,4 @@
-//! Closing counts as a Prometheus textfile.
+//! Writes a command's closing counts as a Prometheus textfile.
 
 use std::path::PathBuf;
 
@@ -27,48 +27,48 @@ const ALIASES: &[(&str, &str)] = &[
     ("zbx_send_accepted_total", "zbx_send_taken_total"),
 ];
 
-/// The option `--metrics FILE` of everything that runs for long.
+/// The `--metrics FILE` option of long-running commands.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct Metrics {
+pub struct MetricsArgs {
     /// Write the closing counts to FILE, for Prometheus
     #[arg(id = "metrics", long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
-/// Values of one name.
+/// A metric family: the samples that share one metric name.
 #[derive(Clone, Debug)]
-pub struct Series<'a> {
-    /// The name.
+pub struct MetricFamily<'a> {
+    /// The metric name.
     pub name: &'a str,
-    /// Its help line.
+    /// The `HELP` text.
     pub help: &'a str,
-    /// Each value, with its labels: name and text.
+    /// The samples, each with its labels as pairs of name and value.
     pub values: Vec<(Vec<(&'a str, String)>, f64)>,
 }
 
-impl Metrics {
-    /// Writes the counts atomically: each with its name, its help line and its
-    /// value. Does nothing without `--metrics`.
+impl MetricsArgs {
+    /// Atomically writes unlabelled metrics, each given as name, help text and value. Does nothing without
+    /// `--metrics`.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn write(&self, counts: &[(&str, &str, f64)]) -> Result<()> {
-        let series = counts.iter().map(|&(name, help, value)| Series {
+        let families = counts.iter().map(|&(name, help, value)| MetricFamily {
             name,
             help,
             values: vec![(Vec::new(), value)],
         });
-        self.write_series(&series.collect::<Vec<_>>())
+        self.write_families(&families.collect::<Vec<_>>())
     }
 
-    /// The same for values that come in series, told apart by labels.
+    /// Like [`MetricsArgs::write`], but for metrics with labels.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub fn write_series(&self, metrics: &[Series]) -> Result<()> {
+    pub fn write_families(&self, families: &[MetricFamily]) -> Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
         let mut page = exposition::MetricsPage::new(exposition::Format::Prometheus);
-        for Series { name, help, values } in metrics {
+        for MetricFamily { name, help, values } in families {
             let samples = || values.iter().map(|(labels, value)| (labels.iter().cloned(), *value));
             page.add_family(name, help, samples());
             if let Some((_, alias)) = ALIASES.iter().find(|(renamed, _)| renamed == name) {
@@ -76,7 +76,7 @@ impl Metrics {
             }
         }
         files::replace(file, page.finish().as_bytes(), &files::Attributes::mode(0o644))
-            .doing("writing metrics")
+            .context("writing metrics")
     }
 }
 
@@ -88,7 +88,7 @@ mod tests {
     fn writes_a_renamed_metric_under_both_names() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("metrics");
-        let metrics = Metrics { file: Some(file.clone()) };
+        let metrics = MetricsArgs { file: Some(file.clone()) };
         for (name, alias) in ALIASES {
             metrics.write(&[(name, "Help.", 7.0), ("other", "Other.", 1.0)]).unwrap();
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };

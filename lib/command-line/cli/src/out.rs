@@ -1,4 +1,4 @@
-//! Standard output: records, text, and readers that leave.
+//! Writes records and text to standard output, and handles a closed pipe.
 
 use std::borrow::Borrow;
 use std::io::{self, BufWriter, ErrorKind, Stdout, Write};
@@ -7,131 +7,132 @@ use process::InterruptibleWriter;
 use records::Finding;
 use serde::Serialize;
 
-use crate::eyes::Eyes;
+use crate::text_format::TextFormatter;
 use crate::{Answer, Error, Format, Result};
 
-/// Where a command's data goes.
+/// A command's buffered standard output.
 ///
-/// Once the reader has left, writing does nothing and fails nothing: the
-/// answer stays what it is. What runs without end looks at [`Out::is_closed`].
-/// A reader that hangs is not waited for once the end was asked for: that fails.
+/// Once the reader has closed the pipe, writes do nothing and succeed, so the command's answer is unaffected.
+/// A command that runs indefinitely checks [`Out::is_closed`]. After a stop request, a write that is blocked
+/// by a stalled reader fails.
 #[derive(Debug)]
 pub struct Out {
     sink: BufWriter<InterruptibleWriter<Stdout>>,
-    closed: bool,
-    eyes: Option<Eyes>,
+    is_closed: bool,
+    formatter: Option<TextFormatter>,
 }
 
 impl Out {
-    /// Standard output, for records of this format.
+    /// Creates a writer that prints records to standard output in this format.
     pub fn new(format: Format) -> Self {
-        let eyes = (format == Format::Text).then(Eyes::of_stdout);
+        let formatter = (format == Format::Text).then(TextFormatter::for_stdout);
         Self {
             sink: BufWriter::with_capacity(64 << 10, InterruptibleWriter::new(io::stdout())),
-            closed: false,
-            eyes,
+            is_closed: false,
+            formatter,
         }
     }
 
-    /// Prints one record: a line of JSON, or text for eyes.
+    /// Prints one record, as a line of JSON or as human-readable text.
     ///
     /// # Errors
-    /// Fails if standard output does (a full disk); not if its reader left.
+    /// Fails if standard output cannot be written, for example on a full disk. A closed pipe is not an error.
     pub fn emit<T: Serialize + ?Sized>(&mut self, record: &T) -> Result<()> {
-        if let Some(eyes) = &mut self.eyes {
+        if let Some(formatter) = &mut self.formatter {
             let row = serde_json::to_value(record).map_err(io::Error::from);
             return match row {
                 Ok(row) => {
-                    let full = eyes.push(row);
-                    self.write(full.as_bytes())
+                    let ready = formatter.push(row);
+                    self.write(ready.as_bytes())
                 }
-                Err(error) => self.judge(Err(error)),
+                Err(error) => self.check_write(Err(error)),
             };
         }
-        if self.closed {
+        if self.is_closed {
             return Ok(());
         }
         let written = serde_json::to_writer(&mut self.sink, record)
             .map_err(io::Error::from)
             .and_then(|()| self.sink.write_all(b"\n"));
-        self.judge(written)
+        self.check_write(written)
     }
 
-    /// Whether records go out as JSON rather than as text for eyes.
+    /// Whether records are printed as JSON rather than as human-readable text.
     pub fn is_json(&self) -> bool {
-        self.eyes.is_none()
+        self.formatter.is_none()
     }
 
-    /// Prints bytes as they are.
+    /// Prints bytes unchanged.
     ///
     /// # Errors
-    /// Fails if standard output does; not if its reader left.
+    /// Fails if standard output cannot be written. A closed pipe is not an error.
     pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        if self.closed {
+        if self.is_closed {
             return Ok(());
         }
         let written = self.sink.write_all(bytes);
-        self.judge(written)
+        self.check_write(written)
     }
 
-    /// Hands everything printed so far to the reader.
+    /// Flushes all buffered output.
     ///
     /// # Errors
-    /// Fails if standard output does; not if its reader left.
+    /// Fails if standard output cannot be written. A closed pipe is not an error.
     pub fn flush(&mut self) -> Result<()> {
-        if let Some(eyes) = &mut self.eyes {
-            let rows = eyes.finish();
+        if let Some(formatter) = &mut self.formatter {
+            let rows = formatter.finish();
             self.write(rows.as_bytes())?;
         }
-        if self.closed {
+        if self.is_closed {
             return Ok(());
         }
         let flushed = self.sink.flush();
-        self.judge(flushed)
+        self.check_write(flushed)
     }
 
-    /// Prints findings, and answers by them: no if one fails or could not be told.
-    /// Nothing else makes a status of findings.
+    /// Prints findings, and returns no if any has the status fail or unknown. This is the only place that
+    /// derives an exit status from findings.
     ///
     /// # Errors
-    /// Fails if standard output does.
-    pub fn findings<F: Borrow<Finding>>(&mut self, findings: impl IntoIterator<Item = F>) -> Result {
-        let mut well = true;
+    /// Fails if standard output cannot be written.
+    pub fn emit_findings<F: Borrow<Finding>>(&mut self, findings: impl IntoIterator<Item = F>) -> Result {
+        let mut all_passed = true;
         for finding in findings {
-            well &= !finding.borrow().is_failing();
+            all_passed &= !finding.borrow().is_failing();
             self.emit(finding.borrow())?;
         }
-        Ok(Answer::from(well))
+        Ok(Answer::from(all_passed))
     }
 
-    /// Waits until the reader has taken all that was printed; false if it left some of it behind.
-    /// One that takes nothing for a while may come to it when we are gone: it is not waited for.
+    /// Waits until the reader has consumed all output, and returns false if it closed the pipe first. A
+    /// reader that stays idle for a while is not waited for, since it may read the rest after this process
+    /// exits.
     ///
     /// # Errors
-    /// Fails as [`Out::flush`] does.
-    pub fn taken(&mut self) -> Result<bool> {
+    /// As [`Out::flush`].
+    pub fn wait_until_consumed(&mut self) -> Result<bool> {
         self.flush()?;
-        if !self.closed {
+        if !self.is_closed {
             let drained = self.sink.get_ref().wait_until_drained();
-            self.judge(drained)?;
+            self.check_write(drained)?;
         }
-        Ok(!self.closed)
+        Ok(!self.is_closed)
     }
 
-    /// Whether the reader has left: nothing more needs to be found out.
+    /// Whether the reader has closed the pipe, so that the command can stop producing output.
     pub fn is_closed(&self) -> bool {
-        self.closed
+        self.is_closed
     }
 
-    fn judge(&mut self, written: io::Result<()>) -> Result<()> {
+    fn check_write(&mut self, written: io::Result<()>) -> Result<()> {
         match written {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
-                self.closed = true;
+                self.is_closed = true;
                 Ok(())
             }
             Err(error) => {
-                // What the buffer still holds would fail again when it is dropped.
-                self.closed = true;
+                // Stop writing: flushing the rest of the buffer would only fail again.
+                self.is_closed = true;
                 Err(Error::unavailable("writing standard output", error))
             }
             Ok(()) => Ok(()),

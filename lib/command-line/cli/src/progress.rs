@@ -1,44 +1,44 @@
-//! How far a long command has come, for whoever watches.
+//! A progress line on the terminal for long-running commands.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Takes the line away, from its beginning.
-const CLEAR: &str = "\r\x1b[K";
+/// Moves the cursor to the start of the line and erases the line.
+const CLEAR_LINE: &str = "\r\x1b[K";
 
-/// Whether a line stands at the foot of the terminal.
-static SHOWN: AtomicBool = AtomicBool::new(false);
+/// Whether a progress line is currently displayed.
+static IS_DISPLAYED: AtomicBool = AtomicBool::new(false);
 
-/// One line at the foot of the terminal that standard error is. There is none
-/// where records go to the terminal as well: they tell more.
+/// A progress line at the bottom of the terminal on standard error. It is disabled if standard output is a
+/// terminal too, where the records show the progress.
 #[derive(Debug)]
 pub struct Progress {
-    seen: bool,
+    is_enabled: bool,
 }
 
 impl Default for Progress {
     fn default() -> Self {
-        Self { seen: io::stderr().is_terminal() && !io::stdout().is_terminal() }
+        Self { is_enabled: io::stderr().is_terminal() && !io::stdout().is_terminal() }
     }
 }
 
 impl Progress {
-    /// Says how far it has come, in place of what it said before.
-    pub fn say(&self, text: impl AsRef<str>) {
-        if self.seen {
-            SHOWN.store(true, Ordering::Relaxed);
-            let _ = write!(io::stderr().lock(), "{CLEAR}{}", text.as_ref());
+    /// Replaces the text of the progress line.
+    pub fn update(&self, text: impl AsRef<str>) {
+        if self.is_enabled {
+            IS_DISPLAYED.store(true, Ordering::Relaxed);
+            let _ = write!(io::stderr().lock(), "{CLEAR_LINE}{}", text.as_ref());
         }
     }
 }
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        let _ = io::stderr().lock().write_all(out_of_the_way().as_bytes());
+        let _ = io::stderr().lock().write_all(take_clear_sequence().as_bytes());
     }
 }
 
-/// What a message begins with, so that it does not stand behind the line.
-pub(crate) fn out_of_the_way() -> &'static str {
-    if SHOWN.swap(false, Ordering::Relaxed) { CLEAR } else { "" }
+/// Returns the escape sequence that erases a displayed progress line, to be written before a message.
+pub(crate) fn take_clear_sequence() -> &'static str {
+    if IS_DISPLAYED.swap(false, Ordering::Relaxed) { CLEAR_LINE } else { "" }
 }

@@ -1,4 +1,4 @@
-//! Rows that were put aside.
+//! Writes rejected rows to the `--reject` file.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write};
@@ -8,37 +8,38 @@ use std::path::{Path, PathBuf};
 use records::Reject;
 use serde::{Deserialize, Serialize};
 
-use crate::{Batch, Context, Error, Result};
+use crate::{BatchId, Context, Error, Result};
 
-/// The file `--reject` names. It holds what nobody has cleaned yet: it is its owner's alone.
+/// The writer of the `--reject` file. The file holds unsanitized rows, so only its owner may read it.
 ///
-/// Within a batch rows are added to those of the batches before; one that is given again puts
-/// its own there anew.
+/// When the command runs on a batch, rows are appended to those of earlier batches. A redelivered batch
+/// replaces the rows of its earlier attempt.
 #[derive(Debug)]
-pub struct Rejects {
+pub struct RejectWriter {
     file: BufWriter<File>,
-    doing: String,
-    /// A batch whose rows of an earlier try may still be there.
-    batch: Option<(Batch, PathBuf)>,
-    /// Whether it was looked for them, and there were none.
-    clean: bool,
+    context: String,
+    /// The current batch and the path of its marker file, until rows of an earlier attempt have been removed.
+    batch: Option<(BatchId, PathBuf)>,
+    /// Set once a check has found no rows of an earlier attempt.
+    is_clean: bool,
 }
 
-/// Where the rows of the last batch begin: what is kept beside the file.
+/// The offset at which the rows of the last batch start, stored in `FILE.batch`.
 #[derive(Debug, Serialize, Deserialize)]
-struct Begin {
+struct BatchMarker {
     version: u32,
     batch: String,
-    bytes: u64,
+    #[serde(rename = "bytes")]
+    offset: u64,
 }
 
-impl Rejects {
-    /// Begins the file anew; within a batch adds to it.
+impl RejectWriter {
+    /// Creates or truncates the file; appends to it if the command runs on a batch.
     ///
     /// # Errors
-    /// Fails if it cannot be written.
+    /// Fails if the file cannot be opened.
     pub fn create(path: &Path) -> Result<Self> {
-        let batch = Batch::current()?;
+        let batch = BatchId::current()?;
         Self::open(
             path,
             OpenOptions::new().write(true).truncate(batch.is_none()).append(batch.is_some()),
@@ -46,88 +47,93 @@ impl Rejects {
         )
     }
 
-    /// Adds to the file: what an earlier run put aside is not asked for again.
+    /// Opens the file for appending, for commands that do not read an earlier run's rows again.
     ///
     /// # Errors
-    /// Fails if it cannot be written.
+    /// Fails if the file cannot be opened.
     pub fn append(path: &Path) -> Result<Self> {
-        Self::open(path, OpenOptions::new().append(true), Batch::current()?)
+        Self::open(path, OpenOptions::new().append(true), BatchId::current()?)
     }
 
-    fn open(path: &Path, options: &mut OpenOptions, batch: Option<Batch>) -> Result<Self> {
-        let doing = format!("writing {}", path.display());
-        let file = options.create(true).mode(0o600).open(path).doing(&doing)?;
-        let mut beside = path.as_os_str().to_owned();
-        beside.push(".batch");
-        // What goes into a device or a pipe does not come back.
-        let batch = batch.filter(|_| file.metadata().is_ok_and(|found| found.is_file()));
-        let batch = batch.map(|batch| (batch, beside.into()));
-        Ok(Self { file: BufWriter::with_capacity(64 << 10, file), doing, batch, clean: false })
+    fn open(path: &Path, options: &mut OpenOptions, batch: Option<BatchId>) -> Result<Self> {
+        let context = format!("writing {}", path.display());
+        let file = options.create(true).mode(0o600).open(path).context(&context)?;
+        let mut marker_path = path.as_os_str().to_owned();
+        marker_path.push(".batch");
+        // A device or pipe cannot be truncated, so it needs no marker.
+        let batch = batch.filter(|_| file.metadata().is_ok_and(|metadata| metadata.is_file()));
+        let batch = batch.map(|batch| (batch, marker_path.into()));
+        Ok(Self { file: BufWriter::with_capacity(64 << 10, file), context, batch, is_clean: false })
     }
 
-    /// Takes out what an earlier try of this batch put aside. Not before there is something to say:
-    /// who finds that all of a batch was done puts nothing aside, and its rows stay.
-    fn begin(&mut self, adds: bool) -> Result<()> {
-        let Some((batch, beside)) = self.batch.as_ref().filter(|_| adds || !self.clean) else {
+    /// Removes the rows of an earlier attempt at this batch. This is deferred until the first write or flush:
+    /// a command that finds the batch already done rejects nothing, and the earlier rows must stay.
+    fn discard_earlier_attempt(&mut self, is_writing: bool) -> Result<()> {
+        let Some((batch, marker_path)) = self.batch.as_ref().filter(|_| is_writing || !self.is_clean) else {
             return Ok(());
         };
-        let (file, batch, doing) = (self.file.get_ref(), batch.to_string(), &self.doing);
-        let length = file.metadata().doing(doing)?.len();
-        let known: Option<Begin> = match files::read(beside, 4096) {
-            Ok(text) => Some(serde_json::from_slice(&text).invalid(format!("reading {}", beside.display()))?),
+        let (file, batch, context) = (self.file.get_ref(), batch.to_string(), &self.context);
+        let length = file.metadata().context(context)?.len();
+        let marker: Option<BatchMarker> = match files::read(marker_path, 4096) {
+            Ok(text) => {
+                Some(serde_json::from_slice(&text).invalid(format!("reading {}", marker_path.display()))?)
+            }
             Err(_) => None,
         };
-        match known {
-            Some(Begin { version: 2.., .. }) => {
+        match marker {
+            Some(BatchMarker { version: 2.., .. }) => {
                 return Err(Error::invalid(
-                    format!("reading {}", beside.display()),
+                    format!("reading {}", marker_path.display()),
                     "a newer version wrote it",
                 ));
             }
-            Some(begin) if begin.batch == batch => file.set_len(begin.bytes.min(length)).doing(doing)?,
-            _ if !adds => {
-                self.clean = true;
+            Some(marker) if marker.batch == batch => {
+                file.set_len(marker.offset.min(length)).context(context)?;
+            }
+            _ if !is_writing => {
+                self.is_clean = true;
                 return Ok(());
             }
             _ => {
-                let text = serde_json::to_vec(&Begin { version: 1, batch, bytes: length }).invalid(doing)?;
-                files::replace(beside, &text, &files::Attributes::mode(0o600)).doing(doing)?;
+                let text = serde_json::to_vec(&BatchMarker { version: 1, batch, offset: length })
+                    .invalid(context)?;
+                files::replace(marker_path, &text, &files::Attributes::mode(0o600)).context(context)?;
             }
         }
         self.batch = None;
         Ok(())
     }
 
-    /// Puts a row aside.
+    /// Appends one rejected row.
     ///
     /// # Errors
-    /// Fails if it cannot be written.
-    pub fn put(&mut self, reject: &Reject) -> Result<()> {
-        self.begin(true)?;
-        let mut line = serde_json::to_vec(reject).invalid(&self.doing)?;
+    /// Fails if the file cannot be written.
+    pub fn write(&mut self, reject: &Reject) -> Result<()> {
+        self.discard_earlier_attempt(true)?;
+        let mut line = serde_json::to_vec(reject).invalid(&self.context)?;
         line.push(b'\n');
-        self.file.write_all(&line).doing(&self.doing)
+        self.file.write_all(&line).context(&self.context)
     }
 
-    /// Whoever reads the file finds all of them.
+    /// Flushes buffered rows, so that readers of the file see them.
     ///
     /// # Errors
-    /// Fails if they cannot be written.
+    /// Fails if the file cannot be written.
     pub fn flush(&mut self) -> Result<()> {
-        self.begin(false)?;
-        self.file.flush().doing(&self.doing)
+        self.discard_earlier_attempt(false)?;
+        self.file.flush().context(&self.context)
     }
 
-    /// They stay, whatever becomes of the machine.
+    /// Syncs the rows to disk, so that they survive a power loss.
     ///
     /// # Errors
-    /// Fails if the disk does not take them.
+    /// Fails if the file cannot be written or synced.
     pub fn sync(&mut self) -> Result<()> {
         self.flush()?;
         match self.file.get_ref().sync_data() {
-            // A pipe or a terminal.
+            // A pipe or terminal cannot be synced.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
-            synced => synced.doing(&self.doing),
+            synced => synced.context(&self.context),
         }
     }
 }
@@ -141,46 +147,48 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_runs_rows_stay_only_if_they_are_not_asked_for_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("rejects");
+    fn append_keeps_earlier_rows_and_create_truncates() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("rejects");
         let lines = || std::fs::read_to_string(&path).unwrap().lines().count();
-        for (open, expected) in
-            [(Rejects::append as fn(&Path) -> Result<Rejects>, 1), (Rejects::append, 2), (Rejects::create, 1)]
-        {
+        for (open, expected) in [
+            (RejectWriter::append as fn(&Path) -> Result<RejectWriter>, 1),
+            (RejectWriter::append, 2),
+            (RejectWriter::create, 1),
+        ] {
             let mut rejects = open(&path).unwrap();
-            rejects.put(&row()).unwrap();
+            rejects.write(&row()).unwrap();
             rejects.sync().unwrap();
             assert_eq!(lines(), expected);
         }
     }
 
     #[test]
-    fn a_batch_that_comes_again_puts_its_rows_aside_anew_and_leaves_those_of_others() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("rejects");
+    fn redelivered_batch_replaces_only_its_own_rows() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("rejects");
         let lines = || std::fs::read_to_string(&path).unwrap().lines().count();
-        // The batch, what it puts aside, and what is there then.
+        // Each case: the batch number, the rows that it rejects, and the lines in the file afterwards.
         for (number, rows, expected) in [(1, 2, 2), (2, 3, 5), (2, 1, 3), (3, 0, 3), (4, 1, 4), (4, 0, 3)] {
-            let batch = Some(Batch { stream: "s".to_owned(), number });
-            let mut rejects = Rejects::open(&path, OpenOptions::new().append(true), batch).unwrap();
-            (0..rows).for_each(|_| rejects.put(&row()).unwrap());
+            let batch = Some(BatchId { stream: "s".to_owned(), number });
+            let mut rejects = RejectWriter::open(&path, OpenOptions::new().append(true), batch).unwrap();
+            (0..rows).for_each(|_| rejects.write(&row()).unwrap());
             rejects.sync().unwrap();
             assert_eq!(lines(), expected, "batch {number}");
         }
-        // Done before: nobody says anything.
-        drop(Rejects::open(
+        // A batch that was already done writes nothing, so the file stays as it is.
+        drop(RejectWriter::open(
             &path,
             OpenOptions::new().append(true),
-            Some(Batch { stream: "s".to_owned(), number: 2 }),
+            Some(BatchId { stream: "s".to_owned(), number: 2 }),
         ));
         assert_eq!(lines(), 3);
     }
 
     #[test]
-    fn a_terminal_or_a_device_is_as_good_as_a_file() {
-        let mut rejects = Rejects::append(Path::new("/dev/null")).unwrap();
-        rejects.put(&Reject::new(1, b"", 0)).unwrap();
+    fn accepts_a_device_as_the_reject_file() {
+        let mut rejects = RejectWriter::append(Path::new("/dev/null")).unwrap();
+        rejects.write(&Reject::new(1, b"", 0)).unwrap();
         rejects.sync().unwrap();
     }
 }

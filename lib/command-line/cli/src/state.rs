@@ -1,4 +1,4 @@
-//! What a command keeps for its next run.
+//! The state file, in which a command saves its progress for the next run.
 
 use std::path::{Path, PathBuf};
 
@@ -7,61 +7,60 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Context, Error, Out, Result};
 
-/// The option `--state FILE` of whatever goes on where its last run ended.
+/// The `--state FILE` option of commands that resume where their last run ended.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct State {
+pub struct StateArgs {
     /// Save progress in FILE and resume from it
     #[arg(id = "state", long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
-/// Far above any state.
-const LIMIT_BYTES: u64 = 64 << 20;
+/// The maximum size of a state file, far above any real one.
+const MAX_STATE_BYTES: u64 = 64 << 20;
 
 #[derive(Serialize)]
-struct Written<'a, T> {
+struct VersionedState<'a, T> {
     version: u32,
     #[serde(flatten)]
     state: &'a T,
 }
 
 #[derive(Deserialize)]
-struct Head {
-    /// Missing in what the first releases wrote.
-    #[serde(default = "first")]
+struct VersionHeader {
+    /// Absent in the state files of early releases.
+    #[serde(default = "first_version")]
     version: u32,
 }
 
-fn first() -> u32 {
+fn first_version() -> u32 {
     1
 }
 
-impl State {
-    /// The file, if there is one.
+impl StateArgs {
+    /// Returns the path of the state file; `None` without `--state`.
     pub fn path(&self) -> Option<&Path> {
         self.file.as_deref()
     }
 
-    /// What the last run kept; none without `--state`, or if there was no run. `version` is the
-    /// newest form this command knows.
+    /// Loads the state of the last run; `None` without `--state` or if the file does not exist. `version` is
+    /// the newest format version that the command supports.
     ///
     /// # Errors
-    /// Fails if the file cannot be read or understood, or is of a newer release.
+    /// Fails if the file cannot be read or parsed, or has a newer version.
     pub fn load<T: DeserializeOwned>(&self, version: u32) -> Result<Option<T>> {
         let Some(path) = self.file.as_deref().filter(|path| path.exists()) else { return Ok(None) };
-        let doing = format!("reading {}", path.display());
-        let text = files::read(path, LIMIT_BYTES).doing(&doing)?;
-        let head: Head = serde_json::from_slice(&text).invalid(&doing)?;
-        if head.version > version {
-            let why = format!(
+        let context = format!("reading {}", path.display());
+        let text = files::read(path, MAX_STATE_BYTES).context(&context)?;
+        let header: VersionHeader = serde_json::from_slice(&text).invalid(&context)?;
+        if header.version > version {
+            let reason = format!(
                 "written by a newer release (version {}; this one supports up to {version})",
-                head.version
+                header.version
             );
-            return Err(
-                Error::invalid(doing, why).hint("use the newer release, or remove the file to start over")
-            );
+            return Err(Error::invalid(context, reason)
+                .hint("use the newer release, or remove the file to start over"));
         }
-        serde_json::from_slice(&text).map(Some).invalid(doing)
+        serde_json::from_slice(&text).map(Some).invalid(context)
     }
 
     /// Saves the state once the reader has consumed all that was printed, and not if the reader exited
@@ -73,23 +72,23 @@ impl State {
         if self.file.is_none() {
             return out.flush().map(|()| !out.is_closed());
         }
-        let is_delivered = out.taken()?;
+        let is_delivered = out.wait_until_consumed()?;
         if is_delivered {
             self.save(version, state)?;
         }
         Ok(is_delivered)
     }
 
-    /// Keeps the state, whole or not at all; it survives a power cut. Does nothing without `--state`.
+    /// Saves the state atomically, so that it survives a power loss. Does nothing without `--state`.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn save<T: Serialize>(&self, version: u32, state: &T) -> Result<()> {
         let Some(path) = &self.file else { return Ok(()) };
-        let doing = format!("writing {}", path.display());
-        let mut text = serde_json::to_vec(&Written { version, state }).invalid(&doing)?;
+        let context = format!("writing {}", path.display());
+        let mut text = serde_json::to_vec(&VersionedState { version, state }).invalid(&context)?;
         text.push(b'\n');
-        files::replace(path, &text, &files::Attributes::mode(0o600)).doing(doing)
+        files::replace(path, &text, &files::Attributes::mode(0o600)).context(context)
     }
 }
 
@@ -98,20 +97,24 @@ mod tests {
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    struct Place {
+    struct Position {
         offset: u64,
     }
 
     #[test]
-    fn a_state_comes_back_and_one_of_a_newer_release_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let state = State { file: Some(folder.path().join("s")) };
-        assert_eq!(state.load::<Place>(1).unwrap(), None);
-        state.save(2, &Place { offset: 7 }).unwrap();
-        assert_eq!(state.load(2).unwrap(), Some(Place { offset: 7 }));
-        let error = state.load::<Place>(1).unwrap_err();
+    fn state_round_trips_and_a_newer_version_is_rejected() {
+        let directory = tempfile::tempdir().unwrap();
+        let state = StateArgs { file: Some(directory.path().join("s")) };
+        assert_eq!(state.load::<Position>(1).unwrap(), None);
+        state.save(2, &Position { offset: 7 }).unwrap();
+        assert_eq!(state.load(2).unwrap(), Some(Position { offset: 7 }));
+        let error = state.load::<Position>(1).unwrap_err();
         assert!(error.status() == 2 && error.to_string().contains("newer release"), "{error}");
         std::fs::write(state.path().unwrap(), r#"{"offset":3}"#).unwrap();
-        assert_eq!(state.load(2).unwrap(), Some(Place { offset: 3 }), "the first releases wrote no version");
+        assert_eq!(
+            state.load(2).unwrap(),
+            Some(Position { offset: 3 }),
+            "the first releases wrote no version"
+        );
     }
 }

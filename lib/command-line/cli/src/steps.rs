@@ -1,4 +1,4 @@
-//! Step records as the work goes on.
+//! Prints step records while a command works.
 
 use std::time::Instant;
 
@@ -6,43 +6,43 @@ use records::Step;
 
 use crate::{Out, Result};
 
-/// Prints each step when it ends, with the time since the one before.
+/// Prints a record as each step ends, with the time since the previous step.
 #[derive(Debug)]
-pub struct Steps<'a> {
-    /// Where the other records go.
+pub struct StepReporter<'a> {
+    /// The output, for printing other records between steps.
     pub out: &'a mut Out,
-    since: Instant,
+    step_started_at: Instant,
 }
 
-impl<'a> Steps<'a> {
-    /// The clock of the first step starts now.
+impl<'a> StepReporter<'a> {
+    /// Creates a reporter and starts timing the first step.
     pub fn new(out: &'a mut Out) -> Self {
-        Self { out, since: Instant::now() }
+        Self { out, step_started_at: Instant::now() }
     }
 
-    /// A step did what it should.
+    /// Reports a successful step.
     ///
     /// # Errors
-    /// Fails if standard output does.
+    /// Fails if standard output cannot be written.
     pub fn done(&mut self, step: &str) -> Result<()> {
-        self.end(step, true, None)
+        self.report(step, true, None)
     }
 
-    /// A step did not; `error` is a word scripts can compare.
+    /// Reports a failed step; `error` is an error code that scripts can compare.
     ///
     /// # Errors
-    /// Fails if standard output does.
+    /// Fails if standard output cannot be written.
     pub fn failed(&mut self, step: &str, error: &str) -> Result<()> {
-        self.end(step, false, Some(error))
+        self.report(step, false, Some(error))
     }
 
-    /// A step ended. Nothing waits in a buffer: the next one may be the last.
+    /// Reports a step and flushes the output, since the process may not survive the next step.
     ///
     /// # Errors
-    /// Fails if standard output does.
-    pub fn end(&mut self, step: &str, ok: bool, error: Option<&str>) -> Result<()> {
-        let elapsed_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.since = Instant::now();
+    /// Fails if standard output cannot be written.
+    pub fn report(&mut self, step: &str, ok: bool, error: Option<&str>) -> Result<()> {
+        let elapsed_ms = u64::try_from(self.step_started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.step_started_at = Instant::now();
         self.out.emit(&Step { step: step.to_owned(), ok, elapsed_ms, error: error.map(str::to_owned) })?;
         self.out.flush()
     }

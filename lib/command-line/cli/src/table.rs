@@ -1,65 +1,69 @@
-//! Records as an aligned table, for eyes.
+//! Renders records as an aligned table, for `--format text`.
 
 use std::fmt::Write;
 
 use serde_json::Value;
 use unicode_width::UnicodeWidthStr;
 
-use crate::message::shown;
+use crate::message::strip_control_chars;
 
-/// Rows of one record type, waiting for their column widths.
+/// Rows of one record type, buffered so that column widths can be computed.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
-    head: Vec<String>,
+    header: Vec<String>,
     rows: Vec<Vec<String>>,
-    /// How wide a line may be.
-    columns: Option<usize>,
+    /// The maximum line width; `None` for no limit.
+    max_width: Option<usize>,
 }
 
-/// Rows that wait at most before they are printed.
-const BATCH: usize = 500;
+/// The maximum number of rows that are buffered before they are printed.
+const MAX_BUFFERED_ROWS: usize = 500;
 
 impl Table {
-    /// A table for a terminal of so many columns.
-    pub(crate) fn within(columns: Option<usize>) -> Self {
-        Self { columns, ..Self::default() }
+    /// Creates a table whose lines are at most `max_width` columns wide.
+    pub(crate) fn with_max_width(max_width: Option<usize>) -> Self {
+        Self { max_width, ..Self::default() }
     }
 
-    /// Adds a record; gives the finished text of the rows before it if it
-    /// is of another shape, or if many wait.
+    /// Adds a record. Returns the rendered earlier rows if the record has other fields or the buffer is full.
     pub(crate) fn push(&mut self, record: Value) -> String {
         let Value::Object(fields) = record else { return format!("{record}\n") };
-        let kept = fields.iter().filter(|(name, _)| *name != "record");
-        let (head, row): (Vec<_>, Vec<_>) =
-            kept.map(|(name, value)| (name.to_uppercase(), cell(value))).unzip();
-        let done = if head == self.head && self.rows.len() < BATCH { String::new() } else { self.finish() };
-        self.head = head;
+        let visible = fields.iter().filter(|(name, _)| *name != "record");
+        let (header, row): (Vec<_>, Vec<_>) =
+            visible.map(|(name, value)| (name.to_uppercase(), format_cell(value))).unzip();
+        let ready = if header == self.header && self.rows.len() < MAX_BUFFERED_ROWS {
+            String::new()
+        } else {
+            self.finish()
+        };
+        self.header = header;
         self.rows.push(row);
-        done
+        ready
     }
 
-    /// The text of all rows that wait. Columns that are empty throughout are left out, and what is
-    /// the same in every row is said once.
+    /// Renders the buffered rows. Omits empty columns, and prints a column with the same value in every row
+    /// once, above the table.
     pub(crate) fn finish(&mut self) -> String {
         let rows = std::mem::take(&mut self.rows);
         let Some(first) = rows.first() else { return String::new() };
-        let filled = (0..self.head.len()).filter(|&c| rows.iter().any(|row| row[c] != "-"));
-        let (same, columns): (Vec<_>, Vec<_>) =
+        let filled = (0..self.header.len()).filter(|&c| rows.iter().any(|row| row[c] != "-"));
+        let (constant, columns): (Vec<_>, Vec<_>) =
             filled.partition(|&c| rows.len() > 2 && rows.iter().all(|row| row[c] == first[c]));
-        // Equal rows are still rows.
-        let (same, columns) = if columns.is_empty() { (columns, same) } else { (same, columns) };
+        // If all rows are identical, print them as rows anyway.
+        let (constant, columns) = if columns.is_empty() { (columns, constant) } else { (constant, columns) };
         let mut text = String::new();
-        if !same.is_empty() {
-            let same: Vec<_> = same.iter().map(|&c| format!("{} {}", self.head[c], first[c])).collect();
-            let _ = writeln!(text, "all: {}\n", same.join(", "));
+        if !constant.is_empty() {
+            let constant: Vec<_> =
+                constant.iter().map(|&c| format!("{} {}", self.header[c], first[c])).collect();
+            let _ = writeln!(text, "all: {}\n", constant.join(", "));
         }
         let widest = |c: usize| rows.iter().map(|row| row[c].width()).max().unwrap_or_default();
-        let widths: Vec<_> = columns.iter().map(|&c| (c, widest(c).max(self.head[c].width()))).collect();
-        let line: usize = widths.iter().map(|(_, width)| width + 2).sum();
-        if self.columns.is_some_and(|columns| line > columns + 2) {
-            return text + &self.blocks(&rows, &columns);
+        let widths: Vec<_> = columns.iter().map(|&c| (c, widest(c).max(self.header[c].width()))).collect();
+        let line_width: usize = widths.iter().map(|(_, width)| width + 2).sum();
+        if self.max_width.is_some_and(|max_width| line_width > max_width + 2) {
+            return text + &self.render_vertical(&rows, &columns);
         }
-        for row in std::iter::once(&self.head).chain(&rows) {
+        for row in std::iter::once(&self.header).chain(&rows) {
             let mut line = String::new();
             for &(column, width) in &widths {
                 let gap = width - row[column].width() + 2;
@@ -70,18 +74,23 @@ impl Table {
         text
     }
 
-    /// Rows too wide for a line: a field a line.
-    fn blocks(&self, rows: &[Vec<String>], columns: &[usize]) -> String {
-        let widest = columns.iter().map(|&c| self.head[c].width()).max().unwrap_or_default() + 2;
-        let room = self.columns.unwrap_or(usize::MAX).saturating_sub(widest).max(20);
+    /// Renders rows that are too wide for the terminal with one field on each line.
+    fn render_vertical(&self, rows: &[Vec<String>], columns: &[usize]) -> String {
+        let label_width = columns.iter().map(|&c| self.header[c].width()).max().unwrap_or_default() + 2;
+        let value_width = self.max_width.unwrap_or(usize::MAX).saturating_sub(label_width).max(20);
         let block = |row: &Vec<String>| {
             let mut text = String::new();
             for &column in columns.iter().filter(|&&c| row[c] != "-") {
-                let value = wrapped(&row[column], room);
+                let value = wrap(&row[column], value_width);
                 let mut lines = value.lines();
-                let _ = writeln!(text, "{:widest$}{}", self.head[column], lines.next().unwrap_or_default());
+                let _ = writeln!(
+                    text,
+                    "{:label_width$}{}",
+                    self.header[column],
+                    lines.next().unwrap_or_default()
+                );
                 for line in lines {
-                    let _ = writeln!(text, "{:widest$}{line}", "");
+                    let _ = writeln!(text, "{:label_width$}{line}", "");
                 }
             }
             text
@@ -90,14 +99,14 @@ impl Table {
     }
 }
 
-/// A text in lines of at most so many columns, broken at blanks.
-pub(crate) fn wrapped(text: &str, columns: usize) -> String {
+/// Wraps text at spaces into lines of at most `columns` columns.
+pub(crate) fn wrap(text: &str, columns: usize) -> String {
     let mut lines = String::new();
     for line in text.lines() {
         let mut width = 0;
         for word in line.split(' ') {
-            let more = word.width();
-            if width > 0 && width + 1 + more > columns {
+            let word_width = word.width();
+            if width > 0 && width + 1 + word_width > columns {
                 lines.push('\n');
                 width = 0;
             } else if width > 0 {
@@ -105,29 +114,33 @@ pub(crate) fn wrapped(text: &str, columns: usize) -> String {
                 width += 1;
             }
             lines.push_str(word);
-            width += more;
+            width += word_width;
         }
         lines.push('\n');
     }
     lines
 }
 
-/// A text whose lines all begin so many blanks later.
-pub(crate) fn indented(text: &str, blanks: usize) -> String {
-    text.lines().map(|line| format!("{:blanks$}{line}\n", "")).collect()
+/// Indents every line by `spaces` spaces.
+pub(crate) fn indent(text: &str, spaces: usize) -> String {
+    text.lines().map(|line| format!("{:spaces$}{line}\n", "")).collect()
 }
 
-fn cell(value: &Value) -> String {
+fn format_cell(value: &Value) -> String {
     match value {
         Value::Null => "-".into(),
-        Value::String(text) => shown(text).replace('\n', "⏎"),
-        Value::Array(items) => match items.iter().map(cell).collect::<Vec<_>>().join(",") {
+        Value::String(text) => strip_control_chars(text).replace('\n', "⏎"),
+        Value::Array(items) => match items.iter().map(format_cell).collect::<Vec<_>>().join(",") {
             empty if empty.is_empty() => "-".into(),
             list => list,
         },
         Value::Object(fields) => {
-            let known = fields.iter().filter(|(_, value)| !value.is_null());
-            match known.map(|(name, value)| format!("{name}={}", cell(value))).collect::<Vec<_>>().join(" ") {
+            let non_null = fields.iter().filter(|(_, value)| !value.is_null());
+            match non_null
+                .map(|(name, value)| format!("{name}={}", format_cell(value)))
+                .collect::<Vec<_>>()
+                .join(" ")
+            {
                 empty if empty.is_empty() => "-".into(),
                 fields => fields,
             }
@@ -142,7 +155,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn columns_line_up_and_empty_ones_are_left_out() {
+    fn aligns_columns_and_omits_empty_ones() {
         let mut table = Table::default();
         table.push(json!({"record":"r","name":"a","note":null,"n":10}));
         table.push(json!({"record":"r","name":"lo\u{1b}ng","note":null,"n":2}));
@@ -155,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_the_same_in_every_row_is_said_once() {
+    fn prints_constant_columns_once() {
         let mut table = Table::default();
         table.push(json!({"record":"r","cluster":"lab","name":"東京"}));
         table.push(json!({"record":"r","cluster":"lab","name":"b"}));
@@ -164,8 +177,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_wide_for_the_terminal_takes_a_line_a_field() {
-        let mut table = Table::within(Some(30));
+    fn prints_wide_rows_with_one_field_per_line() {
+        let mut table = Table::with_max_width(Some(30));
         table.push(json!({"record":"r","name":"a","why":"one two three four five six"}));
         assert_eq!(table.finish(), "NAME  a\nWHY   one two three four five\n      six\n");
     }

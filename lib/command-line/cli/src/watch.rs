@@ -1,16 +1,16 @@
-//! Looking once, or again and again.
+//! Runs a check once, or repeatedly with `--every`.
 
 use std::sync::Arc;
-use std::time::{Duration as Span, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration as StdDuration, Instant, SystemTime, UNIX_EPOCH};
 
 use fault::FaultKind;
 use process::StopSignal;
 
-use crate::{Answer, Context, Duration, Error, Metrics, Out, Result};
+use crate::{Answer, Context, Duration, Error, MetricsArgs, Out, Result};
 
-/// The options of every command that looks at something: once, or on and on.
+/// The options of commands that run a check once or at an interval.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Watch {
+pub struct WatchArgs {
     /// Repeat at this interval [default: run once]
     #[arg(long, value_name = "TIME")]
     every: Option<Duration>,
@@ -18,56 +18,57 @@ pub struct Watch {
     #[arg(long, value_name = "TIME", default_value = "30s")]
     timeout: Duration,
     #[command(flatten)]
-    metrics: Metrics,
+    metrics: MetricsArgs,
 }
 
-/// One look: until when it has to be over, and who may end it before.
+/// The deadline and stop signal of one run, or of one repetition with `--every`.
 #[derive(Clone, Debug)]
-pub struct Look {
-    /// When the look has to be over.
+pub struct RunContext {
+    /// The time by which the work must be finished.
     pub deadline: Instant,
-    /// Tells that the end was asked for.
+    /// The signal that requests an early stop.
     pub stop: Arc<StopSignal>,
 }
 
-impl Look {
-    /// One that has to be over in so long, or when a signal comes.
+impl RunContext {
+    /// Creates a context that expires after `timeout`, and starts catching termination signals.
     ///
     /// # Errors
-    /// Fails if signals cannot be caught.
-    pub fn within(timeout: Span) -> Result<Self> {
-        let stop = StopSignal::on_signals().doing("catching signals")?;
+    /// Fails if the signal handlers cannot be installed.
+    pub fn with_timeout(timeout: StdDuration) -> Result<Self> {
+        let stop = StopSignal::on_signals().context("catching signals")?;
         Ok(Self { deadline: Instant::now() + timeout, stop: Arc::new(stop) })
     }
 }
 
-/// How the looks went, for [`Metrics`].
+/// The counts of checks and their outcomes, for [`MetricsArgs`].
 #[derive(Clone, Copy, Debug, Default)]
-struct Counts {
-    looks: u32,
-    unanswered: u32,
-    no: u32,
-    /// When somebody last answered: what grows old is a watcher that sees nothing.
-    answered: Option<SystemTime>,
+struct CheckCounts {
+    total: u32,
+    errors: u32,
+    negative: u32,
+    /// The time of the last check that got an answer. It goes stale if the target is unreachable.
+    last_answered_at: Option<SystemTime>,
 }
 
-impl Watch {
-    /// Looks, and answers what the look answered. With `--every` it goes on until a signal
-    /// comes or the reader leaves: then the answer is yes, and the records tell the rest. A
-    /// look that gets no answer (status 3) is told, and the next one is made all the same;
-    /// what cannot get better (status 2) ends the watch.
+impl WatchArgs {
+    /// Runs `check` once and returns its answer.
+    ///
+    /// With `--every`, repeats it until a signal arrives or standard output is closed, and then returns yes;
+    /// the records hold the results. A retryable error (status 3) is logged and the loop continues; a
+    /// permanent one (status 2) ends it.
     ///
     /// # Errors
-    /// That of the only look, or of one that no other try can mend.
-    pub fn run(&self, out: &mut Out, mut look: impl FnMut(&Look, &mut Out) -> Result) -> Result {
-        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
-        let mut counts = Counts::default();
+    /// Returns the error of the single check, or with `--every` the first permanent error.
+    pub fn run(&self, out: &mut Out, mut check: impl FnMut(&RunContext, &mut Out) -> Result) -> Result {
+        let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
+        let mut counts = CheckCounts::default();
         loop {
-            let began = Instant::now();
-            let one = Look { deadline: began + *self.timeout, stop: Arc::clone(&stop) };
-            let answer = look(&one, out);
-            counts.note(&answer);
-            self.tell(&counts)?;
+            let started_at = Instant::now();
+            let ctx = RunContext { deadline: started_at + *self.timeout, stop: Arc::clone(&stop) };
+            let answer = check(&ctx, out);
+            counts.record(&answer);
+            self.write_metrics(&counts)?;
             let Some(every) = self.every else { return answer };
             match answer {
                 _ if stop.is_requested() || out.is_closed() => return Ok(Answer::Yes),
@@ -76,45 +77,45 @@ impl Watch {
                 Ok(_) => {}
             }
             out.flush()?;
-            if stop.sleep(rest(*every, began.elapsed())) || out.is_closed() {
+            if stop.sleep(time_until_next_check(*every, started_at.elapsed())) || out.is_closed() {
                 return Ok(Answer::Yes);
             }
         }
     }
 
-    fn tell(&self, counts: &Counts) -> Result<()> {
-        let answered = counts.answered.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    fn write_metrics(&self, counts: &CheckCounts) -> Result<()> {
+        let answered_at = counts.last_answered_at.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         self.metrics.write(&[
-            ("bareplane_checks_total", "Checks made.", f64::from(counts.looks)),
-            ("bareplane_checks_unanswered_total", "Checks without an answer.", f64::from(counts.unanswered)),
-            ("bareplane_checks_failed_total", "Checks that failed.", f64::from(counts.no)),
+            ("bareplane_checks_total", "Checks made.", f64::from(counts.total)),
+            ("bareplane_checks_unanswered_total", "Checks without an answer.", f64::from(counts.errors)),
+            ("bareplane_checks_failed_total", "Checks that failed.", f64::from(counts.negative)),
             (
                 "bareplane_last_response_timestamp_seconds",
                 "Time of the last answered check.",
-                answered.unwrap_or_default().as_secs_f64(),
+                answered_at.unwrap_or_default().as_secs_f64(),
             ),
         ])
     }
 }
 
-impl Counts {
-    fn note(&mut self, answer: &std::result::Result<Answer, Error>) {
-        self.looks += 1;
+impl CheckCounts {
+    fn record(&mut self, answer: &std::result::Result<Answer, Error>) {
+        self.total += 1;
         match answer {
             Ok(answer) => {
-                self.no += u32::from(*answer == Answer::No);
-                self.answered = Some(SystemTime::now());
+                self.negative += u32::from(*answer == Answer::No);
+                self.last_answered_at = Some(SystemTime::now());
             }
-            Err(_) => self.unanswered += 1,
+            Err(_) => self.errors += 1,
         }
     }
 }
 
-/// What is left of the interval, a twentieth of it left to chance, so that a fleet of watchers
-/// does not ask all at once. A look that took longer is followed by the next at once.
-fn rest(every: Span, took: Span) -> Span {
-    let whole = every.mul_f64(0.9) + process::backoff_delay(every / 10, every / 10, 1);
-    whole.saturating_sub(took)
+/// Returns the rest of the interval, shortened by up to 5 % of jitter so that many watchers do not send
+/// requests together. It is zero if the check took longer than the interval.
+fn time_until_next_check(every: StdDuration, took: StdDuration) -> StdDuration {
+    let interval = every.mul_f64(0.9) + process::backoff_delay(every / 10, every / 10, 1);
+    interval.saturating_sub(took)
 }
 
 #[cfg(test)]
@@ -122,21 +123,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_interval_is_kept_whatever_a_look_takes() {
-        let second = Span::from_secs(1);
+    fn interval_includes_the_time_of_the_check() {
+        let second = StdDuration::from_secs(1);
         for _ in 0..50 {
-            let rest = rest(second, Span::from_millis(300));
-            assert!(rest >= Span::from_millis(650) && rest <= Span::from_millis(700), "{rest:?}");
+            let rest = time_until_next_check(second, StdDuration::from_millis(300));
+            assert!(
+                rest >= StdDuration::from_millis(650) && rest <= StdDuration::from_millis(700),
+                "{rest:?}"
+            );
         }
-        assert_eq!(rest(second, 2 * second), Span::ZERO);
+        assert_eq!(time_until_next_check(second, 2 * second), StdDuration::ZERO);
     }
 
     #[test]
-    fn only_what_was_answered_makes_the_watch_fresh() {
-        let mut counts = Counts::default();
-        counts.note(&Err(Error::unavailable("asking", "refused")));
-        assert!(counts.answered.is_none());
-        counts.note(&Ok(Answer::No));
-        assert!(counts.answered.is_some() && (counts.looks, counts.unanswered, counts.no) == (2, 1, 1));
+    fn only_an_answered_check_updates_the_timestamp() {
+        let mut counts = CheckCounts::default();
+        counts.record(&Err(Error::unavailable("asking", "refused")));
+        assert!(counts.last_answered_at.is_none());
+        counts.record(&Ok(Answer::No));
+        assert!(
+            counts.last_answered_at.is_some() && (counts.total, counts.errors, counts.negative) == (2, 1, 1)
+        );
     }
 }

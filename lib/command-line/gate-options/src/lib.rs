@@ -62,7 +62,7 @@ impl Junit {
         let text = junit::write(gate, &cases);
         let attributes = files::Attributes::mode(0o644);
         let written =
-            files::replace(file, text.as_bytes(), &attributes).doing(format!("writing {}", file.display()));
+            files::replace(file, text.as_bytes(), &attributes).context(format!("writing {}", file.display()));
         match (answer, written) {
             (Ok(Answer::Yes), Err(error)) => Err(error),
             // What the gate says matters more.
@@ -82,7 +82,7 @@ fn verdict(gate: &str, answer: &Result) -> TestCase {
         Ok(_) => Outcome::Failed(Cause::new("refused", format!("{gate} failed"), "")),
         Err(error) => {
             let messages: Vec<_> = error.messages().collect();
-            let hint = error.known_hint().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
+            let hint = error.hint_text().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
             let kind = if error.status() == 2 { "invalid" } else { "unavailable" };
             Outcome::Error(Cause::new(kind, &messages[0], messages.join("\n") + &hint))
         }

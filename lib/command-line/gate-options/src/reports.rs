@@ -67,7 +67,7 @@ impl Reports {
                         unread.files.push(name);
                         continue;
                     }
-                    parsed => parsed.doing(&doing),
+                    parsed => parsed.context(&doing),
                 },
                 Err(error) => Err(error),
             };

@@ -5,7 +5,7 @@
 //! may be tried again.
 //!
 //! ```no_run
-//! # fn look(server: &http_options::Server, look: &cli::Look) -> cli::Result<()> {
+//! # fn look(server: &http_options::Server, look: &cli::RunContext) -> cli::Result<()> {
 //! let site = server.site(look)?;
 //! let health: serde_json::Value = site.get("/health")?;
 //! # Ok(())
@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use cli::{Context, Duration, Look, Result, secret};
+use cli::{Context, Duration, Result, RunContext, read_secret};
 use fault::SecretRef;
 use http_client::{Client, Identity, Options, Token, Trust};
 
@@ -89,7 +89,7 @@ impl FromStr for Url {
     type Err = &'static str;
 
     fn from_str(text: &str) -> std::result::Result<Self, Self::Err> {
-        cli::server_url(text).map(Self)
+        cli::parse_server_url(text).map(Self)
     }
 }
 
@@ -139,7 +139,7 @@ impl Server {
     ///
     /// # Errors
     /// Fails if a secret or a certificate cannot be read.
-    pub fn site(&self, look: &Look) -> Result<Site> {
+    pub fn site(&self, look: &RunContext) -> Result<Site> {
         self.access.site(&self.url, look)
     }
 }
@@ -149,8 +149,8 @@ impl Access {
     ///
     /// # Errors
     /// As [`Server::site`].
-    pub fn site(&self, url: &Url, look: &Look) -> Result<Site> {
-        let client = Client::new(&self.options()?).doing(format!("asking {url}"))?.with_stop(&look.stop);
+    pub fn site(&self, url: &Url, look: &RunContext) -> Result<Site> {
+        let client = Client::new(&self.options()?).context(format!("asking {url}"))?.with_stop(&look.stop);
         Ok(Site {
             client,
             stop: Arc::clone(&look.stop),
@@ -177,7 +177,7 @@ impl Way {
     /// Fails if the password cannot be read.
     pub fn login(&self) -> Result<Option<(String, String)>> {
         let login = self.user.clone().zip(self.password.as_ref());
-        login.map(|(user, place)| Ok((user, secret(place)?))).transpose()
+        login.map(|(user, place)| Ok((user, read_secret(place)?))).transpose()
     }
 
     /// The token of `--token`; none without it.
@@ -185,7 +185,7 @@ impl Way {
     /// # Errors
     /// Fails if it cannot be read.
     pub fn token(&self) -> Result<Option<String>> {
-        self.token.as_ref().map(secret).transpose()
+        self.token.as_ref().map(read_secret).transpose()
     }
 
     /// What a client needs to know.
@@ -194,25 +194,25 @@ impl Way {
     /// Fails if a secret or a certificate cannot be read.
     pub fn options(&self) -> Result<Options> {
         let trust = match &self.ca_file {
-            Some(path) => Trust::ca_file(path).doing("reading the certificates of --ca-file")?,
+            Some(path) => Trust::ca_file(path).context("reading the certificates of --ca-file")?,
             None => Trust::System,
         };
         let identity = match (&self.cert_file, &self.key_file) {
             (Some(certificate), Some(key)) => {
-                Some(Identity::from_files(certificate, key).doing("reading the client certificate")?)
+                Some(Identity::from_files(certificate, key).context("reading the client certificate")?)
             }
             _ => None,
         };
         let token = match &self.token {
             // Tokens are renewed in place: the file is read again for every request.
             Some(SecretRef::File(path)) => Some(Token::File(path.into())),
-            Some(place) => Some(Token::Text(secret(place)?)),
+            Some(place) => Some(Token::Text(read_secret(place)?)),
             None => self.login()?.map(|(user, password)| Token::Login { user, password }),
         };
         let headers = self.headers.iter().map(|header| {
             let value = match &header.value {
                 Value::Text(text) => text.clone(),
-                Value::Secret(place) => secret(place)?,
+                Value::Secret(place) => read_secret(place)?,
             };
             Ok(http_client::Header { name: header.name.clone(), value })
         });

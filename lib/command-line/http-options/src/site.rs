@@ -92,7 +92,7 @@ impl Site {
         request: &Request,
         read: impl FnOnce(Response) -> http_client::Result<T>,
     ) -> Result<T> {
-        self.client.send(request, self.until()).and_then(read).doing(format!("asking {}", request.url()))
+        self.client.send(request, self.until()).and_then(read).context(format!("asking {}", request.url()))
     }
 
     /// Asks once for what may take long to come, as long as it comes on: `--request-timeout` bounds each
@@ -102,7 +102,7 @@ impl Site {
     /// As [`Site::get`].
     pub fn stream<T>(&self, path: &str, read: impl FnOnce(Response) -> http_client::Result<T>) -> Result<T> {
         let request = Request::get(&self.at(path)).stall_timeout(self.attempt);
-        self.client.send(&request, self.deadline).and_then(read).doing(format!("asking {}", request.url()))
+        self.client.send(&request, self.deadline).and_then(read).context(format!("asking {}", request.url()))
     }
 
     /// The same server, whose answers have to be over by then.
@@ -141,7 +141,7 @@ impl Site {
                 error.retry_after().unwrap_or_else(|| process::backoff_delay(PAUSES.0, PAUSES.1, tried));
             let late = pause >= self.deadline.saturating_duration_since(Instant::now());
             if tried >= self.tries || late || error.kind() == FaultKind::Invalid || self.stop.sleep(pause) {
-                return Err::<T, _>(error).doing(format!("asking {}", request.url())).map_err(hinted);
+                return Err::<T, _>(error).context(format!("asking {}", request.url())).map_err(hinted);
             }
         }
     }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use kafka::Connection;
 use pipeline::{Kafka, SecretRef};
 
-use cli::{Context, Duration, HostPort, Result, secret};
+use cli::{Context, Duration, HostPort, Result, read_secret};
 
 /// Where the brokers are. What is not given here is taken from the pipeline document, if there is one.
 #[derive(Clone, Debug, clap::Args)]
@@ -50,18 +50,18 @@ impl Brokers {
         let mut connection =
             Connection::new(brokers).timeout(self.timeout.map_or(PATIENCE, |timeout| PATIENCE.min(*timeout)));
         for (name, value) in document.iter().flat_map(|document| &document.config) {
-            connection = connection.set(name, value).doing(format!("reading kafka.config.{name}"))?;
+            connection = connection.set(name, value).context(format!("reading kafka.config.{name}"))?;
         }
         for text in &self.config {
             let doing = "reading --kafka-config";
             let (name, value) =
                 text.split_once('=').ok_or_else(|| cli::Error::invalid(doing, "not NAME=VALUE"))?;
-            connection = connection.set(name, value).doing(doing)?;
+            connection = connection.set(name, value).context(doing)?;
         }
         match self.security.as_ref().or_else(|| document.and_then(|document| document.security.as_ref())) {
             Some(place) => {
-                let text = secret(place)?;
-                connection.secrets(&text).doing(format!("reading the settings of {place}"))
+                let text = read_secret(place)?;
+                connection.secrets(&text).context(format!("reading the settings of {place}"))
             }
             None => Ok(connection),
         }

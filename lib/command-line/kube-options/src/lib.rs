@@ -33,10 +33,10 @@ impl Cluster {
     /// Fails if the kubeconfig is wrong, or there is none and this is no pod.
     pub fn client(&self) -> Result<Client> {
         let config = match &self.kubeconfig {
-            Some(path) => Config::load(path).doing("reading the kubeconfig")?,
+            Some(path) => Config::load(path).context("reading the kubeconfig")?,
             None => of_a_pod()?,
         };
-        Client::new(&config).doing("reading the kubeconfig")
+        Client::new(&config).context("reading the kubeconfig")
     }
 }
 
@@ -55,5 +55,5 @@ fn of_a_pod() -> Result<Config> {
         "clusters": [{"name": "pod", "cluster": {"server": format!("https://{host}:{port}"), "certificate-authority": "ca.crt"}}],
         "users": [{"name": "pod", "user": {"tokenFile": "token"}}],
     });
-    Config::parse(&config.to_string(), Path::new(ACCOUNT)).doing(doing)
+    Config::parse(&config.to_string(), Path::new(ACCOUNT)).context(doing)
 }

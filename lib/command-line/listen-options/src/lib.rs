@@ -36,7 +36,7 @@ impl Tls {
         let doing = format!("reading {}", certificate.display());
         let chain = certificates(certificate)?;
         let key_doing = format!("reading {}", key.display());
-        let key = files::read(key, PEM_BYTES).doing(&key_doing)?;
+        let key = files::read(key, PEM_BYTES).context(&key_doing)?;
         let key = PrivateKeyDer::from_pem_slice(&key).map_err(|_| Error::invalid(key_doing, "no PEM key"))?;
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
@@ -57,7 +57,7 @@ impl Tls {
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let doing = format!("reading {}", path.display());
-    let pem = files::read(path, PEM_BYTES).doing(&doing)?;
+    let pem = files::read(path, PEM_BYTES).context(&doing)?;
     let found: Vec<_> = CertificateDer::pem_slice_iter(&pem).filter_map(std::result::Result::ok).collect();
     if found.is_empty() { Err(Error::invalid(doing, "no certificate in PEM")) } else { Ok(found) }
 }

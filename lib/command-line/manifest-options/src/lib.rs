@@ -71,12 +71,12 @@ fn inside(folder: &Path) -> Result<Vec<Input>> {
     let doing = format!("reading {}", folder.display());
     let (mut found, mut waiting) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = waiting.pop() {
-        for entry in fs::read_dir(&folder).doing(&doing)? {
-            let entry = entry.doing(&doing)?;
+        for entry in fs::read_dir(&folder).context(&doing)? {
+            let entry = entry.context(&doing)?;
             let path = entry.path();
             let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
             // A link to a folder may lead back.
-            if entry.file_type().doing(&doing)?.is_dir() {
+            if entry.file_type().context(&doing)?.is_dir() {
                 waiting.push(path);
             } else if ["yaml", "yml", "json"].contains(&ending) && path.is_file() {
                 found.push(path);
@@ -160,7 +160,7 @@ pub fn apply(edited: &[Edited], out: &mut Out) -> Result {
 /// Fails if standard output does.
 pub fn report_refused(refused: &[Finding], out: &mut Out) -> Result {
     refused.iter().for_each(warn_of);
-    out.findings(refused)
+    out.emit_findings(refused)
 }
 
 /// Says what a finding says, for who would not see its record.
@@ -169,7 +169,7 @@ pub fn warn_of(finding: &Finding) {
     let line = finding.line.map(|line| format!(" line {line}")).unwrap_or_default();
     let message = format!("{file}{line}: {}", finding.why);
     match &finding.fix {
-        Some(fix) => cli::warn_hint(message, fix),
+        Some(fix) => cli::warn_with_hint(message, fix),
         None => cli::warn(message),
     }
 }
@@ -185,12 +185,12 @@ impl Edited<'_> {
             return Err(Error::invalid(doing, "standard input cannot be changed: give a file"));
         };
         // Behind a link the file itself is written.
-        let path = fs::canonicalize(file).doing(&doing)?;
-        if files::read(&path, LIMIT_BYTES).doing(&doing)? != self.text.content.as_bytes() {
+        let path = fs::canonicalize(file).context(&doing)?;
+        if files::read(&path, LIMIT_BYTES).context(&doing)? != self.text.content.as_bytes() {
             return Err(Error::unavailable(doing, "another program has changed it since it was read"));
         }
-        let attributes = files::Attributes::from_path(&path).doing(&doing)?;
-        files::replace(&path, self.after.as_bytes(), &attributes).doing(doing)
+        let attributes = files::Attributes::from_path(&path).context(&doing)?;
+        files::replace(&path, self.after.as_bytes(), &attributes).context(doing)
     }
 }
 

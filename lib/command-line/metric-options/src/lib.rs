@@ -7,7 +7,7 @@
 //! ```no_run
 //! # use metric_options::{Job, Reading, Shown, Targets, measure};
 //! # use monitoring_records::Metric;
-//! # fn look(targets: &Targets, shown: &Shown, look: &cli::Look, out: &mut cli::Out) -> cli::Result {
+//! # fn look(targets: &Targets, shown: &Shown, look: &cli::RunContext, out: &mut cli::Out) -> cli::Result {
 //! let machines = targets.all(|host| host.ip.map(|ip| ip.to_string()))?;
 //! let job = Job { source: "snmp", help: &[("uptime_seconds", "Time since the machine started.")] };
 //! measure(&job, &machines, targets.jobs, shown, look, out, |machine| {

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::{Instant, SystemTime};
 
-use cli::{Answer, Error, Look, Out, Result};
+use cli::{Answer, Error, Out, Result, RunContext};
 use fault::{FailureReason, FaultKind};
 use monitoring_records::{Metric, Scrape};
 
@@ -38,7 +38,7 @@ pub fn measure(
     targets: &[Target],
     jobs: u16,
     shown: &Shown,
-    look: &Look,
+    look: &RunContext,
     out: &mut Out,
     read: impl Fn(&Target) -> Reading + Sync,
 ) -> Result {
@@ -92,7 +92,7 @@ pub fn measure(
     Err(error(&last.0, &last.1))
 }
 
-fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Reading) -> Done {
+fn one(job: &Job, target: &Target, look: &RunContext, read: impl Fn(&Target) -> Reading) -> Done {
     let began = Instant::now();
     let mut reading = if look.stop.is_requested() {
         let failure = FailureReason::unavailable("interrupted", look.stop.reason());
@@ -111,7 +111,7 @@ fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Readin
     let heard = reading.missed.iter_mut().map(|missed| &mut missed.why);
     heard
         .chain(reading.failure.iter_mut().map(|failure| &mut failure.message))
-        .for_each(|why| *why = cli::plain(why));
+        .for_each(|why| *why = cli::normalize_message(why));
     reading.events.iter_mut().for_each(|event| event.target.clone_from(&target.name));
     let key = |metric: &Metric| (metric.labels.get("id").cloned(), metric.name.clone());
     reading.metrics.sort_by_cached_key(key);
@@ -134,7 +134,7 @@ fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Readin
 fn tell(target: &str, failure: &FailureReason) {
     let message = format!("asking {target}: {}", failure.message);
     match &failure.hint {
-        Some(hint) => cli::warn_hint(message, hint),
+        Some(hint) => cli::warn_with_hint(message, hint),
         None => cli::warn(message),
     }
 }

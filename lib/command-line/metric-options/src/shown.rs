@@ -45,7 +45,7 @@ impl Shown {
     pub fn skip_logs_on_page<G: Ord>(&self, groups: &mut BTreeSet<G>, logs: &G) {
         if self.is_page() && groups.remove(logs) {
             let hint = "read them in another run, with --groups logs --format json and without --out";
-            cli::warn_hint("log entries are not read: a page of metrics cannot hold them", hint);
+            cli::warn_with_hint("log entries are not read: a page of metrics cannot hold them", hint);
         }
     }
 
@@ -92,7 +92,7 @@ impl Shown {
         let text = page.finish();
         match &self.out {
             Some(file) => files::replace(file, text.as_bytes(), &files::Attributes::mode(0o644))
-                .doing(format!("writing {}", file.display())),
+                .context(format!("writing {}", file.display())),
             None => out.write(text.as_bytes()),
         }
     }

@@ -4,7 +4,7 @@ use file_transaction::{
     DesiredEntry, Error as Refusal, FileTree, InspectionReport, RevertedChange, TreeWriter,
 };
 
-use cli::{Answer, Context, Out, Result, Steps};
+use cli::{Answer, Context, Out, Result, StepReporter};
 use records::{Finding, Rule, Severity};
 
 /// Prints every finding: no if one fails or cannot be told.
@@ -20,14 +20,14 @@ pub fn check(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Resul
         }
         finding
     });
-    out.findings(findings.chain(unfinished(tree)?))
+    out.emit_findings(findings.chain(unfinished(tree)?))
 }
 
 /// Returns a finding if an interrupted run left a change half done.
 fn unfinished(tree: &FileTree) -> Result<Option<Finding>> {
     let rule = Rule::new("", "unfinished-change", Severity::High, "an apply or undo was interrupted")
         .fix("apply rolls it back and starts again");
-    let id = tree.unfinished().doing("reading the journals")?;
+    let id = tree.unfinished().context("reading the journals")?;
     let finding = id.map(|id| rule.pass_if(tree.target(), false).with_current(format!("journal {id}")));
     Ok(finding.map(|finding| Finding { tool: tree.tool().to_owned(), ..finding }))
 }
@@ -49,9 +49,9 @@ fn applied(tool: &str, words: &[String]) -> String {
 /// # Errors
 /// Fails if a file cannot be compared.
 pub fn plan(tree: &FileTree, wanted: &[DesiredEntry], out: &mut Out) -> Result {
-    let plan = tree.plan(wanted).doing("comparing")?;
+    let plan = tree.plan(wanted).context("comparing")?;
     plan.changes().try_for_each(|change| out.emit(change))?;
-    let answer = out.findings(unfinished(tree)?)?;
+    let answer = out.emit_findings(unfinished(tree)?)?;
     Ok(if plan.is_empty() { answer } else { Answer::No })
 }
 
@@ -62,7 +62,7 @@ pub fn plan(tree: &FileTree, wanted: &[DesiredEntry], out: &mut Out) -> Result {
 /// Fails if a file cannot be compared.
 pub fn plan_report(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Result {
     let planned = plan(tree, &report.desired, out)?;
-    Ok(if out.findings(report.unfixable_failures())? == Answer::Yes { planned } else { Answer::No })
+    Ok(if out.emit_findings(report.unfixable_failures())? == Answer::Yes { planned } else { Answer::No })
 }
 
 /// Takes back what a killed run left unfinished, before the files are looked
@@ -72,7 +72,7 @@ pub fn plan_report(tree: &FileTree, report: &InspectionReport, out: &mut Out) ->
 /// # Errors
 /// Fails if somebody else is at it, or a file cannot be written.
 pub fn recover(tree: &FileTree, out: &mut Out) -> Result<()> {
-    if tree.has_journals().doing("comparing")? { take_back(&mut open(tree)?, out) } else { Ok(()) }
+    if tree.has_journals().context("comparing")? { take_back(&mut open(tree)?, out) } else { Ok(()) }
 }
 
 /// Makes the files so, and prints each change made. What a killed run left
@@ -83,13 +83,13 @@ pub fn recover(tree: &FileTree, out: &mut Out) -> Result<()> {
 /// Fails if somebody else is at it, or a file cannot be written: then all
 /// are as they were.
 pub fn apply(tree: &FileTree, wanted: &[DesiredEntry], keep: usize, out: &mut Out) -> Result {
-    if !tree.has_journals().doing("comparing")? && tree.plan(wanted).doing("comparing")?.is_empty() {
+    if !tree.has_journals().context("comparing")? && tree.plan(wanted).context("comparing")?.is_empty() {
         return Ok(Answer::Yes);
     }
     let mut writer = open(tree)?;
     take_back(&mut writer, out)?;
-    let plan = tree.plan(wanted).doing("comparing")?;
-    writer.apply(&plan, keep).doing("writing")?;
+    let plan = tree.plan(wanted).context("comparing")?;
+    writer.apply(&plan, keep).context("writing")?;
     plan.changes().try_for_each(|change| out.emit(change))?;
     Ok(Answer::Yes)
 }
@@ -107,28 +107,28 @@ pub fn undo(tree: &FileTree, id: Option<u64>, out: &mut Out) -> Result {
     match writer.undo(id) {
         Err(refusal @ Refusal::ChangedSince(_)) => {
             cli::warn(format!("undoing: {refusal}"));
-            Steps::new(out).failed("undo", "changed-since")?;
+            StepReporter::new(out).failed("undo", "changed-since")?;
             Ok(Answer::No)
         }
         Err(Refusal::OtherHost(host)) => {
             let hint = format!("if this is the same host, add --host {}", quoting::shell_word(&host));
-            cli::warn_hint(format!("undoing: {}", Refusal::OtherHost(host)), hint);
-            Steps::new(out).failed("undo", "other-target")?;
+            cli::warn_with_hint(format!("undoing: {}", Refusal::OtherHost(host)), hint);
+            StepReporter::new(out).failed("undo", "other-target")?;
             Ok(Answer::No)
         }
         taken => {
-            tell(taken.doing("undoing")?.as_ref(), out)?;
+            tell(taken.context("undoing")?.as_ref(), out)?;
             Ok(Answer::Yes)
         }
     }
 }
 
 fn open(tree: &FileTree) -> Result<TreeWriter> {
-    tree.open().doing("taking the lock")
+    tree.open().context("taking the lock")
 }
 
 fn take_back(writer: &mut TreeWriter, out: &mut Out) -> Result<()> {
-    for taken in writer.recover().doing("undoing an unfinished change")? {
+    for taken in writer.recover().context("undoing an unfinished change")? {
         cli::warn(format!("change {} was left unfinished: undone", taken.id));
         tell(Some(&taken), out)?;
     }

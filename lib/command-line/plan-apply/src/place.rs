@@ -79,7 +79,7 @@ impl Place {
         }
         let path = self.path(Path::new("/etc/hostname"))?;
         let text = files::read(&path, NAME_BYTES)
-            .doing("looking for the hostname")
+            .context("looking for the hostname")
             .map_err(|error| error.hint(hint))?;
         let text = String::from_utf8_lossy(&text);
         let name = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
@@ -108,7 +108,7 @@ impl Place {
     /// # Errors
     /// Fails if the root cannot be opened.
     pub fn tree(&self, tool: &str, host: &str) -> Result<FileTree> {
-        let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
+        let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let tree = FileTree::new(root, tool, host);
         let tree = if self.host.is_some() { tree.explicit_target() } else { tree };
         Ok(match &self.journal {
@@ -122,7 +122,7 @@ impl Place {
     /// # Errors
     /// Fails if its links go round in circles.
     pub fn path(&self, path: &Path) -> Result<PathBuf> {
-        files::resolve_in_root(&self.root, path).doing(format!("reading {}", path.display()))
+        files::resolve_in_root(&self.root, path).context(format!("reading {}", path.display()))
     }
 }
 
@@ -157,14 +157,14 @@ mod tests {
         let (_dir, place) = tree("debian\n");
         let error = place.host_of(&platform).unwrap_err();
         assert_eq!(error.status(), 2);
-        assert!(error.known_hint().unwrap().contains("lb1, lb2, cp1"), "{error:?}");
+        assert!(error.hint_text().unwrap().contains("lb1, lb2, cp1"), "{error:?}");
     }
 
     #[test]
     fn a_tree_without_a_name_asks_for_one() {
         for name in ["", "\n# nothing\n"] {
             let (_dir, place) = tree(name);
-            assert_eq!(place.host().unwrap_err().known_hint(), Some("choose it with --host"));
+            assert_eq!(place.host().unwrap_err().hint_text(), Some("choose it with --host"));
         }
     }
 }

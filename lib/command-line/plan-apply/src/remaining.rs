@@ -9,7 +9,7 @@ use records::{Finding, Status};
 /// # Errors
 /// Fails if standard output does.
 pub fn report_remaining(fixed: usize, remaining: &[Finding], out: &mut Out) -> Result {
-    let answer = out.findings(remaining)?;
+    let answer = out.emit_findings(remaining)?;
     match remaining.iter().filter(|finding| finding.is_failing()).count() {
         0 => {}
         1 => cli::warn(format!("{fixed} fixed, 1 needs you")),

@@ -1,6 +1,6 @@
 //! The verbs of a command that keeps what a server has as a document says.
 
-use cli::{Duration, Input, Look, Out, Result};
+use cli::{Duration, Input, Out, Result, RunContext};
 
 use crate::objects::{self, Journal, Objects, Wanted};
 
@@ -74,10 +74,10 @@ impl<S: clap::Args> Verb<S> {
         &self,
         tool: &'static str,
         out: &mut Out,
-        open: impl FnOnce(&S, &Look) -> Result<O>,
+        open: impl FnOnce(&S, &RunContext) -> Result<O>,
         read: impl FnOnce(&Input) -> Result<Vec<Wanted>>,
     ) -> Result {
-        let open = |site: &Site<S>| open(&site.options, &Look::within(*site.timeout)?);
+        let open = |site: &Site<S>| open(&site.options, &RunContext::with_timeout(*site.timeout)?);
         match self {
             Self::Check(job) => {
                 let wanted = read(&job.document.file)?;

@@ -10,7 +10,7 @@ use std::time::{Duration as Span, Instant};
 use fault::{Fault, SecretRef};
 use registry::login::{Login, Logins, RegistryConfig};
 
-use cli::{Context, Duration, Error, Result, secret};
+use cli::{Context, Duration, Error, Result, read_secret};
 
 /// Far above any file of logins or certificates.
 const FILE_BYTES: u64 = 4 << 20;
@@ -73,11 +73,11 @@ impl Registries {
     pub fn access(&self) -> Result<RegistryConfig> {
         let mut logins = Logins::default();
         for Named { user, registry, password } in &self.login {
-            logins.add(registry, Login::Password { user: user.clone(), password: secret(password)? });
+            logins.add(registry, Login::Password { user: user.clone(), password: read_secret(password)? });
         }
         self.configs(&mut logins)?;
         let read =
-            |path: &PathBuf| files::read(path, FILE_BYTES).doing("reading the certificates of --ca-file");
+            |path: &PathBuf| files::read(path, FILE_BYTES).context("reading the certificates of --ca-file");
         let timeout = (*self.timeout).min(Span::from_hours(24 * 365));
         Ok(RegistryConfig {
             logins,
@@ -96,11 +96,11 @@ impl Registries {
         // As GitLab hands it to its jobs: the text itself.
         let text = set("DOCKER_AUTH_CONFIG").filter(|_| self.auth_file.is_none());
         if let Some(text) = text {
-            logins.add_config(text.as_encoded_bytes()).doing("reading $DOCKER_AUTH_CONFIG")?;
+            logins.add_config(text.as_encoded_bytes()).context("reading $DOCKER_AUTH_CONFIG")?;
         }
         let mut read = |path: &Path| {
             let doing = format!("reading {}", path.display());
-            logins.add_config(&files::read(path, FILE_BYTES).doing(&doing)?).doing(&doing)
+            logins.add_config(&files::read(path, FILE_BYTES).context(&doing)?).context(&doing)
         };
         if let Some(path) = self.auth_file.clone().or_else(|| set("REGISTRY_AUTH_FILE").map(PathBuf::from)) {
             return read(&path);
@@ -114,7 +114,7 @@ impl Registries {
 
 /// What went wrong with a registry, whose word for it is `word`. Who is `denied` is told what helps.
 pub fn refused(doing: impl Display, word: &str, error: impl Fault) -> Error {
-    let Err(told) = Err::<Infallible, _>(error).doing(doing);
+    let Err(told) = Err::<Infallible, _>(error).context(doing);
     if word == "denied" {
         told.hint(
             "use --login USER@HOST=env:NAME, or run `docker login`, `podman login` or `skopeo login` first",
@@ -132,7 +132,7 @@ mod tests {
     fn who_is_not_let_in_is_told_what_helps() {
         let told = |word| refused("asking for app", word, std::io::Error::other("answered 401"));
         assert_eq!(told("denied").to_string(), "asking for app: answered 401");
-        assert!(told("denied").known_hint().is_some() && told("remote").known_hint().is_none());
+        assert!(told("denied").hint_text().is_some() && told("remote").hint_text().is_none());
     }
 
     #[test]

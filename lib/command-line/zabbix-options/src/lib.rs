@@ -24,12 +24,12 @@ pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>
     };
     // How it is told differs between versions: the API does it itself.
     let options = http_client::Options { token: None, ..access.options()? };
-    let client = http_client::Client::new(&options).doing(&doing)?.with_stop(stop);
+    let client = http_client::Client::new(&options).context(&doing)?.with_stop(stop);
     let patience = RetryPolicy {
         request_timeout: *access.request_timeout,
         max_attempts: access.tries,
         deadline,
         stop: Arc::clone(stop),
     };
-    Api::open(client, url, login, patience).doing(doing)
+    Api::open(client, url, login, patience).context(doing)
 }

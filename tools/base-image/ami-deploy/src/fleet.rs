@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use aws_options::{Account, Site};
-use cli::{Error, Look};
+use cli::{Error, RunContext};
 use plan_apply::{Objects, Refused, Target, Wanted};
 use serde_json::{Value, json};
 
@@ -29,7 +29,7 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    pub(crate) fn new(account: &Account, look: &Look, is_undo: bool) -> cli::Result<Self> {
+    pub(crate) fn new(account: &Account, look: &RunContext, is_undo: bool) -> cli::Result<Self> {
         let (ec2, autoscaling) = (account.site(aws::EC2, look)?, account.site(aws::AUTOSCALING, look)?);
         Ok(Self { ec2, autoscaling, is_undo, templates: BTreeMap::new(), group_templates: BTreeMap::new() })
     }

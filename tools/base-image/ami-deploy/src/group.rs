@@ -143,7 +143,7 @@ fn override_templates(policy: &Value) -> impl Iterator<Item = &Value> {
 
 /// Parses the response to `DescribeAutoScalingGroups`, and rejects a group without exactly one template.
 fn parse_group(response: Value, doing: &str) -> cli::Result<Group> {
-    let response: DescribeGroupsResponse = aws::parse_response(DESCRIBE_GROUPS, response).doing(doing)?;
+    let response: DescribeGroupsResponse = aws::parse_response(DESCRIBE_GROUPS, response).context(doing)?;
     let mut group = response.groups.into_iter().next().ok_or_else(|| Error::invalid(doing, "none found"))?;
     // Replaced instances stay in the list while their lifecycle hooks run.
     group.instances.retain(|instance| !instance.lifecycle_state.starts_with("Terminat"));
@@ -151,7 +151,7 @@ fn parse_group(response: Value, doing: &str) -> cli::Result<Group> {
     let template = match &policy {
         Some(policy) => {
             let specification = policy["LaunchTemplate"]["LaunchTemplateSpecification"].clone();
-            aws::parse_response(DESCRIBE_GROUPS, specification).doing(doing)?
+            aws::parse_response(DESCRIBE_GROUPS, specification).context(doing)?
         }
         None => group.launch_template,
     };
@@ -180,7 +180,7 @@ impl Fleet {
     pub(crate) fn group(&mut self, name: &str) -> cli::Result<Group> {
         let doing = format!("looking for the group {name}");
         let request = json!({"AutoScalingGroupNames": [name]});
-        parse_group(self.autoscaling.call(DESCRIBE_GROUPS, &request).doing(&doing)?, &doing)
+        parse_group(self.autoscaling.call(DESCRIBE_GROUPS, &request).context(&doing)?, &doing)
     }
 
     /// Fetches the template version from which a group launches instances.
@@ -215,8 +215,8 @@ impl Fleet {
         let items = self
             .ec2
             .pages(OPERATION, &json!({"InstanceId": instance_ids}), "reservationSet")
-            .doing(&doing)?;
-        let reservations: Vec<Reservation> = aws::parse_response(OPERATION, items).doing(&doing)?;
+            .context(&doing)?;
+        let reservations: Vec<Reservation> = aws::parse_response(OPERATION, items).context(&doing)?;
         for instance in reservations.into_iter().flat_map(|reservation| reservation.instances) {
             *counts.entry(instance.image_id).or_default() += 1;
         }
@@ -259,7 +259,7 @@ impl Fleet {
                 request["LaunchTemplate"] = json!({"LaunchTemplateId": group.template.id, "Version": number});
             }
         }
-        self.autoscaling.call("UpdateAutoScalingGroup", &request).doing(doing).map(drop)
+        self.autoscaling.call("UpdateAutoScalingGroup", &request).context(doing).map(drop)
     }
 }
 

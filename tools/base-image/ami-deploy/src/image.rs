@@ -96,7 +96,7 @@ pub(crate) fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Ima
     match response.and_then(|response| aws::parse_response(OPERATION, response)) {
         Ok(DescribeImagesResponse { images }) => Ok(images.into_iter().next()),
         Err(refusal) if refusal.code.ends_with("NotFound") => Ok(None),
-        Err(refusal) => Err(refusal).doing(format!("looking for {image}")),
+        Err(refusal) => Err(refusal).context(format!("looking for {image}")),
     }
 }
 
@@ -104,7 +104,7 @@ pub(crate) fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Ima
 fn architectures(fleet: &mut Fleet, data: &Value) -> cli::Result<Vec<String>> {
     if let Some(kind) = data["instanceType"].as_str() {
         let asked = json!({"InstanceType": [kind]});
-        let answer = fleet.ec2.call("DescribeInstanceTypes", &asked).doing(format!("asking for {kind}"))?;
+        let answer = fleet.ec2.call("DescribeInstanceTypes", &asked).context(format!("asking for {kind}"))?;
         let all = answer["instanceTypeSet"][0]["processorInfo"]["supportedArchitectures"].as_array();
         let all: Vec<_> = all.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect();
         if !all.is_empty() {

@@ -50,7 +50,7 @@ use std::process::ExitCode;
 use aws_change::Adopt;
 use aws_options::Account;
 use clap::{Args as Group, Parser, Subcommand};
-use cli::{Answer, Duration, Error, Look, Out};
+use cli::{Answer, Duration, Error, Out, RunContext};
 use plan_apply::objects::{self, Journal};
 use records::{Finding, Rule, Severity};
 
@@ -139,7 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl Site {
     fn fleet(&self, undoes: bool) -> cli::Result<Fleet> {
-        Fleet::new(&self.account, &Look::within(*self.timeout)?, undoes)
+        Fleet::new(&self.account, &RunContext::with_timeout(*self.timeout)?, undoes)
     }
 }
 
@@ -156,7 +156,7 @@ impl Job {
             findings.extend(self.check_owners(&mut fleet)?);
         }
         findings.extend(image::judge(&mut fleet, &self.image, &self.template)?);
-        if findings.is_empty() { go_on(&mut fleet, out) } else { out.findings(findings) }
+        if findings.is_empty() { go_on(&mut fleet, out) } else { out.emit_findings(findings) }
     }
 
     /// No other tool manages a template or group that would change: its next run would revert the image.
@@ -206,7 +206,7 @@ impl Job {
                 && group.blocking_instances > 0
                 && fleet.instances_by_image(name)?.keys().any(|it| *it != self.image)
             {
-                cli::warn_hint(
+                cli::warn_with_hint(
                     format!(
                         "{name}: machines protected from scale-in, or in standby: {}",
                         group.blocking_instances
@@ -253,6 +253,6 @@ fn status(job: &Job, out: &mut Out) -> cli::Result {
             .with_current(format!("{new} of {all} run {}{refresh}", job.image));
         findings.push(finding);
     }
-    let machines = out.findings(findings)?;
+    let machines = out.emit_findings(findings)?;
     Ok(if told == Answer::Yes { machines } else { told })
 }

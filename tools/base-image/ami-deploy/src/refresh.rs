@@ -61,8 +61,8 @@ impl Fleet {
         const OPERATION: &str = "DescribeInstanceRefreshes";
         let doing = format!("looking at the refresh of {name}");
         let request = json!({"AutoScalingGroupName": name, "MaxRecords": 1});
-        let response = self.autoscaling.call(OPERATION, &request).doing(&doing)?;
-        let response: DescribeRefreshesResponse = aws::parse_response(OPERATION, response).doing(&doing)?;
+        let response = self.autoscaling.call(OPERATION, &request).context(&doing)?;
+        let response: DescribeRefreshesResponse = aws::parse_response(OPERATION, response).context(&doing)?;
         Ok(response.refreshes.into_iter().next())
     }
 
@@ -73,7 +73,7 @@ impl Fleet {
             if !refresh.runs() {
                 return Ok(Some(refresh));
             }
-            cli::note(format!("{name}: {refresh}"));
+            cli::verbose(format!("{name}: {refresh}"));
             let pause = PAUSES.0.saturating_mul(looks).min(PAUSES.1);
             if !self.autoscaling.wait(pause) {
                 let hint =
@@ -94,7 +94,7 @@ impl Fleet {
         let asked = json!({"AutoScalingGroupName": name});
         if self.newest_refresh(name)?.is_some_and(|refresh| refresh.runs()) {
             if self.is_undo {
-                self.autoscaling.call("CancelInstanceRefresh", &asked).doing(&doing)?;
+                self.autoscaling.call("CancelInstanceRefresh", &asked).context(&doing)?;
             }
             let ended = self.follow(name)?;
             // It may have begun before the template changed.
@@ -104,7 +104,7 @@ impl Fleet {
         }
         let mut asked = asked;
         asked["Preferences"] = json!({"SkipMatching": true});
-        self.autoscaling.call_once("StartInstanceRefresh", &asked).doing(&doing)?;
+        self.autoscaling.call_once("StartInstanceRefresh", &asked).context(&doing)?;
         Ok(self.follow(name)?.and_then(|refresh| refresh.failure(name)))
     }
 }

@@ -121,8 +121,8 @@ impl Fleet {
         };
         let doing = format!("looking for the launch template {key}");
         let request = json!({field: key, "LaunchTemplateVersion": [version]});
-        let items = self.ec2.pages(OPERATION, &request, "launchTemplateVersionSet").doing(&doing)?;
-        let versions: Vec<LaunchTemplateVersion> = aws::parse_response(OPERATION, items).doing(&doing)?;
+        let items = self.ec2.pages(OPERATION, &request, "launchTemplateVersionSet").context(&doing)?;
+        let versions: Vec<LaunchTemplateVersion> = aws::parse_response(OPERATION, items).context(&doing)?;
         versions.into_iter().next().ok_or_else(|| Error::invalid(doing, "none found"))
     }
 
@@ -160,9 +160,9 @@ impl Fleet {
             "VersionDescription": source.copy_description(image),
             "LaunchTemplateData": data,
         });
-        let response = self.ec2.call_once(OPERATION, &request).doing(doing)?;
+        let response = self.ec2.call_once(OPERATION, &request).context(doing)?;
         let created: CreatedVersion =
-            aws::parse_field(OPERATION, response, "launchTemplateVersion").doing(doing)?;
+            aws::parse_field(OPERATION, response, "launchTemplateVersion").context(doing)?;
         Ok(created.version_number)
     }
 
@@ -185,7 +185,7 @@ impl Fleet {
             }
         };
         let request = json!({"LaunchTemplateName": name, "SetDefaultVersion": number});
-        self.ec2.call("ModifyLaunchTemplate", &request).doing(doing).map(drop)
+        self.ec2.call("ModifyLaunchTemplate", &request).context(doing).map(drop)
     }
 }
 

@@ -78,7 +78,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let registries = Registries::new(args.registries.access()?).doing("reading arguments")?;
+    let registries = Registries::new(args.registries.access()?).context("reading arguments")?;
     let mut look = Look {
         registries: &registries,
         base: args.base.as_ref(),
@@ -112,8 +112,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Says what went wrong with one image; the others go on.
 fn tell(error: &Error) {
-    match error.known_hint() {
-        Some(hint) => cli::warn_hint(error.to_string(), hint),
+    match error.hint_text() {
+        Some(hint) => cli::warn_with_hint(error.to_string(), hint),
         None => cli::warn(error.to_string()),
     }
 }

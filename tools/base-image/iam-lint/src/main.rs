@@ -165,7 +165,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     findings.retain(|finding| !args.skip.contains(&finding.check));
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
     cases.extend(findings.iter().map(TestCase::from));
-    let answer = out.findings(&findings)?;
+    let answer = out.emit_findings(&findings)?;
     if let Some(trail) = trail.filter(|_| args.minimal) {
         for Source { name, found } in &sources {
             let smaller = found.policies.iter().filter_map(|policy| usage::smaller(policy, name, &trail));

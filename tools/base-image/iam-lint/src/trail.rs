@@ -97,11 +97,11 @@ impl Trail {
         let mut trail = Self::default();
         for path in paths {
             let mut files = Vec::new();
-            below(path, &mut files).doing(format!("reading {}", path.display()))?;
+            below(path, &mut files).context(format!("reading {}", path.display()))?;
             for file in files {
                 let input = if file == Path::new("-") { Input::Stdin } else { Input::File(file) };
                 let doing = format!("reading {input}");
-                let text = BufReader::new(InputReader::records(input.open().doing(&doing)?));
+                let text = BufReader::new(InputReader::records(input.open().context(&doing)?));
                 trail.take(text, by, catalogue).invalid(&doing)?;
             }
         }

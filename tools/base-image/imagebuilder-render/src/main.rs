@@ -84,7 +84,7 @@ use std::process::ExitCode;
 use aws_change::Adopt;
 use aws_options::Account;
 use clap::Parser;
-use cli::{Answer, Input, Look, Out};
+use cli::{Answer, Input, Out, RunContext};
 use plan_apply::{Verb, Wanted};
 
 use crate::request::AccountRegion;
@@ -120,7 +120,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     // The document says where its things have to be, and is read first.
     let document = RefCell::new(None::<(Vec<Wanted>, AccountRegion)>);
-    let open = |options: &Options, look: &Look| {
+    let open = |options: &Options, look: &RunContext| {
         let (wanted, place) = document.take().unzip();
         let mut store = Store::new(options.account.site(aws::IMAGEBUILDER, look)?, place);
         store.check_location()?;
@@ -137,7 +137,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn read(input: &Input) -> cli::Result<(Vec<Wanted>, AccountRegion)> {
-    let image = input.document(document::parse)?;
+    let image = input.parse_document(document::parse)?;
     let folder = match input {
         Input::File(path) => path.parent().unwrap_or(Path::new("")),
         Input::Stdin => Path::new(""),

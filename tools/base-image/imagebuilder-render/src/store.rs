@@ -55,11 +55,11 @@ impl Store {
         // First, while the old claims still name them.
         let dropped = dropped_tags(&live, &wanted);
         if !dropped.is_empty() {
-            self.site.call(&format!("DELETE {path}"), &json!({"tagKeys": dropped})).doing(&doing)?;
+            self.site.call(&format!("DELETE {path}"), &json!({"tagKeys": dropped})).context(&doing)?;
         }
         wanted.retain(|key, value| live.get(key) != Some(value));
         if !wanted.is_empty() {
-            self.site.call(&format!("POST {path}"), &json!({"tags": wanted})).doing(&doing)?;
+            self.site.call(&format!("POST {path}"), &json!({"tags": wanted})).context(&doing)?;
         }
         Ok(())
     }
@@ -76,7 +76,7 @@ impl Store {
                     if is_propagation_delay(&refusal)
                         && tries.next().is_some()
                         && self.site.wait(Duration::from_secs(1)) => {}
-                answer => return answer.doing(doing),
+                answer => return answer.context(doing),
             }
         }
     }
@@ -101,7 +101,7 @@ impl Store {
         let operation = format!("Create{}", kind.api_name);
         let response = self.send(&format!("PUT /{operation}"), request, reference)?;
         let arn: String =
-            aws::parse_field(&operation, response, kind.arn_field).doing(format!("making {reference}"))?;
+            aws::parse_field(&operation, response, kind.arn_field).context(format!("making {reference}"))?;
         self.check_arn(&arn)?;
         if let Some(hash) = hash {
             self.versions(kind, name)?.insert(0, Version { number, arn, hash: Some(hash.to_owned()) });
@@ -195,7 +195,7 @@ impl Objects for Store {
             arn += "/1";
         }
         match self.site.call(&format!("DELETE /Delete{}", kind.api_name), &json!({kind.arn_field: arn})) {
-            Err(refusal) if !is_not_found(&refusal) => Err(refusal).doing(format!("removing {reference}")),
+            Err(refusal) if !is_not_found(&refusal) => Err(refusal).context(format!("removing {reference}")),
             _ => {
                 self.versions.remove(&format!("{}/{name}", kind.prefix));
                 self.arns.remove(reference);

@@ -5,8 +5,8 @@
 
 use std::path::Path;
 
-use plan_apply::Wanted;
 use cli::{Context, Error};
+use plan_apply::Wanted;
 use serde_json::{Map, Value, json};
 
 use crate::component::{self, CHARACTERS};
@@ -83,7 +83,7 @@ fn content(own: &Own, folder: &Path) -> cli::Result<Value> {
     let read = |name: &String| {
         let path = folder.join(name);
         let doing = format!("reading {}", path.display());
-        let text = files::read(&path, SCRIPT_BYTES).doing(&doing)?;
+        let text = files::read(&path, SCRIPT_BYTES).context(&doing)?;
         String::from_utf8(text).invalid(doing)
     };
     let data = match &own.source {
@@ -162,6 +162,6 @@ mod tests {
         std::fs::write(folder.path().join("x"), "é".repeat(CHARACTERS)).unwrap();
         assert!(content(&own, folder.path()).is_ok());
         std::fs::write(folder.path().join("x"), "é".repeat(CHARACTERS + 1)).unwrap();
-        assert!(content(&own, folder.path()).unwrap_err().known_hint().unwrap().contains("s3://"));
+        assert!(content(&own, folder.path()).unwrap_err().hint_text().unwrap().contains("s3://"));
     }
 }

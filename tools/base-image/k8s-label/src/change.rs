@@ -72,7 +72,7 @@ pub(crate) fn relabel(
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
-                set(&mut editor, &place, &labels, &annotations).doing(&doing)?;
+                set(&mut editor, &place, &labels, &annotations).context(&doing)?;
                 // The pods of others stay as they are until they end.
                 if place.is_template && ["Deployment", "DaemonSet", "StatefulSet"].contains(&object.kind) {
                     made.restarted.push(object.display_name());
@@ -81,7 +81,7 @@ pub(crate) fn relabel(
         }
     }
     if !editor.is_empty() {
-        made.body = editor.finish().doing(doing)?;
+        made.body = editor.finish().context(doing)?;
     }
     Ok(made)
 }

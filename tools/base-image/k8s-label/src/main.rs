@@ -158,7 +158,7 @@ fn run(args: &Args, out: &mut Out) -> Result {
             }
             judged(&findings)?;
             cases.extend(findings.iter().map(Into::into));
-            out.findings(&findings)
+            out.emit_findings(&findings)
         }),
         Verb::Plan(job) => job.run(out, manifest_options::plan),
         Verb::Apply(job) => job.run(out, manifest_options::apply),
@@ -180,7 +180,7 @@ impl Sight {
             (Err(_), Some(line)) => {
                 return Ok(Self { findings: vec![judge::unread(name, line)], ..Self::default() });
             }
-            (Err(error), None) => return Err(error).doing(format!("reading {name}")),
+            (Err(error), None) => return Err(error).context(format!("reading {name}")),
         };
         let (mut sight, mut is_any) = (Self::default(), false);
         for document in &stream.documents {

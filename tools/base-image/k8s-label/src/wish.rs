@@ -87,9 +87,9 @@ impl Wish {
     fn image(&self, place: &ImageLocation) -> Result<Wanted> {
         let doing = format!("reading {place}");
         let image = if registry::parse_reference(place).is_none() {
-            place.open_image(None).doing(&doing)?
+            place.open_image(None).context(&doing)?
         } else {
-            let registries = Registries::new(self.registries.access()?).doing("reading arguments")?;
+            let registries = Registries::new(self.registries.access()?).context("reading arguments")?;
             let found = registries.image(place, None);
             found.map_err(|error| registry_options::refused(&doing, error.code(), error))?
         };

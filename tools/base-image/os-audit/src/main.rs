@@ -95,7 +95,7 @@ use std::process::ExitCode;
 
 use base_image_records::{Audit, AuditFinding};
 use clap::Parser;
-use cli::{Answer, Context, Error, Input, Moment, Out};
+use cli::{Answer, ClockArgs, Context, Error, Input, Out};
 use gate_options::{Junit, TestCase};
 use hardening::Files;
 use oci::ImageLocation;
@@ -126,7 +126,7 @@ struct Args {
     #[arg(long, value_name = "RULE", value_delimiter = ',')]
     skip: Vec<String>,
     #[command(flatten)]
-    moment: Moment,
+    moment: ClockArgs,
     #[command(flatten)]
     junit: Junit,
 }
@@ -170,7 +170,7 @@ fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
         rules::parse(rules::OWN).map_err(|problems| Error::invalid_all("reading the rules", problems))?;
     rules.extend(rules::of_nodes());
     for input in &args.rules {
-        for rule in input.document(rules::parse)? {
+        for rule in input.parse_document(rules::parse)? {
             match rules.iter_mut().find(|known| known.id == rule.id) {
                 Some(known) => *known = rule,
                 None => rules.push(rule),
@@ -190,12 +190,12 @@ fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
 fn system(args: &Args) -> cli::Result<(String, System)> {
     if let Some(place) = &args.image {
         let doing = format!("reading {place}");
-        let image = place.open_image(None).doing(&doing)?;
-        return Ok((place.to_string(), System::image(&image).doing(doing)?));
+        let image = place.open_image(None).context(&doing)?;
+        return Ok((place.to_string(), System::image(&image).context(doing)?));
     }
     if let Some(root) = &args.root {
         let name = root.display().to_string();
-        let system = System::tree(root).doing(format!("reading {name}"))?;
+        let system = System::tree(root).context(format!("reading {name}"))?;
         // What nobody says has its default, so a folder of anything would pass half of the rules.
         if !system.exists("/etc") && !system.exists("/usr") {
             let error = Error::invalid(format!("judging {name}"), "there is no /etc in it, and no /usr");
@@ -203,7 +203,7 @@ fn system(args: &Args) -> cli::Result<(String, System)> {
         }
         return Ok((name, system));
     }
-    Ok((cli::host_name(None)?, System::machine().doing("reading this machine")?))
+    Ok((cli::host_name(None)?, System::machine().context("reading this machine")?))
 }
 
 fn counts(args: &Args, target: String, facts: &Facts, found: &[AuditFinding]) -> Audit {

@@ -47,7 +47,7 @@ impl Findings {
             match record? {
                 Record::Finding(found) => match *found {
                     AuditFinding { finding, remedy: Some(remedy), .. } => {
-                        fixes.push(Fix::new(finding, remedy).doing("reading what os-audit found")?);
+                        fixes.push(Fix::new(finding, remedy).context("reading what os-audit found")?);
                     }
                     AuditFinding { finding, .. } => manual.extend(finding.is_failing().then_some(finding)),
                 },
@@ -96,7 +96,7 @@ impl Findings {
         }
         let system = Staged::open(place)?;
         let audited = root.as_ref().unwrap_or(target);
-        let release = system.text("/etc/os-release").doing("reading the release")?;
+        let release = system.text("/etc/os-release").context("reading the release")?;
         let own_distro = release.map(|text| OsRelease::parse(&text).name_and_version());
         let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
         let why =

@@ -28,8 +28,8 @@ pub(crate) struct Staging<'a> {
 pub(crate) fn find_outdated(tree: &Staged, fixes: &[Fix]) -> cli::Result<Option<cli::Error>> {
     for fix in fixes {
         let doing = format!("fixing {}", fix.finding.check);
-        if !state::passes(tree, &fix.remedy).doing(&doing)?
-            && let Some(change) = state::change_since_audit(tree, fix).doing(&doing)?
+        if !state::passes(tree, &fix.remedy).context(&doing)?
+            && let Some(change) = state::change_since_audit(tree, fix).context(&doing)?
         {
             let why = format!("the findings are outdated: {change}");
             return Ok(Some(cli::Error::invalid(doing, why).hint("run os-audit again")));
@@ -43,10 +43,10 @@ pub(crate) fn stage<'a>(before: &Staged, fixes: &'a [Fix]) -> cli::Result<Stagin
     let mut staging = Staging { after: before.clone(), fixes: Vec::new() };
     for fix in fixes {
         let doing = format!("fixing {}", fix.finding.check);
-        if state::passes(before, &fix.remedy).doing(&doing)? {
+        if state::passes(before, &fix.remedy).context(&doing)? {
             continue;
         }
-        if let Some(after) = attempt(&staging.after, &fix.remedy).doing(&doing)? {
+        if let Some(after) = attempt(&staging.after, &fix.remedy).context(&doing)? {
             staging.after = after;
             staging.fixes.push(fix);
         }

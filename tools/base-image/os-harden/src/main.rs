@@ -97,7 +97,7 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use clap::{Parser, Subcommand, ValueEnum};
-use cli::{Answer, Context, Input, Out, Steps};
+use cli::{Answer, Context, Input, Out, StepReporter};
 use file_transaction::FileTree;
 use nix::sys::stat::{Mode, umask};
 use plan_apply::{Keep, Place, Undo};
@@ -196,7 +196,7 @@ fn plan(job: &Job, form: Option<Form>, out: &mut Out) -> cli::Result {
         Answer::Yes
     } else {
         let planned = plan_apply::plan(&tree, &staging.after.wanted(), out)?;
-        if out.findings(&ineffective)? == Answer::Yes { planned } else { Answer::No }
+        if out.emit_findings(&ineffective)? == Answer::Yes { planned } else { Answer::No }
     };
     report_rest(&format!("{} to fix", staging.fixes.len()), &[ineffective, findings.manual].concat());
     Ok(answer)
@@ -210,14 +210,14 @@ fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
     let before = Staged::open(&job.place)?;
     let interrupted = INTERRUPTED.pass_if(&findings.audit.target, false);
     if let Some(refusal) = fix::find_outdated(&before, &findings.fixes)? {
-        return if rolled_back.is_empty() { Err(refusal) } else { out.findings([interrupted]) };
+        return if rolled_back.is_empty() { Err(refusal) } else { out.emit_findings([interrupted]) };
     }
     let staging = fix::stage(&before, &findings.fixes)?;
     if !report_lockout(&guard::check(&before, &staging.after, SystemTime::now()), out)? {
         return Ok(Answer::No);
     }
     let wanted = staging.after.wanted();
-    let planned = tree.plan(&wanted).doing("comparing")?;
+    let planned = tree.plan(&wanted).context("comparing")?;
     plan_apply::apply(&tree, &wanted, keep, out)?;
 
     let mut failing = still_failing(&findings.fixes, &before)?;
@@ -230,7 +230,7 @@ fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
     if !rolled_back.iter().all(is_redone) {
         failing.push(interrupted);
     }
-    let answer = out.findings(&failing)?;
+    let answer = out.emit_findings(&failing)?;
     report_rest(&format!("{fixed} fixed"), &[failing, findings.manual].concat());
     Ok(answer)
 }
@@ -238,9 +238,9 @@ fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
 /// Reverts what an interrupted run left behind, and returns those changes.
 fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
     let mut changes = Vec::new();
-    if tree.has_journals().doing("comparing")? {
-        let mut writer = tree.open().doing("taking the lock")?;
-        for taken in writer.recover().doing("undoing an unfinished change")? {
+    if tree.has_journals().context("comparing")? {
+        let mut writer = tree.open().context("taking the lock")?;
+        for taken in writer.recover().context("undoing an unfinished change")? {
             cli::warn(format!("change {} was left unfinished: undone", taken.id));
             for path in &taken.conflicts {
                 cli::warn(format!("{} was changed by another program: left alone", path.display()));
@@ -256,7 +256,7 @@ fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
 fn still_failing(fixes: &[Fix], tree: &Staged) -> cli::Result<Vec<Finding>> {
     let mut failing = Vec::new();
     for fix in fixes {
-        if !state::passes(tree, &fix.remedy).doing("reading the settings back")? {
+        if !state::passes(tree, &fix.remedy).context("reading the settings back")? {
             failing.push(fix.without_effect());
         }
     }
@@ -270,11 +270,11 @@ fn report_lockout(verdict: &guard::Verdict, out: &mut Out) -> cli::Result<bool> 
         .iter()
         .for_each(|warning| cli::warn(format!("checking who can still log in: {warning}")));
     let Some(advice) = verdict.refusal else { return Ok(true) };
-    cli::warn_hint(
+    cli::warn_with_hint(
         "checking who can still log in: nobody could, so nothing is changed",
         format!("{advice}, or leave the rule out with os-audit --skip"),
     );
-    Steps::new(out).failed("log-in", "guard")?;
+    StepReporter::new(out).failed("log-in", "guard")?;
     Ok(false)
 }
 
@@ -282,7 +282,7 @@ fn report_rest(done: &str, rest: &[Finding]) {
     if !rest.is_empty() {
         let checks: BTreeSet<_> = rest.iter().map(|finding| finding.check.as_str()).collect();
         let need = if rest.len() == 1 { "needs" } else { "need" };
-        cli::warn_hint(
+        cli::warn_with_hint(
             format!("{done}, {} {need} you: {}", rest.len(), Vec::from_iter(checks).join(", ")),
             "os-audit shows the file and the fix of each",
         );
@@ -299,6 +299,6 @@ impl Job {
 }
 
 fn tree(place: &Place, name: &str) -> cli::Result<FileTree> {
-    let root: PathBuf = place.root.canonicalize().doing(format!("opening {}", place.root.display()))?;
+    let root: PathBuf = place.root.canonicalize().context(format!("opening {}", place.root.display()))?;
     Ok(place.tree(TOOL, name)?.with_live_settings(Rc::new(Access::new(root, place.is_live()))))
 }

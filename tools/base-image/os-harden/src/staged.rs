@@ -43,7 +43,7 @@ pub(crate) struct Staged {
 
 impl Staged {
     pub(crate) fn open(place: &Place) -> cli::Result<Self> {
-        let root = place.root.canonicalize().doing(format!("opening {}", place.root.display()))?;
+        let root = place.root.canonicalize().context(format!("opening {}", place.root.display()))?;
         let machine = if place.is_live() { Machine::running() } else { Machine::tree(&root) };
         let (contents, stats, masks, parameters) = Default::default();
         Ok(Self { root, machine, contents, stats, masks, parameters })

@@ -87,13 +87,16 @@ impl Job {
                     match target.unwrap_or_else(|| Err("no tag is written here".to_owned())) {
                         Ok(target) => {
                             let digest = pins.digest(&reference)?;
-                            editor.set_scalar(target.node, &target.text(&digest)).doing(&doing)?;
+                            editor.set_scalar(target.node, &target.text(&digest)).context(&doing)?;
                             pinned = Some(digest);
                             if target.is_unchecked {
                                 let why = "the digest is added to the tag, whose templates were not found";
                                 let hint =
                                     "if the chart also uses the tag in a label, the API server refuses it";
-                                cli::warn_hint(format!("{} line {}: {why}", text.name, image.line), hint);
+                                cli::warn_with_hint(
+                                    format!("{} line {}: {why}", text.name, image.line),
+                                    hint,
+                                );
                             }
                         }
                         Err(why) => refused.push(refusal(&format!("not pinned: {why}"))),
@@ -103,12 +106,12 @@ impl Job {
                     Some(_) if image.written.is_some_and(is_placeholder) => {
                         refused.push(refusal("a template fills in the policy: change the template's values"));
                     }
-                    Some(policy) => set(&mut editor, image, policy).doing(&doing)?,
+                    Some(policy) => set(&mut editor, image, policy).context(&doing)?,
                     None => {}
                 }
             }
         }
-        if editor.is_empty() { Ok(text.body().to_owned()) } else { editor.finish().doing(&doing) }
+        if editor.is_empty() { Ok(text.body().to_owned()) } else { editor.finish().context(&doing) }
     }
 
     /// Returns the policy to write. In a chart's values, only a key that exists is read.

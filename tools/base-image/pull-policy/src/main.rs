@@ -152,7 +152,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let findings: Vec<Finding> =
                 look(&texts, rules)?.into_iter().flat_map(|sight| sight.findings).collect();
             cases.extend(findings.iter().map(Into::into));
-            out.findings(&findings)
+            out.emit_findings(&findings)
         }),
         Verb::Plan(job) => job.run(out, manifest_options::plan),
         Verb::Apply(job) => job.run(out, manifest_options::apply),

@@ -14,7 +14,7 @@ pub(crate) struct Pins {
 
 impl Pins {
     pub(crate) fn new(options: &registry_options::Registries) -> Result<Self> {
-        let registries = Registries::new(options.access()?).doing("reading arguments")?;
+        let registries = Registries::new(options.access()?).context("reading arguments")?;
         Ok(Self { registries, known: HashMap::new() })
     }
 

@@ -51,7 +51,7 @@ impl Sight {
             Ok(stream) => stream,
             Err(error) => {
                 let Some(line) = first_template_line(text) else {
-                    return Err(error).doing(format!("reading {name}"));
+                    return Err(error).context(format!("reading {name}"));
                 };
                 let why = "a template: only its rendered output is a manifest";
                 return Ok(Self { findings: vec![rules::template(name, line, why)], ..Self::default() });

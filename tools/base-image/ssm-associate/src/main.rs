@@ -74,7 +74,7 @@ use std::process::ExitCode;
 use aws_change::Adopt;
 use aws_options::Account;
 use clap::{Args as Group, Parser, Subcommand};
-use cli::{Answer, Duration, Input, Look, Out};
+use cli::{Answer, Duration, Input, Out, RunContext};
 use plan_apply::{Document, Verb, Wanted};
 
 use crate::document::Spec;
@@ -140,8 +140,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Job::Status { document, account, timeout } => {
-            let spec = document.file.document(document::parse)?;
-            let site = account.site(aws::SSM, &Look::within(**timeout)?)?;
+            let spec = document.file.parse_document(document::parse)?;
+            let site = account.site(aws::SSM, &RunContext::with_timeout(**timeout)?)?;
             status::follow(&mut Store::new(site), &spec.name, out)
         }
         Job::Keep(verb) => keep(verb, out),
@@ -156,7 +156,7 @@ fn keep(verb: &Verb<Place>, out: &mut Out) -> cli::Result {
     let tells = matches!(verb, Verb::Plan(_) | Verb::Apply { .. });
     // The document is read before the service is reached, and says which version of it is wanted there.
     let read = RefCell::new(None::<(String, serde_json::Value)>);
-    let open = |place: &Place, look: &Look| {
+    let open = |place: &Place, look: &RunContext| {
         let mut store = Store::new(place.account.site(aws::SSM, look)?);
         if let Some((name, content)) = read.take() {
             (store.tells, store.content) = (tells, Some(content));
@@ -182,7 +182,7 @@ const SCRIPT_BYTES: u64 = 64 << 10;
 impl Script {
     /// The document with its script.
     fn read(&self, file: &Input) -> cli::Result<Spec> {
-        let mut spec = file.document(document::parse)?;
+        let mut spec = file.parse_document(document::parse)?;
         if let Some(script) = &self.script {
             spec.script = Some(script.read_text(SCRIPT_BYTES)?);
         }

@@ -22,17 +22,18 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
     let association = match store.find(name)?.as_slice() {
         [one] => store.describe(one)?,
         [] => return Err(Error::invalid(doing, "there is no such association").hint("apply creates it")),
-        several => return out.findings([RULE.unknown(name, &twice(several))]),
+        several => return out.emit_findings([RULE.unknown(name, &twice(several))]),
     };
     let mut looks = 0;
     loop {
         let question = json!({"AssociationId": association["AssociationId"]});
-        let runs = api::describe_executions(&mut store.site, &question).doing(&doing)?;
+        let runs = api::describe_executions(&mut store.site, &question).context(&doing)?;
         let run = newest(&runs, &association);
         let has_ended = run.is_some_and(|run| !is_open(run.status.as_deref()));
         if !has_ended {
             if run.is_none() && association["ApplyOnlyAtCronInterval"] == true {
-                return out.findings([RULE.unknown(name, "it waits for its schedule and has not run yet")]);
+                return out
+                    .emit_findings([RULE.unknown(name, "it waits for its schedule and has not run yet")]);
             }
             looks += 1;
             if store.site.wait(process::backoff_delay(PAUSES.0, PAUSES.1, looks)) {
@@ -43,7 +44,7 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
         if has_ended {
             findings.extend(absent(&association, &findings));
         }
-        let answer = out.findings(&findings)?;
+        let answer = out.emit_findings(&findings)?;
         if has_ended {
             return Ok(answer);
         }
@@ -77,7 +78,7 @@ fn is_open(status: Option<&str>) -> bool {
 
 fn machines(store: &mut Store, run: &AssociationExecution, name: &str) -> Result<Vec<Finding>> {
     let found = api::describe_execution_targets(&mut store.site, run);
-    let found = found.doing(format!("reading the results of {name}"))?;
+    let found = found.context(format!("reading the results of {name}"))?;
     if found.is_empty() {
         return Ok(vec![RULE.unknown(name, "no machine fits its targets")]);
     }

@@ -118,14 +118,14 @@ impl Store {
     pub(crate) fn find(&mut self, name: &str) -> Result<Vec<String>> {
         let question = json!({"AssociationFilterList": [{"key": "AssociationName", "value": name}]});
         let found = api::list_associations(&mut self.site, &question);
-        let found = found.doing(format!("looking for {name}"))?;
+        let found = found.context(format!("looking for {name}"))?;
         // The filter may take a part for the whole.
         let matching = found.into_iter().filter(|association| association.name.as_deref() == Some(name));
         Ok(matching.map(|association| association.id).collect())
     }
 
     pub(crate) fn describe(&mut self, id: &str) -> Result<Value> {
-        api::describe_association(&mut self.site, id).doing(format!("reading the association {id}"))
+        api::describe_association(&mut self.site, id).context(format!("reading the association {id}"))
     }
 
     /// What a version of an SSM document holds, and its number; none if there is no such version.
@@ -135,7 +135,7 @@ impl Store {
             Err(refusal) if matches!(&*refusal.code, "InvalidDocument" | "InvalidDocumentVersion") => {
                 return Ok(None);
             }
-            response => response.doing(format!("reading the document {name}"))?,
+            response => response.context(format!("reading the document {name}"))?,
         };
         self.modified_at = epoch_time(&document.created_date);
         let content = serde_json::from_str(&document.content).unwrap_or_else(|_| document.content.into());
@@ -173,7 +173,7 @@ impl Store {
             // It had this content before, or an earlier try got there though its answer did not.
             Err(refusal) => match self.version(name, "VersionName", &version)? {
                 Some((_, number)) => Some(number.to_string()),
-                None => return Err(refusal).doing(format!("writing the document {name}")),
+                None => return Err(refusal).context(format!("writing the document {name}")),
             },
         };
         self.restored = self.content.is_none().then(|| content.clone());
@@ -207,7 +207,7 @@ impl Store {
             let is_new = matches!(&*refusal.code, "InvalidDocument" | "InvalidDocumentVersion");
             let is_lost = refusal.class == ErrorClass::Network;
             if !(is_new || is_lost) || tried > LOOKS || !self.pause(tried) {
-                return Err(refusal).doing(doing);
+                return Err(refusal).context(doing);
             }
             if is_lost {
                 if self.is_written(name, &object)? {
@@ -215,7 +215,7 @@ impl Store {
                 }
                 // One more would run beside the first, should that show later.
                 if operation == "CreateAssociation" {
-                    return Err(refusal).doing(doing);
+                    return Err(refusal).context(doing);
                 }
             }
         }
@@ -328,7 +328,7 @@ impl Objects for Store {
         };
         match removed {
             Err(refusal) if !matches!(&*refusal.code, "InvalidDocument" | "AssociationDoesNotExist") => {
-                Err(refusal).doing(format!("removing {name}"))
+                Err(refusal).context(format!("removing {name}"))
             }
             _ => Ok(()),
         }

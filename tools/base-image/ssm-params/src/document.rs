@@ -154,9 +154,9 @@ pub(crate) fn secrets(wanted: &[Parameter]) -> Result<BTreeMap<String, Secret>> 
 }
 
 fn value_at(place: &fault::SecretRef) -> Result<String> {
-    let fault::SecretRef::File(path) = place else { return cli::secret(place) };
+    let fault::SecretRef::File(path) = place else { return cli::read_secret(place) };
     let doing = format!("reading the secret {place}");
-    let bytes = files::read(Path::new(path), DOCUMENT_BYTES).doing(&doing)?;
+    let bytes = files::read(Path::new(path), DOCUMENT_BYTES).context(&doing)?;
     let text = String::from_utf8(bytes).map_err(|_| Error::invalid(&doing, "not text"))?;
     Ok(stored(&text).to_owned())
 }

@@ -88,7 +88,7 @@ use std::process::ExitCode;
 use aws_change::Adopt;
 use aws_options::Account;
 use clap::{Args as Group, Parser, Subcommand};
-use cli::{Answer, Duration, Look, Out};
+use cli::{Answer, Duration, Out, RunContext};
 use plan_apply::{Verb, Wanted};
 
 use crate::name::Prefix;
@@ -149,7 +149,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Job::Export { place, timeout } => {
-            let store = place.store(&Look::within(**timeout)?, Options::default())?;
+            let store = place.store(&RunContext::with_timeout(**timeout)?, Options::default())?;
             if store.tree().next().is_none() {
                 cli::warn(format!("there is no parameter below {}", place.prefix));
             }
@@ -172,7 +172,7 @@ fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
     };
     // The document is read before the service is reached, and says which secrets are compared there.
     let read = RefCell::new((BTreeMap::new(), BTreeMap::new()));
-    let open = |tree: &Tree, look: &Look| {
+    let open = |tree: &Tree, look: &RunContext| {
         let (prune, prune_secrets, adopt) = (tree.prune, tree.prune_secrets, tree.ownership.adopt);
         let mut store = tree.place.store(look, Options { mode, prune, prune_secrets, adopt })?;
         let (wanted, secrets) = read.take();
@@ -181,7 +181,7 @@ fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
     };
     verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
         let Some(prefix) = prefix else { return Ok(Vec::new()) };
-        let wanted = input.document_within(DOCUMENT_BYTES, |text| document::parse(text, prefix))?;
+        let wanted = input.parse_document_with_limit(DOCUMENT_BYTES, |text| document::parse(text, prefix))?;
         let objects = wanted.iter().map(|it| Wanted { name: it.name.clone(), object: Some(it.object()) });
         let objects = objects.collect();
         let by_name = wanted.iter().map(|it| (it.name.clone(), it.object())).collect();
@@ -191,7 +191,7 @@ fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
 }
 
 impl Place {
-    fn store(&self, look: &Look, options: Options) -> cli::Result<Store> {
+    fn store(&self, look: &RunContext, options: Options) -> cli::Result<Store> {
         Store::open(self.account.site(aws::SSM, look)?, self.prefix.clone(), options)
     }
 }

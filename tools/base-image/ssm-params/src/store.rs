@@ -117,12 +117,12 @@ impl Store {
 
     fn load(&mut self) -> Result<()> {
         let doing = format!("reading the parameters of {}", self.prefix);
-        let mut described = self.describe(None).doing(&doing)?;
+        let mut described = self.describe(None).context(&doing)?;
         for number in 1..=LOOKS {
             if self.is_current(&described) || !self.pause(number) {
                 break;
             }
-            described = self.describe(None).doing(&doing)?;
+            described = self.describe(None).context(&doing)?;
         }
         let mut there = BTreeMap::new();
         for metadata in described {
@@ -137,7 +137,7 @@ impl Store {
             there.insert(metadata.name, Value::Object(object));
         }
         let request = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
-        for parameter in api::get_parameters_by_path(&mut self.site, &request).doing(&doing)? {
+        for parameter in api::get_parameters_by_path(&mut self.site, &request).context(&doing)? {
             // A parameter that was created between the two calls is picked up by the next run.
             if let Some(object) = there.get_mut(&parameter.name).filter(|_| parameter.r#type != SECURE) {
                 object["Value"] = parameter.value.into();
@@ -161,7 +161,7 @@ impl Store {
         let names: Vec<_> = secrets.keys().filter(|name| self.version(name).is_some()).cloned().collect();
         for some in names.chunks(NAMES) {
             let request = json!({"Names": some, "WithDecryption": true});
-            for parameter in api::get_parameters(&mut self.site, &request).doing("comparing secrets")? {
+            for parameter in api::get_parameters(&mut self.site, &request).context("comparing secrets")? {
                 let wanted = secrets.get(&parameter.name).filter(|wanted| parameter.value == wanted.value);
                 if let (Some(there), Some(wanted)) = (self.there.get_mut(&parameter.name), wanted) {
                     there["Secret"] = (&*wanted.place).into();
@@ -181,7 +181,7 @@ impl Store {
     fn former(&mut self, name: &str, version: u64) -> Result<String> {
         let request = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
         let parameter = api::get_parameter(&mut self.site, &request);
-        Ok(parameter.doing(format!("reading version {version} of {name}"))?.value)
+        Ok(parameter.context(format!("reading version {version} of {name}"))?.value)
     }
 
     /// Writes a parameter and its tags.
@@ -193,10 +193,10 @@ impl Store {
         };
         let doing = format!("tagging {name}");
         let (old, transitional) = (parse_tags(&live["Tags"]), tags::transitional(live, object));
-        tags::update(&mut self.site, name, &old, &transitional).doing(&doing)?;
+        tags::update(&mut self.site, name, &old, &transitional).context(&doing)?;
         let refused = self.put(name, object)?;
         let new = if refused.is_some() { old } else { parse_tags(&object["Tags"]) };
-        tags::update(&mut self.site, name, &transitional, &new).doing(&doing)?;
+        tags::update(&mut self.site, name, &transitional, &new).context(&doing)?;
         Ok(refused)
     }
 
@@ -238,7 +238,7 @@ impl Store {
                     let question = json!({"Name": name, "WithDecryption": is_secret});
                     match api::get_parameter(&mut self.site, &question) {
                         Ok(now) if now.value == value => return Ok(None),
-                        Err(again) if again.retry_reason().is_some() => return Err(again).doing(&doing),
+                        Err(again) if again.retry_reason().is_some() => return Err(again).context(&doing),
                         _ => {}
                     }
                 }
@@ -246,7 +246,7 @@ impl Store {
                 _ if refusal.code.starts_with("AccessDenied") => {
                     return Ok(Some(refused(name, &refusal, is_secret)));
                 }
-                _ => return Err(refusal).doing(&doing),
+                _ => return Err(refusal).context(&doing),
             }
         }
     }
@@ -272,7 +272,7 @@ impl Store {
         match ssm_tags(&mut self.site, "Parameter", name)? {
             Some(tags) => live["Tags"] = json!(tags),
             None if omitted.is_empty() => {}
-            None => cli::warn_hint(
+            None => cli::warn_with_hint(
                 format!("{name} keeps {}, which the document does not name", omitted.join(", ")),
                 "allow ssm:ListTagsForResource, to reset what an earlier document has set",
             ),
@@ -292,7 +292,7 @@ impl Store {
             match api::get_parameter(&mut self.site, &json!({"Name": name})) {
                 Ok(now) if now.value == value => return Ok(None),
                 Err(refusal) if refusal.code != "ParameterNotFound" => {
-                    return Err(refusal).doing(format!("reading {name}"));
+                    return Err(refusal).context(format!("reading {name}"));
                 }
                 _ => {}
             }
@@ -360,7 +360,7 @@ impl Objects for Store {
         self.written.insert(name.to_owned(), None);
         match self.site.call("DeleteParameter", &json!({"Name": name})) {
             Err(refusal) if refusal.code != "ParameterNotFound" => {
-                Err(refusal).doing(format!("removing {name}"))
+                Err(refusal).context(format!("removing {name}"))
             }
             _ => Ok(()),
         }
@@ -420,7 +420,7 @@ impl Objects for Store {
         if self.options.mode == Mode::Inspect && !others.is_empty() {
             let some: Vec<_> = others.iter().take(5).map(String::as_str).collect();
             let rest = if others.len() > some.len() { ", …" } else { "" };
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("{} not in the document: {}{rest}", count(others.len()), some.join(", ")),
                 "remove them with --prune",
             );

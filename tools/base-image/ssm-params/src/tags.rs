@@ -88,7 +88,7 @@ pub(crate) fn update(site: &mut Site, name: &str, old: &Tags, new: &Tags) -> Res
 }
 
 pub(crate) fn warn_untagged(name: &str, refusal: &ApiError) {
-    cli::warn_hint(
+    cli::warn_with_hint(
         format!("tagging {name}: {}: settings that the document drops later may stay", refusal.code),
         "allow ssm:AddTagsToResource, ssm:RemoveTagsFromResource and ssm:ListTagsForResource",
     );

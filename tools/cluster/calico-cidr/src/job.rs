@@ -59,7 +59,7 @@ fn block_size(text: &str) -> Result<u8, String> {
 impl Source {
     pub(crate) fn pools(&self) -> cli::Result<Vec<Pool>> {
         let Some(input) = &self.pools else { return Ok(Vec::new()) };
-        let pools = input.json(LIMIT_BYTES, pools::parse);
+        let pools = input.parse_json(LIMIT_BYTES, pools::parse);
         pools.map_err(|error| error.hint("kubectl get ippools -o json"))
     }
 }
@@ -82,12 +82,13 @@ impl Job {
     pub(crate) fn edited(&self) -> cli::Result<Edited> {
         let (values, file) = (&self.values, &self.source.file);
         one_standard_input([Some(file), self.source.pools.as_ref(), values.platform.as_ref()])?;
-        let platform = values.platform.as_ref().map(|file| file.document(platform::parse)).transpose()?;
+        let platform =
+            values.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
         let pools = self.source.pools()?;
         let before = file.read_text(LIMIT_BYTES)?;
         let wanted = values.wanted(platform.as_ref())?;
         self.fits(&before, &wanted)?;
-        let after = calico::set(&before, &wanted).doing(format!("editing {file}"))?;
+        let after = calico::set(&before, &wanted).context(format!("editing {file}"))?;
         if let Some((why, hint)) = manifests::edit_protection(&before).filter(|_| after != before) {
             return Err(Error::invalid(format!("editing {file}"), why).hint(hint));
         }
@@ -100,7 +101,10 @@ impl Job {
         for finding in refused.iter().chain(&told) {
             let about = finding.current.as_deref().unwrap_or_default();
             let message = format!("{} {about}: {}", finding.target, finding.why);
-            finding.fix.as_ref().map_or_else(|| cli::warn(&message), |fix| cli::warn_hint(&message, fix));
+            finding
+                .fix
+                .as_ref()
+                .map_or_else(|| cli::warn(&message), |fix| cli::warn_with_hint(&message, fix));
         }
         Ok(Edited { before, after, failures: refused })
     }
@@ -117,7 +121,7 @@ impl Job {
         }
         if canal && wanted.cidrs.iter().any(|cidr| cidr.family() == Family::V6) {
             let way = "add \"EnableIPv6\": true and \"IPv6Network\" to net-conf.json, or take calico.yaml";
-            cli::warn_hint(
+            cli::warn_with_hint(
                 "flannel, which carries the traffic in canal.yaml, is not configured for the IPv6 network",
                 way,
             );

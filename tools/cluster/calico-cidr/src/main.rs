@@ -164,11 +164,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Verb::Check { platform, source } => {
             one_standard_input([Some(&source.file), source.pools.as_ref(), platform.as_ref()])?;
-            let platform = platform.as_ref().map(|file| file.document(platform::parse)).transpose()?;
+            let platform = platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
             let pools = source.pools()?;
             let text = source.file.read_text(LIMIT_BYTES)?;
             let findings = judge(&text, &source.file, platform.as_ref(), &pools)?;
-            out.findings(findings)
+            out.emit_findings(findings)
         }
         Verb::Plan { job } => {
             let edited = job.edited()?;
@@ -176,7 +176,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if is_changed {
                 out.emit(&change(&job.source.file, &edited.before, &edited.after))?;
             }
-            let answer = out.findings(&edited.failures)?;
+            let answer = out.emit_findings(&edited.failures)?;
             Ok(if is_changed { Answer::No } else { answer })
         }
         Verb::Set { job } => {
@@ -192,12 +192,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 const LIMIT_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
 
 fn parse<'t>(text: &'t str, file: &Input) -> cli::Result<Stream<'t>> {
-    let stream = Stream::parse(text).doing(format!("reading {file}"));
+    let stream = Stream::parse(text).context(format!("reading {file}"));
     stream.map_err(|error| if let Some(odd) = typography::hint(text) { error.hint(odd) } else { error })
 }
 
 fn settings<'s>(stream: &'s Stream<'_>, file: &Input) -> cli::Result<Vec<calico::Setting<'s>>> {
-    calico::settings(stream, false).doing(format!("reading {file}"))
+    calico::settings(stream, false).context(format!("reading {file}"))
 }
 
 fn judge(

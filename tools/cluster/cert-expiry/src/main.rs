@@ -109,7 +109,7 @@ struct Job {
     #[arg(long, value_name = "TIME", default_value = "10s")]
     timeout: cli::Duration,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 fn main() -> ExitCode {
@@ -118,7 +118,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let Verb::Scan(job) = &args.verb;
-    let platform = job.platform.as_ref().map(|file| file.document(platform::parse)).transpose()?;
+    let platform = job.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
     let scan = Scan::of(&job.sources, job.expected.as_deref(), Instant::now() + *job.timeout)?;
     let judge = Judge {
         at: job.at.map_or_else(SystemTime::now, Into::into),
@@ -130,7 +130,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     records.iter().try_for_each(|record| out.emit(record))?;
     let findings = judge.findings(&scan);
     findings.iter().try_for_each(|finding| out.emit(finding))?;
-    job.metrics.write_series(&metrics::series(&records, &findings))?;
+    job.metrics.write_families(&metrics::series(&records, &findings))?;
     match (scan.wrong, scan.silent.first()) {
         (wrong, _) if !wrong.is_empty() => {
             let missing = wrong.iter().any(|why| why.ends_with("no such file or directory"));

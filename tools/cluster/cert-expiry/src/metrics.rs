@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use cli::Series;
+use cli::MetricFamily;
 use cluster_records::Certificate;
 use records::{Finding, Status};
 
 /// When each certificate ends, and how many findings there are.
-pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<Series<'a>> {
+pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<MetricFamily<'a>> {
     let mut known = BTreeSet::new();
     let ends = records.iter().filter(|record| known.insert((&record.source, &record.field, &record.serial)));
     let ends = ends.map(|record| {
@@ -24,13 +24,17 @@ pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<S
         vec![(Vec::new(), f64::from(u32::try_from(count).unwrap_or(u32::MAX)))]
     };
     vec![
-        Series {
+        MetricFamily {
             name: "cert_expiry_not_after_timestamp_seconds",
             help: "When the certificate ends.",
             values: ends.collect(),
         },
-        Series { name: "cert_expiry_warnings", help: "Findings that warn.", values: count(&[Status::Warn]) },
-        Series {
+        MetricFamily {
+            name: "cert_expiry_warnings",
+            help: "Findings that warn.",
+            values: count(&[Status::Warn]),
+        },
+        MetricFamily {
             name: "cert_expiry_failures",
             help: "Findings that fail, or servers that did not answer.",
             values: count(&[Status::Fail, Status::Unknown]),

@@ -93,9 +93,9 @@ impl Scan {
         let mut scan = Self::default();
         if let Some(path) = expected {
             let doing = "reading what servers should show";
-            let pem = files::read(path, LIMIT_BYTES).doing(doing)?;
+            let pem = files::read(path, LIMIT_BYTES).context(doing)?;
             let own = x509::parse_certificates(&pem)
-                .doing(format!("reading {}", path.display()))?
+                .context(format!("reading {}", path.display()))?
                 .into_iter()
                 .next();
             scan.expected = own.map(|own| (path.to_owned(), own));

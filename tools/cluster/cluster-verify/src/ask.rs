@@ -68,7 +68,7 @@ impl Seen {
         areas: &[Area],
         deadline: Instant,
     ) -> cli::Result<Self> {
-        let own = Client::new(config).doing("reading the kubeconfig")?;
+        let own = Client::new(config).context("reading the kubeconfig")?;
         let port = platform.network.api_port;
         let servers: Vec<_> = platform
             .control_planes()
@@ -196,7 +196,7 @@ fn ask(
 ) -> cli::Result<Vec<Asked>> {
     let mut clients = vec![own.clone()];
     for (_, url) in &servers[1..] {
-        clients.push(Client::new(&config.with_server(url)).doing("reading the kubeconfig")?);
+        clients.push(Client::new(&config.with_server(url)).context("reading the kubeconfig")?);
     }
     Ok(thread::scope(|scope| {
         let running: Vec<_> = clients

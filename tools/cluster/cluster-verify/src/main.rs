@@ -162,7 +162,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let Verb::Run(job) = &args.verb;
     let end = Instant::now() + *job.wait;
-    let platform = job.file.document(platform::parse)?;
+    let platform = job.file.parse_document(platform::parse)?;
     let told = Told::read(job.vip.as_ref(), job.etcd.as_ref())?;
     let areas = job.areas()?;
     let progress = Progress::default();
@@ -177,12 +177,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Err(error) => (error.kind() == FaultKind::Unavailable).then(|| error.to_string()),
         };
         match not_yet {
-            Some(why) if Instant::now() + PAUSE < end => progress.say(format!("not yet well: {why}")),
+            Some(why) if Instant::now() + PAUSE < end => progress.update(format!("not yet well: {why}")),
             _ => break found?,
         }
         thread::sleep(PAUSE);
     };
-    out.findings(found)
+    out.emit_findings(found)
 }
 
 impl Job {

@@ -28,7 +28,7 @@ struct List {
 /// Reads what kubectl printed.
 pub(crate) fn read(input: &Input) -> cli::Result<Seen> {
     let doing = || format!("reading {input}");
-    let value: Value = input.json(LIMIT_BYTES, |text| serde_json::from_slice(text))?;
+    let value: Value = input.parse_json(LIMIT_BYTES, |text| serde_json::from_slice(text))?;
     let list = List::deserialize(&value).invalid(doing())?;
     match list.items {
         Some(items) if list.kind.ends_with("List") => seen(&items),

@@ -195,7 +195,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             let survey = Survey::of(&reach, **timeout)?;
             survey.seen.iter().try_for_each(|seen| out.emit(&record::record(seen)))?;
             answered(&survey)?;
-            out.findings(judge::findings(&survey, reach.hosts.as_deref()))
+            out.emit_findings(judge::findings(&survey, reach.hosts.as_deref()))
         }
         Verb::Save { options, out: target, force, timeout } => {
             let deadline = Instant::now() + **timeout;

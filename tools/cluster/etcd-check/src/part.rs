@@ -31,7 +31,7 @@ impl Part {
         if target.is_dir() {
             return Err(Error::invalid(doing(), "is a directory"));
         }
-        sweep(&directory).doing(doing())?;
+        sweep(&directory).context(doing())?;
         let temporary = directory.join(format!(".{}{ENDING}", name.to_string_lossy()));
         let file = OpenOptions::new()
             .write(true)
@@ -41,7 +41,7 @@ impl Part {
             .mode(0o600)
             .custom_flags(nix::libc::O_NOFOLLOW)
             .open(&temporary)
-            .doing(doing())?;
+            .context(doing())?;
         let busy = || Error::unavailable(doing(), "another run is writing it");
         let file = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|_| busy())?;
         // Somebody may have swept it before it was locked.
@@ -60,10 +60,10 @@ impl Part {
     /// Puts the file in its place; it survives a power cut.
     pub(crate) fn place(mut self) -> cli::Result<()> {
         let doing = || format!("writing {}", self.target.display());
-        self.file.sync_all().doing(doing())?;
-        fs::rename(&self.temporary, &self.target).doing(doing())?;
+        self.file.sync_all().context(doing())?;
+        fs::rename(&self.temporary, &self.target).context(doing())?;
         self.placed = true;
-        files::sync_directory(&self.target).doing(doing())
+        files::sync_directory(&self.target).context(doing())
     }
 }
 
@@ -89,7 +89,10 @@ fn sweep(directory: &Path) -> io::Result<()> {
         }
         let file = File::open(entry.path())?;
         if Flock::lock(file, FlockArg::LockExclusiveNonblock).is_ok() {
-            cli::note(format!("removing {}, left over from a run that was killed", entry.path().display()));
+            cli::verbose(format!(
+                "removing {}, left over from a run that was killed",
+                entry.path().display()
+            ));
             fs::remove_file(entry.path())?;
         }
     }

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use cli::{Answer, Context, Steps};
+use cli::{Answer, Context, StepReporter};
 use etcd::bolt::{self, Origin};
 use records::{Action, Change};
 
@@ -55,7 +55,7 @@ pub(crate) fn apply(directory: &Path, keep: Keep, out: &mut cli::Out) -> cli::Re
     for found in &plan.goes {
         // Whoever wrote to it since wants it.
         if fs::metadata(&found.path).and_then(|now| now.modified()).is_ok_and(|now| now == found.modified) {
-            files::remove(&found.path).doing("removing a backup")?;
+            files::remove(&found.path).context("removing a backup")?;
             out.emit(&change(found, directory))?;
         }
     }
@@ -64,8 +64,8 @@ pub(crate) fn apply(directory: &Path, keep: Keep, out: &mut cli::Out) -> cli::Re
 
 fn answer(plan: &Plan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result {
     if !plan.any_whole {
-        Steps::new(out).failed("prune", "guard")?;
-        cli::warn_hint("no complete backup found: nothing removed", "take one: etcd-check save");
+        StepReporter::new(out).failed("prune", "guard")?;
+        cli::warn_with_hint("no complete backup found: nothing removed", "take one: etcd-check save");
         return Ok(Answer::No);
     }
     Ok(Answer::from(nothing_to_do))
@@ -96,7 +96,7 @@ fn planned(directory: &Path, keep: Keep, now: SystemTime) -> cli::Result<Plan> {
     }
     if others > 0 {
         let why = format!("backups of another cluster are left alone: {others} in {}", directory.display());
-        cli::warn_hint(why, "give each cluster its own directory");
+        cli::warn_with_hint(why, "give each cluster its own directory");
         old.retain(|(found, _)| found.members.is_some());
     }
     // Copying files or a step of the clock changes their order.
@@ -111,19 +111,19 @@ fn planned(directory: &Path, keep: Keep, now: SystemTime) -> cli::Result<Plan> {
 fn backups(directory: &Path) -> cli::Result<Vec<Found>> {
     let doing = || format!("reading {}", directory.display());
     let mut found = Vec::new();
-    for entry in fs::read_dir(directory).doing(doing())? {
-        let entry = entry.doing(doing())?;
+    for entry in fs::read_dir(directory).context(doing())? {
+        let entry = entry.context(doing())?;
         let hidden = entry.file_name().to_string_lossy().starts_with('.');
-        if hidden || !entry.file_type().doing(doing())?.is_file() {
+        if hidden || !entry.file_type().context(doing())?.is_file() {
             continue;
         }
-        let file = fs::File::open(entry.path()).doing(format!("reading {}", entry.path().display()))?;
+        let file = fs::File::open(entry.path()).context(format!("reading {}", entry.path().display()))?;
         let members = match cluster::origin(&file) {
             Some(Origin::Snapshot(members)) => Some(members),
             None if bolt::has_magic(&file) => None,
             _ => continue,
         };
-        let modified = entry.metadata().and_then(|file| file.modified()).doing(doing())?;
+        let modified = entry.metadata().and_then(|file| file.modified()).context(doing())?;
         found.push(Found { path: entry.path(), modified, members, sha256: None });
     }
     found.sort_by(|one, other| (other.modified, &other.path).cmp(&(one.modified, &one.path)));

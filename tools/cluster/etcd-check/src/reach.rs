@@ -62,15 +62,15 @@ impl Options {
             _ => self.endpoints.iter().map(|endpoint| self.url(endpoint)).collect(),
         };
         let pair = self.cert.as_deref().zip(self.key.as_deref());
-        let tls = Tls::from_files(self.ca.as_deref(), pair).doing("reading certificates")?;
+        let tls = Tls::from_files(self.ca.as_deref(), pair).context("reading certificates")?;
         let trust = self.ca.as_deref().map(http_client::Trust::ca_file).transpose();
         let identity = pair.map(|(cert, key)| http_client::Identity::from_files(cert, key)).transpose();
         let options = http_client::Options {
-            trust: trust.doing("reading certificates")?.unwrap_or_default(),
-            identity: identity.doing("reading certificates")?,
+            trust: trust.context("reading certificates")?.unwrap_or_default(),
+            identity: identity.context("reading certificates")?,
             ..http_client::Options::default()
         };
-        let http = http_client::Client::new(&options).doing("using the certificates")?;
+        let http = http_client::Client::new(&options).context("using the certificates")?;
         Ok(Reach { urls, hosts, tls, http, metrics_urls: self.metrics_url.clone() })
     }
 
@@ -82,7 +82,7 @@ impl Options {
 }
 
 fn etcd_hosts(file: &Input) -> cli::Result<Vec<Host>> {
-    Ok(file.document(platform::parse)?.with_role(Role::Etcd).cloned().collect())
+    Ok(file.parse_document(platform::parse)?.with_role(Role::Etcd).cloned().collect())
 }
 
 /// kubeadm's members speak TLS to their clients, always.
@@ -98,7 +98,7 @@ pub(crate) fn host_at<'a>(mut hosts: impl Iterator<Item = &'a Host>, at: &str) -
 
 impl Reach {
     pub(crate) fn clients(&self, urls: &[String]) -> cli::Result<Vec<Client>> {
-        let client = |url: &String| Client::new(url, &self.tls).doing("reading arguments");
+        let client = |url: &String| Client::new(url, &self.tls).context("reading arguments");
         let hint = |error: Error| {
             error.hint(
                 "etcd of kubeadm: --ca pki/etcd/ca.crt, --cert and --key of pki/etcd/healthcheck-client",

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Context, Error, Steps};
+use cli::{Answer, Context, Error, StepReporter};
 use etcd::bolt::Origin;
 use etcd::{Snapshot, SnapshotHasher};
 use nix::sys::statvfs::fstatvfs;
@@ -33,7 +33,7 @@ pub(crate) fn guard(survey: &Survey, force: bool, out: &mut cli::Out) -> cli::Re
         cli::warn("the cluster is unhealthy: the backup may be out of date or corrupt");
         return Ok(true);
     }
-    Steps::new(out).failed("save", "guard")?;
+    StepReporter::new(out).failed("save", "guard")?;
     Ok(false)
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn save(
     let asking = || format!("taking a snapshot of {url}");
     let clients = reach.clients(&[url.to_owned()])?;
     let client = clients.first().ok_or_else(|| Error::invalid(asking(), "no endpoint"))?;
-    let mut snapshot = client.snapshot(deadline).doing(asking())?;
+    let mut snapshot = client.snapshot(deadline).context(asking())?;
     // Not before: until the member begins to answer, a signal ends the run, which has left nothing yet.
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let part = Part::beside(target)?;
@@ -66,7 +66,7 @@ pub(crate) fn save(
             room = Some(enough_room(&part, target, piece.bytes.len() as u64 + piece.remaining_bytes)?);
         }
         trailer.update(&piece.bytes);
-        part.file().write_all(&piece.bytes).doing(format!("writing {}", target.display()))?;
+        part.file().write_all(&piece.bytes).context(format!("writing {}", target.display()))?;
     }
     let backup = verify::judge(target, part.file(), &trailer.finish(), start);
     if let Some(why) = &backup.error_text {
@@ -75,8 +75,8 @@ pub(crate) fn save(
     if !force && is_of_another_cluster(target, part.file()) {
         let why =
             format!("{} is a backup of another cluster, or of this one before a restore", target.display());
-        cli::warn_hint(why, "choose another name, or replace it with --force");
-        Steps::new(out).failed("save", "guard")?;
+        cli::warn_with_hint(why, "choose another name, or replace it with --force");
+        StepReporter::new(out).failed("save", "guard")?;
         return Ok(Answer::No);
     }
     part.place()?;

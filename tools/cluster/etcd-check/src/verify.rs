@@ -20,11 +20,11 @@ const TRAILER_BYTES: u64 = 32;
 pub(crate) fn file(path: &Path) -> cli::Result<EtcdBackup> {
     let begin = Instant::now();
     let doing = || format!("reading {}", path.display());
-    let file = File::open(path).doing(doing())?;
-    if !file.metadata().doing(doing())?.is_file() {
+    let file = File::open(path).context(doing())?;
+    if !file.metadata().context(doing())?.is_file() {
         return Err(Error::invalid(doing(), "is not a file"));
     }
-    let sealed = hash(&file).doing(doing())?;
+    let sealed = hash(&file).context(doing())?;
     let mut backup = judge(path, &file, &sealed, begin);
     let mut start = [0; 4];
     if !sealed.is_valid

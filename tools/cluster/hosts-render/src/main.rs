@@ -129,7 +129,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
-        Verb::Render { file } => render(&file.document(platform::parse)?, out),
+        Verb::Render { file } => render(&file.parse_document(platform::parse)?, out),
         Verb::Check(job) => {
             let looked = job.look(&job.platform()?, None)?;
             plan_apply::check(&looked.tree, &looked.report, out)
@@ -162,7 +162,7 @@ struct Looked {
 
 impl Job {
     fn platform(&self) -> cli::Result<Platform> {
-        self.file.document(platform::parse)
+        self.file.parse_document(platform::parse)
     }
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
@@ -173,7 +173,7 @@ impl Job {
             plan_apply::recover(&tree, out)?;
         }
         let report = judge::look(&Machine::tree(&self.place.root), platform, host);
-        Ok(Looked { tree, report: report.doing("looking at the machine")? })
+        Ok(Looked { tree, report: report.context("looking at the machine")? })
     }
 }
 

@@ -168,7 +168,7 @@ struct View {
 
 impl View {
     fn hosts(&self) -> cli::Result<Vec<HostEntry>> {
-        let platform = self.file.document(platform::parse)?;
+        let platform = self.file.parse_document(platform::parse)?;
         warn_of_members(&platform);
         self.select.iter().for_each(|select| warn_of_labels(select, &platform));
         let wanted = |host: &HostEntry| self.select.as_ref().is_none_or(|select| select.matches(host));
@@ -183,7 +183,7 @@ fn warn_of_members(platform: &Platform) {
     let unsaid = unsaid.collect::<Vec<_>>().join(", ");
     if !unsaid.is_empty() {
         let way = "give them the role, or give etcd hosts that are no control planes";
-        cli::warn_hint(
+        cli::warn_with_hint(
             format!("{unsaid} counted as members of etcd: kubeadm runs one on each control plane"),
             way,
         );
@@ -197,21 +197,21 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let Some(verb) = &args.verb else { return script(&args.script, None, out) };
     match verb {
-        Verb::Validate { file } => file.document(platform::parse).map(|_| Answer::Yes),
-        Verb::Normalise { file } => show(&value::normalised(&file.document(platform::parse)?)?, out),
-        Verb::Get { path, file } => match value::at(&file.document(platform::parse)?, path)? {
+        Verb::Validate { file } => file.parse_document(platform::parse).map(|_| Answer::Yes),
+        Verb::Normalise { file } => show(&value::normalised(&file.parse_document(platform::parse)?)?, out),
+        Verb::Get { path, file } => match value::at(&file.parse_document(platform::parse)?, path)? {
             Some(found) => show(&found, out),
             None => Ok(Answer::No),
         },
         Verb::Select { expression, file } => {
-            let platform = file.document(platform::parse)?;
+            let platform = file.parse_document(platform::parse)?;
             warn_of_members(&platform);
             warn_of_labels(expression, &platform);
             records(platform.host_entries().filter(|host| expression.matches(host)), out)
         }
         Verb::Nodes(view) => records(view.hosts()?, out),
         Verb::Hosts(view) => {
-            let text = text::hosts(&view.file.document(platform::parse)?, view.select.as_ref());
+            let text = text::hosts(&view.file.parse_document(platform::parse)?, view.select.as_ref());
             out.write(text.as_bytes())?;
             Ok(Answer::from(!text.is_empty()))
         }
@@ -223,8 +223,10 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             if before == after && *before == Input::Stdin {
                 return Err(Error::invalid("reading arguments", "only one document can be standard input"));
             }
-            let found =
-                diff::differences(&before.document(platform::parse)?, &after.document(platform::parse)?)?;
+            let found = diff::differences(
+                &before.parse_document(platform::parse)?,
+                &after.parse_document(platform::parse)?,
+            )?;
             found.iter().try_for_each(|difference| out.emit(difference))?;
             Ok(Answer::from(found.is_empty()))
         }
@@ -236,7 +238,7 @@ fn warn_of_labels(select: &Selector, platform: &Platform) {
     let known: BTreeSet<_> = platform.host_entries().flat_map(|host| host.labels.into_keys()).collect();
     for label in select.labels().into_iter().filter(|label| !known.contains(*label)) {
         let known = known.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        cli::warn_hint(format!("no host has a label {label}"), format!("there are: {known}"));
+        cli::warn_with_hint(format!("no host has a label {label}"), format!("there are: {known}"));
     }
 }
 
@@ -247,8 +249,8 @@ fn script(asked: &Script, file: Option<&Input>, out: &mut cli::Out) -> cli::Resu
         return Err(Error::invalid("reading arguments", "a verb, --list or --host is missing").hint(hint));
     }
     let platform: Platform = match file {
-        Some(file) => file.document(platform::parse)?,
-        None => source::of_script()?.document(platform::parse)?,
+        Some(file) => file.parse_document(platform::parse)?,
+        None => source::of_script()?.parse_document(platform::parse)?,
     };
     match &asked.host {
         None => show(&ansible::list(&platform), out),

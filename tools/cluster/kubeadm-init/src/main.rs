@@ -95,7 +95,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::{Parser, Subcommand};
-use cli::{Answer, Context, Out, Steps};
+use cli::{Answer, Context, Out, StepReporter};
 use kubeadm::{Access, Call, CertificateKey, Credentials, Judge, Stage, Token, Verb, cluster_info};
 use records::Status;
 
@@ -159,7 +159,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 }
                 _ => {}
             }
-            out.findings(judge.findings)
+            out.emit_findings(judge.findings)
         }
         Command::Plan(job) => {
             let looked = job.look()?;
@@ -172,8 +172,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if judge.is_occupied() {
                 return report(&judge, out);
             }
-            judge.reservations().for_each(cli::warn_of);
-            cli::note(format!("would run: {}", looked.call(stage, String::new(), ANSWER).line()));
+            judge.reservations().for_each(cli::warn_finding);
+            cli::verbose(format!("would run: {}", looked.call(stage, String::new(), ANSWER).line()));
             out.emit(&change)?;
             Ok(Answer::No)
         }
@@ -183,17 +183,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let stage = looked.stage()?;
             if stage == Stage::ControlPlane {
                 if *force {
-                    looked.desired()?.accept_untraceable(&looked.site).doing("recording the settings")?;
+                    looked.desired()?.accept_untraceable(&looked.site).context("recording the settings")?;
                 }
                 return report(&looked.compare(Access::Cluster)?, out);
             }
             let judge = judge(&looked, stage)?;
             if judge.refuses() && !force {
                 judge.reasons().try_for_each(|one| out.emit(one))?;
-                Steps::new(out).failed("check", "guard")?;
+                StepReporter::new(out).failed("check", "guard")?;
                 return Ok(Answer::No);
             }
-            judge.reservations().for_each(cli::warn_of);
+            judge.reservations().for_each(cli::warn_finding);
             apply(&looked, stage, credentials.clone(), **timeout, out)
         }
     }
@@ -201,7 +201,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
 fn report(judge: &Judge, out: &mut Out) -> cli::Result {
-    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_of);
+    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
     let remaining: Vec<_> = judge.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
     plan_apply::report_remaining(0, &remaining, out)
 }
@@ -224,7 +224,7 @@ fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
     if status == Status::Fail {
         found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
-    let is_reset = looked.site.is_reset().doing("looking at /etc/kubernetes")?;
+    let is_reset = looked.site.is_reset().context("looking at /etc/kubernetes")?;
     if matches!(stage, Stage::Begun { verb: Verb::Init, .. }) && !is_reset {
         // kubeadm would continue with the certificates and etcd data of the earlier document.
         judge.findings.extend(looked.compare(Access::Tree)?.critical().cloned());
@@ -273,9 +273,9 @@ fn apply(
     let mut credentials = Credentials {
         endpoint: looked.endpoint()?,
         ca_cert_hash: String::new(),
-        token: Some(Token::mint().doing("creating a token")?),
+        token: Some(Token::mint().context("creating a token")?),
         token_expires: Some(SystemTime::now() + Duration::from_hours(looked.init.token_hours.into())),
-        certificate_key: Some(CertificateKey::mint().doing("creating a certificate key")?),
+        certificate_key: Some(CertificateKey::mint().context("creating a certificate key")?),
         certificate_key_expires: None,
     };
     let document = looked.document(Some(&credentials))?;
@@ -283,10 +283,10 @@ fn apply(
     let mut call = looked.call(stage, document, timeout);
     call.secrets = credentials.secrets();
     let desired = looked.desired()?;
-    let _lock = looked.site.begin(Verb::Init).doing("beginning")?;
-    let mut steps = Steps::new(out);
+    let _lock = looked.site.begin(Verb::Init).context("beginning")?;
+    let mut steps = StepReporter::new(out);
     if let Err(failure) = call.run() {
-        looked.site.fail(Verb::Init, stage, &failure).doing("ending")?;
+        looked.site.fail(Verb::Init, stage, &failure).context("ending")?;
         steps.failed("kubeadm-init", failure.word())?;
         return refused(failure, &call);
     }
@@ -294,12 +294,12 @@ fn apply(
     // kubeadm keeps them from now on at the latest.
     credentials.certificate_key_expires = Some(SystemTime::now() + CERTIFICATES);
     let ca = looked.site.path("/etc/kubernetes/pki/ca.crt");
-    let ca = files::read(&ca, 1 << 20).doing("reading the cluster's CA")?;
-    credentials.ca_cert_hash = kubeadm::ca_pin(&ca).doing("reading the cluster's CA")?;
+    let ca = files::read(&ca, 1 << 20).context("reading the cluster's CA")?;
+    credentials.ca_cert_hash = kubeadm::ca_pin(&ca).context("reading the cluster's CA")?;
     let path = kept.unwrap_or_else(|| looked.site.path("/var/lib/bareplane/kubeadm/credentials.json"));
-    credentials.store(&path).doing("keeping the credentials")?;
-    desired.record(&looked.judge(), &looked.site).doing("recording the settings")?;
-    looked.site.end(Verb::Init).doing("ending")?;
+    credentials.store(&path).context("keeping the credentials")?;
+    desired.record(&looked.judge(), &looked.site).context("recording the settings")?;
+    looked.site.end(Verb::Init).context("ending")?;
     out.emit(&change)?;
     out.emit(&credentials.record(Some(&path), SystemTime::now()))?;
     report(&looked.compare(Access::Machine)?, out)
@@ -312,6 +312,6 @@ fn refused(failure: kubeadm::Failure, call: &Call) -> cli::Result {
             reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
             Ok(Answer::No)
         }
-        failure => Err(failure).doing(format!("running {}", call.line())),
+        failure => Err(failure).context(format!("running {}", call.line())),
     }
 }

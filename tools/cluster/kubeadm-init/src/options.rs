@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use plan_apply::Place;
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
 use kubeadm::{Access, Api, Call, Credentials, Desired, Etcd, Extra, Init, Judge, Site, Stage, Verb};
+use plan_apply::Place;
 use platform::{Host, Platform};
 
 /// What every verb wants to know.
@@ -94,12 +94,12 @@ pub(crate) struct Looked {
 
 impl Job {
     pub(crate) fn look(&self) -> cli::Result<Looked> {
-        let platform = self.file.document(platform::parse)?;
+        let platform = self.file.parse_document(platform::parse)?;
         let place = Place { root: self.root.clone(), journal: None, host: self.host.clone() };
         let name = place.host_of(&platform)?.name.clone();
         let at = platform.hosts.iter().position(|host| host.name == name).unwrap_or_default();
         let mut words = self.words.clone();
-        let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
+        let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         if !place.is_live() {
             words.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
@@ -115,19 +115,23 @@ impl Job {
             algorithm: self.encryption_algorithm.clone(),
             certificate_hours: self
                 .certificate_validity
-                .map(|time| kubeadm::hours(*time).doing("reading arguments: --certificate-validity"))
+                .map(|time| kubeadm::hours(*time).context("reading arguments: --certificate-validity"))
                 .transpose()?,
             ca_hours: self
                 .ca_validity
-                .map(|time| kubeadm::hours(*time).doing("reading arguments: --ca-validity"))
+                .map(|time| kubeadm::hours(*time).context("reading arguments: --ca-validity"))
                 .transpose()?,
             patches: self.patches.clone(),
             skip_phases: self.skip_phases.clone(),
             etcd: Etcd { ca: self.etcd_ca.clone(), cert: self.etcd_cert.clone(), key: self.etcd_key.clone() },
-            token_hours: kubeadm::hours(*self.token_ttl).doing("reading arguments: --token-ttl")?,
+            token_hours: kubeadm::hours(*self.token_ttl).context("reading arguments: --token-ttl")?,
             token: None,
             certificate_key: None,
-            extra: self.extra.iter().map(|file| file.document(Extra::parse)).collect::<cli::Result<_>>()?,
+            extra: self
+                .extra
+                .iter()
+                .map(|file| file.parse_document(Extra::parse))
+                .collect::<cli::Result<_>>()?,
             blank: true,
         };
         Ok(Looked {
@@ -155,11 +159,12 @@ impl Looked {
             init.certificate_key.clone_from(&secrets.certificate_key);
             init.blank = false;
         }
-        kubeadm::init(&self.platform, self.host(), &init).doing(format!("rendering for {}", self.host().name))
+        kubeadm::init(&self.platform, self.host(), &init)
+            .context(format!("rendering for {}", self.host().name))
     }
 
     pub(crate) fn stage(&self) -> cli::Result<Stage> {
-        self.site.stage_for(Verb::Init).doing("looking at /etc/kubernetes")
+        self.site.stage_for(Verb::Init).context("looking at /etc/kubernetes")
     }
 
     pub(crate) fn judge(&self) -> Judge<'_> {
@@ -167,19 +172,20 @@ impl Looked {
     }
 
     pub(crate) fn desired(&self) -> cli::Result<Desired> {
-        Desired::of_init(&self.platform, self.host(), &self.init, &self.site).doing("comparing the settings")
+        Desired::of_init(&self.platform, self.host(), &self.init, &self.site)
+            .context("comparing the settings")
     }
 
     /// Compares the node with the documents; `access` applies if it is this machine.
     pub(crate) fn compare(&self, access: Access) -> cli::Result<Judge<'_>> {
         let mut judge = self.judge();
         let access = if self.live { access } else { Access::Tree };
-        judge.compare(&self.site, &self.desired()?, access).doing("comparing the settings")?;
+        judge.compare(&self.site, &self.desired()?, access).context("comparing the settings")?;
         Ok(judge)
     }
 
     pub(crate) fn endpoint(&self) -> cli::Result<String> {
-        kubeadm::endpoint(&self.platform, &self.init).doing("reading the platform")
+        kubeadm::endpoint(&self.platform, &self.init).context("reading the platform")
     }
 
     /// `kubeadm init`; a run that was begun left files its checks would stumble over.

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use cli::{Answer, Context, Out, Steps};
+use cli::{Answer, Context, Out, StepReporter};
 use kubeadm::cluster_info::Distrust;
 use kubeadm::{Credentials, Failure, Judge, Stage, Verb, cluster_info};
 use records::Status;
@@ -30,7 +30,7 @@ pub(crate) fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
 pub(crate) fn report(judge: &Judge, out: &mut Out) -> cli::Result {
-    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_of);
+    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
     plan_apply::report_remaining(0, &judge.reasons().cloned().collect::<Vec<_>>(), out)
 }
 
@@ -40,7 +40,7 @@ fn judge_patiently(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
     if let Some(known) = looked.known().filter(|_| looked.live) {
         let endpoint = &known.endpoint;
         if !judge.refuses() && kubeadm::connects(endpoint, ANSWER).is_err() {
-            cli::note(format!("no service listens at {endpoint}: waiting up to {} s", STUMBLE.as_secs()));
+            cli::verbose(format!("no service listens at {endpoint}: waiting up to {} s", STUMBLE.as_secs()));
             // The finding says what came of it.
             kubeadm::connects(endpoint, STUMBLE).ok();
         }
@@ -71,7 +71,7 @@ fn machine(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
         found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
     if matches!(stage, Stage::Begun { verb: Verb::Join, .. })
-        && !looked.site.is_reset().doing("looking at /etc/kubernetes")?
+        && !looked.site.is_reset().context("looking at /etc/kubernetes")?
     {
         // The unfinished join may have been one to another cluster.
         judge.findings.extend(looked.compare()?.critical().cloned());
@@ -165,7 +165,7 @@ pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut O
     let desired = looked.desired()?;
     if looked.is_in(stage) {
         if force {
-            desired.accept_untraceable(&looked.site).doing("recording the settings")?;
+            desired.accept_untraceable(&looked.site).context("recording the settings")?;
         }
         return report(&looked.compare()?, out);
     }
@@ -177,16 +177,16 @@ pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut O
         let judge = if force { judge(looked, stage)? } else { judge_patiently(looked, stage)? };
         if judge.refuses() && !force {
             judge.reasons().try_for_each(|one| out.emit(one))?;
-            Steps::new(out).failed("check", "guard")?;
+            StepReporter::new(out).failed("check", "guard")?;
             return Ok(Answer::No);
         }
-        judge.reservations().for_each(cli::warn_of);
+        judge.reservations().for_each(cli::warn_finding);
     }
     let call = looked.call(stage, looked.document(false)?, timeout);
-    let _lock = looked.site.begin(Verb::Join).doing("beginning")?;
-    let mut steps = Steps::new(out);
+    let _lock = looked.site.begin(Verb::Join).context("beginning")?;
+    let mut steps = StepReporter::new(out);
     if !is_done && let Err(failure) = call.run() {
-        looked.site.fail(Verb::Join, stage, &failure).doing("ending")?;
+        looked.site.fail(Verb::Join, stage, &failure).context("ending")?;
         steps.failed("kubeadm-join", failure.word())?;
         return match failure {
             // What its own checks refuse is an answer; the rest is none.
@@ -194,12 +194,12 @@ pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut O
                 reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
                 Ok(Answer::No)
             }
-            failure => Err(failure).doing(format!("running {}", call.line())),
+            failure => Err(failure).context(format!("running {}", call.line())),
         };
     }
     steps.done("kubeadm-join")?;
-    desired.record(&looked.judge(), &looked.site).doing("recording the settings")?;
-    looked.site.end(Verb::Join).doing("ending")?;
+    desired.record(&looked.judge(), &looked.site).context("recording the settings")?;
+    looked.site.end(Verb::Join).context("ending")?;
     out.emit(&change)?;
     report(&looked.compare()?, out)
 }

@@ -155,7 +155,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 let why = "the node has not joined completely";
                 judge.add("unfinished-change", Status::Fail, why).fix("`kubeadm-join apply` continues");
             }
-            out.findings(judge.findings)
+            out.emit_findings(judge.findings)
         }
         Command::Plan(job) => {
             let looked = job.look()?;
@@ -168,8 +168,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if judge.is_occupied() {
                 return apply::report(&judge, out);
             }
-            judge.reservations().for_each(cli::warn_of);
-            cli::note(format!("would run: {}", looked.call(stage, String::new(), apply::ANSWER).line()));
+            judge.reservations().for_each(cli::warn_finding);
+            cli::verbose(format!("would run: {}", looked.call(stage, String::new(), apply::ANSWER).line()));
             out.emit(&kubeadm::change(looked.host(), document.as_deref()))?;
             Ok(Answer::No)
         }
@@ -185,7 +185,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl options::Looked {
     fn stage(&self) -> cli::Result<Stage> {
-        self.site.stage_for(Verb::Join).doing("looking at /etc/kubernetes")
+        self.site.stage_for(Verb::Join).context("looking at /etc/kubernetes")
     }
 
     /// Whether the host is in the cluster as what it should be.

@@ -92,7 +92,7 @@ pub(crate) struct Looked {
 
 impl Job {
     pub(crate) fn look(&self) -> cli::Result<Looked> {
-        let platform = self.file.document(platform::parse)?;
+        let platform = self.file.parse_document(platform::parse)?;
         let place = Place { root: self.root.clone(), journal: None, host: self.host.clone() };
         let host = place.host_of(&platform)?;
         let control_plane = match self.role {
@@ -100,7 +100,7 @@ impl Job {
             None => host.has_role(Role::ControlPlane),
         };
         let name = host.name.clone();
-        let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
+        let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let mut words = self.words.clone();
         if !place.is_live() {
             words.extend(["--rootfs".to_owned(), root.display().to_string()]);
@@ -112,7 +112,7 @@ impl Job {
             credentials: self
                 .credentials
                 .as_ref()
-                .map(|path| Credentials::load(path).doing("reading the credentials"))
+                .map(|path| Credentials::load(path).context("reading the credentials"))
                 .transpose()?,
             control_plane,
             socket: self.cri_socket.clone(),
@@ -120,7 +120,11 @@ impl Job {
             api: self.config_version.into(),
             patches: self.patches.clone(),
             endpoint: self.endpoint.clone(),
-            extra: self.extra.iter().map(|file| file.document(Extra::parse)).collect::<cli::Result<_>>()?,
+            extra: self
+                .extra
+                .iter()
+                .map(|file| file.parse_document(Extra::parse))
+                .collect::<cli::Result<_>>()?,
             words,
             platform,
         })
@@ -158,14 +162,14 @@ impl Looked {
             ..Init::default()
         };
         Desired::of_join(&self.platform, self.host(), &cluster, self.known(), &self.site)
-            .doing("comparing the settings")
+            .context("comparing the settings")
     }
 
     /// Compares the node with the documents and the credentials.
     pub(crate) fn compare(&self) -> cli::Result<Judge<'_>> {
         let mut judge = self.judge();
         let access = if self.live { Access::Machine } else { Access::Tree };
-        judge.compare(&self.site, &self.desired()?, access).doing("comparing the settings")?;
+        judge.compare(&self.site, &self.desired()?, access).context("comparing the settings")?;
         Ok(judge)
     }
 
@@ -178,7 +182,8 @@ impl Looked {
             control_plane: self.control_plane,
             blank,
         };
-        kubeadm::join(&self.platform, self.host(), &join).doing(format!("rendering for {}", self.host().name))
+        kubeadm::join(&self.platform, self.host(), &join)
+            .context(format!("rendering for {}", self.host().name))
     }
 
     /// `kubeadm join`; what a killed run has done is not done again.

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use plan_apply::Place;
 use clap::Args;
-use cli::{Answer, Context, Error, Input, Out, Steps};
+use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kubeadm::{Call, CertificateKey, Credentials, Init, Site, Stage, Token};
+use plan_apply::Place;
 
 use crate::options::Version;
 
@@ -49,39 +49,40 @@ pub(crate) struct Renew {
 
 impl Renew {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let token_hours = kubeadm::hours(*self.token_ttl).doing("reading arguments: --token-ttl")?;
-        let platform = self.file.document(platform::parse)?;
+        let token_hours = kubeadm::hours(*self.token_ttl).context("reading arguments: --token-ttl")?;
+        let platform = self.file.parse_document(platform::parse)?;
         let place = Place { root: self.root.clone(), journal: None, host: self.host.clone() };
         let host = place.host_of(&platform)?;
-        let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
+        let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let site = Site::new(&root);
-        if site.stage().doing("looking at /etc/kubernetes")? != Stage::ControlPlane {
+        if site.stage().context("looking at /etc/kubernetes")? != Stage::ControlPlane {
             let why = format!("{} is not a running control plane", host.name);
             return Err(Error::invalid("looking at /etc/kubernetes", why).hint("run it on one that does"));
         }
         let ca = files::read(&site.path("/etc/kubernetes/pki/ca.crt"), 1 << 20)
-            .doing("reading the cluster's CA")?;
+            .context("reading the cluster's CA")?;
         let key =
-            if self.no_certificates { None } else { Some(CertificateKey::mint().doing("creating a key")?) };
+            if self.no_certificates { None } else { Some(CertificateKey::mint().context("creating a key")?) };
         let init = Init {
             api: self.config_version.into(),
             endpoint: self.endpoint.clone(),
             token_hours,
-            token: Some(Token::mint().doing("creating a token")?),
+            token: Some(Token::mint().context("creating a token")?),
             certificate_key: key,
             blank: false,
             ..Init::default()
         };
         let mut credentials = Credentials {
-            endpoint: kubeadm::endpoint(&platform, &init).doing("reading the platform")?,
-            ca_cert_hash: kubeadm::ca_pin(&ca).doing("reading the cluster's CA")?,
+            endpoint: kubeadm::endpoint(&platform, &init).context("reading the platform")?,
+            ca_cert_hash: kubeadm::ca_pin(&ca).context("reading the cluster's CA")?,
             token: init.token.clone(),
             token_expires: None,
             certificate_key: init.certificate_key.clone(),
             certificate_key_expires: None,
         };
-        let document = kubeadm::init(&platform, host, &init).doing(format!("rendering for {}", host.name))?;
-        let mut steps = Steps::new(out);
+        let document =
+            kubeadm::init(&platform, host, &init).context(format!("rendering for {}", host.name))?;
+        let mut steps = StepReporter::new(out);
         let mut call = |step: &str, words: &[&str]| {
             let mut words: Vec<_> = words.iter().map(|word| (*word).to_owned()).collect();
             if !place.is_live() {
@@ -99,7 +100,7 @@ impl Renew {
                 Ok(_) => steps.done(step),
                 Err(failure) => {
                     steps.failed(step, failure.word())?;
-                    Err(failure).doing(format!("running {}", call.line()))
+                    Err(failure).context(format!("running {}", call.line()))
                 }
             }
         };
@@ -114,7 +115,7 @@ impl Renew {
         credentials.token_expires = Some(now + Duration::from_hours(token_hours.into()));
         credentials.certificate_key_expires =
             credentials.certificate_key.as_ref().map(|_| now + CERTIFICATES);
-        credentials.store(&self.out).doing("keeping the credentials")?;
+        credentials.store(&self.out).context("keeping the credentials")?;
         out.emit(&credentials.record(Some(&self.out), now))?;
         Ok(Answer::Yes)
     }

@@ -35,12 +35,12 @@ pub(crate) struct Mint {
 impl Mint {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let now = SystemTime::now();
-        let ca = files::read(&self.ca, LIMIT_BYTES).doing("reading the cluster's CA")?;
-        let token = Token::mint().doing("creating a token")?;
+        let ca = files::read(&self.ca, LIMIT_BYTES).context("reading the cluster's CA")?;
+        let token = Token::mint().context("creating a token")?;
         let expires = (!self.ttl.is_zero()).then(|| now + *self.ttl);
         let credentials = Credentials {
             endpoint: self.endpoint.to_string(),
-            ca_cert_hash: kubeadm::ca_pin(&ca).doing(format!("reading {}", self.ca.display()))?,
+            ca_cert_hash: kubeadm::ca_pin(&ca).context(format!("reading {}", self.ca.display()))?,
             token: Some(token.clone()),
             token_expires: expires,
             certificate_key: None,
@@ -48,7 +48,7 @@ impl Mint {
         };
         let manifest = kubeadm::token_secret(&token, expires);
         files::replace(&self.secret, manifest.as_bytes(), &Attributes::mode(0o600))
-            .doing("writing the Secret")?;
+            .context("writing the Secret")?;
         keep(&credentials, &self.out, now, out)
     }
 }
@@ -67,13 +67,13 @@ pub(crate) struct Parse {
 impl Parse {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let text = typography::normalize_command_line(&self.printed.read_text(LIMIT_BYTES)?);
-        let credentials = kubeadm::parse_join_command(&text).doing(format!("reading {}", self.printed))?;
+        let credentials = kubeadm::parse_join_command(&text).context(format!("reading {}", self.printed))?;
         keep(&credentials, &self.out, SystemTime::now(), out)
     }
 }
 
 fn keep(credentials: &Credentials, path: &std::path::Path, now: SystemTime, out: &mut Out) -> cli::Result {
-    credentials.store(path).doing("keeping the credentials")?;
+    credentials.store(path).context("keeping the credentials")?;
     out.emit(&credentials.record(Some(path), now))?;
     Ok(Answer::Yes)
 }
@@ -89,7 +89,7 @@ pub(crate) struct CaHash {
 impl CaHash {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let text = self.file.read(LIMIT_BYTES)?;
-        let pin = kubeadm::ca_pin(&text).doing(format!("reading {}", self.file))?;
+        let pin = kubeadm::ca_pin(&text).context(format!("reading {}", self.file))?;
         out.write(format!("{pin}\n").as_bytes())?;
         Ok(Answer::Yes)
     }
@@ -111,14 +111,14 @@ pub(crate) struct Verify {
 
 impl Verify {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let known = Credentials::load(&self.credentials).doing("reading the credentials")?;
+        let known = Credentials::load(&self.credentials).context("reading the credentials")?;
         let Some(token) = &known.token else {
             return Err(Error::invalid("reading the credentials", "they contain no token"));
         };
         let info = match &self.from {
             Some(input) => input.read_text(LIMIT_BYTES)?,
             None => cluster_info::fetch(&known.endpoint, Instant::now() + *self.timeout)
-                .doing(format!("asking {} for cluster-info", known.endpoint))?,
+                .context(format!("asking {} for cluster-info", known.endpoint))?,
         };
         let verdict = cluster_info::judge(&info, token, Some(&known.ca_cert_hash));
         let (status, severity, why, current) = match &verdict {
@@ -166,7 +166,7 @@ pub(crate) struct Remaining {
 impl Remaining {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let now = SystemTime::now();
-        let known = Credentials::load(&self.credentials).doing("reading the credentials")?;
+        let known = Credentials::load(&self.credentials).context("reading the credentials")?;
         out.emit(&known.record(Some(&self.credentials), now))?;
         let key = known.certificate_key_expires.filter(|_| !self.worker);
         let mut enough = true;
@@ -175,7 +175,7 @@ impl Remaining {
             match expires.duration_since(now) {
                 Ok(left) if left > *self.min_ttl => continue,
                 Ok(left) => cli::warn(format!("{what} is only valid for {}", rough(left))),
-                Err(over) => cli::warn_hint(
+                Err(over) => cli::warn_with_hint(
                     format!("{what} expired {} ago", rough(over.duration())),
                     "create new ones with `kubeadm-join renew` on a control plane",
                 ),

@@ -123,7 +123,7 @@ impl Source {
         }
         let routes = match &self.routes {
             Some(input) => {
-                input.json(16 << 20, route::parse).map_err(|error| error.hint("ip -json route"))?
+                input.parse_json(16 << 20, route::parse).map_err(|error| error.hint("ip -json route"))?
             }
             None => Vec::new(),
         };
@@ -142,7 +142,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             let mut findings = overlap::findings(&plan, allow.contains(&Allowed::PodsServices));
             findings.extend(route::findings(&plan, &routes));
             findings.extend(limits::findings(&plan));
-            out.findings(findings)
+            out.emit_findings(findings)
         }
         Verb::Size { file } => {
             size::sizes(&plan(file)?).iter().try_for_each(|size| out.emit(size))?;
@@ -160,5 +160,5 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
 }
 
 fn plan(file: &Input) -> cli::Result<Plan> {
-    file.document(|text| Plan::new(text, &file.to_string()))
+    file.parse_document(|text| Plan::new(text, &file.to_string()))
 }

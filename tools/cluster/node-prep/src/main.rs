@@ -237,7 +237,7 @@ fn warn_of_unreachable(report: &mut InspectionReport, place: &Place) {
         let is_kernel = ["cgroup", "module", "sysctl"].contains(&finding.check.as_str())
             && finding.file.as_ref().is_none_or(|file| file.starts_with("/proc/"));
         if finding.status == Status::Unknown || (is_container && is_kernel) {
-            cli::warn_of(finding);
+            cli::warn_finding(finding);
             finding.status = Status::Warn;
         }
     }
@@ -258,7 +258,7 @@ struct Looked {
 
 impl Job {
     fn platform(&self) -> cli::Result<Platform> {
-        self.file.document(platform::parse)
+        self.file.parse_document(platform::parse)
     }
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
@@ -282,10 +282,10 @@ impl Job {
             has_joined: machine.has_joined(),
         };
         for area in self.areas() {
-            looked.report.append(node::look(area, &machine, &want).doing("looking at the machine")?);
+            looked.report.append(node::look(area, &machine, &want).context("looking at the machine")?);
         }
         if self.is_about_packages() {
-            looked.packages = node::missing_packages(&machine, &want).doing("looking at the machine")?;
+            looked.packages = node::missing_packages(&machine, &want).context("looking at the machine")?;
         }
         Ok(looked)
     }

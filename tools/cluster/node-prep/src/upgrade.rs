@@ -50,7 +50,7 @@ pub(crate) fn apply(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
     }
     if let Some(package) = manager.pulls_in(&pending, &held, &RunOptions::with_timeout(*job.timeout))? {
         let rule = Rule::new(node::TOOL, "upgrade", Severity::High, HELD).fix(UPGRADE_NODE);
-        return out.findings([rule
+        return out.emit_findings([rule
             .pass_if(&looked.host, false)
             .with_current(format!("other upgrades require {package}"))]);
     }
@@ -58,7 +58,7 @@ pub(crate) fn apply(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
     pending.iter().try_for_each(|package| out.emit(&package.change(&looked.host)))?;
     cli::warn("undo does not downgrade packages");
     if std::path::Path::new("/run/reboot-required").exists() {
-        cli::warn_hint("upgrades take effect after a reboot", "drain the node, then reboot it");
+        cli::warn_with_hint("upgrades take effect after a reboot", "drain the node, then reboot it");
     }
     Ok(Answer::Yes)
 }
@@ -109,7 +109,7 @@ fn transaction(job: &Job, looked: &Looked) -> cli::Result<Option<Transaction>> {
     let (held, pending): (Vec<_>, Vec<_>) =
         pending.into_iter().partition(|package| looked.has_joined && package.is_kubernetes());
     for package in &held {
-        cli::warn_hint(format!("{} {} is left out: {HELD}", package.name, package.after), UPGRADE_NODE);
+        cli::warn_with_hint(format!("{} {} is left out: {HELD}", package.name, package.after), UPGRADE_NODE);
     }
     Ok(Some(Transaction { manager, pending, held }))
 }
@@ -233,7 +233,7 @@ fn apt(verb: &[&str], packages: &[&str]) -> Command {
 
 fn ran(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
     let program = command.get_program().to_string_lossy().into_owned();
-    process::run(command, limits).doing(format!("running {program}"))
+    process::run(command, limits).context(format!("running {program}"))
 }
 
 fn done(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
@@ -326,7 +326,7 @@ mod tests {
                 is_truncated: false,
                 elapsed: Duration::ZERO,
             };
-            failure(&apt(&["-s", "install"], &["socat"]), &ran).known_hint().map(str::to_owned)
+            failure(&apt(&["-s", "install"], &["socat"]), &ran).hint_text().map(str::to_owned)
         };
         let unknown = "E: Unable to locate package socat\n";
         assert!(hint(unknown).is_some_and(|hint| hint.contains("apt-get update")));

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Context, Error, Out, Steps};
+use cli::{Answer, Context, Error, Out, StepReporter};
 use etcd::Code;
 use fault::{Fault, FaultKind};
 use kubernetes::{Node, Pod};
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) fn plan(job: &Job, reach: &Reach, journal: Option<Journal>, out: &mut Out) -> cli::Result {
     let look = match reach.look(Instant::now() + PATIENCE.min(*job.timeout))? {
         Ok(look) => look,
-        Err(refusal) => return refused(&refusal, "guard", &mut Steps::new(out)),
+        Err(refusal) => return refused(&refusal, "guard", &mut StepReporter::new(out)),
     };
     let journal = match journal_of(job, reach, &look, journal).and_then(|journal| {
         guard::allows(
@@ -38,7 +38,7 @@ pub(crate) fn plan(job: &Job, reach: &Reach, journal: Option<Journal>, out: &mut
         Ok(journal)
     }) {
         Ok(journal) => journal,
-        Err(refusal) => return refused(&refusal, "guard", &mut Steps::new(out)),
+        Err(refusal) => return refused(&refusal, "guard", &mut StepReporter::new(out)),
     };
     let mut left = false;
     let is_unfinished = !journal.steps.is_empty();
@@ -62,7 +62,7 @@ pub(crate) fn plan(job: &Job, reach: &Reach, journal: Option<Journal>, out: &mut
         change(format!("node/{name}"), Action::Delete)?;
     }
     if is_unfinished && !left {
-        cli::note("an interrupted run is not finished: apply prints the next steps");
+        cli::verbose("an interrupted run is not finished: apply prints the next steps");
     }
     Ok(Answer::from(!left && !is_unfinished))
 }
@@ -76,7 +76,7 @@ pub(crate) fn apply(
     out: &mut Out,
 ) -> cli::Result {
     let deadline = Instant::now() + *job.timeout;
-    let mut steps = Steps::new(out);
+    let mut steps = StepReporter::new(out);
     let look = match reach.look(deadline.min(Instant::now() + PATIENCE))? {
         Ok(look) => look,
         Err(refusal) => return refused(&refusal, "guard", &mut steps),
@@ -92,7 +92,7 @@ pub(crate) fn apply(
         return refused(&refusal, "guard", &mut steps);
     }
     if !resumed && journal.uid.is_none() && journal.member.is_none() {
-        cli::note(format!("{} is neither a node nor a member of etcd: nothing to do", journal.node));
+        cli::verbose(format!("{} is neither a node nor a member of etcd: nothing to do", journal.node));
         return Ok(Answer::Yes);
     }
     steps.done("guard")?;
@@ -126,7 +126,7 @@ pub(crate) fn apply(
                     FaultKind::Unavailable => "unavailable",
                 };
                 work.steps.failed(step.name(), failed)?;
-                return Err(match error.known_hint() {
+                return Err(match error.hint_text() {
                     Some(_) => error,
                     None => error.hint("run apply again to continue from here"),
                 });
@@ -145,12 +145,12 @@ pub(crate) fn apply(
 pub(crate) fn finished(job: &Job, reach: &Reach, journal: &Journal, out: &mut Out) -> cli::Result {
     let deadline = Instant::now() + PATIENCE.min(*job.timeout);
     if let Err(refusal) = reach.same_cluster(journal, &reach.cluster(deadline)?) {
-        return refused(&refusal, "guard", &mut Steps::new(out));
+        return refused(&refusal, "guard", &mut StepReporter::new(out));
     }
     if reach.api.get::<Node>(&Node::path(&journal.node), deadline).is_ok() {
         let message =
             format!("{} was replaced before, and a new node of that name is left running", journal.node);
-        cli::warn_hint(message, "to remove that one too, use --start-over");
+        cli::warn_with_hint(message, "to remove that one too, use --start-over");
     }
     Ok(Answer::Yes)
 }
@@ -164,7 +164,7 @@ pub(crate) fn undo(
     out: &mut Out,
 ) -> cli::Result {
     let deadline = Instant::now() + PATIENCE.min(*job.timeout);
-    let mut steps = Steps::new(out);
+    let mut steps = StepReporter::new(out);
     if journal.cluster.is_some()
         && let Err(refusal) = reach.same_cluster(&journal, &reach.cluster(deadline)?)
     {
@@ -200,12 +200,12 @@ pub(crate) fn gone(node: &str) -> Refusal {
 }
 
 /// Says no: a record for scripts, a message for people.
-pub(crate) fn refused(refusal: &Refusal, step: &str, steps: &mut Steps) -> cli::Result {
+pub(crate) fn refused(refusal: &Refusal, step: &str, steps: &mut StepReporter) -> cli::Result {
     let doing = if step == "undo" { "undoing" } else { "refused" };
     let message = format!("{doing}: {}", refusal.why);
     steps.failed(step, refusal.word)?;
     match refusal.hint {
-        Some(hint) => cli::warn_hint(message, hint),
+        Some(hint) => cli::warn_with_hint(message, hint),
         None => cli::warn(message),
     }
     Ok(Answer::No)
@@ -281,7 +281,7 @@ fn node_now(reach: &Reach, journal: &Journal, deadline: Instant) -> cli::Result<
     match reach.api.get::<Node>(&Node::path(&journal.node), deadline) {
         Ok(node) => Ok(Some(node).filter(|node| journal.uid.as_ref() == Some(&node.metadata.uid))),
         Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error).doing(format!("asking for node {}", journal.node)),
+        Err(error) => Err(error).context(format!("asking for node {}", journal.node)),
     }
 }
 
@@ -289,7 +289,7 @@ fn node_now(reach: &Reach, journal: &Journal, deadline: Instant) -> cli::Result<
 fn set_schedulable(reach: &Reach, journal: &Journal, yes: bool, deadline: Instant) -> cli::Result<()> {
     let change = json!({"metadata": {"uid": journal.uid}, "spec": {"unschedulable": !yes}});
     let patched: kubernetes::Result<Node> = reach.api.patch(&Node::path(&journal.node), &change, deadline);
-    patched.map(drop).doing(format!("changing node {}", journal.node))
+    patched.map(drop).context(format!("changing node {}", journal.node))
 }
 
 fn changed(target: String, action: Action) -> Change {
@@ -306,7 +306,7 @@ type Outcome = cli::Result<Result<(), Refusal>>;
 struct Work<'a> {
     job: &'a Job,
     reach: &'a Reach<'a>,
-    steps: Steps<'a>,
+    steps: StepReporter<'a>,
     stop: StopSignal,
     deadline: Instant,
 }
@@ -344,7 +344,7 @@ impl Work<'_> {
                     self.wait()?;
                     continue;
                 }
-                pods => pods.doing(&doing)?,
+                pods => pods.context(&doing)?,
             };
             let left: Vec<&Pod> = guard::leaving(&pods).collect();
             if left.is_empty() {
@@ -361,11 +361,11 @@ impl Work<'_> {
                     Err(error) if error.kind() == FaultKind::Unavailable => {
                         let why = format!("{}: {error}", pod.namespaced_name());
                         if blocked != why {
-                            cli::note(format!("{doing}: {why}"));
+                            cli::verbose(format!("{doing}: {why}"));
                             blocked = why;
                         }
                     }
-                    Err(error) => return Err(error).doing(format!("evicting {}", pod.namespaced_name())),
+                    Err(error) => return Err(error).context(format!("evicting {}", pod.namespaced_name())),
                 }
             }
             if Instant::now() + PAUSE >= self.deadline {
@@ -433,7 +433,7 @@ impl Work<'_> {
                 let hint = Some("bring a member back first; etcd-check shows what is wrong with each");
                 Ok(Err(Refusal { word: "quorum", why: format!("etcd refuses: {message}"), hint }))
             }
-            Some(error) => Err(error).doing(doing),
+            Some(error) => Err(error).context(doing),
             None => Err(Error::unavailable(doing, "no other member is alive")),
         }
     }
@@ -446,7 +446,7 @@ impl Work<'_> {
             Err(error) if error.code() == "conflict" => {
                 cli::warn(format!("another node named {} has joined since: not removed", journal.node));
             }
-            Err(error) => return Err(error).doing(format!("deleting node {}", journal.node)),
+            Err(error) => return Err(error).context(format!("deleting node {}", journal.node)),
         }
         // A finalizer keeps the node after its deletion was accepted.
         while node_now(self.reach, journal, self.soon())?.is_some() {

@@ -134,7 +134,7 @@ impl Folder {
         if !path.exists() {
             return Ok(None);
         }
-        let text = files::read_versioned(&path, LIMIT_BYTES, VERSION).doing("reading the journal")?;
+        let text = files::read_versioned(&path, LIMIT_BYTES, VERSION).context("reading the journal")?;
         let journal: Journal = serde_json::from_slice(&text).map_err(|error| {
             Error::invalid(format!("reading {}", path.display()), error)
                 .hint("not written by node-replace; check it and move it away")
@@ -146,7 +146,7 @@ impl Folder {
     pub(crate) fn store(&self, journal: &Journal) -> cli::Result<()> {
         let text = serde_json::to_vec_pretty(journal).invalid("writing the journal")?;
         let path = self.path.join("journal.json");
-        files::replace(&path, &text, &Attributes::mode(0o600)).doing("writing the journal")
+        files::replace(&path, &text, &Attributes::mode(0o600)).context("writing the journal")
     }
 
     pub(crate) fn begin(&self, journal: &mut Journal, step: Step) -> cli::Result<()> {
@@ -210,6 +210,6 @@ mod tests {
         let found = folder.load(true).unwrap().unwrap();
         assert!(found.cordoned && found.has_ended(Step::Cordon) && !found.has_ended(Step::Drain));
         std::fs::write(&journal, FIRST.replacen('{', r#"{"version":2,"#, 1)).unwrap();
-        assert_eq!(folder.load(true).unwrap_err().known_hint(), Some("use the newer release"));
+        assert_eq!(folder.load(true).unwrap_err().hint_text(), Some("use the newer release"));
     }
 }

@@ -69,9 +69,9 @@ impl<'a> Reach<'a> {
         let path = &job.kubeconfig;
         let config = kubernetes::Config::load(path)
             .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.messages()))?;
-        let api = kubernetes::Client::new(&config).doing("reading the kubeconfig")?;
+        let api = kubernetes::Client::new(&config).context("reading the kubeconfig")?;
         let pair = job.cert.as_deref().zip(job.key.as_deref());
-        let tls = Tls::from_files(job.ca.as_deref(), pair).doing("reading certificates")?;
+        let tls = Tls::from_files(job.ca.as_deref(), pair).context("reading certificates")?;
         let scheme = if job.ca.is_some() { "https" } else { "http" };
         let members = identify::etcd_hosts(platform);
         let urls = match members.iter().any(|member| member.name == host.name) {
@@ -99,7 +99,7 @@ impl<'a> Reach<'a> {
         match self.api.get::<Namespace>("/api/v1/namespaces/kube-system", deadline) {
             Ok(namespace) => Ok(namespace.metadata.uid),
             Err(error) if error.is_not_found() || error.is_denied() => Ok(self.api.server().to_owned()),
-            Err(error) => Err(error).doing(format!("asking {}", self.api.server())),
+            Err(error) => Err(error).context(format!("asking {}", self.api.server())),
         }
     }
 
@@ -122,7 +122,7 @@ impl<'a> Reach<'a> {
             return Ok(Err(refusal));
         }
         let asking = || format!("asking {}", self.api.server());
-        let nodes: Vec<Node> = self.api.list("/api/v1/nodes", "", deadline).doing(asking())?;
+        let nodes: Vec<Node> = self.api.list("/api/v1/nodes", "", deadline).context(asking())?;
         let cluster = self.cluster(deadline)?;
         let found = identify::same_platform(self.platform, &nodes)
             .and_then(|()| identify::node(self.platform, self.host, &self.given, &nodes));
@@ -135,7 +135,7 @@ impl<'a> Reach<'a> {
         let control_planes =
             nodes.iter().filter(|node| !own(node) && node.is_control_plane() && node.is_ready()).count();
         let pods =
-            name.map(|name| self.pods(name, deadline)).transpose().doing(asking())?.unwrap_or_default();
+            name.map(|name| self.pods(name, deadline)).transpose().context(asking())?.unwrap_or_default();
         Ok(Ok(Look { cluster, node, pods, control_planes, etcd }))
     }
 
@@ -145,7 +145,7 @@ impl<'a> Reach<'a> {
     }
 
     pub(crate) fn client(&self, url: &str) -> cli::Result<etcd::Client> {
-        etcd::Client::new(url, &self.tls).doing("reading arguments").map_err(|error| {
+        etcd::Client::new(url, &self.tls).context("reading arguments").map_err(|error| {
             error.hint(
                 "etcd of kubeadm: --ca pki/etcd/ca.crt, --cert and --key of pki/etcd/healthcheck-client",
             )

@@ -157,7 +157,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (Verb::Plan(job) | Verb::Apply(job) | Verb::Undo(job)) = &args.verb;
     let is_undo = matches!(args.verb, Verb::Undo(_));
-    let platform = job.file.document(platform::parse)?;
+    let platform = job.file.parse_document(platform::parse)?;
     let host = job.host(&platform)?;
     let folder = job.folder(host, !matches!(args.verb, Verb::Plan(_)))?;
     let journal = folder.load(job.start_over && !is_undo)?;
@@ -167,13 +167,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     {
         let refusal =
             guard::other_target(format!("the journal is about {}, not {}", journal.node, host.name));
-        return apply::refused(&refusal, if is_undo { "undo" } else { "guard" }, &mut cli::Steps::new(out));
+        return apply::refused(
+            &refusal,
+            if is_undo { "undo" } else { "guard" },
+            &mut cli::StepReporter::new(out),
+        );
     }
     let reach = || Reach::new(job, &platform, host);
     match (&args.verb, journal) {
         (Verb::Undo(_), None) => Err(Error::invalid("undoing", "nothing to undo")),
         (Verb::Undo(_), Some(journal)) if journal.state == State::Finished => {
-            apply::refused(&apply::gone(&journal.node), "undo", &mut cli::Steps::new(out))
+            apply::refused(&apply::gone(&journal.node), "undo", &mut cli::StepReporter::new(out))
         }
         (Verb::Undo(_), Some(journal)) => apply::undo(job, &reach()?, &folder, journal, out),
         (_, Some(journal)) if journal.state == State::Finished => match journal.cluster {
@@ -198,7 +202,7 @@ impl Job {
     fn folder(&self, host: &Host, lock: bool) -> cli::Result<Folder> {
         let usual = || PathBuf::from("/var/lib/bareplane/node-replace").join(&host.name);
         let path = self.journal.clone().unwrap_or_else(usual);
-        Folder::open(path, lock).doing("opening the journal")
+        Folder::open(path, lock).context("opening the journal")
     }
 
     /// The platform document, for commands to be typed.

@@ -21,10 +21,10 @@ pub(crate) fn is_other_version(
 ) -> cli::Result<bool> {
     const DOING: &str = "looking for the node's version";
     let site = Site::new(&place.root);
-    if site.stage().doing(DOING)? == Stage::Bare || site.is_reset().doing(DOING)? {
+    if site.stage().context(DOING)? == Stage::Bare || site.is_reset().context(DOING)? {
         return Ok(false);
     }
-    let installed = site.versions(place.is_live()).doing(DOING)?;
+    let installed = site.versions(place.is_live()).context(DOING)?;
     // `1.36.3-*`, or `1.36.*` with --minor.
     let differing = installed.iter().find(|found| match want.version.strip_suffix("-*") {
         Some(version) => !found.is_at(version, cluster_version),

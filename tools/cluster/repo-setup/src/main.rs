@@ -214,7 +214,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Check(job) => {
             let Looked { tree, mut report, .. } = job.look(&job.inputs()?, None)?;
-            if job.has_programs_alone().doing("looking at the machine")? {
+            if job.has_programs_alone().context("looking at the machine")? {
                 report.findings.clear();
                 let why = "the kubelet here is a plain binary, not a package, as kubespray installs it";
                 report.not_applicable("repository", why).file(PROGRAM);
@@ -259,7 +259,7 @@ struct Inputs {
 
 impl Job {
     fn inputs(&self) -> cli::Result<Inputs> {
-        let platform = self.file.document(platform::parse)?;
+        let platform = self.file.parse_document(platform::parse)?;
         Ok(Inputs { platform, keys: [given(self.key.as_deref())?, given(self.docker_key.as_deref())?] })
     }
 
@@ -298,8 +298,8 @@ impl Job {
         const DOING: &str = "looking at the machine";
         let machine = Machine::tree(&self.place.root);
         let system = System::of(self.os.as_deref(), &machine, host)?;
-        let mut apt = apt::Files::load(&machine).doing(DOING)?;
-        let mut dnf = dnf::Files::load(&machine).doing(DOING)?;
+        let mut apt = apt::Files::load(&machine).context(DOING)?;
+        let mut dnf = dnf::Files::load(&machine).context(DOING)?;
         apt.judge(report);
         for repository in &self.repos {
             let want = self.want(*repository, &system, platform, host, keys)?;
@@ -312,7 +312,7 @@ impl Job {
                 Family::RedHat => dnf.set_up(&machine, &want, report),
                 _ => apt.set_up(&machine, &want, report),
             };
-            let Barred { by_key, missing, .. } = found.doing(DOING)?;
+            let Barred { by_key, missing, .. } = found.context(DOING)?;
             barred.by_key |= by_key;
             barred.missing.extend(missing);
         }
@@ -358,7 +358,7 @@ impl Job {
 /// Reads a key file that was given.
 fn given(path: Option<&Path>) -> cli::Result<Option<Given>> {
     let read = |path: &Path| -> cli::Result<Given> {
-        let bytes = files::read(path, openpgp::MAX_KEYRING_BYTES).doing("reading the key")?;
+        let bytes = files::read(path, openpgp::MAX_KEYRING_BYTES).context("reading the key")?;
         Ok(Given { path: path.display().to_string(), bytes })
     };
     path.map(read).transpose()

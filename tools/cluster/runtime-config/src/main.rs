@@ -160,7 +160,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Undo(undo) => {
             let answer = undo.run(TOOL, out)?;
             if answer == Answer::Yes && undo.place.is_live() && service::is_running() {
-                cli::warn_hint(service::OUTDATED, "`systemctl restart containerd`");
+                cli::warn_with_hint(service::OUTDATED, "`systemctl restart containerd`");
             }
             Ok(answer)
         }
@@ -205,7 +205,7 @@ struct Looked {
 
 impl Job {
     fn platform(&self) -> cli::Result<Platform> {
-        self.file.document(platform::parse)
+        self.file.parse_document(platform::parse)
     }
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
@@ -221,7 +221,7 @@ impl Job {
             None => release::of(&machine, self.place.is_live(), platform)?,
         };
         let want = Want::new(platform, host, release);
-        let mut judgement = judge::look(&machine, host, &want).doing("looking at the machine")?;
+        let mut judgement = judge::look(&machine, host, &want).context("looking at the machine")?;
         let ask = self.verify && judgement.refusals.is_empty();
         let agreed = !ask || verify::verify(&mut judgement, self.place.is_live(), host, &want)?;
         let has_service =

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use cli::{Answer, Context, Out, Steps};
+use cli::{Answer, Context, Out, StepReporter};
 use nix::time::{ClockId, clock_gettime};
 use process::RunOptions;
 
@@ -48,16 +48,16 @@ fn runs_for(started: &str, now: Duration) -> Option<Duration> {
 }
 
 pub(crate) fn restart(out: &mut Out) -> cli::Result {
-    let mut steps = Steps::new(out);
+    let mut steps = StepReporter::new(out);
     let mut command = Command::new("systemctl");
     command.args(["restart", "containerd"]);
     let done = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(90)))
-        .doing("restarting containerd")?;
+        .context("restarting containerd")?;
     if done.exit.success() {
         steps.done("restart")?;
         return Ok(Answer::Yes);
     }
-    cli::warn_hint("containerd did not restart", "`journalctl -u containerd`, or `runtime-config undo`");
+    cli::warn_with_hint("containerd did not restart", "`journalctl -u containerd`, or `runtime-config undo`");
     steps.failed("restart", "failed")?;
     Ok(Answer::No)
 }

@@ -33,7 +33,7 @@ pub(crate) fn verify(judgement: &mut Judgement, live: bool, host: &Host, want: &
     let mut command = Command::new("containerd");
     command.arg("-c").arg(&file).args(["config", "dump"]);
     let limits = RunOptions::with_timeout(Duration::from_secs(20));
-    let done = process::run(&mut command, &limits).doing("verifying")?;
+    let done = process::run(&mut command, &limits).context("verifying")?;
     let report = &mut judgement.report;
     if !done.exit.success() {
         let said = String::from_utf8_lossy(&done.stderr);

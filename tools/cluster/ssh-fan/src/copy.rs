@@ -78,8 +78,8 @@ impl Copy {
             if path.contains('\n') {
                 return Err(Error::invalid(doing, "its name has a line break"));
             }
-            let mode = fs::metadata(&source).doing(&doing)?.permissions().mode() & 0o7777;
-            let content = files::read(&source, LIMIT_BYTES - bytes).doing(&doing)?;
+            let mode = fs::metadata(&source).context(&doing)?.permissions().mode() & 0o7777;
+            let content = files::read(&source, LIMIT_BYTES - bytes).context(&doing)?;
             bytes += content.len() as u64;
             items.push(Item { sha256: files::sha256_hex(&content), path, mode, content });
         }
@@ -155,7 +155,7 @@ fn walk(
     files: &mut Vec<(PathBuf, String)>,
 ) -> cli::Result<()> {
     let doing = format!("reading {}", source.display());
-    let kind = fs::metadata(source).doing(&doing)?;
+    let kind = fs::metadata(source).context(&doing)?;
     if kind.is_file() {
         files.push((source.to_owned(), path));
         return Ok(());
@@ -168,7 +168,7 @@ fn walk(
         return Err(Error::invalid(doing, "a link points back to a directory above it"));
     }
     above.push(own);
-    let entries = fs::read_dir(source).and_then(Iterator::collect::<Result<Vec<_>, _>>).doing(&doing)?;
+    let entries = fs::read_dir(source).and_then(Iterator::collect::<Result<Vec<_>, _>>).context(&doing)?;
     let mut entries: Vec<_> = entries.into_iter().map(|entry| entry.path()).collect();
     entries.sort();
     for entry in entries {

@@ -138,7 +138,7 @@ impl<'a, E: Errand> Fan<'a, E> {
             .sessions
             .job(turn.number, host, &turn.task, timeout)
             .unavailable("opening a file for the output")?;
-        self.many.start(turn, job).doing("starting ssh")
+        self.many.start(turn, job).context("starting ssh")
     }
 
     /// Waits for some to end or to come back, and goes on with them.
@@ -214,13 +214,13 @@ impl<'a, E: Errand> Fan<'a, E> {
             && !self.hinted.contains(&hint)
         {
             self.hinted.push(hint);
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("{}: {}", result.host, result.reason.as_deref().unwrap_or("no session")),
                 hint,
             );
         }
         self.progress
-            .say(format!("{} of {} hosts, {} failed", self.ended, self.tally.hosts, self.tally.failed));
+            .update(format!("{} of {} hosts, {} failed", self.ended, self.tally.hosts, self.tally.failed));
         if !self.pace.ordered {
             self.errand.tell(&result, self.out)?;
             return self.out.flush();

@@ -226,7 +226,7 @@ fn visit(
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let reach = &common.reach;
     for directory in [&reach.control_path, &reach.output_dir].into_iter().flatten() {
-        fs::create_dir_all(directory).doing(format!("making {}", directory.display()))?;
+        fs::create_dir_all(directory).context(format!("making {}", directory.display()))?;
     }
     let logs = tempfile::tempdir().unavailable("making a directory for ssh's messages")?;
     let limit_output = reach.limit_output.unwrap_or(if whole { RECORD_BYTES } else { OUTPUT_BYTES });

@@ -86,10 +86,10 @@ mod store;
 use std::cell::RefCell;
 use std::process::ExitCode;
 
-use plan_apply::{Verb, Wanted};
 use clap::{Parser, Subcommand};
-use cli::{Answer, Error, Input, Look, Out};
+use cli::{Answer, Error, Input, Out, RunContext};
 use kube_options::Cluster;
+use plan_apply::{Verb, Wanted};
 use serde_json::Value;
 
 use crate::render::Application;
@@ -124,7 +124,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Job::Keep(verb) => {
             // The documents are read before the cluster is reached, which judges them.
             let (read, file) = (RefCell::new(Vec::new()), RefCell::new(None));
-            let open = |cluster: &Cluster, look: &Look| {
+            let open = |cluster: &Cluster, look: &RunContext| {
                 let store = Store::new(cluster.client()?.stopped_by(&look.stop), look.deadline, file.take());
                 store.judge(&read.take())?;
                 Ok(store)
@@ -149,7 +149,7 @@ fn file_name(input: &Input) -> Option<String> {
 
 /// The applications of a file.
 fn documents(input: &Input) -> cli::Result<Vec<Value>> {
-    let documents = input.document(document::parse)?;
+    let documents = input.parse_document(document::parse)?;
     if documents.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "no applications"));
     }
@@ -159,13 +159,13 @@ fn documents(input: &Input) -> cli::Result<Vec<Value>> {
 
 fn warn(document: &Value) {
     if let Some(url) = document::named_twice(document) {
-        cli::warn_hint(
+        cli::warn_with_hint(
             format!("{}: Argo CD cannot find a chart by name in {url}", document::name(document)),
             "use the registry without oci://, or --repo oci://REGISTRY/CHART with --path .",
         );
     }
     if let Some(revision) = document::stands_still(document) {
-        cli::warn_hint(
+        cli::warn_with_hint(
             format!(
                 "{}: it follows {revision}, so tags written back to git never reach it",
                 document::name(document)

@@ -56,7 +56,7 @@ impl Store {
                 Err(kubernetes::Error::Api { status: 404, reason, .. }) if reason.is_empty() => {
                     return Err(Error::invalid(self.asking(), "Argo CD is not installed in this cluster"));
                 }
-                refused => refused.doing(self.asking())?,
+                refused => refused.context(self.asking())?,
             }
         }
         if wrong.is_empty() { Ok(()) } else { Err(Error::invalid_all("judging documents", wrong)) }
@@ -73,7 +73,7 @@ impl Store {
     fn get(&self, name: &str) -> Result<Option<Value>> {
         match self.client.get(&path(name), self.soon()) {
             Err(error) if error.is_not_found() => Ok(None),
-            found => found.map(Some).doing(self.asking()),
+            found => found.map(Some).context(self.asking()),
         }
     }
 
@@ -90,7 +90,7 @@ impl Store {
                 Err(kubernetes::Error::Api { status: 409, .. }) if conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
                 }
-                patched => return patched.map(|_| Some(live)).doing(format!("writing {name}")),
+                patched => return patched.map(|_| Some(live)).context(format!("writing {name}")),
             }
         }
     }
@@ -111,7 +111,7 @@ impl Objects for Store {
     fn target(&mut self) -> Result<Target> {
         let uid = match self.client.get::<Value>("/api/v1/namespaces/kube-system", self.soon()) {
             Err(error) if error.is_not_found() || error.is_denied() => Value::Null,
-            namespace => namespace.doing(self.asking())?["metadata"]["uid"].clone(),
+            namespace => namespace.context(self.asking())?["metadata"]["uid"].clone(),
         };
         Ok(uid
             .as_str()
@@ -138,7 +138,7 @@ impl Objects for Store {
         };
         match self.update(name, change)? {
             Some(_) => Ok(()),
-            None => self.client.create(&folder(name), object, self.soon()).doing(format!("writing {name}")),
+            None => self.client.create(&folder(name), object, self.soon()).context(format!("writing {name}")),
         }
     }
 
@@ -157,7 +157,7 @@ impl Objects for Store {
             .unavailable(format!("reading the response to GET {}", path(name)))?;
         match self.client.delete(&path(name), &uid, None, self.soon()) {
             Err(error) if error.is_not_found() => Ok(()),
-            done => done.doing(format!("removing {name}")),
+            done => done.context(format!("removing {name}")),
         }
     }
 
@@ -203,7 +203,7 @@ impl Objects for Store {
         let mut findings = Vec::new();
         for (folder, owner) in owned.collect::<BTreeSet<_>>() {
             let query = format!("labelSelector={}", percent_encode(&format!("{}={owner}", owner::LABEL), ""));
-            let listed: Vec<Value> = self.client.list(&folder, &query, self.soon()).doing(self.asking())?;
+            let listed: Vec<Value> = self.client.list(&folder, &query, self.soon()).context(self.asking())?;
             let left_over = listed.iter().map(name).filter(|name| wanted.iter().all(|one| one.name != *name));
             findings.extend(left_over.map(|name| rule.pass_if(&name, false)));
         }

@@ -64,7 +64,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use cli::{Duration, Error, Look, Out};
+use cli::{Duration, Error, Out, RunContext};
 use http_options::{Access, Url};
 use kube_options::Cluster;
 
@@ -114,7 +114,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let look = Look::within(*args.timeout)?;
+    let look = RunContext::with_timeout(*args.timeout)?;
     let place = match &args.url {
         Some(url) => Place::Server(Box::new(args.access.site(url, &look)?)),
         None => Place::Cluster(args.cluster.client()?.stopped_by(&look.stop), look.clone()),

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cli::{Context, Error, Look, Result};
+use cli::{Context, Error, Result, RunContext};
 use fault::FaultKind;
 use http_client::{BodyReader, Request, percent_encode};
 use http_options::Site;
@@ -24,7 +24,7 @@ const NAMESPACE: &str = "argocd";
 /// Where applications are.
 pub(crate) enum Place {
     Server(Box<Site>),
-    Cluster(Client, Look),
+    Cluster(Client, RunContext),
 }
 
 /// An application's name, and its namespace if it is not Argo CD's own.
@@ -79,7 +79,7 @@ impl Place {
                         Err(Error::invalid(doing, "Argo CD is not installed in this cluster"))
                     }
                     Err(error) if error.is_not_found() => Ok(None),
-                    found => found.map(Some).doing(doing),
+                    found => found.map(Some).context(doing),
                 }
             }
         }
@@ -100,7 +100,7 @@ impl Place {
                 let mark = json!({"metadata": {"annotations": {REFRESH: "normal"}}});
                 match client.patch::<Application>(&path, &mark, soon(look.deadline)) {
                     Err(error) if error.is_not_found() => Ok(()),
-                    made => made.map(drop).doing(format!("asking {} for a refresh", client.server())),
+                    made => made.map(drop).context(format!("asking {} for a refresh", client.server())),
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Error, Look, Out, Result};
+use cli::{Answer, Error, Out, Result, RunContext};
 use delivery_records::App;
 use fault::FaultKind;
 
@@ -24,7 +24,7 @@ pub(crate) struct Wait<'a> {
     clone: Option<Clone>,
     /// How long it may be degraded.
     grace: Duration,
-    look: Look,
+    look: RunContext,
     /// Since when it is.
     degraded: Option<Instant>,
     /// What was printed last.
@@ -39,7 +39,7 @@ impl<'a> Wait<'a> {
         wanted: Wanted,
         clone: Option<Clone>,
         grace: Duration,
-        look: Look,
+        look: RunContext,
     ) -> Self {
         let target = name.namespace.iter().chain([&name.name]).cloned().collect::<Vec<_>>().join("/");
         let missing = String::new();

@@ -26,12 +26,12 @@ impl Clone {
         let doing = "creating a folder for the clone";
         let parent = std::env::temp_dir();
         sweep(&parent);
-        let folder = tempfile::Builder::new().prefix(PREFIX).tempdir_in(parent).doing(doing)?;
-        let lock = Lock::acquire(&folder.path().join("lock")).doing(doing)?;
+        let folder = tempfile::Builder::new().prefix(PREFIX).tempdir_in(parent).context(doing)?;
+        let lock = Lock::acquire(&folder.path().join("lock")).context(doing)?;
         // A push that outlives us still needs it.
-        lock.share_with_children().doing(doing)?;
+        lock.share_with_children().context(doing)?;
         let clone = Self { folder, _lock: lock };
-        fs::create_dir(clone.path()).doing(doing)?;
+        fs::create_dir(clone.path()).context(doing)?;
         Ok(clone)
     }
 

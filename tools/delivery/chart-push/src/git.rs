@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::Look;
+use cli::RunContext;
 use fault::{FailureReason, Fault, SecretRef};
 use process::{OutputSink, ProcessExit, ProcessOutcome, ProcessSet, ProcessSpec};
 
@@ -46,7 +46,7 @@ pub(crate) struct Git<'a> {
     pub(crate) folder: PathBuf,
     pub(crate) address: String,
     pub(crate) server: &'a Server,
-    pub(crate) look: &'a Look,
+    pub(crate) look: &'a RunContext,
 }
 
 impl Git<'_> {
@@ -246,9 +246,9 @@ impl Git<'_> {
             stdout: OutputSink::Capture(OUTPUT_BYTES),
             stderr: OutputSink::Capture(OUTPUT_BYTES),
         };
-        running
-            .start((), job)
-            .map_err(|error| FailureReason::new("missing", error.kind(), cli::plain(&error.to_string())))?;
+        running.start((), job).map_err(|error| {
+            FailureReason::new("missing", error.kind(), cli::normalize_message(&error.to_string()))
+        })?;
         match running.wait(&self.look.stop, None).pop() {
             Some(((), done)) if done.exit != Some(ProcessExit::TimedOut) => Ok(done),
             Some(_) => Err(FailureReason::unavailable(
@@ -264,7 +264,7 @@ impl Git<'_> {
 }
 
 fn secret(place: &SecretRef) -> Result<String, FailureReason> {
-    cli::secret(place).map_err(|error| FailureReason::new("secret", error.kind(), error.to_string()))
+    cli::read_secret(place).map_err(|error| FailureReason::new("secret", error.kind(), error.to_string()))
 }
 
 pub(crate) fn text(kept: process::CapturedOutput) -> String {

@@ -1,6 +1,6 @@
 //! Merge requests of GitLab (<https://docs.gitlab.com/api/merge_requests/>).
 
-use cli::{Backoff, Context, Error, Look};
+use cli::{Backoff, Context, Error, RunContext};
 use fault::{FailureReason, Fault, FaultKind, SecretRef};
 use http_client::{Client, Options, Request, Token, Trust, percent_encode};
 use serde::Deserialize;
@@ -15,7 +15,7 @@ const LIMIT_BYTES: u64 = 16 << 20;
 pub(crate) struct MergeRequests<'a> {
     client: Client,
     url: String,
-    look: &'a Look,
+    look: &'a RunContext,
 }
 
 /// One of them.
@@ -37,21 +37,21 @@ impl MergeRequest {
 }
 
 impl<'a> MergeRequests<'a> {
-    pub(crate) fn of(repository: &Repository, server: &Server, look: &'a Look) -> cli::Result<Self> {
+    pub(crate) fn of(repository: &Repository, server: &Server, look: &'a RunContext) -> cli::Result<Self> {
         let Some((api, path)) = repository.project(server.api.as_deref()) else {
             let why = "a merge request needs GitLab, not a folder";
             return Err(Error::invalid("reading arguments", why).hint("give its address with --api"));
         };
         let trust = match &server.ca_file {
-            Some(path) => Trust::ca_file(path).doing("reading the certificates of --ca-file")?,
+            Some(path) => Trust::ca_file(path).context("reading the certificates of --ca-file")?,
             None => Trust::System,
         };
         let token = match &server.token {
             Some(SecretRef::File(path)) => Some(Token::File(path.into())),
-            Some(place) => Some(Token::Text(cli::secret(place)?)),
+            Some(place) => Some(Token::Text(cli::read_secret(place)?)),
             None => None,
         };
-        let client = Client::new(&Options { trust, token, ..Options::default() }).doing("asking GitLab")?;
+        let client = Client::new(&Options { trust, token, ..Options::default() }).context("asking GitLab")?;
         let url = format!("{api}/projects/{}/merge_requests", percent_encode(&path, ""));
         Ok(Self { client: client.with_stop(&look.stop), url, look })
     }
@@ -114,7 +114,7 @@ impl<'a> MergeRequests<'a> {
                 Err(error) if error.kind() == FaultKind::Unavailable => {
                     backoff.wait(&doing, error.code(), &error.to_string(), error.retry_after())?;
                 }
-                Err(error) => return Err(error).doing(doing),
+                Err(error) => return Err(error).context(doing),
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::{Duration, Instant, SystemTime};
 
-use cli::{Answer, Error, Look, Out};
+use cli::{Answer, Error, Out, RunContext};
 use delivery_records::ChartPush;
 use fault::{FailureReason, FaultKind};
 use process::ProcessExit;
@@ -81,7 +81,7 @@ struct Push<'a> {
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     // Not by the arguments' parser, which would repeat a password.
     let repository: Repository = args.repo.parse().map_err(|why| Error::invalid("reading --repo", why))?;
-    let look = Look::within(*args.timeout)?;
+    let look = RunContext::with_timeout(*args.timeout)?;
     let requests = match args.merge_request {
         Some(_) => Some(MergeRequests::of(&repository, &args.server, &look)?),
         None => None,
@@ -113,7 +113,7 @@ impl Push<'_> {
         if let Err(reason) = checked.and_then(|()| self.git.init()) {
             return (Err(reason), 0);
         }
-        let Look { stop, deadline } = self.git.look;
+        let RunContext { stop, deadline } = self.git.look;
         let (mut tries, mut lost) = (0, 0);
         loop {
             tries += 1;
@@ -130,7 +130,7 @@ impl Push<'_> {
             let is_last = tries == self.args.tries
                 || reason.kind == FaultKind::Invalid
                 || Instant::now() + pause >= *deadline;
-            cli::note(format!("try {tries}: {}: {reason}", reason.code));
+            cli::verbose(format!("try {tries}: {}: {reason}", reason.code));
             if is_last || stop.sleep(pause) {
                 return (Err(reason), tries);
             }
@@ -309,12 +309,12 @@ impl Push<'_> {
             Ok(Done::Nothing) => self.complete(record, out),
             Ok(Done::Failed(status)) => {
                 cli::warn(format!("nothing pushed: {} answered {status}", self.args.command[0].display()));
-                Ok(Answer::Passed(status))
+                Ok(Answer::ChildStatus(status))
             }
             Ok(Done::Refused { error, why, hint }) => {
                 let message = format!("{doing}: refused: {why}");
                 match hint {
-                    Some(hint) => cli::warn_hint(message, hint),
+                    Some(hint) => cli::warn_with_hint(message, hint),
                     None => cli::warn(message),
                 }
                 if !self.args.plan {

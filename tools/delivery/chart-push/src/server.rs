@@ -19,7 +19,7 @@ pub(crate) struct Server {
     #[arg(long, value_name = "FILE")]
     pub(crate) ca_file: Option<PathBuf>,
     /// URL of GitLab's API [default: /api/v4 on the repository's host]
-    #[arg(long, value_name = "URL", value_parser = cli::server_url)]
+    #[arg(long, value_name = "URL", value_parser = cli::parse_server_url)]
     pub(crate) api: Option<String>,
 }
 

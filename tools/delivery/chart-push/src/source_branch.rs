@@ -60,7 +60,7 @@ pub(crate) fn choose(
     }
     Ok(match known.iter().find(|request| request.is_open() || has_unmerged_commits(request)) {
         Some(request) => {
-            cli::note(format!("{branch} belongs to {}, and is left as it is", request.web_url));
+            cli::verbose(format!("{branch} belongs to {}, and is left as it is", request.web_url));
             Start { branch: numbered(name, number.saturating_add(1)), target: target_tip, pending: None }
         }
         // A run was killed between its push and its request, or a person has prepared the branch.

@@ -107,7 +107,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let pipeline = args.document.document(document::parse)?;
+    let pipeline = args.document.parse_document(document::parse)?;
     let text = match args.target {
         Target::Jenkins => jenkins::render(&pipeline),
         Target::Gitlab => gitlab::render(&pipeline),
@@ -124,7 +124,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.out {
         Some(path) => {
             let doing = format!("writing {}", path.display());
-            files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).doing(doing)?;
+            files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).context(doing)?;
         }
         None => out.write(text.as_bytes())?,
     }

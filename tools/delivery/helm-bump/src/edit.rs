@@ -90,7 +90,7 @@ impl<'s, 't> Editor<'s, 't> {
         if self.is_json_literal(node) {
             self.edits.replace(node.range.clone(), yaml_edit::double_quote(text));
         } else {
-            self.edits.set_text(node, text).doing(self.doing())?;
+            self.edits.set_text(node, text).context(self.doing())?;
         }
         self.note(path, node, text, before);
         Ok(())
@@ -151,7 +151,7 @@ impl<'s, 't> Editor<'s, 't> {
                         let before = self.edits.len();
                         self.edits
                             .set_preserving_type(node, text)
-                            .doing(format!("editing {}: {path}", self.file))?;
+                            .context(format!("editing {}: {path}", self.file))?;
                         self.note(path, node, text, before);
                     }
                     there = true;
@@ -338,7 +338,7 @@ impl<'s, 't> Editor<'s, 't> {
             return Ok((self.stream.text.to_owned(), self.values));
         }
         let doing = self.doing();
-        Ok((self.edits.apply().doing(doing)?, self.values))
+        Ok((self.edits.apply().context(doing)?, self.values))
     }
 }
 

@@ -65,9 +65,9 @@ impl EditedFile {
     fn write(&self) -> cli::Result<()> {
         let doing = format!("writing {}", self.name);
         // Replace the target of a symbolic link, not the link.
-        let path = std::fs::canonicalize(&self.name).doing(&doing)?;
-        let attributes = files::Attributes::from_path(&path).doing(&doing)?;
-        files::replace(&path, self.after.as_bytes(), &attributes).doing(doing)
+        let path = std::fs::canonicalize(&self.name).context(&doing)?;
+        let attributes = files::Attributes::from_path(&path).context(&doing)?;
+        files::replace(&path, self.after.as_bytes(), &attributes).context(doing)
     }
 }
 

@@ -17,7 +17,7 @@ pub(crate) fn record(chart: &str, content: &str) -> cli::Result<()> {
     let path = marker(chart);
     let hash = files::sha256_hex(content.as_bytes());
     files::replace(&path, hash.as_bytes(), &files::Attributes::mode(0o644))
-        .doing(format!("writing {}", path.display()))
+        .context(format!("writing {}", path.display()))
 }
 
 /// Whether a killed run has left this chart without its new version.
@@ -27,5 +27,5 @@ pub(crate) fn is_recorded(chart: &str, content: &str) -> bool {
 
 pub(crate) fn clear(chart: &str) -> cli::Result<()> {
     let path = marker(chart);
-    if path.exists() { files::remove(&path).doing(format!("removing {}", path.display())) } else { Ok(()) }
+    if path.exists() { files::remove(&path).context(format!("removing {}", path.display())) } else { Ok(()) }
 }

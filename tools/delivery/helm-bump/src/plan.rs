@@ -46,7 +46,7 @@ pub(crate) fn edit_files(
 }
 
 fn parse(file: &SourceFile) -> cli::Result<Stream<'_>> {
-    Stream::parse(split_bom(&file.text).1).doing(format!("reading {}", file.name))
+    Stream::parse(split_bom(&file.text).1).context(format!("reading {}", file.name))
 }
 
 /// Sets each chart's `appVersion`, and bumps its `version` if anything changes or an earlier bump is still due.
@@ -104,7 +104,7 @@ fn resolve_unmatched(
         let Some(file) = edited.first_mut() else {
             return Err(Error::invalid(doing, format!("no file has values for {path}")));
         };
-        let stream = Stream::parse(file.body()).doing(&doing)?;
+        let stream = Stream::parse(file.body()).context(&doing)?;
         if !edits.create {
             let existing_keys = match stream.documents.first().map(|document| path.find(&document.root)) {
                 Some(Err(Lost::Missing(_, node))) => edit::there(node),

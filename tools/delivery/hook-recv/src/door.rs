@@ -1,6 +1,6 @@
 //! Who may deliver.
 
-use cli::{Error, secret};
+use cli::{Error, read_secret};
 use fault::SecretRef;
 use gitlab_hook::{SignatureHeaders, WebhookKey};
 use hyper::header::{HeaderMap, HeaderValue};
@@ -24,7 +24,7 @@ pub(crate) struct Door {
 impl Door {
     pub(crate) fn new(tokens: &[SecretRef]) -> cli::Result<Self> {
         let key = |place: &SecretRef| {
-            WebhookKey::new(&secret(place)?)
+            WebhookKey::new(&read_secret(place)?)
                 .map_err(|why| Error::invalid(format!("reading the secret {place}"), why))
         };
         let keys = tokens.iter().map(key).collect::<cli::Result<_>>()?;

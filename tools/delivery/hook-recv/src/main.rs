@@ -125,7 +125,7 @@ struct Args {
     #[command(flatten)]
     tls: listen_options::Tls,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// The command, and how it is run.
@@ -188,21 +188,21 @@ fn replay(args: &Args, ids: &[u64], out: &mut Out) -> cli::Result {
             out.emit(&event)?;
         } else {
             waits = false;
-            cli::warn_hint(format!("no event {id}"), "`hook-recv list` shows the events");
+            cli::warn_with_hint(format!("no event {id}"), "`hook-recv list` shows the events");
         }
     }
     Ok(Answer::from(waits))
 }
 
 fn listen(args: &Args) -> cli::Result {
-    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let door = Door::new(&args.tokens)?;
     let tls = args.tls.config()?.map(Into::into);
     let spool = Spool::open(&args.spool)?;
     let doing = format!("listening on {}", args.listen);
-    let listener = TcpListener::bind(args.listen).doing(&doing)?;
-    listener.set_nonblocking(true).doing(&doing)?;
-    let runtime = Builder::new_current_thread().enable_all().build().doing(&doing)?;
+    let listener = TcpListener::bind(args.listen).context(&doing)?;
+    listener.set_nonblocking(true).context(&doing)?;
+    let runtime = Builder::new_current_thread().enable_all().build().context(&doing)?;
 
     let counts = Arc::new(Counts::default());
     let (wake, wakes) = channel();

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use cli::{Context, Metrics};
+use cli::{Context, MetricsArgs};
 use gitlab_hook::Webhook;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
@@ -54,7 +54,7 @@ pub(crate) struct Counts {
 
 impl Counts {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    pub(crate) fn write(&self, metrics: &Metrics, pending: u32) -> cli::Result<()> {
+    pub(crate) fn write(&self, metrics: &MetricsArgs, pending: u32) -> cli::Result<()> {
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed) as f64;
         metrics.write(&[
             ("hook_recv_deliveries_total", "Deliveries accepted.", count(&self.taken)),
@@ -114,7 +114,7 @@ impl Receiver {
         connections: usize,
         stop: &StopSignal,
     ) -> cli::Result<()> {
-        let listener = TcpListener::from_std(listener).doing("listening")?;
+        let listener = TcpListener::from_std(listener).context("listening")?;
         let (receiver, seats) = (Arc::new(self), Arc::new(Semaphore::new(connections)));
         let begun = GracefulShutdown::new();
         loop {
@@ -134,7 +134,7 @@ impl Receiver {
                 }
                 Err(error) => {
                     // No descriptor is left: somebody may leave.
-                    cli::warn(format!("listening: {}", cli::plain(&error.to_string())));
+                    cli::warn(format!("listening: {}", cli::normalize_message(&error.to_string())));
                     sleep(TICK).await;
                 }
             }

@@ -21,7 +21,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mi
 const GRACE: Duration = Duration::from_secs(8);
 
 pub(crate) fn run(start: &Start, spool: &std::path::Path, id: u64) -> cli::Result {
-    let stop = StopSignal::on_signals().doing("catching signals")?;
+    let stop = StopSignal::on_signals().context("catching signals")?;
     let doing = format!("event {id}");
     let Some((slot, _held)) = slot(spool, start.parallel)? else { return Ok(Answer::No) };
     let mut spool = Spool::open(spool)?;
@@ -33,7 +33,7 @@ pub(crate) fn run(start: &Start, spool: &std::path::Path, id: u64) -> cli::Resul
     let ended = match end(job(start, &event)?, &stop) {
         Ok(end) => judge(end, event.tries, start.tries),
         Err(error) => {
-            cli::warn(format!("{doing}: {}", cli::plain(&error.to_string())));
+            cli::warn(format!("{doing}: {}", cli::normalize_message(&error.to_string())));
             Ended {
                 state: HookState::Failed,
                 why: Some("no_command"),
@@ -49,7 +49,7 @@ pub(crate) fn run(start: &Start, spool: &std::path::Path, id: u64) -> cli::Resul
 /// Tells of commands that are said to run in a slot where nobody is.
 pub(crate) fn cut_off(spool: &mut Spool, slot: u32) -> cli::Result<()> {
     for id in spool.cut_off(slot).unavailable("looking for interrupted commands")? {
-        cli::warn_hint(
+        cli::warn_with_hint(
             format!("event {id}: its command was interrupted by a restart; it may have finished in part"),
             format!("start it again with `hook-recv replay {id}`"),
         );
@@ -63,7 +63,7 @@ fn slot(spool: &std::path::Path, parallel: u32) -> cli::Result<Option<(u32, file
         match files::Lock::acquire(&beside(spool, &format!("slot{slot}"))) {
             Ok(lock) => return Ok(Some((slot, lock))),
             Err(files::Error::Locked { .. }) => {}
-            Err(error) => return Err(error).doing("taking a slot"),
+            Err(error) => return Err(error).context("taking a slot"),
         }
     }
     Ok(None)
@@ -83,8 +83,8 @@ fn job(start: &Start, event: &HookEvent) -> cli::Result<ProcessSpec> {
         command,
         input: Arc::new(input),
         timeout: *start.timeout,
-        stdout: messages().doing(doing)?,
-        stderr: messages().doing(doing)?,
+        stdout: messages().context(doing)?,
+        stderr: messages().context(doing)?,
     })
 }
 
@@ -128,9 +128,9 @@ fn tell(event: &HookEvent, ended: &Ended) {
         (None, why) => format!("the command was stopped: {}", why.unwrap_or_default()),
     };
     match ended.state {
-        HookState::Done => cli::note(format!("{about}: done")),
+        HookState::Done => cli::verbose(format!("{about}: done")),
         HookState::Pending => cli::warn(format!("{about}: {how}; trying again")),
-        _ => cli::warn_hint(
+        _ => cli::warn_with_hint(
             format!("{about}: {how}"),
             format!("start it again with `hook-recv replay {}`", event.id),
         ),

@@ -109,7 +109,7 @@ impl Spool {
         // would take away the locks of a connection that we have already.
         match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-            made => drop(made.doing(&doing)?),
+            made => drop(made.context(&doing)?),
         }
         let database = Connection::open(path).unavailable(&doing)?;
         database.busy_timeout(Duration::from_secs(30)).unavailable(&doing)?;
@@ -128,7 +128,7 @@ impl Spool {
                 version: version.into(),
                 max_version: VERSION.into(),
             })
-            .doing(doing),
+            .context(doing),
         }
     }
 

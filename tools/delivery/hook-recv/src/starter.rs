@@ -53,7 +53,7 @@ pub(crate) struct Starter<'a> {
 
 impl<'a> Starter<'a> {
     pub(crate) fn new(args: &'a Args, wake: Sender<Wake>) -> cli::Result<Self> {
-        let program = std::env::current_exe().doing("finding this program")?;
+        let program = std::env::current_exe().context("finding this program")?;
         Ok(Self {
             args,
             spool: Spool::open(&args.spool)?,
@@ -153,7 +153,7 @@ impl<'a> Starter<'a> {
         // A signal of a terminal is for us alone.
         std::os::unix::process::CommandExt::process_group(&mut process, 0);
         let mut child =
-            process.stdin(Stdio::null()).stdout(Stdio::null()).spawn().doing("starting a command")?;
+            process.stdin(Stdio::null()).stdout(Stdio::null()).spawn().context("starting a command")?;
         self.started.insert(id);
         let wake = self.wake.clone();
         thread::spawn(move || {

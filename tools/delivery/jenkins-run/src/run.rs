@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Context, Error, Look, Out, Result};
+use cli::{Answer, Context, Error, Out, Result, RunContext};
 use delivery_records::{Build, BuildResult};
 use fault::FaultKind;
 use process::{InterruptibleWriter, StopSignal};
@@ -21,14 +21,14 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     let deadline = Instant::now() + *args.timeout;
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(Some(deadline)))
-        .doing("catching signals")?;
-    let look = Look { deadline, stop: Arc::new(stop) };
+        .context("catching signals")?;
+    let look = RunContext { deadline, stop: Arc::new(stop) };
     let jenkins = reach(args, &look)?;
     let once = once(args)?;
     let job = jenkins.job()?;
     check(args, &job)?;
     let mut log: Box<dyn Write> = match &args.out {
-        Some(path) => Box::new(File::create(path).doing(format!("writing {}", path.display()))?),
+        Some(path) => Box::new(File::create(path).context(format!("writing {}", path.display()))?),
         None => Box::new(InterruptibleWriter::new(io::stderr())),
     };
 
@@ -49,7 +49,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     went.map(|()| Answer::from(build.result.is_some_and(|result| is_good(result, args.allow_unstable))))
 }
 
-fn reach<'a>(args: &Args, look: &'a Look) -> Result<Jenkins<'a>> {
+fn reach<'a>(args: &Args, look: &'a RunContext) -> Result<Jenkins<'a>> {
     let site = args.server.site(look)?;
     Ok(Jenkins { site, stop: &look.stop, patience: *args.retry_timeout, path: jenkins::path(&args.job) })
 }
@@ -134,7 +134,7 @@ fn begin(
                     crumb = jenkins.crumb()?;
                     continue;
                 }
-                Ok(Asked::Busy) => cli::note("the server accepts no builds now"),
+                Ok(Asked::Busy) => cli::verbose("the server accepts no builds now"),
                 // It may have begun: whoever looks will see.
                 Err(error) if error.kind() == FaultKind::Unavailable && once.is_some() => {
                     cli::warn(error.to_string());
@@ -202,7 +202,7 @@ fn leave_queue(jenkins: &Jenkins, args: &Args, place: Place) -> Result<Option<u6
                     return Ok(Some(begun.number));
                 }
                 if item.why != why {
-                    cli::note(format!(
+                    cli::verbose(format!(
                         "{} waits: {}",
                         args.job,
                         item.why.as_deref().unwrap_or("it is its turn")
@@ -247,7 +247,7 @@ fn print(jenkins: &Jenkins, args: &Args, number: u64, out: &mut dyn Write) -> Re
         let before = log.start();
         let came =
             jenkins.patiently(|| jenkins.site.stream(&log.path(&place), |answer| log.take(answer, out)))?;
-        let is_over = came.doing("writing the log")? == Came::End;
+        let is_over = came.context("writing the log")? == Came::End;
         idle = if log.start() == before { idle + 1 } else { 0 };
         if is_over || has_ended && idle >= IDLE {
             return Ok(());
@@ -261,7 +261,7 @@ fn print(jenkins: &Jenkins, args: &Args, number: u64, out: &mut dyn Write) -> Re
 
 /// Ends the build, since a signal ended us, and tells how it ended.
 fn cancel(args: &Args, place: Place, build: &mut Build) -> Result<()> {
-    let look = Look::within(GRACE)?;
+    let look = RunContext::with_timeout(GRACE)?;
     let jenkins = reach(args, &look)?;
     let place = build.number.map_or(place, Place::Build);
     jenkins.cancel(place)?;

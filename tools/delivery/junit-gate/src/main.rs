@@ -125,7 +125,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
 
 /// When a file was written last.
 fn written(file: &Path) -> cli::Result<SystemTime> {
-    fs::metadata(file).and_then(|about| about.modified()).doing(format!("reading {}", file.display()))
+    fs::metadata(file).and_then(|about| about.modified()).context(format!("reading {}", file.display()))
 }
 
 /// The tests that failed in an earlier run.

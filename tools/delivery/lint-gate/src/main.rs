@@ -121,7 +121,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         let all = seen.lineless().len();
         let what =
             format!("looking up lines: {all} files are not below {}, such as {first}", args.source.display());
-        cli::warn_hint(what, "give the folder of the sources with --source");
+        cli::warn_with_hint(what, "give the folder of the sources with --source");
     }
     let least = match args.fail_on {
         Level::Note => LintLevel::Note,
@@ -140,7 +140,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
                 Form::Codequality => written::codequality(&findings),
             };
             out.write(format!("{text:#}\n").as_bytes())?;
-            counts.why.iter().for_each(cli::tell);
+            counts.why.iter().for_each(cli::info);
         }
     }
     cases.extend(gate_options::refusal("lint-gate", &counts.why));

@@ -169,7 +169,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         links.judge(&mut family, &mut rollout)?;
     }
     if rollout.error.is_none() {
-        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let client = args.cluster.client()?.stopped_by(&stop);
         let Judged { images, unjudged, error, why } = args.judged(&client, deadline, &stop, &mut family)?;
         images.iter().try_for_each(|image| out.emit(image))?;
@@ -215,7 +215,10 @@ impl Args {
         if others.is_empty() {
             cli::warn(why);
         } else {
-            cli::warn_hint(why, format!("there is something else of this name: {}", others.join(" or ")));
+            cli::warn_with_hint(
+                why,
+                format!("there is something else of this name: {}", others.join(" or ")),
+            );
         }
     }
 
@@ -258,7 +261,7 @@ impl Args {
         let look = || {
             let soon = deadline.min(Instant::now() + PATIENCE);
             Seen::of(client, self.what.named(), &self.namespace, soon)
-                .doing(format!("asking {}", client.server()))
+                .context(format!("asking {}", client.server()))
         };
         let mut seen = look()?;
         loop {

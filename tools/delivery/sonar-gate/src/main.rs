@@ -40,7 +40,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
-use cli::{Answer, Error, Input, Look, Out};
+use cli::{Answer, Error, Input, Out, RunContext};
 use delivery_records::{GateCondition, QualityGate};
 use gate_options::{Cause, Junit, Outcome, TestCase};
 use http_options::{Server, Site, percent_encode};
@@ -95,14 +95,14 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("sonar-gate", |cases| {
-        let look = Look::within(*args.timeout)?;
+        let look = RunContext::with_timeout(*args.timeout)?;
         let gate = ask(args, &args.server.site(&look)?, &look).map_err(hinted)?;
         cases.extend(gate.conditions.iter().map(case));
         out.emit(&gate)?;
         if gate.status == "none" && args.if_no_gate == Verdict::Fail {
             let project = gate.project.as_deref().unwrap_or("the project");
             let why = "nothing was analysed yet, or all conditions are about new code and there is no earlier analysis";
-            cli::warn_hint(format!("{project} has no gate: {why}"), "--if-no-gate pass lets it pass");
+            cli::warn_with_hint(format!("{project} has no gate: {why}"), "--if-no-gate pass lets it pass");
         }
         Ok(Answer::from(passes(&gate.status, args.if_no_gate)))
     })
@@ -125,7 +125,7 @@ fn passes(status: &str, none: Verdict) -> bool {
     matches!(status, "ok" | "warn") || status == "none" && none == Verdict::Pass
 }
 
-fn ask(args: &Args, site: &Site, look: &Look) -> cli::Result<QualityGate> {
+fn ask(args: &Args, site: &Site, look: &RunContext) -> cli::Result<QualityGate> {
     let Some(file) = &args.report_task else {
         let project = args.project.as_deref().unwrap_or_default();
         let mut which = format!("={}", percent_encode(project, ""));
@@ -136,7 +136,7 @@ fn ask(args: &Args, site: &Site, look: &Look) -> cli::Result<QualityGate> {
         let url = site.at(&format!("/dashboard?id{which}"));
         return Ok(status.project_status.gate(Some(project.to_owned()), None, url));
     };
-    let submitted = file.document(|text| Submitted::parse(text).map_err(|why| vec![why]));
+    let submitted = file.parse_document(|text| Submitted::parse(text).map_err(|why| vec![why]));
     let submitted = submitted.map_err(|error| match file {
         Input::File(path) if !path.exists() => error.hint(PLACES),
         _ => error,
@@ -166,7 +166,7 @@ fn ask(args: &Args, site: &Site, look: &Look) -> cli::Result<QualityGate> {
 }
 
 /// Waits until the server is done with a task.
-fn ended(site: &Site, id: &str, look: &Look) -> cli::Result<Task> {
+fn ended(site: &Site, id: &str, look: &RunContext) -> cli::Result<Task> {
     let path = format!("/api/ce/task?id={}", percent_encode(id, ""));
     let mut looked = 0;
     loop {

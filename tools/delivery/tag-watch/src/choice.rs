@@ -139,7 +139,7 @@ impl Job<'_> {
             if let Some(later) = passed_over(&best.weight, candidates.as_slice()) {
                 let message =
                     format!("{}: SemVer considers {} newer than {later}", self.choice.image, best.tag);
-                cli::warn_hint(message, "numbers only count between dots: rc.10");
+                cli::warn_with_hint(message, "numbers only count between dots: rc.10");
             }
             if let (Weight::Made(_), Some(next)) = (&best.weight, candidates.peek())
                 && next.weight == best.weight
@@ -147,7 +147,7 @@ impl Job<'_> {
             {
                 let both = format!("{} and {}", best.tag, next.tag);
                 let message = format!("{}: {both} have the same creation time", self.choice.image);
-                cli::warn_hint(
+                cli::warn_with_hint(
                     message,
                     "reproducible builds have fixed times: use --strategy semver or numeric",
                 );
@@ -161,14 +161,14 @@ impl Job<'_> {
             {
                 let message =
                     format!("{}: {current} cannot be compared: {} may be older", self.choice.image, best.tag);
-                cli::warn_hint(message, "select the part to compare with --extract");
+                cli::warn_with_hint(message, "select the part to compare with --extract");
             }
             if let Some(line) = line.filter(|line| !best.tag.ends_with(line)) {
                 let message = format!(
                     "{}: {} is not one of the images that end in {line}",
                     self.choice.image, best.tag
                 );
-                cli::warn_hint(message, format!("to keep that ending, use --extract '^(.+){line}$'"));
+                cli::warn_with_hint(message, format!("to keep that ending, use --extract '^(.+){line}$'"));
             }
             self.choice.selected = Some(best.tag);
             self.choice.digest = Some(digest);

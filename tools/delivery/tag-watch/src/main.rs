@@ -112,7 +112,7 @@ struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
     #[command(flatten)]
-    state: cli::State,
+    state: cli::StateArgs,
     #[command(flatten)]
     registries: registry_options::Registries,
 }
@@ -181,7 +181,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.judge()?;
     let rules = args.rules();
     let access = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
-    let registries = registry::Registries::new(access).doing("reading arguments")?;
+    let registries = registry::Registries::new(access).context("reading arguments")?;
     let wishes = Wishes {
         registries: &registries,
         rules: &rules,
@@ -235,8 +235,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Says what went wrong with one image; the others go on.
 fn tell(error: &Error) {
-    match error.known_hint() {
-        Some(hint) => cli::warn_hint(error.to_string(), hint),
+    match error.hint_text() {
+        Some(hint) => cli::warn_with_hint(error.to_string(), hint),
         None => cli::warn(error.to_string()),
     }
 }

@@ -60,14 +60,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if !state.exists() {
             return Err(Error::invalid(doing, "no such file"));
         }
-        for batch in batch_spool::pending_batches(state).doing(&doing)? {
+        for batch in batch_spool::pending_batches(state).context(&doing)? {
             // What is gone was taken meanwhile.
             let mut rows = match batch.read_rows(state) {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                rows => rows.doing(&doing)?,
+                rows => rows.context(&doing)?,
             };
             waits = true;
-            let whole = batch.is_intact(&mut rows).doing(&doing)?;
+            let whole = batch.is_intact(&mut rows).context(&doing)?;
             if !whole {
                 let why = format!("batch {} differs from what was written", batch.number);
                 damaged.get_or_insert(Error::invalid(&doing, why));
@@ -77,7 +77,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 let state = state.display().to_string();
                 out.emit(&WaitingBatch { state, batch: number, rows, bytes, whole })?;
             } else if whole {
-                print(batch.read_rows(state).doing(&doing)?, &doing, out)?;
+                print(batch.read_rows(state).context(&doing)?, &doing, out)?;
             }
         }
     }
@@ -87,7 +87,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn print(mut rows: impl Read, doing: &str, out: &mut Out) -> cli::Result<()> {
     let mut room = vec![0; PIECE_BYTES];
     while !out.is_closed() {
-        match rows.read(&mut room).doing(doing)? {
+        match rows.read(&mut room).context(doing)? {
             0 => break,
             read => out.write(&room[..read])?,
         }

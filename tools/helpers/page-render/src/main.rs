@@ -73,7 +73,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.out {
         Some(path) => {
             let doing = format!("writing {}", path.display());
-            files::replace(path, page.as_bytes(), &Attributes::mode(0o644)).doing(doing)?;
+            files::replace(path, page.as_bytes(), &Attributes::mode(0o644)).context(doing)?;
         }
         None => out.write(page.as_bytes())?,
     }

@@ -74,5 +74,5 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         findings.append(&mut found);
     }
-    out.findings(&findings)
+    out.emit_findings(&findings)
 }

@@ -90,7 +90,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         let over = Instant::now() + pause >= end;
         let again = args.on.contains(&status) && !stop.is_requested();
         if again && number < args.attempts && !over {
-            cli::note(format!("running {program}: {attempt}, next attempt in {} ms", pause.as_millis()));
+            cli::verbose(format!("running {program}: {attempt}, next attempt in {} ms", pause.as_millis()));
             if !stop.sleep(pause) {
                 continue;
             }
@@ -103,7 +103,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             let why = if over { ", time limit reached" } else { "" };
             cli::warn(format!("running {program}: {attempt} after {number} {times}{why}"));
         }
-        return Ok(Answer::Passed(status));
+        return Ok(Answer::ChildStatus(status));
     }
     Ok(Answer::No)
 }

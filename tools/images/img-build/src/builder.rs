@@ -47,10 +47,10 @@ impl<'a> Builder<'a> {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
-        std::fs::create_dir_all(parent).doing(format!("making {}", parent.display()))?;
+        std::fs::create_dir_all(parent).context(format!("making {}", parent.display()))?;
         let parent = outside(&recipe.args.context, parent);
         let doing = format!("making a folder in {}", parent.display());
-        let folder = tempfile::Builder::new().prefix(".img-build.").tempdir_in(parent).doing(doing)?;
+        let folder = tempfile::Builder::new().prefix(".img-build.").tempdir_in(parent).context(doing)?;
         Ok(Self { recipe, stop, deadline, folder, built: 0 })
     }
 
@@ -61,7 +61,7 @@ impl<'a> Builder<'a> {
         let base = self.folder.path().join(self.built.to_string());
         let id_file = base.with_extension("id");
         let id = || {
-            let id = files::read(&id_file, 1000).doing("reading what was built")?;
+            let id = files::read(&id_file, 1000).context("reading what was built")?;
             Ok::<_, Error>(String::from_utf8_lossy(&id).trim().to_owned())
         };
         let place = match self.recipe.args.driver {
@@ -81,7 +81,7 @@ impl<'a> Builder<'a> {
                 ImageLocation::Archive { file: base, name: None }
             }
         };
-        alone(place.open_source().doing("reading what was built")?)
+        alone(place.open_source().context("reading what was built")?)
     }
 
     /// Runs a program; its log is ours.
@@ -97,8 +97,8 @@ impl<'a> Builder<'a> {
             input: Arc::default(),
             // Ours is the deadline, and it is kinder.
             timeout: Duration::from_hours(24 * 365),
-            stdout: log().doing("opening the log")?,
-            stderr: log().doing("opening the log")?,
+            stdout: log().context("opening the log")?,
+            stderr: log().context("opening the log")?,
         };
         let mut many = ProcessSet::default();
         let started = many.start((), job);
@@ -126,11 +126,11 @@ impl<'a> Builder<'a> {
 
     /// What the image is built on; none if that is nothing, or nobody can tell.
     pub(crate) fn base(&self, built: &ImageSource) -> cli::Result<Option<Base>> {
-        let recipe = files::read(&self.recipe.file, RECIPE_BYTES).doing("reading the recipe")?;
+        let recipe = files::read(&self.recipe.file, RECIPE_BYTES).context("reading the recipe")?;
         let args = self.recipe.args;
         let named = base::named(&String::from_utf8_lossy(&recipe), args.target.as_deref(), &args.build_arg);
         let manifest =
-            built.read_document(&built.root).and_then(|bytes| Manifest::parse(&bytes)).doing(READING)?;
+            built.read_document(&built.root).and_then(|bytes| Manifest::parse(&bytes)).context(READING)?;
         let base = Base::of(&manifest, named);
         Ok(base.map(|base| Base { digest: base.digest.or_else(|| self.digest(&base.name)), ..base }))
     }

@@ -124,7 +124,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     for Pair { name, .. } in args.build_arg.iter().filter(|pair| pair.looks_secret()) {
         let hint = format!("use --secret id={name},src=FILE instead");
-        cli::warn_hint(format!("--build-arg {name}: its value stays readable in the image"), hint);
+        cli::warn_with_hint(format!("--build-arg {name}: its value stays readable in the image"), hint);
     }
     if args.driver == Driver::Buildkit && !args.tag.is_empty() {
         let why = "BuildKit keeps no images";
@@ -139,7 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let recipe = Recipe::new(args, epoch)?;
     if let Some(output) = recipe.last_output() {
         let why = "the previous image is inside the build folder: `COPY .` copies it into the new one";
-        cli::warn_hint(format!("{output}: {why}"), format!("add {output} to .dockerignore"));
+        cli::warn_with_hint(format!("{output}: {why}"), format!("add {output} to .dockerignore"));
     }
     let mut builder = Builder::new(&recipe, stop, started + *args.timeout)?;
     let first = builder.build()?;

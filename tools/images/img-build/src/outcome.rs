@@ -16,7 +16,7 @@ pub(crate) fn alone(source: ImageSource) -> cli::Result<ImageSource> {
     if !source.root.is_index() {
         return Ok(source);
     }
-    let index = source.read_document(&source.root).and_then(|bytes| Index::parse(&bytes)).doing(READING)?;
+    let index = source.read_document(&source.root).and_then(|bytes| Index::parse(&bytes)).context(READING)?;
     let is_image = |one: &Descriptor| one.platform.as_ref().is_none_or(|platform| platform.os != "unknown");
     let mut images: Vec<_> = index.manifests.into_iter().filter(is_image).collect();
     match images.pop() {
@@ -31,7 +31,7 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
     if first.root.digest == second.root.digest {
         return Ok(Vec::new());
     }
-    let open = |source| Image::open(source, None).doing("comparing the two builds");
+    let open = |source| Image::open(source, None).context("comparing the two builds");
     let (first, second) = (open(first)?, open(second)?);
     let mut told: Vec<_> = first
         .layers
@@ -64,12 +64,12 @@ pub(crate) fn deliver(
     reproducible: Option<bool>,
 ) -> cli::Result<BuiltImage> {
     let doing = format!("writing {output}");
-    let (mut root, mut bytes) = (source.root.clone(), source.read_document(&source.root).doing(READING)?);
+    let (mut root, mut bytes) = (source.root.clone(), source.read_document(&source.root).context(READING)?);
     if let Some(base) = base {
-        let named = base.written(&root, &bytes).doing(READING)?;
+        let named = base.written(&root, &bytes).context(READING)?;
         (root.digest, root.size, bytes) = (named.new.digest, named.new.size, named.bytes);
     }
-    let manifest = Manifest::parse(&bytes).doing(READING)?;
+    let manifest = Manifest::parse(&bytes).context(READING)?;
     let put = |sink: &dyn ImageSink, name: &Option<String>| -> oci::Result<()> {
         for blob in std::iter::once(&manifest.config).chain(&manifest.layers) {
             if !sink.has_blob(blob)? {
@@ -81,7 +81,7 @@ pub(crate) fn deliver(
     };
     let name = match output {
         ImageLocation::Layout { directory, name } => {
-            Layout::create(directory).and_then(|layout| put(&layout, name)).doing(&doing)?;
+            Layout::create(directory).and_then(|layout| put(&layout, name)).context(&doing)?;
             name
         }
         ImageLocation::Archive { file, name } => {
@@ -89,13 +89,13 @@ pub(crate) fn deliver(
                 put(&archive, name)?;
                 archive.finish()
             });
-            written.doing(&doing)?;
+            written.context(&doing)?;
             name
         }
         _ => return Err(Error::invalid(doing, "not oci:FOLDER:NAME or oci-archive:FILE:NAME")),
     };
     // Read again from where everybody will.
-    let image = output.open_image(None).doing(format!("reading {output}"))?;
+    let image = output.open_image(None).context(format!("reading {output}"))?;
     let tags: Vec<_> = name.iter().cloned().collect();
     let image = image.to_record(&output.to_string(), &tags);
     Ok(BuiltImage {

@@ -93,7 +93,7 @@ impl Secret {
         let doing = format!("reading --secret {}", self.id);
         let found = std::fs::metadata(&self.file)
             .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", self.file.display())));
-        if found.doing(&doing)?.is_file() { Ok(()) } else { Err(Error::invalid(doing, "not a file")) }
+        if found.context(&doing)?.is_file() { Ok(()) } else { Err(Error::invalid(doing, "not a file")) }
     }
 }
 
@@ -124,7 +124,7 @@ impl<'a> Recipe<'a> {
             })?,
         };
         // Builders look for a relative path in different places.
-        let file = file.canonicalize().doing(format!("reading {}", file.display()))?;
+        let file = file.canonicalize().context(format!("reading {}", file.display()))?;
         Ok(Self { args, file, epoch })
     }
 

@@ -44,7 +44,7 @@ impl Edited {
     pub(crate) fn tell(&self, out: &mut Out) -> cli::Result<()> {
         if self.has_attestations {
             let why = "the attestations in the index describe the old digests, not the relabelled images";
-            cli::warn_hint(why, "set the labels in the build, or attest the images again");
+            cli::warn_with_hint(why, "set the labels in the build, or attest the images again");
         }
         self.changes.iter().try_for_each(|change| out.emit(change))?;
         self.images.iter().try_for_each(|image| out.emit(image))

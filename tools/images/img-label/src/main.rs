@@ -152,8 +152,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let own: Vec<_> = judge::EXPECTED.map(|name| format!("{}{name}", judge::PREFIX)).into();
             let require = if require.is_empty() { &own } else { require };
             let mut well = true;
-            for (target, labels) in edit::read(&source, image).doing("reading the image")? {
-                well &= out.findings(judge::findings(&target, &labels, require))? == Answer::Yes;
+            for (target, labels) in edit::read(&source, image).context("reading the image")? {
+                well &= out.emit_findings(judge::findings(&target, &labels, require))? == Answer::Yes;
             }
             Ok(Answer::from(well))
         }
@@ -167,7 +167,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if !job.holds(&edited) {
                 return Ok(Answer::No);
             }
-            job.image.place.revise(&edited.revisions).doing("writing the image")?;
+            job.image.place.revise(&edited.revisions).context("writing the image")?;
             edited.tell(out)?;
             Ok(Answer::Yes)
         }
@@ -176,7 +176,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl Which {
     fn source(&self) -> cli::Result<ImageSource> {
-        let found = self.place.open_source().doing("reading the image");
+        let found = self.place.open_source().context("reading the image");
         found.map_err(|error| match &self.place {
             ImageLocation::Registry(_) => {
                 error.hint(format!("copy it here with `img-push {} oci:FOLDER:NAME`", self.place))
@@ -211,7 +211,7 @@ impl Job {
             );
         }
         let wish = Wish { labels: &self.set, annotations: &self.annotation, remove: &self.remove };
-        edit::edit(&source, &self.image, &wish).doing("reading the image")
+        edit::edit(&source, &self.image, &wish).context("reading the image")
     }
 
     /// Whether nothing that is required would be missing; tells what would.
@@ -219,7 +219,11 @@ impl Job {
         let missing = |(target, labels): &(String, Labels)| judge::findings(target, labels, &self.require);
         let findings = edited.labels.iter().flat_map(missing);
         let missing: Vec<_> = findings.filter(|finding| finding.check == judge::REQUIRED).collect();
-        missing.iter().filter(|finding| finding.is_failing()).inspect(|finding| cli::warn_of(finding)).count()
+        missing
+            .iter()
+            .filter(|finding| finding.is_failing())
+            .inspect(|finding| cli::warn_finding(finding))
+            .count()
             == 0
     }
 }

@@ -105,7 +105,7 @@ fn watched<T: Send>(moved: &AtomicU64, work: impl FnOnce() -> T) -> T {
         scope.spawn(move || {
             let progress = Progress::default();
             while done.recv_timeout(GLANCE) == Err(RecvTimeoutError::Timeout) {
-                progress.say(format!("{} MB sent", moved.load(Ordering::Relaxed) / 1_000_000));
+                progress.update(format!("{} MB sent", moved.load(Ordering::Relaxed) / 1_000_000));
             }
         });
         let finished = work();

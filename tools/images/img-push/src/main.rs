@@ -72,10 +72,10 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let registries = registry::Registries::new(args.registries.access()?).doing("reading arguments")?;
+    let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
     let source =
         registries.source(&args.source).map_err(|error| job::told("reading", &args.source, error))?;
-    let (source, missing) = source.drop_missing_platforms().doing(format!("reading {}", args.source))?;
+    let (source, missing) = source.drop_missing_platforms().context(format!("reading {}", args.source))?;
     if !missing.is_empty() {
         cli::warn(format!("{}: it also lists {}, but does not contain it", args.source, missing.join(", ")));
     }
@@ -103,7 +103,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     if let (Some(path), Answer::Yes) = (&args.digest_file, answer) {
         let text = format!("{}\n", source.root.digest);
-        files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).doing("writing --digest-file")?;
+        files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).context("writing --digest-file")?;
     }
     Ok(answer)
 }

@@ -94,7 +94,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let doing = format!("reading {}", args.image);
     let image = open(args, &doing)?;
     let bom =
-        image_packages::contents(&image, &args.image.to_string(), args.cache.as_deref()).doing(&doing)?;
+        image_packages::contents(&image, &args.image.to_string(), args.cache.as_deref()).context(&doing)?;
     let made = made(args.now)?;
     match args.format {
         Form::Cyclonedx => out.write(&sbom::cyclonedx(&bom, made.as_deref()))?,
@@ -126,9 +126,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn open(args: &Args, doing: &str) -> cli::Result<Image> {
     let platform = args.platform.as_ref();
     if registry::parse_reference(&args.image).is_none() {
-        return args.image.open_image(platform).doing(doing);
+        return args.image.open_image(platform).context(doing);
     }
-    let registries = Registries::new(args.registries.access()?).doing("reading arguments")?;
+    let registries = Registries::new(args.registries.access()?).context("reading arguments")?;
     registries
         .image(&args.image, platform)
         .map_err(|error| registry_options::refused(doing, error.code(), error))

@@ -22,8 +22,8 @@ impl Judges {
     pub(crate) fn read(vex: &[Input], ignore: Option<&Input>, now: SystemTime) -> cli::Result<Self> {
         let documents = vex
             .iter()
-            .map(|input| Vex::parse(input.read_text(BYTES)?.as_bytes()).doing(format!("reading {input}")));
-        let mut waivers = ignore.map(|input| input.document(waivers)).transpose()?.unwrap_or_default();
+            .map(|input| Vex::parse(input.read_text(BYTES)?.as_bytes()).context(format!("reading {input}")));
+        let mut waivers = ignore.map(|input| input.parse_document(waivers)).transpose()?.unwrap_or_default();
         waivers.retain(|waiver| {
             let holds = waiver.holds(now);
             if !holds {

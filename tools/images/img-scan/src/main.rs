@@ -147,12 +147,12 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let now = args.at.map_or_else(SystemTime::now, Into::into);
     let judges = Judges::read(&args.vex, args.ignore.as_ref(), now)?;
-    let database = advisories::Database::open(&args.db).doing(format!("opening {}", args.db.display()))?;
+    let database = advisories::Database::open(&args.db).context(format!("opening {}", args.db.display()))?;
     let mut bom = packages(args)?;
     let base = args.base.as_ref().map(|base| base_layers(args, base)).transpose()?;
     let scan = scan::Scan { database: &database, base: base.as_ref(), now, max_age: *args.max_db_age };
-    bom.list.unread.extend(scan.sourceless(&bom).doing("reading the database")?);
-    let mut findings = scan.findings(&bom).doing("reading the database")?;
+    bom.list.unread.extend(scan.sourceless(&bom).context("reading the database")?);
+    let mut findings = scan.findings(&bom).context("reading the database")?;
     let subject = vex::Subject::of(&bom);
     for found in &mut findings {
         judges.judge(&subject, found);
@@ -176,12 +176,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 /// The packages of the image, or those somebody listed before.
 fn packages(args: &Args) -> cli::Result<Bom> {
     if let Some(list) = &args.sbom {
-        return sbom::read(list.read_text(SBOM_BYTES)?.as_bytes()).doing(format!("reading {list}"));
+        return sbom::read(list.read_text(SBOM_BYTES)?.as_bytes()).context(format!("reading {list}"));
     }
     let place = args.image.as_ref().ok_or_else(|| Error::invalid("reading arguments", "no image"))?;
     let doing = format!("reading {place}");
     let image = image(args, place)?;
-    image_packages::contents(&image, &place.to_string(), args.cache.as_deref()).doing(doing)
+    image_packages::contents(&image, &place.to_string(), args.cache.as_deref()).context(doing)
 }
 
 /// Finds an image; who we are in registries is only looked up for one that is there.
@@ -189,9 +189,9 @@ fn image(args: &Args, place: &ImageLocation) -> cli::Result<oci::Image> {
     let doing = format!("opening {place}");
     let platform = args.platform.as_ref();
     if registry::parse_reference(place).is_none() {
-        return place.open_image(platform).doing(doing);
+        return place.open_image(platform).context(doing);
     }
-    let registries = registry::Registries::new(args.registries.access()?).doing("reading arguments")?;
+    let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
     registries.image(place, platform).map_err(|error| registry_options::refused(doing, error.code(), error))
 }
 

@@ -111,7 +111,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (Verb::Sign { what, .. } | Verb::Verify { what }) = &args.verb;
     let digest = what.digest()?;
-    let text = cli::secret(&what.key)?;
+    let text = cli::read_secret(&what.key)?;
     let reading = match &what.key {
         SecretRef::File(path) => format!("reading the key {path}"),
         SecretRef::Env(name) => format!("reading the key ${name}"),
@@ -119,7 +119,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (key, standing) = match &args.verb {
         Verb::Sign { password, .. } => {
             let password = match password {
-                Some(place) => cli::secret(place)?,
+                Some(place) => cli::read_secret(place)?,
                 None => std::env::var("COSIGN_PASSWORD").unwrap_or_default(),
             };
             let key = Private::parse(&text, &password).invalid(reading)?;
@@ -161,7 +161,7 @@ impl What {
     }
 
     fn repository(&self, aim: Permission) -> cli::Result<Repository> {
-        let registries = Registries::new(self.registries.access()?).doing("reading arguments")?;
+        let registries = Registries::new(self.registries.access()?).context("reading arguments")?;
         registries.repository(&self.image, aim).map_err(|error| self.told("asking for", error))
     }
 

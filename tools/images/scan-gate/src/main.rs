@@ -107,7 +107,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
-    let policy = args.policy.document(policy::parse)?;
+    let policy = args.policy.parse_document(policy::parse)?;
     if args.policy == Input::Stdin && args.scan == Input::Stdin {
         return Err(Error::invalid("reading arguments", "only one of policy and scan can be standard input"));
     }
@@ -142,7 +142,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
 
 fn warn_of_unrated(target: &str, count: usize) {
     if count > 0 {
-        cli::warn_hint(
+        cli::warn_with_hint(
             format!(
                 "{target}: findings of unknown severity, to which no limit of the policy applies: {count}"
             ),

@@ -99,9 +99,9 @@ fn read(form: Form, path: &Path) -> Result<ReadFile> {
     // Most files hold one, and there may be hundreds of thousands.
     let mut entries = Vec::with_capacity(1);
     if form == Form::Osv && ending == "zip" {
-        unzip(path, &mut entries).doing(doing())?;
+        unzip(path, &mut entries).context(doing())?;
         return Ok(ReadFile {
-            sha256: File::open(path).and_then(files::sha256_hex_reader).doing(doing())?,
+            sha256: File::open(path).and_then(files::sha256_hex_reader).context(doing())?,
             entries,
         });
     }
@@ -160,7 +160,7 @@ fn read(form: Form, path: &Path) -> Result<ReadFile> {
 /// A file's content, unpacked and as UTF-8 however it was saved, and the checksum of the file itself.
 pub(crate) fn whole(path: &Path, limit: u64) -> Result<(Vec<u8>, String)> {
     let doing = || format!("reading {}", path.display());
-    let bytes = files::read(path, limit).doing(doing())?;
+    let bytes = files::read(path, limit).context(doing())?;
     let sha256 = files::sha256_hex(&bytes);
     // Most are plain, which needs no second look: there may be hundreds of thousands.
     let is_plain =
@@ -169,7 +169,7 @@ pub(crate) fn whole(path: &Path, limit: u64) -> Result<(Vec<u8>, String)> {
         return Ok((bytes, sha256));
     }
     let mut text = Vec::new();
-    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut text).doing(doing())?;
+    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut text).context(doing())?;
     if text.len() as u64 > limit {
         return Err(Error::invalid(doing(), format!("larger than {limit} bytes when unpacked")));
     }

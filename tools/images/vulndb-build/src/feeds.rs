@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use advisories::feed::{self, Content, LeftOut};
 use advisories::{Builder, Built};
-use cli::{Context, Error, Rejects, Result};
+use cli::{Context, Error, RejectWriter, Result};
 use image_records::VulnerabilityFeed;
 use records::Reject;
 
@@ -87,12 +87,12 @@ pub(crate) struct Collector {
     builder: Builder,
     counts: Counts,
     as_of: Option<String>,
-    rejects: Option<Rejects>,
+    rejects: Option<RejectWriter>,
 }
 
 impl Collector {
     pub(crate) fn new(as_of: Option<String>, reject: Option<&Path>) -> Result<Self> {
-        let rejects = reject.map(Rejects::create).transpose()?;
+        let rejects = reject.map(RejectWriter::create).transpose()?;
         Ok(Self { builder: Builder::default(), counts: Counts::default(), as_of, rejects })
     }
 
@@ -166,8 +166,10 @@ impl Collector {
             return Err(error.hint("--reject FILE keeps broken entries"));
         };
         self.counts.rejected += 1;
-        rejects
-            .put(&Reject { error: format!("{place}: {why}"), ..Reject::new(line, bytes, bytes.len() as u64) })
+        rejects.write(&Reject {
+            error: format!("{place}: {why}"),
+            ..Reject::new(line, bytes, bytes.len() as u64)
+        })
     }
 
     pub(crate) fn kev(&mut self, path: &Path) -> Result<()> {
@@ -202,7 +204,7 @@ impl Collector {
     }
 
     pub(crate) fn finish(mut self) -> Result<(Built, Counts)> {
-        self.rejects.as_mut().map_or(Ok(()), Rejects::flush)?;
+        self.rejects.as_mut().map_or(Ok(()), RejectWriter::flush)?;
         Ok((self.builder.build(), self.counts))
     }
 }

@@ -131,7 +131,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         collector.epss(path)?;
     }
     let (built, counts) = collector.finish()?;
-    cli::tell(counts.to_string());
+    cli::info(counts.to_string());
     if let Some(most) = args.max_reject.filter(|most| counts.rejected > *most) {
         cli::warn(format!("more than {most} entries were rejected: {} is unchanged", args.output.display()));
         return Ok(Answer::No);
@@ -139,11 +139,11 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let shrunken = shrink::shrunken_feeds(&args.output, &built.feeds, &counts.withdrawn_by_feed);
     if !shrunken.is_empty() && !args.allow_shrink {
         let why = format!("{}: {} is unchanged", shrunken.join("; "), args.output.display());
-        cli::warn_hint(why, "download it again; if the entries are really gone, use --allow-shrink");
+        cli::warn_with_hint(why, "download it again; if the entries are really gone, use --allow-shrink");
         return Ok(Answer::No);
     }
     let doing = format!("writing {}", args.output.display());
-    files::replace(&args.output, &built.bytes, &Attributes::mode(0o644)).doing(doing)?;
+    files::replace(&args.output, &built.bytes, &Attributes::mode(0o644)).context(doing)?;
     out.emit(&VulnerabilityDatabase {
         path: args.output.display().to_string(),
         sha256: files::sha256_hex(&built.bytes),

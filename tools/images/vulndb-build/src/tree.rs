@@ -20,8 +20,8 @@ pub(crate) fn members(paths: &[PathBuf], fits: impl Fn(&str) -> bool) -> Result<
     let mut members = Vec::new();
     for path in paths {
         let doing = || format!("reading {}", path.display());
-        if fs::metadata(path).doing(doing())?.is_dir() {
-            walk(path, "", &fits, &mut members).doing(doing())?;
+        if fs::metadata(path).context(doing())?.is_dir() {
+            walk(path, "", &fits, &mut members).context(doing())?;
         } else {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             members.push(Member { path: path.clone(), name });

@@ -260,7 +260,7 @@ impl Raw {
     fn create(options: &Options) -> cli::Result<Self> {
         let Some(path) = &options.raw else { return Ok(Self(None, String::new())) };
         let doing = format!("writing {}", path.display());
-        Ok(Self(Some(BufWriter::new(File::create(path).doing(&doing)?)), doing))
+        Ok(Self(Some(BufWriter::new(File::create(path).context(&doing)?)), doing))
     }
 
     fn write(&mut self, run: u32, samples: &[Sample]) -> cli::Result<()> {
@@ -274,9 +274,9 @@ impl Raw {
                 status: sample.status,
                 error: sample.error.map(str::to_owned),
             };
-            serde_json::to_writer(&mut *file, &record).map_err(std::io::Error::from).doing(&self.1)?;
-            file.write_all(b"\n").doing(&self.1)?;
+            serde_json::to_writer(&mut *file, &record).map_err(std::io::Error::from).context(&self.1)?;
+            file.write_all(b"\n").context(&self.1)?;
         }
-        file.flush().doing(&self.1)
+        file.flush().context(&self.1)
     }
 }

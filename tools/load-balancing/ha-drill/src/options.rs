@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use cli::{Context, Error, Input, Metrics, Result};
+use cli::{Context, Error, Input, MetricsArgs, Result};
 use load_balancing_records::{Drill as Drilled, DrillRun, PredictedMs, Prediction};
 use probe::{LoadConfig, Target, Trust};
 use process::StopSignal;
@@ -118,7 +118,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE", help_heading = "What counts")]
     pub(crate) raw: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) metrics: Metrics,
+    pub(crate) metrics: MetricsArgs,
 }
 
 impl Options {
@@ -191,7 +191,7 @@ impl Options {
             }
             return Ok(Some(PredictedMs { min: found.min_ms, max: found.max_ms }));
         }
-        cli::note(format!("{input} has no prediction for {}", self.scenario.name()));
+        cli::verbose(format!("{input} has no prediction for {}", self.scenario.name()));
         Ok(None)
     }
 
@@ -247,7 +247,7 @@ impl Options {
 
     fn target(&self) -> Result<Target> {
         let trust = match &self.cacert {
-            Some(file) => Trust::ca_file(file).doing("reading --cacert")?,
+            Some(file) => Trust::ca_file(file).context("reading --cacert")?,
             None if self.insecure || !self.target.starts_with("https:") => Trust::Insecure,
             None => {
                 let hint = "the cluster's CA is in /etc/kubernetes/pki/ca.crt on a control plane";
@@ -255,12 +255,12 @@ impl Options {
             }
         };
         let deadline = Instant::now() + *self.timeout;
-        Target::new(&self.target, &trust, self.server_name.as_deref(), deadline).doing("reading --target")
+        Target::new(&self.target, &trust, self.server_name.as_deref(), deadline).context("reading --target")
     }
 
     fn lab(&self) -> Result<Lab> {
         let mut lab = match &self.lab {
-            Some(input) => input.json(LAB_BYTES, |text| serde_json::from_slice(text))?,
+            Some(input) => input.parse_json(LAB_BYTES, |text| serde_json::from_slice(text))?,
             None => Lab { address: ip_address(), ..Lab::default() },
         };
         lab.nodes.extend(self.via.iter().map(|via| (via.node.clone(), via.prefix.clone())));

@@ -53,7 +53,7 @@ impl Source {
 impl Lines {
     /// Standard input.
     pub(crate) fn stdin() -> Result<Self> {
-        let stdin = io::stdin().as_fd().try_clone_to_owned().doing("reading standard input")?;
+        let stdin = io::stdin().as_fd().try_clone_to_owned().context("reading standard input")?;
         Ok(Self::of(Source::Stdin(stdin.into())))
     }
 
@@ -143,9 +143,9 @@ impl Lines {
 fn open(path: &Path, doing: &str) -> Result<Option<File>> {
     let file = match OpenOptions::new().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        opened => opened.doing(doing)?,
+        opened => opened.context(doing)?,
     };
-    if file.metadata().doing(doing)?.file_type().is_fifo() {
+    if file.metadata().context(doing)?.file_type().is_fifo() {
         return Ok(Some(file));
     }
     Err(Error::invalid(doing, "not a FIFO").hint("lines of a file are read from standard input"))

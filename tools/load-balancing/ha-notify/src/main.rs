@@ -110,7 +110,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "10s")]
     timeout: cli::Duration,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 fn main() -> ExitCode {

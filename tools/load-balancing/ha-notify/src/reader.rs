@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
-use cli::{Context, Error, Metrics, Out, Result};
+use cli::{Context, Error, MetricsArgs, Out, Result};
 use files::{Attributes, Durability, Lock};
 use keepalived::Event;
 use load_balancing_records::{VrrpEvent, VrrpScope, VrrpState, VrrpStates};
@@ -59,7 +59,7 @@ impl Reader {
         let last = remembered.find(|entry| !ledger::is_over(entry.state)).map(|entry| entry.state);
         let reject = args.reject.as_ref().map(|path| {
             let opened = OpenOptions::new().create(true).append(true).open(path);
-            opened.doing(format!("writing {}", path.display()))
+            opened.context(format!("writing {}", path.display()))
         });
         Ok(Self {
             states,
@@ -97,7 +97,7 @@ impl Reader {
                 // The lines that were already read cannot be read again: their hooks still run.
                 deadline = Some(Instant::now());
             }
-            match lines.next(&stop, deadline).doing(format!("reading {name}"))? {
+            match lines.next(&stop, deadline).context(format!("reading {name}"))? {
                 Next::Line(line) => {
                     let state = self.line(&line, &name, out)?;
                     let over = state == Some(VrrpState::Stop) && ledger::all_stopped(&self.states);
@@ -110,7 +110,7 @@ impl Reader {
                 Next::End => {
                     if args.fifo.is_some() && self.last.is_some_and(|last| !ledger::is_over(last)) {
                         let why = "keepalived closed it without a STOP: it reloads, or was killed";
-                        cli::warn_hint(
+                        cli::warn_with_hint(
                             format!("reading {name}: {why}"),
                             "vip-status shows whether its addresses are still here",
                         );
@@ -137,7 +137,7 @@ impl Reader {
                     serde_json::json!({"line": self.lines, "reason": why.to_string(), "text": text})
                         .to_string();
                 entry.push('\n');
-                reject.write_all(entry.as_bytes()).doing("writing rejected lines")?;
+                reject.write_all(entry.as_bytes()).context("writing rejected lines")?;
                 Ok(None)
             }
             (Err(why), None) => {
@@ -158,7 +158,8 @@ impl Reader {
         }
         let turn = self.state_file.take().map(|(path, states)| {
             drop(states);
-            Lock::acquire_blocking(&beside(&path, ".hooks.lock")).doing("waiting for the hooks of other runs")
+            Lock::acquire_blocking(&beside(&path, ".hooks.lock"))
+                .context("waiting for the hooks of other runs")
         });
         let _turn = turn.transpose()?;
         self.call_hooks(&event);
@@ -188,7 +189,7 @@ impl Reader {
             content.push(b'\n');
             // It describes processes, so it need not outlive the machine.
             files::replace_with(path, &content, &Attributes::mode(0o644), Durability::ProcessCrash)
-                .doing(doing)?;
+                .context(doing)?;
         }
         Ok(())
     }
@@ -207,12 +208,12 @@ impl Reader {
     }
 
     /// Says what it all came to.
-    pub(crate) fn close(&self, metrics: &Metrics) -> Result<()> {
+    pub(crate) fn close(&self, metrics: &MetricsArgs) -> Result<()> {
         let counts = format!("{} lines: {} events, {} rejected", self.lines, self.events, self.rejected);
         if self.rejected > 0 {
             cli::warn(counts);
         } else {
-            cli::note(counts);
+            cli::verbose(counts);
         }
         #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in floats")]
         let counts = [
@@ -234,7 +235,7 @@ fn lock(path: &Path, timeout: cli::Duration) -> Result<Lock> {
     let attempt = || match Lock::acquire(&name) {
         Ok(lock) => Ok(Some(lock)),
         Err(files::Error::Locked { .. }) => Ok(None),
-        Err(error) => Err(error).doing(&doing),
+        Err(error) => Err(error).context(&doing),
     };
     crate::patiently(timeout, &doing, attempt, "locked by another process")
 }
@@ -260,6 +261,6 @@ fn remembered(path: &Path) -> Result<VrrpStates> {
         Err(files::Error::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
             Ok(VrrpStates::default())
         }
-        Err(error) => Err(error).doing(doing),
+        Err(error) => Err(error).context(doing),
     }
 }

@@ -181,7 +181,7 @@ struct Args {
     #[arg(long, value_name = "WORD", default_value = "fail", requires = "watch")]
     on_exit: OnExit,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// What it means if the balancer lives and the API behind it does not.
@@ -228,7 +228,7 @@ fn warn_of_expiry(verdict: &load_balancing_records::VipCheck, limit: Duration) {
         if let (Some(days), Some(url)) = (check.cert_days_left, &check.url)
             && days < limit_days
         {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("asking {url}: its certificate expires in {days} days"),
                 "`kubeadm certs renew all` on that node renews it",
             );

@@ -49,7 +49,7 @@ impl Urls {
         let url = |name: String, text: String| {
             let target = Target::new(&text, &trust, args.server_name.as_deref(), deadline);
             // Every check is a new client's; a watcher may resume its session.
-            let target = target.doing(format!("reading {text}"))?;
+            let target = target.context(format!("reading {text}"))?;
             Ok(Url { name, target: if args.watch { target } else { target.without_resumption() }, text })
         };
         let name = |n: usize| if n == 0 { "local".to_owned() } else { format!("url-{}", n + 1) };
@@ -57,7 +57,7 @@ impl Urls {
             args.urls.iter().enumerate().map(|(n, text)| url(name(n), text.clone())).collect();
         let vip = match (args.vip, args.urls.first()) {
             (Some(address), Some(first)) => {
-                let there = probe::url_with_address(first, address).doing("reading --url")?;
+                let there = probe::url_with_address(first, address).context("reading --url")?;
                 Some(url("vip".into(), there)?)
             }
             _ => None,
@@ -112,7 +112,7 @@ fn days(end: SystemTime, now: SystemTime) -> i64 {
 
 /// Whether an interface of this node carries exactly this address.
 pub(crate) fn is_here(address: IpAddr) -> cli::Result<bool> {
-    arp_ndp::find_local(address).doing("listing this node's addresses").map(|here| here.is_some())
+    arp_ndp::find_local(address).context("listing this node's addresses").map(|here| here.is_some())
 }
 
 #[cfg(test)]

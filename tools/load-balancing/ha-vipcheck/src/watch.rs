@@ -246,7 +246,7 @@ impl Watch<'_> {
 
     fn tell_counts(&self) -> cli::Result<()> {
         let Counts { rounds, failed, late, changes } = self.counts;
-        cli::note(format!(
+        cli::verbose(format!(
             "{rounds} rounds, {failed} failed, {late} of them while kept from running, {changes} changes"
         ));
         #[expect(clippy::cast_precision_loss, reason = "Prometheus knows no integers")]

@@ -20,10 +20,10 @@ pub(crate) fn run(args: &Apply, stop: &StopSignal, out: &mut Out) -> cli::Result
     let refused = if args.what.force { Vec::new() } else { rendered::of_other_nodes(&job.tree, &set)? };
     if !refused.is_empty() {
         recovered.iter().try_for_each(|taken| job.tell(taken))?;
-        return job.steps.out.findings(refused);
+        return job.steps.out.emit_findings(refused);
     }
     let stale = rendered::stale(&job.tree, &mut set, args.what.prune)?;
-    let plan = job.tree.plan(&set.files).doing("comparing")?;
+    let plan = job.tree.plan(&set.files).context("comparing")?;
     if install(&mut job, args, &set, &plan, &recovered)? == Answer::No {
         return Ok(Answer::No);
     }
@@ -36,7 +36,10 @@ fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Rev
     let outdated: Vec<PathBuf> =
         all.filter(|path| job.pending.is_set() || job.service.is_outdated(&job.tree, path)).collect();
     if job.pending.is_set() && !job.service.can_reload() {
-        cli::warn_hint("an earlier run restored files without a reload", "reload haproxy and keepalived");
+        cli::warn_with_hint(
+            "an earlier run restored files without a reload",
+            "reload haproxy and keepalived",
+        );
     }
     if plan.is_empty() && recovered.is_empty() && outdated.is_empty() {
         return Ok(Answer::Yes);
@@ -65,7 +68,7 @@ fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Rev
     if job.stop.is_requested() {
         return Err(Error::unavailable("applying", "stopped by a signal; nothing was changed"));
     }
-    let id = job.writer.begin(plan).doing("writing the journal")?;
+    let id = job.writer.begin(plan).context("writing the journal")?;
     match carry_out(job, args, id, plan, &paths) {
         Ok(true) => Ok(Answer::Yes),
         Ok(false) => job.roll_back(id),
@@ -78,12 +81,12 @@ fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Rev
 
 /// Lets each daemon look at its new file, in a private place.
 fn check(job: &mut Job, plan: &Plan) -> cli::Result<()> {
-    let scratch = job.writer.create_scratch_dir().doing("staging")?;
+    let scratch = job.writer.create_scratch_dir().context("staging")?;
     let mut staged = Vec::new();
     for (number, (path, content)) in plan.contents().enumerate() {
         if let (Some(daemon), Some(content)) = (Daemon::of(path), content) {
             let copy = scratch.join(format!("{number}-{}", daemon.file()));
-            files::replace(&copy, content, &Attributes::mode(0o600)).doing("staging")?;
+            files::replace(&copy, content, &Attributes::mode(0o600)).context("staging")?;
             staged.push((daemon, path, copy));
         }
     }
@@ -95,7 +98,7 @@ fn check(job: &mut Job, plan: &Plan) -> cli::Result<()> {
             Err(Refusal::Mute(error)) => {
                 let missing = error.source.kind() == std::io::ErrorKind::NotFound;
                 let program = error.program.clone();
-                let refused = Err(error).doing("validating");
+                let refused = Err(error).context("validating");
                 return refused.map_err(|refused: Error| {
                     if missing {
                         refused.hint(format!(
@@ -140,7 +143,7 @@ fn carry_out(job: &mut Job, args: &Apply, id: u64, plan: &Plan, paths: &[PathBuf
     if installed.is_err() {
         job.steps.failed("install", "install")?;
     }
-    installed.doing("installing")?;
+    installed.context("installing")?;
     plan.changes().try_for_each(|change| job.steps.out.emit(change))?;
     job.steps.done("install")?;
     if !job.serve(paths)? {
@@ -150,6 +153,6 @@ fn carry_out(job: &mut Job, args: &Apply, id: u64, plan: &Plan, paths: &[PathBuf
         Some(_) => job.writer.mark_unconfirmed(id),
         None => job.writer.commit(id, args.keep),
     }
-    .doing("closing the journal")?;
+    .context("closing the journal")?;
     Ok(true)
 }

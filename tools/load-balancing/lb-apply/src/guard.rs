@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Context, Error, Out, Steps};
+use cli::{Answer, Context, Error, Out, StepReporter};
 use file_transaction::{FileTree, JournalState, TreeWriter};
 use process::StopSignal;
 
@@ -30,20 +30,20 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(crate) fn start(id: u64, time: cli::Duration, args: &Apply, writer: &TreeWriter) -> cli::Result<()> {
     let doing = "starting the guard";
     let path = writer.journal_path(id).join("guard.log");
-    let log = OpenOptions::new().create(true).append(true).mode(0o600).open(&path).doing(doing)?;
-    let program = std::env::current_exe().doing(doing)?;
+    let log = OpenOptions::new().create(true).append(true).mode(0o600).open(&path).context(doing)?;
+    let program = std::env::current_exe().context(doing)?;
     let mut child = Command::new(program)
         .args(["guard", &id.to_string(), "--confirm-within", &time.to_string()])
         .args(args.place.arguments())
         .args(args.service.arguments())
         .stdin(Stdio::null())
-        .stdout(log.try_clone().doing(doing)?)
+        .stdout(log.try_clone().context(doing)?)
         .stderr(log)
         .spawn()
-        .doing(doing)?;
+        .context(doing)?;
     let end = Instant::now() + START;
     while !fs::read_to_string(&path).is_ok_and(|log| stands(&log)) {
-        if child.try_wait().doing(doing)?.is_some() || Instant::now() > end {
+        if child.try_wait().context(doing)?.is_some() || Instant::now() > end {
             let _ = child.kill();
             let hint = format!("see {}", path.display());
             return Err(Error::unavailable(doing, "it is not running").hint(hint));
@@ -70,11 +70,11 @@ pub(crate) fn watch(
     // Fails only for the leader of a group, which is in nobody's way either.
     let _ = nix::unistd::setsid();
     let tree = place.tree("localhost")?;
-    let _standing = tree.guard(id).doing("guarding")?;
-    Steps::new(out).done("guard")?;
+    let _standing = tree.guard(id).context("guarding")?;
+    StepReporter::new(out).done("guard")?;
     let mut respite = Respite { time, end: Instant::now() + time, verified: false };
     let open = || {
-        let state = tree.state(id).doing("reading the journal")?;
+        let state = tree.state(id).context("reading the journal")?;
         Ok::<_, Error>(
             state.filter(|state| matches!(state, JournalState::Prepared | JournalState::Unconfirmed)),
         )
@@ -99,7 +99,7 @@ pub(crate) fn watch(
         cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(time)));
     }
     let pending = PendingReload::new(&tree, place)?;
-    Job { tree, writer, service, stop, steps: Steps::new(out), pending }.roll_back(id)
+    Job { tree, writer, service, stop, steps: StepReporter::new(out), pending }.roll_back(id)
 }
 
 /// The time a change has to be confirmed. It runs from the end of the
@@ -127,20 +127,20 @@ fn wait_for_lock(tree: &FileTree, place: &Place, time: Duration) -> cli::Result<
             Err(file_transaction::Error::Files(files::Error::Locked { .. })) if Instant::now() < end => {
                 std::thread::sleep(PAUSE);
             }
-            opened => return opened.doing("locking"),
+            opened => return opened.context("locking"),
         }
     }
 }
 
 /// Keeps the change that waits.
 pub(crate) fn confirm(place: &Place, keep: usize, out: &mut Out) -> cli::Result {
-    let mut steps = Steps::new(out);
+    let mut steps = StepReporter::new(out);
     let mut writer = job::lock(&place.tree("localhost")?, place, &mut steps)?;
-    let Some(id) = writer.unconfirmed().doing("reading the journals")? else {
+    let Some(id) = writer.unconfirmed().context("reading the journals")? else {
         cli::warn("confirming: no change is waiting for confirmation");
         return Ok(Answer::No);
     };
-    writer.commit(id, keep).doing("closing the journal")?;
+    writer.commit(id, keep).context("closing the journal")?;
     steps.done("confirm")?;
     Ok(Answer::Yes)
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use cli::{Answer, Context, Error, Out, Steps};
+use cli::{Answer, Context, Error, Out, StepReporter};
 use file_transaction::{FileTree, RevertedChange, TreeWriter};
 use process::StopSignal;
 
@@ -17,17 +17,17 @@ pub(crate) struct Job<'a> {
     pub(crate) writer: TreeWriter,
     pub(crate) service: &'a Service,
     pub(crate) stop: &'a StopSignal,
-    pub(crate) steps: Steps<'a>,
+    pub(crate) steps: StepReporter<'a>,
     pub(crate) pending: PendingReload,
 }
 
 /// Takes the lock, or says that somebody else has it.
-pub(crate) fn lock(tree: &FileTree, place: &Place, steps: &mut Steps) -> cli::Result<TreeWriter> {
+pub(crate) fn lock(tree: &FileTree, place: &Place, steps: &mut StepReporter) -> cli::Result<TreeWriter> {
     let opened = place.open(tree);
     if let Err(file_transaction::Error::Files(files::Error::Locked { .. })) = &opened {
         steps.failed("lock", "locked")?;
     }
-    opened.doing("locking")
+    opened.context("locking")
 }
 
 impl<'a> Job<'a> {
@@ -39,7 +39,7 @@ impl<'a> Job<'a> {
         stop: &'a StopSignal,
         out: &'a mut Out,
     ) -> cli::Result<Self> {
-        let mut steps = Steps::new(out);
+        let mut steps = StepReporter::new(out);
         let writer = lock(&tree, place, &mut steps)?;
         let pending = PendingReload::new(&tree, place)?;
         Ok(Self { tree, writer, service, stop, steps, pending })
@@ -66,7 +66,7 @@ impl<'a> Job<'a> {
             let hint = "`lb-apply confirm` keeps it, `lb-apply undo` reverts it";
             return Err(Error::unavailable("locking", error).hint(hint));
         }
-        recovered.doing("recovering")
+        recovered.context("recovering")
     }
 
     /// Prints what was taken back.
@@ -123,7 +123,7 @@ impl<'a> Job<'a> {
         }
         wrong.iter().for_each(|why| cli::warn(format!("rolling back: {why}")));
         let back = wrong.is_empty() && taken.is_ok_and(|taken| taken.conflicts.is_empty());
-        self.steps.end("rollback", back, Some(if back { "rolled-back" } else { "rollback-failed" }))?;
+        self.steps.report("rollback", back, Some(if back { "rolled-back" } else { "rollback-failed" }))?;
         Ok(Answer::No)
     }
 }

@@ -214,7 +214,7 @@ struct Place {
 
 impl Place {
     fn tree(&self, node: &str) -> cli::Result<FileTree> {
-        let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
+        let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         Ok(FileTree::new(root, "lb-apply", node).with_journal_dir(&self.journal))
     }
 
@@ -260,5 +260,5 @@ fn plan(what: &What, place: &Place, out: &mut cli::Out) -> cli::Result {
     findings.extend(rendered::stale(&tree, &mut set, what.prune)?);
     findings.extend(pending::findings(&tree, place)?);
     let planned = plan_apply::plan(&tree, &set.files, out)?;
-    Ok(if out.findings(findings)? == Answer::Yes { planned } else { Answer::No })
+    Ok(if out.emit_findings(findings)? == Answer::Yes { planned } else { Answer::No })
 }

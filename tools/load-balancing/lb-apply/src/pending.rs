@@ -26,7 +26,7 @@ pub(crate) struct PendingReload(PathBuf);
 
 impl PendingReload {
     pub(crate) fn new(tree: &FileTree, place: &Place) -> cli::Result<Self> {
-        tree.resolve(&place.journal.join("reload")).map(Self).doing("reading the journals")
+        tree.resolve(&place.journal.join("reload")).map(Self).context("reading the journals")
     }
 
     pub(crate) fn is_set(&self) -> bool {
@@ -58,9 +58,9 @@ pub(crate) fn findings(tree: &FileTree, place: &Place) -> cli::Result<Vec<Findin
     let doing = "reading the journals";
     // There may be no journals, and an unprivileged plan cannot list them.
     let entries =
-        std::fs::read_dir(tree.resolve(&place.journal).doing(doing)?).into_iter().flatten().flatten();
+        std::fs::read_dir(tree.resolve(&place.journal).context(doing)?).into_iter().flatten().flatten();
     if let Some(id) = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u64>().ok()).max()
-        && tree.state(id).doing(doing)? == Some(JournalState::Unconfirmed)
+        && tree.state(id).context(doing)? == Some(JournalState::Unconfirmed)
     {
         findings.push(UNCONFIRMED.pass_if(tree.target(), false).with_current(format!("journal {id}")));
     }

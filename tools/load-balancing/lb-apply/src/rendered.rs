@@ -41,11 +41,11 @@ pub(crate) fn node_of(content: &str) -> Option<&str> {
 
 fn installed_node(tree: &FileTree, path: &str) -> cli::Result<Option<String>> {
     let doing = format!("reading {path}");
-    let place = tree.resolve(Path::new(path)).doing(&doing)?;
+    let place = tree.resolve(Path::new(path)).context(&doing)?;
     if !place.is_file() {
         return Ok(None);
     }
-    let content = files::read(&place, MAX_FILE_BYTES).doing(doing)?;
+    let content = files::read(&place, MAX_FILE_BYTES).context(doing)?;
     Ok(node_of(&String::from_utf8_lossy(&content)).map(str::to_owned))
 }
 

@@ -122,7 +122,7 @@ impl Service {
         }
         if let Some((pid_file, _)) = self.keepalived_for(paths) {
             let doing = format!("looking for the keepalived of {}", pid_file.display());
-            let daemon = keepalived::Daemon::from_pid_file(pid_file).doing(&doing)?;
+            let daemon = keepalived::Daemon::from_pid_file(pid_file).context(&doing)?;
             daemon.ok_or_else(|| Error::unavailable(doing, "it is not running"))?;
         }
         Ok(())

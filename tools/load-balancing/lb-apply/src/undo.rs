@@ -21,7 +21,7 @@ pub(crate) fn run(
     let mut job = Job::open(tree, place, service, stop, out)?;
     let was_pending = job.pending.is_set();
     // What waits to be confirmed need not wait for its end.
-    let waiting = job.writer.unconfirmed().doing("reading the journals")?;
+    let waiting = job.writer.unconfirmed().context("reading the journals")?;
     let waiting = waiting.filter(|waiting| id.is_none_or(|id| id == *waiting));
     // What a killed run left is not the change to undo.
     let recovered = if waiting.is_none() { job.recover()? } else { Vec::new() };
@@ -40,7 +40,7 @@ pub(crate) fn run(
         job.tell(taken)?;
         // Roll back an unconfirmed change, except for files that were edited since.
         let whole = taken.conflicts.is_empty();
-        job.steps.end("undo", whole, (!whole).then_some("changed-since"))?;
+        job.steps.report("undo", whole, (!whole).then_some("changed-since"))?;
         paths.extend(taken.paths.iter().cloned());
     }
     let is_serving = paths.is_empty() || job.serve(&paths)?;
@@ -54,12 +54,12 @@ pub(crate) fn run(
             Ok(Answer::No)
         }
         Err(error @ Error::OtherHost(_)) => {
-            cli::warn_hint(format!("undoing: {error}"), "if this is the same host, name it with --node");
+            cli::warn_with_hint(format!("undoing: {error}"), "if this is the same host, name it with --node");
             job.steps.failed("undo", "other-target")?;
             Ok(Answer::No)
         }
         undone => {
-            let taken = undone.doing("undoing")?;
+            let taken = undone.context("undoing")?;
             Ok(Answer::from(is_serving && taken.is_none_or(|taken| taken.conflicts.is_empty())))
         }
     }

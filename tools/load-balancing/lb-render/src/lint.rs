@@ -25,7 +25,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let files = args.files.iter().map(read).collect::<cli::Result<Vec<_>>>()?;
     let findings = lint_files("lb-render", &files).map_err(|wrong| Error::invalid_all("reading", wrong))?;
     let warned = findings.iter().any(|finding| finding.status == Status::Warn);
-    let answer = out.findings(findings)?;
+    let answer = out.emit_findings(findings)?;
     let predictions = predict(&files).map_err(|wrong| Error::invalid_all("reading", wrong))?;
     if out.is_json() {
         predictions.iter().try_for_each(|prediction| out.emit(prediction))?;
@@ -37,9 +37,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     if predictions.is_empty() && files.iter().any(SourceFile::is_keepalived) {
         let alone = "no two nodes in these files share an address, so no failover is predicted";
         if out.is_json() {
-            cli::note(alone);
+            cli::verbose(alone);
         } else {
-            cli::warn_hint(alone, "give the keepalived.conf of every node");
+            cli::warn_with_hint(alone, "give the keepalived.conf of every node");
         }
     }
     Ok(if args.strict && warned { Answer::No } else { answer })

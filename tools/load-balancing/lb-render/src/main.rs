@@ -148,7 +148,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let Some(Verb::Lint(args)) = &args.verb {
         return lint::run(args, out);
     }
-    let platform = args.document.document(platform::parse)?;
+    let platform = args.document.parse_document(platform::parse)?;
     let setups = setups(args, &platform)?;
     let wanted = setups.iter().filter(|setup| args.node.as_ref().is_none_or(|node| *node == setup.node));
     let renderer = Renderer::new().invalid("reading the templates")?;
@@ -198,8 +198,8 @@ fn write(directory: &std::path::Path, file: &FileRecord) -> cli::Result<()> {
         directory.join(file.node.as_deref().unwrap_or_default()).join(file.path.trim_start_matches('/'));
     let doing = format!("writing {}", path.display());
     if let Some(parent) = path.parent() {
-        std::fs::create_dir_all(parent).doing(&doing)?;
+        std::fs::create_dir_all(parent).context(&doing)?;
     }
     let mode = u32::from_str_radix(&file.mode, 8).unwrap_or(0o644);
-    files::replace(&path, file.content.as_bytes(), &Attributes::mode(mode)).doing(doing)
+    files::replace(&path, file.content.as_bytes(), &Attributes::mode(mode)).context(doing)
 }

@@ -237,7 +237,7 @@ impl Haproxy {
 
     fn servers(&self, backend: Option<&str>) -> cli::Result<Vec<LbServer>> {
         let Some((_, servers)) = &self.typed else {
-            return self.stats()?.servers(backend, self.deadline).doing(format!("asking {}", self.name()));
+            return self.stats()?.servers(backend, self.deadline).context(format!("asking {}", self.name()));
         };
         let of_backend = |server: &&LbServer| backend.is_none_or(|backend| backend == server.backend);
         Ok(servers.iter().filter(of_backend).cloned().collect())
@@ -248,7 +248,7 @@ impl Haproxy {
             Error::invalid("reading arguments", "only the master socket lists processes")
                 .hint("add --master, the path haproxy was given with -S")
         })?;
-        master.processes(self.deadline).doing(format!("asking {}", master.path().display()))
+        master.processes(self.deadline).context(format!("asking {}", master.path().display()))
     }
 
     fn measure(&self) -> cli::Result<Vec<monitoring_records::Metric>> {

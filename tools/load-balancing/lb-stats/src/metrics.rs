@@ -68,7 +68,7 @@ pub(crate) fn of(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric> {
 
 /// Writes metrics as a Prometheus textfile.
 pub(crate) fn write(file: &Path, metrics: &[Metric]) -> cli::Result<()> {
-    files::replace(file, textfile(metrics).as_bytes(), &Attributes::mode(0o644)).doing("writing metrics")
+    files::replace(file, textfile(metrics).as_bytes(), &Attributes::mode(0o644)).context("writing metrics")
 }
 
 fn textfile(metrics: &[Metric]) -> String {

@@ -53,12 +53,14 @@ pub(crate) fn to(haproxy: &Haproxy, state: State, switch: &Switch, out: &mut cli
     haproxy
         .stats()?
         .set_server_state(backend, server, state, haproxy.deadline)
-        .doing(format!("setting {backend}/{server} to {state}"))?;
+        .context(format!("setting {backend}/{server} to {state}"))?;
     let after = look(haproxy, &switch.name)?.status;
     let target = format!("{backend}/{server}");
     if !has_reached(after, state) {
-        return out
-            .findings([STATE.pass_if(&target, false).with_current(after.as_str()).with_expected(state)]);
+        return out.emit_findings([STATE
+            .pass_if(&target, false)
+            .with_current(after.as_str())
+            .with_expected(state)]);
     }
     if is_change(before.status, state) {
         out.emit(&Change {

@@ -44,7 +44,7 @@ impl Keepalived {
         let mut living =
             if self.all { Daemon::all().unavailable("looking for keepalived")? } else { Vec::new() };
         if let Some(file) = &self.pid_file {
-            let named = Daemon::from_pid_file(file).doing("reading keepalived's pid file")?;
+            let named = Daemon::from_pid_file(file).context("reading keepalived's pid file")?;
             living.extend(named.filter(|daemon| !living.contains(daemon)));
         }
         Ok(living)

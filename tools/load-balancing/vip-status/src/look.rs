@@ -58,9 +58,9 @@ fn interface(vip: IpAddr, given: Option<&str>, keepalived: &Keepalived) -> Resul
         return Ok(given.to_owned());
     }
     let doing = "reading this machine's addresses";
-    let facing = arp_ndp::interface_for(vip).doing(doing)?;
+    let facing = arp_ndp::interface_for(vip).context(doing)?;
     let keepaliveds = || keepalived.instance(vip).and_then(|instance| instance.interface.clone());
-    let carrying = arp_ndp::find_local(vip).doing(doing)?.map(|local| local.interface);
+    let carrying = arp_ndp::find_local(vip).context(doing)?.map(|local| local.interface);
     facing.or_else(keepaliveds).or(carrying).ok_or_else(|| {
         let why = format!("no interface here is in the network of {vip}");
         Error::invalid("reading arguments", why).hint("name one: --iface eth0")
@@ -77,10 +77,10 @@ fn survey(
     survey: &ProbeOptions,
 ) -> Result<BTreeMap<IpAddr, Vec<Mac>>> {
     let doing = format!("asking on {interface}");
-    let mut found = arp_ndp::probe_all(interface, addresses, survey).doing(&doing)?;
+    let mut found = arp_ndp::probe_all(interface, addresses, survey).context(&doing)?;
     for (address, macs) in found.iter_mut().filter(|(_, macs)| macs.len() > 1) {
         *macs = arp_ndp::holders(interface, *address, &ProbeOptions { max_holders: macs.len(), ..*survey })
-            .doing(&doing)?;
+            .context(&doing)?;
     }
     Ok(found)
 }
@@ -89,7 +89,7 @@ fn survey(
 /// addresses on every card: cards that answer for a peer's own address together are the peer's.
 /// (For another virtual address two machines may answer.)
 fn stations(macs: &[Mac], found: &BTreeMap<IpAddr, Vec<Mac>>, ask: &Ask) -> Result<Vec<Mac>> {
-    let mut together = vec![arp_ndp::local_macs().doing("reading this machine's addresses")?];
+    let mut together = vec![arp_ndp::local_macs().context("reading this machine's addresses")?];
     together.extend(ask.peers.iter().filter_map(|peer| found.get(&peer.address).cloned()));
     Ok(one_each(macs, &together))
 }
@@ -108,7 +108,7 @@ fn one_each(macs: &[Mac], together: &[Vec<Mac>]) -> Vec<Mac> {
 
 /// What was seen of one address, keepalived not yet heard.
 fn sighting(vip: IpAddr, interface: &str, found: &BTreeMap<IpAddr, Vec<Mac>>, ask: &Ask) -> Result<Vip> {
-    let local = arp_ndp::find_local(vip).doing("reading this machine's addresses")?;
+    let local = arp_ndp::find_local(vip).context("reading this machine's addresses")?;
     let macs = found.get(&vip).into_iter().flatten();
     Ok(Vip {
         vip,

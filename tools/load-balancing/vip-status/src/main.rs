@@ -137,7 +137,7 @@ struct Ask {
     #[arg(long, value_name = "TIME", default_value = "300ms", requires = "watch")]
     interval: cli::Duration,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// A machine known by an address of its own.

@@ -19,7 +19,7 @@ pub(crate) struct Wanted<'a> {
 /// Prints, and with `apply` makes, the changes.
 pub(crate) fn run(wanted: &Wanted, apply: bool, mut keepalived: Keepalived, out: &mut Out) -> Result {
     let began = Instant::now();
-    let all = arp_ndp::local_addresses().doing("reading this machine's addresses")?;
+    let all = arp_ndp::local_addresses().context("reading this machine's addresses")?;
     let here = here(wanted, &all)?;
     if here.is_empty() {
         return Ok(Answer::Yes);
@@ -28,14 +28,14 @@ pub(crate) fn run(wanted: &Wanted, apply: bool, mut keepalived: Keepalived, out:
     if let Some((why, hint)) = guard(&here, &all, &keepalived) {
         let elapsed_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         out.emit(&Step { step: "release".into(), ok: false, elapsed_ms, error: Some("guard".into()) })?;
-        cli::warn_hint(format!("releasing: {why}"), hint);
+        cli::warn_with_hint(format!("releasing: {why}"), hint);
         return Ok(Answer::No);
     }
     for local in &here {
         if apply {
             let doing = format!("removing {} from {}", local.address, local.interface);
-            arp_ndp::remove_address(local).doing(&doing)?;
-            if arp_ndp::local_addresses().doing(&doing)?.contains(local) {
+            arp_ndp::remove_address(local).context(&doing)?;
+            if arp_ndp::local_addresses().context(&doing)?.contains(local) {
                 return Err(Error::unavailable(doing, "it is still there"));
             }
         }

@@ -44,7 +44,7 @@ impl Crew {
                         }
                     });
                     if told.is_ok() && told_of.swap(false, Ordering::Relaxed) {
-                        cli::tell("the server accepts events again");
+                        cli::info("the server accepts events again");
                     }
                     if results.send((bulk, told)).is_err() {
                         return;

@@ -71,7 +71,7 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     index: String,
     #[command(flatten)]
-    aside: cli::Aside,
+    aside: cli::RejectArgs,
     /// Save events in files beside FILE until the server has them
     #[arg(long, value_name = "FILE", conflicts_with = "events")]
     spool: Option<PathBuf>,
@@ -88,7 +88,7 @@ struct Args {
     #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "15m")]
     retry_timeout: Duration,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
     /// URL of the server, such as <https://host.lan:9200>
     #[arg(long, value_name = "URL", help_heading = "Server options")]
     url: Url,

@@ -4,7 +4,7 @@ use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use cli::{Batch, Context, Error, Rejects};
+use cli::{BatchId, Context, Error, RejectWriter};
 use elastic::{Bulk, Index, Rejection};
 use http_client::Client;
 use ndjson::{Line, LineReader};
@@ -32,15 +32,15 @@ struct Counts {
 
 /// Puts all events there.
 pub(crate) fn run(args: &Args) -> cli::Result {
-    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let options = args.way.options()?;
     let index = |_| {
-        let client = Client::new(&options).doing(format!("asking {}", args.url))?;
+        let client = Client::new(&options).context(format!("asking {}", args.url))?;
         let server = args.url.to_string();
         Ok(Index::new(client, &server, &args.index, *args.request_timeout, *args.retry_timeout, args.gzip))
     };
     let indexes = (0..args.parallel).map(index).collect::<cli::Result<_>>()?;
-    let ids = match Batch::current()? {
+    let ids = match BatchId::current()? {
         Some(batch) => batch.to_string(),
         None => format!("{:016x}", RandomState::new().hash_one(0)),
     };
@@ -65,7 +65,7 @@ struct Run {
     ids: String,
     most_bytes: usize,
     crew: Crew,
-    rejects: Option<Rejects>,
+    rejects: Option<RejectWriter>,
     bulk: Bulk,
     linger: Linger,
     /// Room that was used before.
@@ -91,7 +91,7 @@ impl Run {
             if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.send()?;
             }
-            went = lines.fill().doing(&doing);
+            went = lines.fill().context(&doing);
             if !matches!(went, Ok(true)) {
                 break;
             }
@@ -151,7 +151,7 @@ impl Run {
     /// Takes the outcome of one bulk; false if nothing is on its way.
     fn settle(&mut self) -> cli::Result<bool> {
         let Some((mut bulk, told)) = self.crew.wait()? else { return Ok(false) };
-        let delivered = told.doing(SENDING)?;
+        let delivered = told.context(SENDING)?;
         self.counts.created += delivered.created;
         self.counts.duplicates += delivered.duplicates;
         self.counts.again += delivered.retried;
@@ -173,7 +173,7 @@ impl Run {
     fn reject(&mut self, reject: Reject) -> cli::Result<()> {
         self.counts.rejected += 1;
         if let Some(rejects) = &mut self.rejects {
-            return rejects.put(&reject);
+            return rejects.write(&reject);
         }
         let doing = format!("{SENDING}: line {}", reject.line);
         self.bad.get_or_insert_with(|| {
@@ -190,9 +190,9 @@ impl Run {
             "{read} in = {created} put + {duplicates} there already + {rejected} rejected + {left} not sent; {again} sent again"
         );
         if has_failed {
-            cli::tell(counts);
+            cli::info(counts);
         } else {
-            cli::note(counts);
+            cli::verbose(counts);
         }
         args.metrics.write(&[
             ("efk_ship_in_total", "Events read.", read as f64),

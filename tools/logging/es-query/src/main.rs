@@ -25,7 +25,7 @@ use std::process::ExitCode;
 use std::time::{Duration as Span, Instant, SystemTime};
 
 use clap::Parser;
-use cli::{Answer, Duration, Look, Out};
+use cli::{Answer, Duration, Out, RunContext};
 use fault::FaultKind;
 use http_options::{Request, Server, Site, percent_encode};
 use serde::Deserialize;
@@ -101,7 +101,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let look = Look::within(*args.timeout)?;
+    let look = RunContext::with_timeout(*args.timeout)?;
     let site = args.server.site(&look)?;
     match args.expect {
         Some(expect) => expected(args, expect, &site, &look),
@@ -122,7 +122,7 @@ fn asked(args: &Args) -> Value {
     json!({"bool": {"filter": filter}})
 }
 
-fn expected(args: &Args, expect: Expect, site: &Site, look: &Look) -> cli::Result {
+fn expected(args: &Args, expect: Expect, site: &Site, look: &RunContext) -> cli::Result {
     let url = site.at(&format!("/{}/_count", percent_encode(&args.index, "*,")));
     let ask = || -> cli::Result<(u64, Instant)> {
         let question = json!({"query": asked(args)}).to_string();
@@ -173,7 +173,7 @@ fn print(args: &Args, site: &Site, out: &mut Out) -> cli::Result {
     let over = Request::new("DELETE", &site.at("/_search/scroll")).header("content-type", "application/json");
     let _ = site.send(&over.body(json!({"scroll_id": page.scroll}).to_string()));
     if printed < total && !out.is_closed() {
-        cli::warn_hint(format!("{} more documents match", total - printed), "print more with --limit N");
+        cli::warn_with_hint(format!("{} more documents match", total - printed), "print more with --limit N");
     }
     Ok(Answer::from(total > 0))
 }

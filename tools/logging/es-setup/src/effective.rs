@@ -167,7 +167,7 @@ impl Inspection<'_> {
             // Without a name it may as well belong to another document.
             let status = if owner.is_some() { Status::Fail } else { Status::Warn };
             let fix = format!("remove it with `{stream}: null`, or give each document a `name`");
-            cli::warn_hint(format!("the document has no stream `{stream}`, but the server has"), &fix);
+            cli::warn_with_hint(format!("the document has no stream `{stream}`, but the server has"), &fix);
             self.report(LEFT_OVER.finding(&format!("{TEMPLATE}{}", claim.id), status), fix);
         }
         let wins =

@@ -100,10 +100,10 @@ mod store;
 use std::cell::RefCell;
 use std::process::ExitCode;
 
-use plan_apply::Verb;
 use clap::{Args as Group, Parser};
-use cli::{Error, Input, Look, Out};
+use cli::{Error, Input, Out, RunContext};
 use http_options::Server;
+use plan_apply::Verb;
 
 use crate::cluster::Cluster;
 use crate::document::Document;
@@ -137,7 +137,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let (document, rejection) = (RefCell::new(Document::default()), RefCell::new(None));
     let read = |input: &Input| {
-        let parsed = input.document(document::parse)?;
+        let parsed = input.parse_document(document::parse)?;
         if parsed.streams.is_empty() {
             return Err(Error::invalid(format!("reading {input}"), "no streams"));
         }
@@ -145,7 +145,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         document.replace(parsed);
         Ok(wanted)
     };
-    let open = |elastic: &Elastic, look: &Look| {
+    let open = |elastic: &Elastic, look: &RunContext| {
         Ok(Store::new(Cluster(elastic.server.site(look)?), kind, document.take(), &rejection))
     };
     let answer = args.verb.run(env!("CARGO_PKG_NAME"), out, open, read)?;

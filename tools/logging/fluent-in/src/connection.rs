@@ -247,8 +247,10 @@ impl<'a> Connection<'a> {
     fn read(&mut self) -> Result<bool> {
         self.make_room()?;
         self.line.socket().is_idle = self.start == self.end;
-        let read =
-            self.line.read(&mut self.buffer[self.end..]).map_err(|error| cli::plain(&error.to_string()))?;
+        let read = self
+            .line
+            .read(&mut self.buffer[self.end..])
+            .map_err(|error| cli::normalize_message(&error.to_string()))?;
         self.end += read;
         if read == 0 && self.start < self.end {
             return Err(format!(
@@ -283,7 +285,7 @@ impl<'a> Connection<'a> {
 
     fn say(&mut self, bytes: &[u8]) -> Result<()> {
         let said = self.line.write_all(bytes).and_then(|()| self.line.flush());
-        said.map_err(|error| format!("answering: {}", cli::plain(&error.to_string())).into())
+        said.map_err(|error| format!("answering: {}", cli::normalize_message(&error.to_string())).into())
     }
 }
 

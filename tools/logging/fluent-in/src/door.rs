@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cli::secret;
+use cli::read_secret;
 use data_encoding::HEXLOWER;
 use fluent::{Hello, Login, Ping, Pong};
 use ring::rand::{SecureRandom, SystemRandom};
@@ -23,11 +23,12 @@ pub(crate) struct Door {
 impl Door {
     pub(crate) fn new(args: &DoorArgs) -> cli::Result<Self> {
         let host = cli::host_name(args.host.as_deref())?;
-        let login =
-            |user: &crate::User| Ok(Login { user: user.name.clone(), password: secret(&user.password)? });
+        let login = |user: &crate::User| {
+            Ok(Login { user: user.name.clone(), password: read_secret(&user.password)? })
+        };
         Ok(Self {
             host,
-            key: args.shared_key.as_ref().map(secret).transpose()?.unwrap_or_default(),
+            key: args.shared_key.as_ref().map(read_secret).transpose()?.unwrap_or_default(),
             users: args.users.iter().map(login).collect::<cli::Result<_>>()?,
             asks: args.shared_key.is_some() || !args.users.is_empty(),
             tls: args.tls.config()?,

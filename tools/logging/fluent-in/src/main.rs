@@ -78,7 +78,7 @@ struct Args {
     #[command(flatten)]
     door: DoorArgs,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// Who may send, and how we show who we are.

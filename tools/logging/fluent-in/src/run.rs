@@ -27,7 +27,7 @@ const GRACE: Duration = Duration::from_secs(1);
 const COUNT: Duration = Duration::from_secs(15);
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     // Each connection is an open file; the usual limit is near what is allowed here.
     let most = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     drop(parcels);
     let handed = sink.finish(&stop);
     let counts = sink.counts;
-    cli::note(format!(
+    cli::verbose(format!(
         "{} events in {} chunks = {} given + {} that came again; {} connections refused",
         counts.events,
         counts.chunks,

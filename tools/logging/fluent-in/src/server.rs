@@ -40,14 +40,17 @@ impl Server {
         stop: &Arc<StopSignal>,
     ) -> cli::Result<Self> {
         let doing = format!("listening on {address}");
-        let tcp = TcpListener::bind(address).doing(&doing)?;
-        tcp.set_nonblocking(true).doing(&doing)?;
+        let tcp = TcpListener::bind(address).context(&doing)?;
+        tcp.set_nonblocking(true).context(&doing)?;
         let udp = tcp.local_addr().and_then(UdpSocket::bind).and_then(|udp| {
             udp.set_nonblocking(true)?;
             Ok(udp)
         });
         if let Err(error) = &udp {
-            cli::warn(format!("{doing} for heartbeats over UDP: {}", cli::plain(&error.to_string())));
+            cli::warn(format!(
+                "{doing} for heartbeats over UDP: {}",
+                cli::normalize_message(&error.to_string())
+            ));
         }
         Ok(Self {
             tcp,
@@ -72,7 +75,7 @@ impl Server {
                     if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::ConnectionAborted) => {}
                 Err(error) => {
                     // No descriptor is left: somebody may leave.
-                    cli::warn(format!("listening: {}", cli::plain(&error.to_string())));
+                    cli::warn(format!("listening: {}", cli::normalize_message(&error.to_string())));
                     self.stop.sleep(Duration::from_secs(1));
                 }
             }
@@ -90,7 +93,7 @@ impl Server {
     fn begin(&self, stream: TcpStream, from: SocketAddr, parcels: &SyncSender<Parcel>) {
         let Some(seat) = self.seats.take(1, Duration::ZERO) else {
             self.refused.fetch_add(1, Ordering::Relaxed);
-            cli::warn_hint(format!("{from}: too many connections"), "allow more with --connections");
+            cli::warn_with_hint(format!("{from}: too many connections"), "allow more with --connections");
             return;
         };
         let (shared, stop, refused) =
@@ -102,13 +105,13 @@ impl Server {
             {
                 refused.fetch_add(1, Ordering::Relaxed);
                 match hint {
-                    Some(hint) => cli::warn_hint(format!("{from}: {why}"), hint),
+                    Some(hint) => cli::warn_with_hint(format!("{from}: {why}"), hint),
                     None => cli::warn(format!("{from}: {why}")),
                 }
             }
         };
         if let Err(error) = thread::Builder::new().stack_size(STACK_BYTES).spawn(serve) {
-            cli::warn(format!("{from}: {}", cli::plain(&error.to_string())));
+            cli::warn(format!("{from}: {}", cli::normalize_message(&error.to_string())));
         }
     }
 }
@@ -123,7 +126,7 @@ fn serve(
 ) -> Result<(), Trouble> {
     let line =
         |stream| -> io::Result<Line> { Line::new(Socket::new(stream, stop)?, shared.door.tls.as_ref()) };
-    let line = line(stream).map_err(|error| cli::plain(&error.to_string()))?;
+    let line = line(stream).map_err(|error| cli::normalize_message(&error.to_string()))?;
     let mut connection = Connection::new(shared, line, parcels);
     let served = connection.serve();
     if let Some(odd) = connection.odd() {

@@ -56,7 +56,7 @@ impl<'a> Sink<'a> {
     pub(crate) fn open(args: &Args, out: &'a mut Out, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let (mut known, mut into, mut held) = (Known::default(), None, None);
         if let Some(path) = &args.state {
-            let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
+            let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
             known = kept(path)?;
             into = args.into.open(path, &lock, &State::of(&known), stop)?;
             held = Some(lock);
@@ -80,9 +80,9 @@ impl<'a> Sink<'a> {
             self.write(parcel)?;
         }
         match &mut self.into {
-            Some(into) => into.mark_durable(&State::of(&self.known)).doing(HANDING)?,
+            Some(into) => into.mark_durable(&State::of(&self.known)).context(HANDING)?,
             // What the reader leaves in the pipe when it goes was not given.
-            None if !self.out.taken()? => return Ok(()),
+            None if !self.out.wait_until_consumed()? => return Ok(()),
             None => {}
         }
         for Parcel { rows, safe, .. } in parcels {
@@ -113,7 +113,7 @@ impl<'a> Sink<'a> {
 
     fn rows(&mut self, rows: &[u8], count: u64) -> cli::Result<()> {
         match &mut self.into {
-            Some(into) => into.write(rows, count).doing(HANDING),
+            Some(into) => into.write(rows, count).context(HANDING),
             None => self.out.write(rows),
         }
     }
@@ -121,7 +121,7 @@ impl<'a> Sink<'a> {
     /// While nothing comes, what came does not wait for more.
     pub(crate) fn tick(&mut self) -> cli::Result<()> {
         let Some(into) = &mut self.into else { return Ok(()) };
-        into.seal_if_due(&State::of(&self.known)).map(drop).doing(HANDING)
+        into.seal_if_due(&State::of(&self.known)).map(drop).context(HANDING)
     }
 
     /// Nothing more comes.
@@ -137,10 +137,10 @@ fn kept(path: &Path) -> cli::Result<Known> {
         chunks: String,
     }
     let doing = format!("reading {}", path.display());
-    if !path.try_exists().doing(&doing)? {
+    if !path.try_exists().context(&doing)? {
         return Ok(Known::default());
     }
-    let text = files::read_versioned(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+    let text = files::read_versioned(path, LIMIT_BYTES, VERSION).context("reading the state")?;
     let kept = serde_json::from_slice::<Kept>(&text).ok();
     kept.and_then(|kept| Known::of_text(&kept.chunks)).ok_or_else(|| {
         Error::invalid(doing, "not a state file of fluent-in").hint("use another file to start over")

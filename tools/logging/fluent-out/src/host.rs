@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::{Context, Error, HostPort, secret};
+use cli::{Context, Error, HostPort, read_secret};
 use data_encoding::HEXLOWER;
 use fluent::{Framer, Login, Ping, Response};
 use http_client::{Identity, Trust};
@@ -35,10 +35,10 @@ impl Papers {
     pub(crate) fn new(who: &Who) -> cli::Result<Self> {
         let name = cli::host_name(who.host.as_deref())?;
         let login = who.user.clone().zip(who.password.as_ref());
-        let login = login.map(|(user, place)| Ok(Login { user, password: secret(place)? }));
+        let login = login.map(|(user, place)| Ok(Login { user, password: read_secret(place)? }));
         Ok(Self {
             name,
-            key: who.shared_key.as_ref().map(secret).transpose()?,
+            key: who.shared_key.as_ref().map(read_secret).transpose()?,
             login: login.transpose()?,
             tls: who.tls.then(|| tls(who)).transpose()?,
         })
@@ -47,15 +47,15 @@ impl Papers {
 
 fn tls(who: &Who) -> cli::Result<Arc<ClientConfig>> {
     let trust = match &who.ca_file {
-        Some(path) => Trust::ca_file(path).doing("reading the certificates of --ca-file")?,
+        Some(path) => Trust::ca_file(path).context("reading the certificates of --ca-file")?,
         None => Trust::System,
     };
     let doing = "reading the client certificate";
     let identity = match (&who.cert_file, &who.key_file) {
-        (Some(certificate), Some(key)) => Some(Identity::from_files(certificate, key).doing(doing)?),
+        (Some(certificate), Some(key)) => Some(Identity::from_files(certificate, key).context(doing)?),
         _ => None,
     };
-    http_client::tls_config(&trust, identity.as_ref()).map(Arc::new).doing("reading certificates")
+    http_client::tls_config(&trust, identity.as_ref()).map(Arc::new).context("reading certificates")
 }
 
 /// What nobody has heard before.
@@ -216,6 +216,6 @@ fn secured(
 fn of_tls(error: &io::Error, doing: &str) -> Error {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(why) => Error::invalid(doing, why),
-        None => Error::unavailable(doing, cli::plain(&error.to_string())),
+        None => Error::unavailable(doing, cli::normalize_message(&error.to_string())),
     }
 }

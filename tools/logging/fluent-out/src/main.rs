@@ -69,7 +69,7 @@ struct Args {
     #[arg(long, value_name = "SIZE", default_value = "1MiB")]
     chunk: Size,
     #[command(flatten)]
-    aside: cli::Aside,
+    aside: cli::RejectArgs,
     /// Time limit for an acknowledgement
     #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "1m")]
     ack_timeout: Duration,
@@ -79,7 +79,7 @@ struct Args {
     #[command(flatten)]
     who: Who,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// Who we are, and whom we trust.

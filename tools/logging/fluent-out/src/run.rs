@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use cli::{Batch, Context, Error, Rejects};
+use cli::{BatchId, Context, Error, RejectWriter};
 use data_encoding::BASE64;
 use fluent::{Chunk, EventParser, EventTime};
 use ndjson::{Line, LineReader};
@@ -24,8 +24,8 @@ const SENDING: &str = "sending events";
 
 /// Forwards all events.
 pub(crate) fn run(args: &Args) -> cli::Result {
-    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
-    let batch = Batch::current()?;
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
+    let batch = BatchId::current()?;
     let names = match &batch {
         // The same again has the same names.
         Some(batch) => batch.to_string().into_bytes(),
@@ -59,7 +59,7 @@ struct Run<'a> {
     names: Vec<u8>,
     sent: u64,
     linger: Linger,
-    rejects: Option<Rejects>,
+    rejects: Option<RejectWriter>,
     read: u64,
     rejected: u64,
     /// What ends the run, once all before it is sent.
@@ -84,7 +84,7 @@ impl Run<'_> {
                 self.send_all()?;
                 self.way.settle(0)?;
             }
-            went = lines.fill().doing(&doing);
+            went = lines.fill().context(&doing);
         }
         if matches!(went, Ok(false))
             && self.bad.is_none()
@@ -143,7 +143,7 @@ impl Run<'_> {
         self.sent += 1;
         let name = Sha256::new().chain_update(&self.names).chain_update(self.sent.to_be_bytes()).finalize();
         let id = BASE64.encode(&name[..16]);
-        let message = chunk.encode(tag, &id).doing(SENDING)?;
+        let message = chunk.encode(tag, &id).context(SENDING)?;
         self.way.send(Sent { id, message, count: chunk.count() as u64, was_said: false })
     }
 
@@ -151,7 +151,7 @@ impl Run<'_> {
     fn reject(&mut self, reject: Reject) -> cli::Result<()> {
         self.rejected += 1;
         if let Some(rejects) = &mut self.rejects {
-            return rejects.put(&reject);
+            return rejects.write(&reject);
         }
         let doing = format!("{SENDING}: line {}", reject.line);
         self.bad =
@@ -168,9 +168,9 @@ impl Run<'_> {
             "{read} in = {acknowledged} acknowledged + {rejected} rejected + {left} not sent; {again} sent again"
         );
         if has_failed {
-            cli::tell(counts);
+            cli::info(counts);
         } else {
-            cli::note(counts);
+            cli::verbose(counts);
         }
         self.args.metrics.write(&[
             ("fluent_out_in_total", "Events read.", read as f64),

@@ -145,8 +145,8 @@ impl<'a> Way<'a> {
         }
         let told = error.to_string();
         if told != self.told {
-            match error.known_hint() {
-                Some(hint) => cli::warn_hint(&told, hint),
+            match error.hint_text() {
+                Some(hint) => cli::warn_with_hint(&told, hint),
                 None => cli::warn(&told),
             }
             self.told = told;

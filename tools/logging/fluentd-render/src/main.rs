@@ -89,7 +89,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.write(render::RECIPE.as_bytes())?;
         return Ok(Answer::Yes);
     }
-    let platform = args.document.document(platform::parse)?;
+    let platform = args.document.parse_document(platform::parse)?;
     let setup = setup::Setup::new(&platform, &args.options)?;
     let doing = "rendering";
     let text = match args.file {

@@ -84,7 +84,7 @@ impl Setup {
                 .hint("with other engines, ship the journal with journal-tail"));
         }
         let url = match (&options.url, platform.endpoints.elasticsearch.as_slice()) {
-            (Some(url), _) => cli::url(url)?,
+            (Some(url), _) => cli::parse_url_option(url)?,
             (None, [first, others @ ..]) => {
                 if !others.is_empty() {
                     cli::warn(format!("using the first server in endpoints.elasticsearch: {first}"));

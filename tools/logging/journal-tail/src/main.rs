@@ -56,7 +56,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use cli::{Out, State, Timestamp};
+use cli::{Out, StateArgs, Timestamp};
 
 #[derive(Parser)]
 struct Args {
@@ -82,11 +82,11 @@ struct Args {
     #[arg(long, value_name = "WHEN")]
     until: Option<Until>,
     #[command(flatten)]
-    state: State,
+    state: StateArgs,
     #[command(flatten)]
     into: batch_options::Into,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -47,9 +47,9 @@ struct Counts {
 
 impl<'a> Run<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
-        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let lock = args.state.path().map(files::Lock::acquire_sidecar);
-        let lock = lock.transpose().doing("locked: locking the state")?;
+        let lock = lock.transpose().context("locked: locking the state")?;
         let place: Place = args.state.load(VERSION)?.unwrap_or_default();
         let into = match (args.state.path(), &lock) {
             (Some(path), Some(lock)) => args.into.open(path, lock, &Content::of(&place), &stop)?,
@@ -80,7 +80,9 @@ impl<'a> Run<'a> {
         }
         let Counts { read, given, missing, holes } = self.counts;
         let left = read - given;
-        cli::note(format!("{read} entries read = {given} given + {left} not asked for; {missing} missing"));
+        cli::verbose(format!(
+            "{read} entries read = {given} given + {left} not asked for; {missing} missing"
+        ));
         let counted = self.count();
         match (kept, handed) {
             (Err(error), Err(beside)) => {
@@ -234,7 +236,7 @@ impl<'a> Run<'a> {
             self.counts.holes += 1;
             format!("the entry of {from} is deleted, with an unknown number of entries between it and {to}")
         };
-        cli::warn_hint(message, "raise SystemMaxUse= in journald.conf to keep more");
+        cli::warn_with_hint(message, "raise SystemMaxUse= in journald.conf to keep more");
     }
 
     /// Not one entry came, though the one reading came to should have.
@@ -281,7 +283,7 @@ impl<'a> Run<'a> {
         }
         self.counts.holes += 1;
         match hint {
-            Some(hint) => cli::warn_hint(&message, hint),
+            Some(hint) => cli::warn_with_hint(&message, hint),
             None => cli::warn(&message),
         }
         self.told.insert(message);

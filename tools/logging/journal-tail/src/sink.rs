@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use batch_spool::Spool;
-use cli::{Context, Out, State};
+use cli::{Context, Out, StateArgs};
 use serde::Serialize;
 
 use crate::place::{Place, VERSION};
@@ -16,7 +16,7 @@ const HANDING: &str = "keeping events for --into";
 pub(crate) struct Sink<'a> {
     pub(crate) out: &'a mut Out,
     pub(crate) into: Option<Spool>,
-    pub(crate) state: &'a State,
+    pub(crate) state: &'a StateArgs,
     /// When the state was kept; none if it knows all that was given.
     pub(crate) since: Option<Instant>,
 }
@@ -44,7 +44,7 @@ impl Sink<'_> {
     /// Saves the state before any event is given.
     pub(crate) fn save_start(&mut self, place: &Place) -> cli::Result<()> {
         match &mut self.into {
-            Some(into) => into.seal(&Content::of(place)).doing(HANDING),
+            Some(into) => into.seal(&Content::of(place)).context(HANDING),
             None => self.state.save(VERSION, place),
         }
     }
@@ -52,8 +52,8 @@ impl Sink<'_> {
     /// Gives so many events; reading could go on behind them from `place`.
     pub(crate) fn give(&mut self, rows: &[u8], events: u64, place: &Place) -> cli::Result<()> {
         if let Some(into) = &mut self.into {
-            into.write(rows, events).doing(HANDING)?;
-            return into.mark(&Content::of(place)).map(drop).doing(HANDING);
+            into.write(rows, events).context(HANDING)?;
+            return into.mark(&Content::of(place)).map(drop).context(HANDING);
         }
         self.since.get_or_insert_with(Instant::now);
         self.out.write(rows)?;
@@ -63,7 +63,7 @@ impl Sink<'_> {
     /// Nothing comes for a while: what was given does not wait for more.
     pub(crate) fn rest(&mut self, place: &Place) -> cli::Result<()> {
         match &mut self.into {
-            Some(into) => into.seal_if_due(&Content::of(place)).map(drop).doing(HANDING),
+            Some(into) => into.seal_if_due(&Content::of(place)).map(drop).context(HANDING),
             None => self.flush(place, false),
         }
     }
@@ -73,7 +73,7 @@ impl Sink<'_> {
         self.out.flush()?;
         let is_due = self.since.is_some_and(|since| is_last || since.elapsed() >= KEEP);
         // What the reader leaves in the pipe when it goes was not given.
-        if self.into.is_none() && is_due && (self.state.path().is_none() || self.out.taken()?) {
+        if self.into.is_none() && is_due && (self.state.path().is_none() || self.out.wait_until_consumed()?) {
             self.state.save(VERSION, place)?;
             self.since = None;
         }

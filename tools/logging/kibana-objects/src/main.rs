@@ -106,10 +106,10 @@ mod store;
 use std::cell::RefCell;
 use std::process::ExitCode;
 
-use plan_apply::{Document, Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
-use cli::{Answer, Duration, Error, Input, Look, Out};
+use cli::{Answer, Duration, Error, Input, Out, RunContext};
 use http_options::Server;
+use plan_apply::{Document, Verb, Wanted};
 use serde_json::Value;
 
 use crate::client::Client;
@@ -195,7 +195,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Job::Export { titles, place, timeout } => {
-            let look = Look::within(**timeout)?;
+            let look = RunContext::with_timeout(**timeout)?;
             export::run(&place.client(&look)?, titles, out)
         }
         Job::Keep(verb) => keep(verb, out),
@@ -209,7 +209,7 @@ fn keep(verb: &Verb<Kibana>, out: &mut Out) -> cli::Result {
     };
     // The document is read before the server is reached, and says how its objects are found there.
     let read = RefCell::new(Kept::default());
-    let open = |kibana: &Kibana, look: &Look| {
+    let open = |kibana: &Kibana, look: &RunContext| {
         let client = kibana.place.client(look)?;
         let Kept { objects, owner } = read.take();
         client.is_new_enough(&objects)?;
@@ -228,7 +228,7 @@ fn keep(verb: &Verb<Kibana>, out: &mut Out) -> cli::Result {
 }
 
 impl Place {
-    fn client(&self, look: &Look) -> cli::Result<Client> {
+    fn client(&self, look: &RunContext) -> cli::Result<Client> {
         let tenant =
             ["securitytenant", "security_tenant"].iter().find_map(|name| self.server.plain_header(name));
         Ok(Client {
@@ -241,7 +241,7 @@ impl Place {
 
 /// Reads a document, or a file of objects.
 fn kept(input: &Input, space: Option<&str>) -> cli::Result<Kept> {
-    let kept = input.document_within(FILE_BYTES, |text| {
+    let kept = input.parse_document_with_limit(FILE_BYTES, |text| {
         if text.trim_start().starts_with('{') && text.contains("\"attributes\"") {
             let mut objects = saved::parse(text)?;
             objects.iter_mut().for_each(Mark::put_of_file);

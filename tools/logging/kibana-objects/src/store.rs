@@ -227,7 +227,7 @@ impl Objects for Store {
         // By their names dashboards go before what they show.
         names.sort();
         if !self.prune && !names.is_empty() {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("the document no longer has {}", names.join(", ")),
                 "remove them with --prune",
             );

@@ -37,7 +37,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Parser;
-use cli::{Answer, Context, Duration, Error, Input, Out, State};
+use cli::{Answer, Context, Duration, Error, Input, Out, StateArgs};
 use kube_options::Cluster;
 use ndjson::{Line, LineReader};
 use process::StopSignal;
@@ -61,7 +61,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "2s")]
     wait: Duration,
     #[command(flatten)]
-    state: State,
+    state: StateArgs,
 }
 
 /// As efk-ship takes them.
@@ -79,13 +79,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let went = through(args, &mut pods, &mut rows, out);
     out.write(&rows)?;
     went?;
-    cli::note(pods.counts.to_string());
+    cli::verbose(pods.counts.to_string());
     Ok(Answer::Yes)
 }
 
 /// All events there are. What `rows` holds at the end is still to be written.
 fn through(args: &Args, pods: &mut Pods, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
-    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let mut lines = LineReader::new(args.events.rows(&stop)?, LINE_BYTES);
     loop {
         while let Some(line) = lines.next_line() {
@@ -100,7 +100,7 @@ fn through(args: &Args, pods: &mut Pods, rows: &mut Vec<u8>, out: &mut Out) -> c
             rows.clear();
             out.flush()?;
         }
-        if !lines.fill().doing(format!("reading {}", args.events))? || out.is_closed() {
+        if !lines.fill().context(format!("reading {}", args.events))? || out.is_closed() {
             break;
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use cli::{Result, State};
+use cli::{Result, StateArgs};
 use kubernetes::{Client, Pod};
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
@@ -25,7 +25,7 @@ pub(crate) struct Pods {
     query: String,
     labels: Vec<String>,
     wait: std::time::Duration,
-    state: State,
+    state: StateArgs,
     known: Known,
     pub(crate) counts: Counts,
     /// What was told once is not told again.

@@ -128,7 +128,7 @@ impl<R: Read> Blocks<R> {
             match self.input.read(&mut self.room[self.end..]) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 read => {
-                    let read = read.doing(format_args!("reading {}", self.name))?;
+                    let read = read.context(format_args!("reading {}", self.name))?;
                     self.end += read;
                     return Ok(read > 0);
                 }

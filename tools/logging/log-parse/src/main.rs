@@ -87,9 +87,9 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     checkpoint: Option<PathBuf>,
     #[command(flatten)]
-    at: cli::Moment,
+    at: cli::ClockArgs,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 fn main() -> ExitCode {

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::sync::Arc;
 
-use cli::{Answer, Batch, Behind, Context, Error, Input, Out};
+use cli::{Answer, BatchId, BatchState, Context, Error, Input, Out};
 use log_lines::{Counts, LogParser, Rules};
 use logging_records::{LogLines, LogMatch};
 use process::{InterruptibleReader, StopSignal};
@@ -18,9 +18,9 @@ const ROWS_BYTES: usize = 256 << 10;
 /// Makes rows of all lines.
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut events = events(args);
-    let behind = match (&args.checkpoint, Batch::current()?) {
+    let behind = match (&args.checkpoint, BatchId::current()?) {
         (Some(path), Some(batch)) => {
-            let (behind, kept) = Behind::open(path, &batch)?;
+            let (behind, kept) = BatchState::open(path, &batch)?;
             if let Some(kept) = kept {
                 events.restore(serde_json::from_slice(&kept).invalid(format!("reading {}", path.display()))?);
             }
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let went = through(args, &mut events, &mut rows, out);
     match &behind {
         Some(behind) if went.is_ok() => {
-            behind.keep(&serde_json::to_vec(&events.pending()).invalid("writing the checkpoint")?)?;
+            behind.save(&serde_json::to_vec(&events.pending()).invalid("writing the checkpoint")?)?;
         }
         Some(_) => {}
         // What a signal leaves behind is not lost.
@@ -91,8 +91,8 @@ fn events(args: &Args) -> LogParser {
 }
 
 fn blocks(lines: &Input) -> cli::Result<Blocks<InputReader<InterruptibleReader<File>>>> {
-    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
-    let input = lines.open().doing(format!("reading {lines}"))?;
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
+    let input = lines.open().context(format!("reading {lines}"))?;
     let path = match lines {
         Input::Stdin => String::new(),
         Input::File(path) => path.display().to_string(),
@@ -121,7 +121,7 @@ fn told(args: &Args, counts: &Counts) -> cli::Result {
     let Counts { lines, joined, json, access, syslog, text, rules } = counts;
     let own: u64 = rules.iter().sum();
     let (text_of, events) = ("of no known form", counts.events());
-    cli::note(format!(
+    cli::verbose(format!(
         "{lines} lines = {events} events + {joined} joined; {json} JSON, {access} requests, {syslog} syslog, {own} by rules, {text} {text_of}"
     ));
     args.metrics.write(&[

@@ -225,14 +225,14 @@ impl Log {
         // From the newest to the oldest: what is written to a new file comes after all that was
         // written to the one before, so that is in it by then.
         for part in self.parts.iter_mut().rev() {
-            part.measure().doing(&doing)?;
+            part.measure().context(&doing)?;
         }
         let (mut at, mut given) = (0, 0);
         while at < self.parts.len() && given < TURN_BYTES {
             let is_followed = self.parts[at + 1..].iter().any(|newer| newer.bytes > 0);
             let part = &mut self.parts[at];
             let is_done = all || (is_followed || part.name.is_none()) && part.is_quiet(DELETED);
-            match part.next(room, is_done).doing(&doing)? {
+            match part.next(room, is_done).context(&doing)? {
                 Next::Lines { from, upto, offset } if from < upto => {
                     let ends = room[upto - 1] == b'\n';
                     if !ends {

@@ -90,7 +90,7 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

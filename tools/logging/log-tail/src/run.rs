@@ -43,7 +43,7 @@ pub(crate) struct Run<'a> {
 
 impl<'a> Run<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
-        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let (state, kept) = args.state.as_deref().map(State::open).transpose()?.unzip();
         let kept = kept.flatten();
         let from_end = args.from == From::End && kept.is_none();
@@ -60,8 +60,8 @@ impl<'a> Run<'a> {
             sink: Sink { out, into, state, since: None, lines: 0, bytes: 0 },
             lost: Lost::default(),
             told: BTreeSet::new(),
-            alarm: Alarm::of_lines().doing("watching folders")?,
-            lookout: Lookout::start(args.logs.clone(), &stop).doing("watching folders")?,
+            alarm: Alarm::of_lines().context("watching folders")?,
+            lookout: Lookout::start(args.logs.clone(), &stop).context("watching folders")?,
             stop,
             from_end,
         })
@@ -82,7 +82,7 @@ impl<'a> Run<'a> {
             "{} lines ({} bytes) read, {bytes} bytes lost, {cuts} files cut",
             self.sink.lines, self.sink.bytes
         );
-        cli::note(counts);
+        cli::verbose(counts);
         let counted = self.count();
         match (kept, handed) {
             (Err(error), Err(beside)) => {
@@ -220,7 +220,7 @@ impl<'a> Run<'a> {
             if lost.cuts > 0 {
                 let message =
                     "was truncated: lines written between copy and truncation are lost and cannot be counted";
-                cli::warn_hint(
+                cli::warn_with_hint(
                     format!("{}: {message}", log.path.display()),
                     "in logrotate, use `create` instead of `copytruncate`",
                 );
@@ -230,7 +230,7 @@ impl<'a> Run<'a> {
         if let Some(error) = self.alarm.refused.take() {
             let message = format!("watching folders: {error}; checking them ten times a second instead");
             if self.told.insert(message.clone()) {
-                cli::warn_hint(message, "sysctl fs.inotify.max_user_watches=1000000");
+                cli::warn_with_hint(message, "sysctl fs.inotify.max_user_watches=1000000");
             }
             self.alarm.refused = Some(error);
         }

@@ -42,7 +42,7 @@ impl Sink<'_> {
         line.push(b'\n');
         let count = memchr::memchr_iter(b'\n', lines).count() as u64;
         match &mut self.into {
-            Some(into) => into.write(&line, 0).and_then(|()| into.write(lines, count)).doing(HANDING)?,
+            Some(into) => into.write(&line, 0).and_then(|()| into.write(lines, count)).context(HANDING)?,
             None => self.out.write(&line).and_then(|()| self.out.write(lines))?,
         }
         self.lines += count;
@@ -54,7 +54,7 @@ impl Sink<'_> {
     /// Saves the state before any line is given.
     pub(crate) fn save_start(&mut self, logs: &[Log]) -> cli::Result<()> {
         match (&mut self.into, &self.state) {
-            (Some(into), _) => into.seal(&Content::of(logs)).doing(HANDING),
+            (Some(into), _) => into.seal(&Content::of(logs)).context(HANDING),
             (None, Some(state)) => state.keep(logs),
             (None, None) => Ok(()),
         }
@@ -69,9 +69,9 @@ impl Sink<'_> {
     pub(crate) fn mark(&mut self, logs: &[Log]) -> cli::Result<()> {
         let Some(into) = &mut self.into else { return Ok(()) };
         if self.since.take().is_some() {
-            into.mark(&Content::of(logs)).map(drop).doing(HANDING)
+            into.mark(&Content::of(logs)).map(drop).context(HANDING)
         } else {
-            into.seal_if_due(&Content::of(logs)).map(drop).doing(HANDING)
+            into.seal_if_due(&Content::of(logs)).map(drop).context(HANDING)
         }
     }
 
@@ -81,7 +81,7 @@ impl Sink<'_> {
         let is_due = self.since.is_some_and(|since| is_last || since.elapsed() >= KEEP);
         if let Some(state) = self.state.as_ref().filter(|_| self.into.is_none() && is_due) {
             // What the reader leaves in the pipe when it goes was not given.
-            if self.out.taken()? {
+            if self.out.wait_until_consumed()? {
                 state.keep(logs)?;
                 self.since = None;
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use clap::ValueEnum;
-use cli::{Duration, Look, Result, secret};
+use cli::{Duration, Result, RunContext, read_secret};
 use fault::SecretRef;
 use ipmi::{Cipher, Privilege, SessionOptions};
 
@@ -56,11 +56,11 @@ enum Suite {
 
 impl Options {
     /// What a look needs to know.
-    pub(crate) fn of(&self, look: &Look) -> Result<SessionOptions> {
+    pub(crate) fn of(&self, look: &RunContext) -> Result<SessionOptions> {
         Ok(SessionOptions {
             user: self.user.clone(),
-            password: secret(&self.password)?,
-            kg: self.kg.as_ref().map(secret).transpose()?,
+            password: read_secret(&self.password)?,
+            kg: self.kg.as_ref().map(read_secret).transpose()?,
             cipher: match self.cipher {
                 Suite::Auto => None,
                 Suite::Seventeen => Some(Cipher::Suite17),

@@ -55,7 +55,7 @@ use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
 
 use clap::Parser;
-use cli::{Out, State, Watch};
+use cli::{Out, StateArgs, WatchArgs};
 use ipmi::{Bmc, Group, ReadOptions, SdrCache, SelCursor, SessionOptions};
 use metric_options::{Job, Reading, Shown, Target, Targets, measure, one_of};
 use serde::{Deserialize, Serialize};
@@ -63,14 +63,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     /// Groups to read [default: all but logs]
     #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = one_of(&Group::ALL))]
     groups: Vec<Group>,
     #[command(flatten)]
     shown: Shown,
     #[command(flatten)]
-    state: State,
+    state: StateArgs,
     #[command(flatten)]
     targets: Targets,
     #[command(flatten)]

@@ -53,7 +53,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::{Parser, ValueEnum};
-use cli::{Context, Look, Out, State, Watch};
+use cli::{Context, Out, RunContext, StateArgs, WatchArgs};
 use metric_options::{Job, Reading, Shown, Target, Targets, measure, one_of};
 use redfish::{
     Auth, Bmc, CollectOptions, ConnectOptions, Group, RecordingSource, SavedTree, SeenEntries, Source,
@@ -63,14 +63,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     /// Groups to read [default: all but logs and telemetry]
     #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = one_of(&Group::ALL))]
     groups: Vec<Group>,
     #[command(flatten)]
     shown: Shown,
     #[command(flatten)]
-    state: State,
+    state: StateArgs,
     #[command(flatten)]
     targets: Targets,
     #[command(flatten)]
@@ -160,11 +160,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     })
 }
 
-fn access(args: &Args, look: &Look) -> cli::Result<ConnectOptions> {
+fn access(args: &Args, look: &RunContext) -> cli::Result<ConnectOptions> {
     let mut options = args.server.options()?;
     options.token = options.token.filter(|token| !matches!(token, http_client::Token::Login { .. }));
     Ok(ConnectOptions {
-        client: http_client::Client::new(&options).doing("preparing to ask")?,
+        client: http_client::Client::new(&options).context("preparing to ask")?,
         credentials: args.server.login()?,
         auth: match args.auth {
             Way::Auto => Auth::Auto,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cli::{Duration, Error, Look, secret};
+use cli::{Duration, Error, RunContext, read_secret};
 use fault::SecretRef;
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
 use snmp_agent::{AgentConfig, Credentials};
@@ -50,11 +50,11 @@ impl Options {
     /// Who asks. A password becomes a key here, once for all machines.
     pub(crate) fn who(&self) -> cli::Result<Credentials> {
         let Some(user) = &self.user else {
-            let community = self.community.as_ref().map(secret).transpose()?;
+            let community = self.community.as_ref().map(read_secret).transpose()?;
             let community = community.unwrap_or_else(|| "public".to_owned());
             return Ok(if self.v1 { Credentials::V1(community) } else { Credentials::V2c(community) });
         };
-        let read = |place: &Option<SecretRef>| match place.as_ref().map(|place| (place, secret(place))) {
+        let read = |place: &Option<SecretRef>| match place.as_ref().map(|place| (place, read_secret(place))) {
             Some((place, Ok(text))) if text.is_empty() => {
                 Err(Error::invalid(format!("reading the secret {place}"), "it is empty"))
             }
@@ -67,7 +67,7 @@ impl Options {
     }
 
     /// The same, for one look.
-    pub(crate) fn within(&self, who: Credentials, look: &Look) -> AgentConfig {
+    pub(crate) fn within(&self, who: Credentials, look: &RunContext) -> AgentConfig {
         AgentConfig {
             credentials: who,
             attempt_timeout: self.request_timeout.into(),

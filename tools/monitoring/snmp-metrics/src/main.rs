@@ -67,7 +67,7 @@ use std::net::IpAddr;
 use std::process::ExitCode;
 
 use clap::Parser;
-use cli::{Error, Out, Watch};
+use cli::{Error, Out, WatchArgs};
 use metric_options::{Job, Reading, Shown, Targets, measure};
 use profile::Profile;
 use snmp::Oid;
@@ -76,7 +76,7 @@ use snmp_agent::Agent;
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     /// Profile to use: a bundled one or a file; can be repeated [default: all that match the machine]
     #[arg(long = "profile", value_name = "NAME|FILE")]
     profiles: Vec<String>,

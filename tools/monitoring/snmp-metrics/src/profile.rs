@@ -85,7 +85,7 @@ impl Profile {
             return Self::parse(name, crate::bundled::text(name)?);
         }
         let stem = Path::new(name).file_stem().map_or_else(|| name.into(), |stem| stem.to_string_lossy());
-        Input::File(name.into()).document(|text| read(&stem, text))
+        Input::File(name.into()).parse_document(|text| read(&stem, text))
     }
 
     pub(crate) fn parse(name: &str, text: &str) -> Result<Self> {

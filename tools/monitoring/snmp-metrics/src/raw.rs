@@ -36,7 +36,7 @@ pub(crate) fn walk(machines: &[Target], below: &Oid, access: &AgentConfig, out: 
         out.flush()?;
         if let Some(error) = failure {
             well = false;
-            let told: cli::Result = Err(error).doing(format!("asking {}", machine.name));
+            let told: cli::Result = Err(error).context(format!("asking {}", machine.name));
             if machines.len() == 1 && scrape.metrics == 0 {
                 return told;
             }

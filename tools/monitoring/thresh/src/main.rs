@@ -51,7 +51,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Parser;
-use cli::{Answer, Context, Input, Moment, Out, State};
+use cli::{Answer, ClockArgs, Context, Input, Out, StateArgs};
 use judge::Memory;
 use limits::Limits;
 use monitoring_records::Metric;
@@ -70,9 +70,9 @@ struct Args {
     #[arg(long)]
     findings_only: bool,
     #[command(flatten)]
-    state: State,
+    state: StateArgs,
     #[command(flatten)]
-    at: Moment,
+    at: ClockArgs,
 }
 
 /// What kind of record a line holds.
@@ -90,7 +90,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let limits = args.limits.document(limits::parse)?;
+    let limits = args.limits.parse_document(limits::parse)?;
     if args.state.path().is_none()
         && let Some(what) = limits.remembers()
     {
@@ -100,7 +100,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         );
     }
     let mut memory: Memory = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let doing = format!("reading {}", args.metrics);
     let mut rows = BufReader::with_capacity(64 << 10, args.metrics.rows(&stop)?);
     let mut run = Run {
@@ -112,7 +112,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let mut line = Vec::new();
     let mut dropped_events = 0_u64;
-    while rows.read_until(b'\n', &mut line).doing(&doing)? > 0 {
+    while rows.read_until(b'\n', &mut line).context(&doing)? > 0 {
         let head: Head = serde_json::from_slice(&line).invalid(&doing)?;
         if !args.findings_only {
             pass_on(&line, out)?;
@@ -128,7 +128,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     if dropped_events > 0 {
         let message = format!("--findings-only drops {dropped_events} log entries");
-        cli::warn_hint(message, "read --groups logs in a run of its own, whose output is stored");
+        cli::warn_with_hint(message, "read --groups logs in a run of its own, whose output is stored");
     }
     let answer = run.end(args, out)?;
     args.state.commit(out, STATE_VERSION, &memory)?;
@@ -164,7 +164,7 @@ impl Run<'_> {
     }
 
     fn say(&mut self, findings: impl IntoIterator<Item = Finding>, out: &mut Out) -> cli::Result<()> {
-        self.well &= out.findings(findings)? == Answer::Yes;
+        self.well &= out.emit_findings(findings)? == Answer::Yes;
         Ok(())
     }
 
@@ -182,7 +182,7 @@ impl Run<'_> {
         }
         if self.unjudged > 0 {
             let way = "a last entry `from: machine` uses the limits that machines report";
-            cli::warn_hint(format!("{} metrics have no limit in {}", self.unjudged, args.limits), way);
+            cli::warn_with_hint(format!("{} metrics have no limit in {}", self.unjudged, args.limits), way);
         }
         Ok(Answer::from(self.well))
     }

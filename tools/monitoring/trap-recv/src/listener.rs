@@ -50,7 +50,7 @@ impl Listeners {
     pub(crate) fn open(addresses: &[SocketAddr]) -> Result<Self> {
         let open = |address: &SocketAddr| {
             let doing = format!("listening on {address}");
-            let socket = UdpSocket::bind(address).doing(&doing).map_err(|error| match address.port() {
+            let socket = UdpSocket::bind(address).context(&doing).map_err(|error| match address.port() {
                 1..1024 => error
                     .hint("ports below 1024 need root or CAP_NET_BIND_SERVICE; or another program uses it"),
                 _ => error,
@@ -59,8 +59,8 @@ impl Listeners {
             if setsockopt(&socket, sockopt::RcvBufForce, &ROOM).is_err() {
                 let _ = setsockopt(&socket, sockopt::RcvBuf, &ROOM);
             }
-            setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(io::Error::from).doing(&doing)?;
-            cli::note(format!("listening on {}", socket.local_addr().doing(&doing)?));
+            setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(io::Error::from).context(&doing)?;
+            cli::verbose(format!("listening on {}", socket.local_addr().context(&doing)?));
             Ok(socket)
         };
         let sockets = addresses.iter().map(open).collect::<Result<_>>()?;

@@ -100,7 +100,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     reject: Option<PathBuf>,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// How often the counts are written while nothing happens.
@@ -111,14 +111,14 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (stop, reload) = process::StopSignal::with_reload().doing("catching signals")?;
+    let (stop, reload) = process::StopSignal::with_reload().context("catching signals")?;
     let mut receiver = Receiver::new(users(args)?);
     let mut listeners = Listeners::open(&args.listen)?;
     let mut sources = Sources::new(args.rate);
     let mut outlets = Outlets::open(args.zabbix_file.as_deref(), args.reject.as_deref(), out)?;
     let mut counted = Instant::now();
     while !stop.is_requested() && !outlets.is_closed() {
-        let datagrams = listeners.wait(&stop, &reload, TICK).doing("listening")?;
+        let datagrams = listeners.wait(&stop, &reload, TICK).context("listening")?;
         if reload.take() {
             match users(args) {
                 Ok(users) => receiver = Receiver::new(users),

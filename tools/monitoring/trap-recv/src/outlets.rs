@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Instant, SystemTime};
 
-use cli::{Metrics, Out, Rejects, Result};
+use cli::{MetricsArgs, Out, RejectWriter, Result};
 use data_encoding::HEXLOWER;
 use records::Reject;
 
@@ -22,7 +22,7 @@ const KEPT: usize = 2048;
 pub(crate) struct Outlets<'a> {
     out: &'a mut Out,
     zabbix: Option<TrapperFile>,
-    rejects: Option<Rejects>,
+    rejects: Option<RejectWriter>,
     informs: Informs,
     has_pending_acknowledgements: bool,
     pub(crate) counts: Counts,
@@ -48,7 +48,7 @@ pub(crate) struct Counts {
 impl<'a> Outlets<'a> {
     pub(crate) fn open(zabbix: Option<&Path>, rejects: Option<&Path>, out: &'a mut Out) -> Result<Self> {
         let (zabbix, rejects) =
-            (zabbix.map(TrapperFile::open).transpose()?, rejects.map(Rejects::append).transpose()?);
+            (zabbix.map(TrapperFile::open).transpose()?, rejects.map(RejectWriter::append).transpose()?);
         Ok(Self {
             out,
             zabbix,
@@ -125,7 +125,12 @@ impl<'a> Outlets<'a> {
         if let Some(rejects) = &mut self.rejects {
             let kept = &from.bytes[..from.bytes.len().min(KEPT)];
             let aside = Reject::new(self.counts.received, &[], from.bytes.len() as u64);
-            return rejects.put(&Reject { error, row: None, row_text: Some(HEXLOWER.encode(kept)), ..aside });
+            return rejects.write(&Reject {
+                error,
+                row: None,
+                row_text: Some(HEXLOWER.encode(kept)),
+                ..aside
+            });
         }
         if sources.is_first_complaint(from.from.ip()) {
             cli::warn(format!("refusing a message {error}"));
@@ -136,7 +141,7 @@ impl<'a> Outlets<'a> {
     /// Flushes all outputs, and returns whether replies may be sent. An acknowledgement requires that the
     /// reader has consumed the record, and that the entry for Zabbix is on disk.
     pub(crate) fn flush(&mut self) -> Result<bool> {
-        self.rejects.as_mut().map_or(Ok(()), Rejects::flush)?;
+        self.rejects.as_mut().map_or(Ok(()), RejectWriter::flush)?;
         if !std::mem::take(&mut self.has_pending_acknowledgements) {
             self.out.flush()?;
             return Ok(!self.is_closed());
@@ -147,7 +152,7 @@ impl<'a> Outlets<'a> {
             // The entries may be lost, so retransmissions have to be written again.
             self.informs = Informs::default();
         }
-        Ok(self.out.taken()? && synced.is_ok())
+        Ok(self.out.wait_until_consumed()? && synced.is_ok())
     }
 }
 
@@ -157,7 +162,7 @@ impl Counts {
         self.unwritten - self.written_late
     }
 
-    pub(crate) fn write(&self, metrics: &Metrics) -> Result<()> {
+    pub(crate) fn write(&self, metrics: &MetricsArgs) -> Result<()> {
         #[expect(clippy::cast_precision_loss, reason = "nobody receives 2^53 traps")]
         let number = |count: u64| count as f64;
         metrics.write(&[

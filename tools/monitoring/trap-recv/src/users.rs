@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::{Error, Input, Result, secret};
+use cli::{Error, Input, Result, read_secret};
 use fault::SecretRef;
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
 use yaml::{Field, Problem, Problems};
@@ -29,8 +29,8 @@ struct User {
 
 impl Users {
     pub(crate) fn read(file: &Input) -> Result<Self> {
-        let written = file.document(parse)?;
-        let read = |place: &SecretRef| match secret(place)? {
+        let written = file.parse_document(parse)?;
+        let read = |place: &SecretRef| match read_secret(place)? {
             text if text.is_empty() => {
                 Err(Error::invalid(format!("reading the secret {place}"), "it is empty"))
             }

@@ -21,13 +21,13 @@ const MARK: &str = "ZBXTRAP";
 
 impl TrapperFile {
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let file = open(path).doing(format!("writing {}", path.display()))?;
+        let file = open(path).context(format!("writing {}", path.display()))?;
         Ok(Self { path: path.to_owned(), file })
     }
 
     /// Adds an entry whole, or not at all.
     pub(crate) fn add(&mut self, trap: &Trap) -> Result<()> {
-        self.try_add(entry(trap).as_bytes()).doing(format!("writing {}", self.path.display()))
+        self.try_add(entry(trap).as_bytes()).context(format!("writing {}", self.path.display()))
     }
 
     /// Waits until the entries are on disk.
@@ -35,7 +35,7 @@ impl TrapperFile {
         match self.file.sync_data() {
             // Pipes and devices cannot be synchronised.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
-            synced => synced.doing(format!("writing {}", self.path.display())),
+            synced => synced.context(format!("writing {}", self.path.display())),
         }
     }
 

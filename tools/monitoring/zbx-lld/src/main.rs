@@ -99,7 +99,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(value) => out.emit(&ZabbixValue { host: target, key: args.key.clone(), value })?,
             Err(why) => {
                 well = false;
-                cli::warn_hint(format!("no discovery of {target}: {}", why.text), why.hint);
+                cli::warn_with_hint(format!("no discovery of {target}: {}", why.text), why.hint);
                 continue;
             }
         }
@@ -108,7 +108,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if count == 0 {
         return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
     }
-    cli::note(format!("{count} targets = {printed} discoveries + {} refused", count - printed));
+    cli::verbose(format!("{count} targets = {printed} discoveries + {} refused", count - printed));
     passed.iter().try_for_each(|record| out.emit(record))?;
     Ok(Answer::from(well))
 }

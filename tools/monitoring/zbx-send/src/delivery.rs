@@ -117,7 +117,7 @@ impl Delivery {
                 if self.stop.is_requested() {
                     return Err(Error::unavailable(format!("asking {server}"), self.stop.reason()));
                 }
-                return Err(error).doing(format!("asking {server}"));
+                return Err(error).context(format!("asking {server}"));
             }
         }
     }

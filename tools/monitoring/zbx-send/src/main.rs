@@ -61,7 +61,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use clap::Parser;
-use cli::{Context, Duration, Error, HostPort, Input, Out, secret};
+use cli::{Context, Duration, Error, HostPort, Input, Out, read_secret};
 use fault::SecretRef;
 use http_options::Access;
 use process::StopSignal;
@@ -110,9 +110,9 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     timeout: Option<Duration>,
     #[command(flatten)]
-    aside: cli::Aside,
+    aside: cli::RejectArgs,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// A server of Zabbix, whose port is 10051 unless it says otherwise.
@@ -142,12 +142,12 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limit = args.timeout.map(|limit| Instant::now() + *limit);
     let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?,
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?,
     );
     let servers = args.server.iter().map(|Server(place)| (place.host.clone(), place.port)).collect();
     let tls = tls(args)?;
     let sender = Sender::new(servers, tls.as_ref(), args.compress, *args.access.request_timeout, &stop)
-        .doing("preparing to send")?;
+        .context("preparing to send")?;
     let mut post = Post::open(args, sender, &stop)?;
     let answer = match post.all(&args.input) {
         Ok(()) => post.finish(out),
@@ -160,7 +160,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn tls(args: &Args) -> cli::Result<Option<Tls>> {
     if let (Some(identity), Some(place)) = (&args.psk_identity, &args.psk) {
-        let digits = secret(place)?;
+        let digits = read_secret(place)?;
         let key = digits.trim().as_bytes().chunks(2).map(|two| {
             std::str::from_utf8(two)
                 .ok()

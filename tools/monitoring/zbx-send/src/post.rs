@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Context, Error, Input, Out, Rejects, Result};
+use cli::{Answer, Context, Error, Input, Out, RejectWriter, Result};
 use monitoring_records::ZabbixItem;
 use ndjson::{Line, LineReader};
 use process::{Linger, StopSignal};
@@ -53,7 +53,7 @@ pub(crate) struct Post<'a> {
     reading: Reading,
     delivery: Delivery,
     spool: Option<Spool>,
-    rejects: Option<Rejects>,
+    rejects: Option<RejectWriter>,
     stop: Arc<StopSignal>,
     batch: Vec<Value>,
     batch_bytes: usize,
@@ -106,7 +106,7 @@ impl<'a> Post<'a> {
             if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.flush()?;
             }
-            if !lines.fill().doing(&doing)? {
+            if !lines.fill().context(&doing)? {
                 break;
             }
         }
@@ -114,7 +114,7 @@ impl<'a> Post<'a> {
             self.line(&line, &doing)?;
         }
         self.flush()?;
-        self.rejects.as_mut().map_or(Ok(()), Rejects::sync)
+        self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)
     }
 
     fn earlier(&mut self) -> Result<()> {
@@ -130,7 +130,10 @@ impl<'a> Post<'a> {
                 }
                 // It must not keep the others from being sent.
                 Err(error) => {
-                    cli::warn_hint(error.to_string(), "its values are not sent: repair or remove the file");
+                    cli::warn_with_hint(
+                        error.to_string(),
+                        "its values are not sent: repair or remove the file",
+                    );
                     self.has_unreadable_spool_file = true;
                 }
             }
@@ -162,7 +165,7 @@ impl<'a> Post<'a> {
             Err(bad) => {
                 self.counts.rejected += 1;
                 if let Some(rejects) = &mut self.rejects {
-                    return rejects.put(&bad.into_reject(line.number, line.bytes, line.length_bytes));
+                    return rejects.write(&bad.into_reject(line.number, line.bytes, line.length_bytes));
                 }
                 // All before it is sent.
                 self.flush()?;
@@ -212,7 +215,7 @@ impl<'a> Post<'a> {
             }
             Err(error) => {
                 self.counts.unsent += count;
-                Err(if error.known_hint().is_some() || self.stop.is_requested() {
+                Err(if error.hint_text().is_some() || self.stop.is_requested() {
                     error
                 } else {
                     error.hint("--spool DIR keeps values for the next run")
@@ -245,7 +248,7 @@ impl<'a> Post<'a> {
         if self.log_entries > 0 {
             let message =
                 format!("{} log entries are not sent: Zabbix has no item for them", self.log_entries);
-            cli::warn_hint(message, "read --groups logs in a run of its own, whose output is stored");
+            cli::warn_with_hint(message, "read --groups logs in a run of its own, whose output is stored");
         }
         if let Some(error) = self.unheard.take() {
             return Err(match self.counts.waiting {
@@ -282,13 +285,13 @@ impl<'a> Post<'a> {
             })?;
         }
         if !items.is_empty() {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("Zabbix has no items for {} values", self.counts.refused),
                 "Zabbix accepts values about a minute after discovery: use --discovery-timeout 2m",
             );
         }
         // Refused values leave the spool only after the wait for their items, and once the report is delivered.
-        if out.taken()? && self.has_awaited_items {
+        if out.wait_until_consumed()? && self.has_awaited_items {
             refused.iter().filter_map(|batch| batch.file.as_deref()).try_for_each(spool::remove)?;
         }
         Ok(items.is_empty())
@@ -317,7 +320,7 @@ impl<'a> Post<'a> {
 impl Counts {
     pub(crate) fn say(&self) {
         let Self { read, earlier, taken, refused, waiting, unsent, away, other, rejected } = self;
-        cli::note(format!(
+        cli::verbose(format!(
             "{read} in + {earlier} from the spool = {taken} taken + {refused} without an item + {waiting} in the spool \
              + {unsent} not sent + {away} absent + {other} other records + {rejected} rejected"
         ));

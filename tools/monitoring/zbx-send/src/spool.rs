@@ -22,7 +22,7 @@ pub(crate) struct Spool {
 impl Spool {
     pub(crate) fn open(folder: &Path) -> Result<Self> {
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        made.doing(format!("making {}", folder.display()))?;
+        made.context(format!("making {}", folder.display()))?;
         Ok(Self { folder: folder.to_owned(), number: 0 })
     }
 
@@ -32,11 +32,11 @@ impl Spool {
         let doing = format!("reading {}", self.folder.display());
         let lock = match Lock::acquire(&self.folder.join(".lock")) {
             Err(files::Error::Locked { .. }) => return Ok(None),
-            lock => lock.doing(&doing)?,
+            lock => lock.context(&doing)?,
         };
         let mut files = Vec::new();
-        for entry in fs::read_dir(&self.folder).doing(&doing)? {
-            files.push(entry.doing(&doing)?.path());
+        for entry in fs::read_dir(&self.folder).context(&doing)? {
+            files.push(entry.context(&doing)?.path());
         }
         files.retain(|path| path.extension().is_some_and(|end| end == "ndjson"));
         files.sort();
@@ -62,7 +62,7 @@ pub(crate) fn replace(path: &Path, values: &[Value]) -> Result<()> {
         serde_json::to_writer(&mut text, value).invalid(&doing)?;
         text.push(b'\n');
     }
-    files::replace(path, &text, &Attributes::mode(0o600)).doing(doing)
+    files::replace(path, &text, &Attributes::mode(0o600)).context(doing)
 }
 
 /// Reads a batch; none if another run has sent it meanwhile.
@@ -71,13 +71,13 @@ pub(crate) fn load(path: &Path) -> Result<Option<Vec<Value>>> {
     if !path.exists() {
         return Ok(None);
     }
-    let text = files::read(path, FILE_BYTES).doing(&doing)?;
+    let text = files::read(path, FILE_BYTES).context(&doing)?;
     let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
     lines.map(|line| serde_json::from_slice(line).invalid(&doing)).collect::<Result<_>>().map(Some)
 }
 
 pub(crate) fn remove(path: &Path) -> Result<()> {
-    files::remove(path).doing(format!("removing {}", path.display()))
+    files::remove(path).context(format!("removing {}", path.display()))
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ impl Support {
         let api = zabbix_options::api(&self.url, &self.access, Instant::now() + PATIENCE, &self.stop)?;
         let names: Vec<_> = self.given.keys().collect();
         let hosts = api.query("host.get", &json!({"output": ["hostid"], "filter": {"host": names}}));
-        let hosts: Vec<Host> = parse_result("host.get", hosts.doing(&doing)?, &doing)?;
+        let hosts: Vec<Host> = parse_result("host.get", hosts.context(&doing)?, &doing)?;
         let ids: Vec<_> = hosts.iter().map(|host| &host.hostid).collect();
         let question = json!({
             "output": ["key_", "state", "error", "lastclock"], "selectHosts": ["host"], "hostids": ids,
@@ -101,7 +101,7 @@ impl Support {
         let mut round = 0;
         loop {
             round += 1;
-            let items = api.query("item.get", &question).doing(&doing)?;
+            let items = api.query("item.get", &question).context(&doing)?;
             let (unusable, arrived) = self.judge(parse_result("item.get", items, &doing)?);
             if arrived || round == ROUNDS || self.stop.sleep(ROUND) {
                 return Ok(unusable);

@@ -72,7 +72,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::{Args as Group, Parser};
-use cli::{Error, Input, Out, secret};
+use cli::{Error, Input, Out, read_secret};
 use fault::SecretRef;
 use host_records::HostEntry;
 use http_options::{Access, Url};
@@ -163,16 +163,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Undo { .. } => None,
     };
     let is_undoing = site.is_none();
-    let open = |options: &Zabbix, look: &cli::Look| open(options, look, is_undoing);
+    let open = |options: &Zabbix, look: &cli::RunContext| open(options, look, is_undoing);
     args.verb.run(env!("CARGO_PKG_NAME"), out, open, |input| wanted(input, site))
 }
 
-fn open(site: &Zabbix, look: &cli::Look, is_undoing: bool) -> cli::Result<Store> {
+fn open(site: &Zabbix, look: &cli::RunContext, is_undoing: bool) -> cli::Result<Store> {
     let url = site.url.to_string();
     let mut secrets = BTreeMap::new();
     for one in &site.macros {
         let Some(place) = &one.secret else { continue };
-        let text = secret(place)?;
+        let text = read_secret(place)?;
         if text.is_empty() {
             return Err(Error::invalid(format!("reading the secret {place}"), "it is empty"));
         }

@@ -54,7 +54,7 @@ struct HostGroup {
 impl Server {
     fn list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
         let doing = format!("asking {}", self.url);
-        serde_json::from_value(self.api.query(method, parameters).doing(&doing)?)
+        serde_json::from_value(self.api.query(method, parameters).context(&doing)?)
             .map_err(|error| Error::unavailable(doing, format!("unexpected response to {method}: {error}")))
     }
 
@@ -64,7 +64,7 @@ impl Server {
             |why: &str| ["permission", "authori", "re-login"].iter().any(|word| why.contains(word));
         match self.api.mutate(method, parameters) {
             Err(zabbix::Error::Rejected(why)) if !is_denied(&why) => Ok(Some(why)),
-            changed => changed.map(|_| None).doing(format!("changing host {host}")),
+            changed => changed.map(|_| None).context(format!("changing host {host}")),
         }
     }
 
@@ -107,7 +107,7 @@ impl Server {
         for &name in names {
             if !known.contains_key(name) {
                 let created = self.api.mutate("hostgroup.create", &json!({"name": name}));
-                let created = created.doing(format!("changing group {name}"))?;
+                let created = created.context(format!("changing group {name}"))?;
                 known.insert(name.to_owned(), json!({"groupid": created["groupids"][0]}));
             }
         }
@@ -166,7 +166,7 @@ impl Server {
         let filter = json!({"resourcetype": AUDIT_HOST, "resourceid": host_id});
         let entries = match self.api.query("auditlog.get", &json!({"output": ["clock"], "filter": filter})) {
             Err(zabbix::Error::Rejected(_)) => return Ok(Vec::new()),
-            entries => entries.doing(format!("asking {}", self.url))?,
+            entries => entries.context(format!("asking {}", self.url))?,
         };
         let entries = entries.as_array().into_iter().flatten();
         Ok(entries.filter_map(|entry| entry["clock"].as_str()?.parse().ok()).collect())

@@ -73,7 +73,7 @@ impl Store {
         if self.is_undoing
             && let Some(finding) = self.unlinked_checks(name, &host)?
         {
-            cli::warn_of(&finding);
+            cli::warn_finding(&finding);
         }
         let why = format!("restored without {}", request.lost_secrets.join(", "));
         Ok((!request.lost_secrets.is_empty())

@@ -109,7 +109,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let pipeline = args.pipeline.document(pipeline::parse)?;
+    let pipeline = args.pipeline.parse_document(pipeline::parse)?;
     let wrong = steps::unable(&pipeline);
     if !wrong.is_empty() {
         return Err(Error::invalid_all(format!("reading {}", args.pipeline), wrong));
@@ -123,7 +123,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for pipeline::Warning { path, message: why, hint, .. } in
         pipeline.warnings().into_iter().chain(pipeline.change_conflicts())
     {
-        cli::warn_hint(format!("{path}: {why}"), hint);
+        cli::warn_with_hint(format!("{path}: {why}"), hint);
     }
     let name = &pipeline.name;
     let (document, state) = (format!("/etc/bareplane/{name}.yaml"), format!("/var/lib/bareplane/{name}"));
@@ -134,13 +134,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let content = render(&pipeline, &steps::steps(&pipeline, &place), place.state, &args.start);
     if let Some(path) = &args.check {
-        let there = files::read(path, LIMIT_BYTES).doing(format!("reading {}", path.display()))?;
+        let there = files::read(path, LIMIT_BYTES).context(format!("reading {}", path.display()))?;
         return Ok(Answer::from(there == content.as_bytes()));
     }
     match &args.out {
         Some(path) => {
             let doing = format!("writing {}", path.display());
-            files::replace(path, content.as_bytes(), &Attributes::mode(0o644)).doing(doing)?;
+            files::replace(path, content.as_bytes(), &Attributes::mode(0o644)).context(doing)?;
         }
         None if args.json => {
             let (path, sha256) =

@@ -35,7 +35,7 @@ pub(crate) struct Place {
 impl Place {
     pub(crate) fn open(path: &Path) -> cli::Result<Self> {
         let lock = PathBuf::from(format!("{}.lock", path.display()));
-        let lock = files::Lock::acquire(&lock).doing(format!("taking {}", path.display()))?;
+        let lock = files::Lock::acquire(&lock).context(format!("taking {}", path.display()))?;
         Ok(Self { path: path.to_owned(), lock })
     }
 
@@ -44,7 +44,7 @@ impl Place {
         if !self.path.exists() {
             return Ok(None);
         }
-        let text = files::read_versioned(&self.path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+        let text = files::read_versioned(&self.path, LIMIT_BYTES, VERSION).context("reading the state")?;
         let doing = format!("reading {}", self.path.display());
         let kept: Kept = serde_json::from_slice(&text).invalid(&doing)?;
         if kept.dag != dag {
@@ -62,7 +62,7 @@ impl Place {
     pub(crate) fn write(&self, kept: &Kept) -> cli::Result<()> {
         let doing = format!("writing {}", self.path.display());
         let text = serde_json::to_string(kept).invalid(&doing)?;
-        files::replace(&self.path, text.as_bytes(), &Attributes::mode(0o600)).doing(doing)
+        files::replace(&self.path, text.as_bytes(), &Attributes::mode(0o600)).context(doing)
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
         std::fs::write(&path, first).unwrap();
         assert_eq!(place.read("d", "a").unwrap().as_ref(), Some(&kept));
         std::fs::write(&path, first.replacen('{', r#"{"version":2,"#, 1)).unwrap();
-        assert_eq!(place.read("d", "a").unwrap_err().known_hint(), Some("use the newer release"));
+        assert_eq!(place.read("d", "a").unwrap_err().hint_text(), Some("use the newer release"));
         kept.url = Some("b".into());
         place.write(&kept).unwrap();
         assert_eq!(place.read("d", "a").unwrap_err().status(), 2);

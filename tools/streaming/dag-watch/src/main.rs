@@ -117,14 +117,14 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let base = cli::url(&args.url)?;
-    let trust = args.ca_file.as_deref().map(Trust::ca_file).transpose().doing("reading certificates")?;
+    let base = cli::parse_url_option(&args.url)?;
+    let trust = args.ca_file.as_deref().map(Trust::ca_file).transpose().context("reading certificates")?;
     let options = http_client::Options {
         trust: trust.unwrap_or_default(),
         token: args.token_file.clone().map(Token::File),
         ..http_client::Options::default()
     };
-    let http = http_client::Client::new(&options).doing("using the certificates")?;
+    let http = http_client::Client::new(&options).context("using the certificates")?;
     let end = Instant::now() + *args.timeout;
     let stop = Arc::new(StopSignal::on_signals().unavailable("waiting for signals")?);
     let (http, base) = (http.with_stop(&stop), format!("{base}/api/v2"));

@@ -95,7 +95,7 @@ impl<'a> Watch<'a> {
             elapsed_ms: u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX),
         })?;
         // A result that no reader has taken is reported again by the next call.
-        if matches!(error, None | Some("dag_failed")) && self.place.is_some() && out.taken()? {
+        if matches!(error, None | Some("dag_failed")) && self.place.is_some() && out.wait_until_consumed()? {
             self.kept.done = true;
             self.keep()?;
         }
@@ -129,7 +129,7 @@ impl<'a> Watch<'a> {
         let paused = stands_still && self.api.is_paused().unwrap_or(self.paused);
         if paused && !self.paused {
             let Kept { run, dag, .. } = &self.kept;
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("following {run} of {dag}: the DAG is paused, so it waits"),
                 self.unpause(),
             );
@@ -227,7 +227,7 @@ impl<'a> Watch<'a> {
         self.failed += 1;
         self.in_a_row += 1;
         self.worst_row = self.worst_row.max(self.in_a_row);
-        cli::note(format!("no answer, {} in a row: {error}", self.in_a_row));
+        cli::verbose(format!("no answer, {} in a row: {error}", self.in_a_row));
     }
 
     fn wait(&self, time: Duration) -> Result<(), Ended> {

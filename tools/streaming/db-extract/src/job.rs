@@ -47,7 +47,7 @@ impl Job {
         if mode != Mode::Incremental && (!wanted.cursor.is_empty() || overlap.ms > 0) {
             return Err(wrong("--cursor and --overlap only apply to --mode incremental"));
         }
-        let password = asked.password.map(|place| cli::secret(&place)).transpose()?;
+        let password = asked.password.map(|place| cli::read_secret(&place)).transpose()?;
         let url = url_of(&asked.url)?;
         let (mut slot, mut publication) = (String::new(), String::new());
         if mode == Mode::Cdc {
@@ -128,7 +128,7 @@ fn of_arguments(args: &Args) -> Asked {
 }
 
 fn of_document(document: &cli::Input, step: &str) -> cli::Result<Asked> {
-    let mut pipeline = document.document(pipeline::parse)?;
+    let mut pipeline = document.parse_document(pipeline::parse)?;
     let doing = format!("reading {document}");
     let names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
     let source = pipeline.sources.into_iter().find(|source| source.name == step).ok_or_else(|| {
@@ -174,6 +174,6 @@ fn url_of(text: &str) -> cli::Result<Url> {
         return Ok(url);
     }
     let secret: SecretRef = text.parse().map_err(|why: String| Error::invalid("reading --url", why))?;
-    let found = cli::secret(&secret)?;
+    let found = cli::read_secret(&secret)?;
     found.parse().map_err(|why: String| Error::invalid(format!("reading the URL in {secret}"), why))
 }

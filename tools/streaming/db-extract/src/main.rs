@@ -243,7 +243,7 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -270,7 +270,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::of(args)?;
     let mut counts = run::Counts::default();
     let went = run::run(&job, args, out, &mut counts);
-    cli::note(counts.to_string());
+    cli::verbose(counts.to_string());
     let told = args.metrics.write(&counts.metrics());
     let answer = went.and_then(|answer| told.map(|()| answer))?;
     if let Some(column) = &counts.unseen {

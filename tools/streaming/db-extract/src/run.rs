@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use batch_spool::Spool;
-use cli::{Answer, Context, Error, Kept, Out};
+use cli::{Answer, Context, Error, Out, ResumableFile};
 use database::{
     Batch, CdcOptions, ChangeStream, Overlap, PollStatus, ReadOptions, Reader, Scalar, WaitPolicy,
 };
@@ -50,7 +50,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let began = Instant::now();
     let deadline = args.timeout.and_then(|limit| began.checked_add(limit.into()));
     let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).doing("catching signals")?,
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
     let (state, kept) = match &args.state {
         Some(path) => {
@@ -64,13 +64,13 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         let why = format!("it belongs to the {}, not to the {}", checkpoint.of, job.words());
         return Err(Error::invalid("continuing from the state", why).hint("remove it to start over"));
     }
-    let file = args.out.as_deref().map(|path| Kept::open(path, checkpoint.bytes)).transpose()?;
+    let file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
     let into = match &state {
         Some(state) => args.into.open(&state.path, &state.lock, &checkpoint, &stop)?,
         None => None,
     };
     if checkpoint.done {
-        cli::note("the snapshot is complete; remove the state to start over");
+        cli::verbose("the snapshot is complete; remove the state to start over");
         let handed = into.map_or(Ok(()), |into| batch_options::finish(into, &checkpoint, &stop, false));
         return handed.map(|()| Answer::Yes);
     }
@@ -107,7 +107,7 @@ fn open(job: &Job, from: &Checkpoint, goes_on: bool, patience: WaitPolicy) -> da
 /// The database's own words.
 fn told<T>(doing: &str, result: database::Result<T>) -> cli::Result<T> {
     let hint = result.as_ref().err().and_then(|error| error.hint.clone());
-    result.doing(doing).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
+    result.context(doing).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
 }
 
 /// Whether the columns are what they were.
@@ -130,7 +130,7 @@ struct Run<'a> {
     /// What messages begin with.
     doing: String,
     out: &'a mut Out,
-    file: Option<Kept>,
+    file: Option<ResumableFile>,
     into: Option<Spool>,
     state: Option<State>,
     checkpoint: Checkpoint,
@@ -172,7 +172,7 @@ impl Run<'_> {
             return;
         };
         if self.state.is_some() && is_ahead(last, SystemTime::now()) {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!(
                     "{}: the last {column} is {last}, in the future: rows with earlier times will be missed",
                     self.doing
@@ -235,7 +235,7 @@ impl Run<'_> {
             // A slot that is made from here on is ours.
             self.checkpoint.log = Some(LogPosition::default());
             match (&mut self.into, &self.state) {
-                (Some(into), _) => into.seal(&self.checkpoint).doing(HANDING)?,
+                (Some(into), _) => into.seal(&self.checkpoint).context(HANDING)?,
                 (None, Some(state)) => state.keep(&self.checkpoint)?,
                 (None, None) => {}
             }
@@ -263,7 +263,7 @@ impl Run<'_> {
                 self.into
                     .as_mut()
                     .map_or(Ok(false), |into| into.seal_if_due(&self.checkpoint))
-                    .doing(HANDING)?
+                    .context(HANDING)?
             };
             // The slot has no memory of what it gave and was not told is safe.
             if let Some(place) = self.checkpoint.log.as_ref().filter(|_| kept) {
@@ -275,7 +275,7 @@ impl Run<'_> {
             match got {
                 PollStatus::End => return Ok(Answer::Yes),
                 PollStatus::OverLimit(bytes) => {
-                    cli::warn_hint(
+                    cli::warn_with_hint(
                         format!(
                             "{doing}: slot_bytes: all changes are read, but the database still keeps {bytes} bytes of its log"
                         ),
@@ -323,10 +323,10 @@ impl Run<'_> {
     /// Hands rows to whoever reads them, as safely as can be.
     fn give(&mut self, batch: &Batch) -> cli::Result<()> {
         for warning in &batch.warnings {
-            cli::warn_hint(format!("{}: {}", self.doing, warning.message), &warning.hint);
+            cli::warn_with_hint(format!("{}: {}", self.doing, warning.message), &warning.hint);
         }
         if let Some(into) = &mut self.into {
-            into.write(&batch.lines, batch.rows).doing(HANDING)?;
+            into.write(&batch.lines, batch.rows).context(HANDING)?;
         } else if let Some(file) = &mut self.file {
             file.write(&batch.lines)?;
             if self.state.is_some() {
@@ -339,7 +339,7 @@ impl Run<'_> {
             self.out.flush()?;
             // What the reader leaves in the pipe when it goes was not given.
             if self.state.is_some() && self.acks.is_none() {
-                self.out.taken()?;
+                self.out.wait_until_consumed()?;
             }
         }
         self.counts.out += batch.rows;
@@ -352,7 +352,7 @@ impl Run<'_> {
     /// Keeps the state behind the rows; false if that waits until there are more.
     fn keep(&mut self) -> cli::Result<bool> {
         if let Some(into) = &mut self.into {
-            return into.mark(&self.checkpoint).doing(HANDING);
+            return into.mark(&self.checkpoint).context(HANDING);
         }
         let Some(state) = &mut self.state else { return Ok(true) };
         match &mut self.acks {
@@ -373,7 +373,7 @@ impl Run<'_> {
             return Ok(());
         }
         let doing = "closing standard output";
-        let nothing = std::fs::File::options().write(true).open("/dev/null").doing(doing)?;
+        let nothing = std::fs::File::options().write(true).open("/dev/null").context(doing)?;
         nix::unistd::dup2_stdout(nothing).unavailable(doing)
     }
 

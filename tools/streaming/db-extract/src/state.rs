@@ -23,13 +23,13 @@ pub(crate) struct State {
 impl State {
     /// Takes hold of it; with what was kept there, if anything was.
     pub(crate) fn open(path: &Path) -> cli::Result<(Self, Option<Checkpoint>)> {
-        let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
+        let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
         let this = Self { path: path.to_owned(), lock, waiting: VecDeque::new() };
         let doing = format!("reading {}", path.display());
-        if !path.try_exists().doing(&doing)? {
+        if !path.try_exists().context(&doing)? {
             return Ok((this, None));
         }
-        let text = files::read_versioned(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+        let text = files::read_versioned(path, LIMIT_BYTES, VERSION).context("reading the state")?;
         let kept = serde_json::from_slice(&text).map_err(|error| {
             Error::invalid(&doing, format!("not a state file of db-extract: {error}"))
                 .hint("use another file to start over")
@@ -42,7 +42,7 @@ impl State {
         let doing = "writing the state";
         let mut line = serde_json::to_vec(checkpoint).invalid(doing)?;
         line.push(b'\n');
-        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).doing(doing)
+        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).context(doing)
     }
 
     /// Rows are given once they are acknowledged.

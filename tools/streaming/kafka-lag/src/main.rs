@@ -61,7 +61,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use cli::{Answer, Context, Error, Input, Out, Steps};
+use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kafka::Connection;
 use kafka_options::Brokers;
 use pipeline::{Engine, Pipeline};
@@ -112,7 +112,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let document = args.pipeline.as_ref().map(|file| file.document(pipeline::parse)).transpose()?;
+    let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
     let connection =
         args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
     let watch = document.as_ref().map(|document| document.watch.clone()).unwrap_or_default();
@@ -169,7 +169,7 @@ impl Looks {
     fn run(&self, connection: &Connection, out: &mut Out) -> cli::Result {
         let mut since = None;
         loop {
-            let mut steps = Steps::new(out);
+            let mut steps = StepReporter::new(out);
             let records = match self.question.ask(connection) {
                 Ok(records) => records,
                 Err(error) if self.every.is_some() && error.code() == "network" => {
@@ -181,7 +181,7 @@ impl Looks {
                 }
                 Err(error) => {
                     steps.failed("ask", error.code())?;
-                    return Err(error).doing("asking the brokers");
+                    return Err(error).context("asking the brokers");
                 }
             };
             records.iter().try_for_each(|record| out.emit(record))?;

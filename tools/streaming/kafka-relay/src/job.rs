@@ -56,7 +56,7 @@ pub(crate) struct Job {
 impl Job {
     pub(crate) fn of(args: &Args) -> cli::Result<Self> {
         let doing = "reading arguments";
-        let document = args.pipeline.as_ref().map(|file| file.document(pipeline::parse)).transpose()?;
+        let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
         let (mut from, mut to) = (args.from.clone(), args.to.clone());
         let (mut keys, mut raw) = (args.keys.clone(), args.raw);
         if let (Some(document), Some(step), Some(file)) = (&document, &args.step, &args.pipeline) {
@@ -118,7 +118,7 @@ impl Job {
             // From a pipe one transaction takes as long as its input: as long as brokers allow. From a
             // topic it is short, and what a killed process left open holds readers up no longer than that.
             let most_ms = if from == Place::Pipe { "900000" } else { "15000" };
-            connection = connection.set_default("transaction.timeout.ms", most_ms).doing(doing)?;
+            connection = connection.set_default("transaction.timeout.ms", most_ms).context(doing)?;
         }
         Ok(Self {
             connection,

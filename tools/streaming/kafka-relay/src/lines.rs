@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::sync::Arc;
 
-use cli::{Batch, Context, Error};
+use cli::{BatchId, Context, Error};
 use ndjson::{FieldNameChecker, Line, LineReader};
 use process::{InterruptibleReader, StopSignal};
 use text_input::InputReader;
@@ -20,14 +20,14 @@ const DOING: &str = "reading standard input";
 /// Relays all there is.
 pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) -> Result<()> {
     let Place::Topic(topic) = &job.to else { return Ok(()) };
-    let stdin = InterruptibleReader::new(cli::Input::Stdin.open().doing(DOING)?, stop);
+    let stdin = InterruptibleReader::new(cli::Input::Stdin.open().context(DOING)?, stop);
     // A value that is a line of its own may be anything.
     let input = if job.form == Form::Raw { InputReader::text(stdin) } else { InputReader::records(stdin) };
     let mut target = Target::open(job, topic)?;
-    let batch = Batch::current()?.filter(|_| job.txn_id.is_some());
+    let batch = BatchId::current()?.filter(|_| job.txn_id.is_some());
     let noted = batch.map(|batch| Noted::open(job, topic, &batch)).transpose()?;
     if noted.as_ref().map_or(Ok(false), Noted::is_there)? {
-        cli::note(format!("topic {topic} has this batch"));
+        cli::verbose(format!("topic {topic} has this batch"));
         return Ok(());
     }
     target.begin()?;
@@ -132,7 +132,7 @@ impl Run<'_> {
             }
             // Who sends a line now and then learns of a lost one by the next, not hours later.
             self.target.check()?;
-            if !lines.fill().doing(DOING)? {
+            if !lines.fill().context(DOING)? {
                 break;
             }
         }
@@ -140,7 +140,7 @@ impl Run<'_> {
             self.line(&line)?;
         }
         if !self.target.has_seen_changes() {
-            cli::warn_of_missing(lines.name_checker());
+            cli::warn_missing_fields(lines.name_checker());
         }
         Ok(())
     }

@@ -182,7 +182,7 @@ struct Args {
     #[arg(long, value_name = "WHERE")]
     reject: Option<job::Rejected>,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 fn main() -> ExitCode {
@@ -193,7 +193,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut job = job::Job::of(args)?;
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(job.deadline))
-        .doing("catching signals")?;
+        .context("catching signals")?;
     let stop = Arc::new(stop);
     let state = args.state.as_deref().map(State::open).transpose()?;
     if let (Some(state), job::Place::Topic(topic)) = (&state, &job.from) {
@@ -216,7 +216,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
     };
     progress.say();
-    let told = args.metrics.write_series(&progress.metrics());
+    let told = args.metrics.write_families(&progress.metrics());
     match ended {
         Ok(()) => told.map(|()| Answer::Yes),
         Err(Ended::Stopped(why)) => {
@@ -225,7 +225,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Err(Ended::Failed(error)) => Err(error),
         Err(Ended::Fenced(doing)) => {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("{doing}: fenced: another run with this --txn-id has taken over"),
                 "runs at the same time need different ids",
             );

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::Batch;
+use cli::BatchId;
 use kafka::{Consumer, GroupMetadata, Isolation, TopicPartition};
 
 use crate::job::Job;
@@ -19,7 +19,7 @@ pub(crate) struct Noted {
 }
 
 impl Noted {
-    pub(crate) fn open(job: &Job, topic: &str, batch: &Batch) -> Result<Self> {
+    pub(crate) fn open(job: &Job, topic: &str, batch: &BatchId) -> Result<Self> {
         let group = format!("{}{}", kafka::BATCH_GROUP_PREFIX, batch.stream);
         let consumer =
             Consumer::assigned(&job.connection, Some(&group), Isolation::Committed, &BTreeMap::new());

@@ -41,7 +41,7 @@ impl Print<'_> {
     /// Nobody waits for what is in our hands.
     pub(crate) fn flush(&mut self) -> Result<()> {
         if let Some(into) = &mut self.into {
-            into.write(&self.block.0, self.block.1).doing(HANDING)?;
+            into.write(&self.block.0, self.block.1).context(HANDING)?;
             self.block.0.clear();
             self.block.1 = 0;
         }
@@ -56,7 +56,7 @@ impl Print<'_> {
     /// Whether the reader has taken all lines. What it leaves behind when it goes was not given.
     pub(crate) fn taken(&mut self) -> Result<bool> {
         self.flush()?;
-        Ok(self.into.is_some() || self.out.taken()?)
+        Ok(self.into.is_some() || self.out.wait_until_consumed()?)
     }
 
     /// Keeps where the next run begins.
@@ -64,7 +64,7 @@ impl Print<'_> {
         let Some(state) = &mut self.state else { return Ok(()) };
         state.kept.next = next.into_iter().map(|(place, next)| (place.to_string(), next)).collect();
         match &mut self.into {
-            Some(into) => drop(into.mark(&state.kept).doing(HANDING)?),
+            Some(into) => drop(into.mark(&state.kept).context(HANDING)?),
             None => state.write()?,
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use cli::Series;
+use cli::MetricFamily;
 use fault::{Fault, FaultKind};
 use kafka::{OffsetRange, TopicPartition};
 
@@ -73,25 +73,26 @@ impl Progress {
         if *rejected > 0 {
             cli::warn(said);
         } else {
-            cli::note(said);
+            cli::verbose(said);
         }
         for (way, runs) in [("from", &self.from), ("to", &self.to)] {
             for (place, run) in runs {
                 let OffsetRange { first, last, count } = run;
-                cli::note(format!("{way} {place}: {count} messages, offsets {first} to {last}"));
+                cli::verbose(format!("{way} {place}: {count} messages, offsets {first} to {last}"));
             }
         }
     }
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    pub(crate) fn metrics(&self) -> Vec<Series<'static>> {
-        let count = |name, help, value: u64| Series { name, help, values: vec![(Vec::new(), value as f64)] };
+    pub(crate) fn metrics(&self) -> Vec<MetricFamily<'static>> {
+        let count =
+            |name, help, value: u64| MetricFamily { name, help, values: vec![(Vec::new(), value as f64)] };
         let last = |name, help, runs: &BTreeMap<TopicPartition, OffsetRange>| {
             let labels = |place: &TopicPartition| {
                 vec![("topic", place.topic.clone()), ("partition", place.partition.to_string())]
             };
             let values = runs.iter().map(|(place, run)| (labels(place), run.last as f64));
-            Series { name, help, values: values.collect() }
+            MetricFamily { name, help, values: values.collect() }
         };
         vec![
             count("kafka_relay_in_total", "messages read", self.read),

@@ -13,7 +13,7 @@ use crate::target::Target;
 pub(crate) enum Rejects {
     /// Nowhere: the run ends at the first.
     None,
-    File(cli::Rejects),
+    File(cli::RejectWriter),
     Topic(String),
 }
 
@@ -34,7 +34,7 @@ impl Rejects {
         Ok(match where_to {
             None => Self::None,
             Some(Rejected::Topic(name)) => Self::Topic(name.clone()),
-            Some(Rejected::File(path)) => Self::File(cli::Rejects::create(path)?),
+            Some(Rejected::File(path)) => Self::File(cli::RejectWriter::create(path)?),
         })
     }
 
@@ -45,7 +45,7 @@ impl Rejects {
     pub(crate) fn put(&mut self, doing: &str, rejection: &Rejection, target: Option<&Target>) -> Result<()> {
         let Rejection { line, bad, row, row_bytes, message } = rejection;
         match (self, target) {
-            (Self::File(file), _) => Ok(file.put(&Reject {
+            (Self::File(file), _) => Ok(file.write(&Reject {
                 field: bad.field.clone(),
                 error: bad.error.clone(),
                 ..Reject::new(*line, row, *row_bytes)

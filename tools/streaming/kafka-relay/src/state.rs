@@ -40,7 +40,7 @@ pub(crate) struct State {
 impl State {
     /// Takes hold of it, with what the last run wrote; nothing if there was none.
     pub(crate) fn open(path: &Path) -> cli::Result<Self> {
-        let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
+        let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
         let kept = if path.exists() { read(path)? } else { Kept { version: VERSION, next: Next::new() } };
         Ok(Self { path: path.to_owned(), lock, kept })
     }
@@ -56,12 +56,12 @@ impl State {
     pub(crate) fn write(&self) -> cli::Result<()> {
         let doing = format!("writing {}", self.path.display());
         let text = serde_json::to_vec(&self.kept.next).invalid(&doing)?;
-        files::replace(&self.path, &text, &Attributes::mode(0o600)).doing(doing)
+        files::replace(&self.path, &text, &Attributes::mode(0o600)).context(doing)
     }
 }
 
 fn read(path: &Path) -> cli::Result<Kept> {
-    let text = files::read_versioned(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+    let text = files::read_versioned(path, LIMIT_BYTES, VERSION).context("reading the state")?;
     Ok(match serde_json::from_slice(&text).invalid(format!("reading {}", path.display()))? {
         Found::Kept(kept) => kept,
         Found::Next(next) => Kept { version: VERSION, next },
@@ -88,6 +88,6 @@ mod tests {
         std::fs::write(&path, r#"{"V/0":0,"V/1":2}"#).unwrap();
         assert_eq!(read(&path).unwrap().next, Next::from([("V/0".into(), 0), ("V/1".into(), 2)]));
         std::fs::write(&path, r#"{"version":2,"V":[0,2]}"#).unwrap();
-        assert_eq!(read(&path).unwrap_err().known_hint(), Some("use the newer release"));
+        assert_eq!(read(&path).unwrap_err().hint_text(), Some("use the newer release"));
     }
 }

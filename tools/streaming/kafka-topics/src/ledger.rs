@@ -60,20 +60,20 @@ impl Ledger {
         let doing = format!("reading {TOPIC}");
         match cluster.topic(TOPIC) {
             Err(kafka::Error::NoSuchTopic(_)) => return Ok(Self::default()),
-            other => drop(other.doing(&doing)?),
+            other => drop(other.context(&doing)?),
         }
         let place = TopicPartition::new(TOPIC, 0);
-        let begin = cluster.start_offsets(std::slice::from_ref(&place)).doing(&doing)?[&place];
-        let end = cluster.end_offsets(std::slice::from_ref(&place)).doing(&doing)?[&place];
+        let begin = cluster.start_offsets(std::slice::from_ref(&place)).context(&doing)?[&place];
+        let end = cluster.end_offsets(std::slice::from_ref(&place)).context(&doing)?[&place];
         let mut ledger = Self::default();
         if begin == end {
             return Ok(ledger);
         }
         let from = BTreeMap::from([(place, begin)]);
-        let reader = Consumer::assigned(connection, None, Isolation::Committed, &from).doing(&doing)?;
+        let reader = Consumer::assigned(connection, None, Isolation::Committed, &from).context(&doing)?;
         let patience = Instant::now() + connection.request_timeout();
         loop {
-            match reader.poll(Duration::from_millis(500)).doing(&doing)? {
+            match reader.poll(Duration::from_millis(500)).context(&doing)? {
                 Event::Message(message) => {
                     ledger.take(pipeline, message.key(), message.value()).invalid(&doing)?;
                     if message.offset() + 1 >= end {
@@ -83,7 +83,7 @@ impl Ledger {
                 Event::PartitionEof(..) => return Ok(ledger),
                 _ if Instant::now() > patience => {
                     let why = reader.explain(kafka::Error::Timeout);
-                    return Err(why).doing(doing);
+                    return Err(why).context(doing);
                 }
                 _ => {}
             }
@@ -159,7 +159,7 @@ impl<'a> Writer<'a> {
     ) -> cli::Result<Self> {
         let doing = format!("writing {TOPIC}");
         if let Err(kafka::Error::NoSuchTopic(_)) = cluster.topic(TOPIC) {
-            let brokers = cluster.broker_count().doing(&doing)?;
+            let brokers = cluster.broker_count().context(&doing)?;
             let config = [("cleanup.policy", "compact"), ("min.insync.replicas", "1")];
             let made = admin.create(&NewTopic {
                 name: TOPIC.to_owned(),
@@ -170,10 +170,10 @@ impl<'a> Writer<'a> {
             match made {
                 // Somebody else was as quick.
                 Err(kafka::Error::TopicExists(_)) => {}
-                other => other.doing(&doing)?,
+                other => other.context(&doing)?,
             }
         }
-        let producer = Producer::open(connection, Partitioner::default(), None, 1 << 20).doing(doing)?;
+        let producer = Producer::open(connection, Partitioner::default(), None, 1 << 20).context(doing)?;
         Ok(Self { pipeline, producer })
     }
 
@@ -210,11 +210,11 @@ impl<'a> Writer<'a> {
             value: value.as_deref(),
             ..OutgoingMessage::default()
         };
-        self.producer.send(&message).doing(doing)
+        self.producer.send(&message).context(doing)
     }
 
     fn flush(&self) -> cli::Result<()> {
-        self.producer.flush().doing(format!("writing {TOPIC}"))
+        self.producer.flush().context(format!("writing {TOPIC}"))
     }
 }
 

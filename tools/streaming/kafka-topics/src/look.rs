@@ -18,7 +18,7 @@ pub(crate) fn look<'a>(
         match found(cluster, admin, name) {
             // Also one that was deleted while it was looked at.
             Err(kafka::Error::NoSuchTopic(_)) => {}
-            found => drop(all.insert(name.clone(), found.doing(format!("looking at topic {name}"))?)),
+            found => drop(all.insert(name.clone(), found.context(format!("looking at topic {name}"))?)),
         }
     }
     Ok(all)

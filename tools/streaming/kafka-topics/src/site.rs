@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use cli::{Answer, Context, Error, Out, Steps};
+use cli::{Answer, Context, Error, Out, StepReporter};
 use fault::FaultKind;
 use kafka::{Admin, Cluster, Connection, NewTopic};
 use pipeline::Pipeline;
@@ -40,10 +40,10 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) fn open(job: &Job) -> cli::Result<Self> {
-        let pipeline = job.pipeline.document(pipeline::parse)?;
+        let pipeline = job.pipeline.parse_document(pipeline::parse)?;
         let connection = job.brokers.connection(pipeline.kafka.as_ref())?;
-        let cluster = connection.cluster_uncommitted().doing("connecting")?;
-        let admin = connection.admin().doing("connecting")?;
+        let cluster = connection.cluster_uncommitted().context("connecting")?;
+        let admin = connection.admin().context("connecting")?;
         Ok(Self { pipeline, connection, cluster, admin, deadline: job.brokers.deadline() })
     }
 
@@ -57,7 +57,7 @@ impl Site {
 
     /// Reads the topics that are wanted or claimed, and drops the claims on those that were recreated.
     fn observe(&self, ledger: &Ledger, claims: &Claims) -> cli::Result<(Wanted, Known)> {
-        let brokers = self.cluster.broker_count().doing("asking for the brokers")?;
+        let brokers = self.cluster.broker_count().context("asking for the brokers")?;
         let mut wanted = look::wanted(&self.pipeline);
         let journaled = ledger.last.iter().flat_map(|last| &last.moves).map(|update| &update.topic);
         let names: BTreeSet<_> = wanted.keys().chain(claims.keys()).chain(journaled).collect();
@@ -97,7 +97,7 @@ impl Site {
     pub(crate) fn check(&self, out: &mut Out) -> cli::Result {
         let ledger = self.ledger()?;
         let (wanted, known) = self.observe(&ledger, &ledger.claims())?;
-        out.findings(plan::findings(&wanted, &known, &plan::plan(&wanted, &known, Allowed::default())))
+        out.emit_findings(plan::findings(&wanted, &known, &plan::plan(&wanted, &known, Allowed::default())))
     }
 
     pub(crate) fn plan(&self, allowed: Allowed, out: &mut Out) -> cli::Result {
@@ -109,7 +109,7 @@ impl Site {
         let plan = plan::plan(&wanted, &known, allowed);
         plan.moves.iter().try_for_each(|update| out.emit(&update.record()))?;
         refused("planning", &plan.refusals, out)?;
-        out.findings(left_over(&plan, allowed))?;
+        out.emit_findings(left_over(&plan, allowed))?;
         Ok(Answer::from(plan.moves.is_empty() && plan.refusals.is_empty()))
     }
 
@@ -144,13 +144,13 @@ impl Site {
             let (now, ineffective) =
                 self.read_back(&ledger, &claims, |wanted, known| plan::plan(wanted, known, allowed).moves)?;
             if !ineffective.is_empty() {
-                return out.findings(ineffective);
+                return out.emit_findings(ineffective);
             }
             writer.claim(&ledger.owned, &now.owned, &[])?;
             apply.done = true;
             writer.journal(Some(&apply))?;
         }
-        out.findings(left_over(&plan, allowed))
+        out.emit_findings(left_over(&plan, allowed))
     }
 
     pub(crate) fn undo(&self, out: &mut Out) -> cli::Result {
@@ -161,8 +161,8 @@ impl Site {
             let why = format!(
                 "undoing: the last apply changed cluster {recorded}; this one has a copy of its journal"
             );
-            cli::warn_hint(why, "give undo the same brokers as apply");
-            Steps::new(out).failed("undo", "other-target")?;
+            cli::warn_with_hint(why, "give undo the same brokers as apply");
+            StepReporter::new(out).failed("undo", "other-target")?;
             return Ok(Answer::No);
         }
         let mut claims = ledger.claims();
@@ -207,7 +207,7 @@ impl Site {
         })?;
         let answer = refused("undoing", &plan.refusals, out)?;
         if !ineffective.is_empty() {
-            return out.findings(ineffective);
+            return out.emit_findings(ineffective);
         }
         // A value that the apply had overwritten belongs to its author again.
         for update in &plan.moves {
@@ -247,19 +247,19 @@ impl Site {
                 };
                 match self.admin.create(&new) {
                     Err(kafka::Error::TopicExists(_)) => Ok(()),
-                    made => made.doing(doing),
+                    made => made.context(doing),
                 }
             }
             (_, None) => match self.admin.delete(&[name]) {
                 Err(kafka::Error::NoSuchTopic(_)) => Ok(()),
-                gone => gone.doing(doing),
+                gone => gone.context(doing),
             },
             (Some(before), Some(after)) => {
                 if after.partitions > before.partitions {
-                    self.admin.add_partitions(name, after.partitions).doing(&doing)?;
+                    self.admin.add_partitions(name, after.partitions).context(&doing)?;
                 }
                 let settings = update.settings();
-                if settings.is_empty() { Ok(()) } else { self.admin.alter(name, &settings).doing(doing) }
+                if settings.is_empty() { Ok(()) } else { self.admin.alter(name, &settings).context(doing) }
             }
         }
     }
@@ -268,8 +268,8 @@ impl Site {
 /// Reports refusals; fails if more brokers would resolve one.
 fn refused(doing: &str, refusals: &[Refusal], out: &mut Out) -> cli::Result {
     for refusal in refusals {
-        cli::warn_hint(format!("topic {}: {}", refusal.topic, refusal.why), &refusal.fix);
-        Steps::new(out).failed(&format!("{doing} {}", refusal.topic), refusal.word)?;
+        cli::warn_with_hint(format!("topic {}: {}", refusal.topic, refusal.why), &refusal.fix);
+        StepReporter::new(out).failed(&format!("{doing} {}", refusal.topic), refusal.word)?;
         if refusal.kind == Some(FaultKind::Invalid) {
             out.emit(IMPOSSIBLE.pass_if(&refusal.topic, false).with_current(&refusal.why).fix(&refusal.fix))?;
         }

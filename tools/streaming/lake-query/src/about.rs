@@ -76,7 +76,7 @@ pub(crate) fn tables(place: &Place, stop: &Arc<StopSignal>, out: &mut Out) -> cl
     let url = place.url()?;
     let (lake, topics) = place.open(&url, stop)?;
     for topic in topics {
-        let newest = lake.latest(&topic).doing(format!("reading the lake {url}"))?;
+        let newest = lake.latest(&topic).context(format!("reading the lake {url}"))?;
         let newest = newest.map(|micros| {
             let mut text = String::new();
             time::write_rfc3339(micros, &mut text);

@@ -120,7 +120,7 @@ impl<'a> Printed<'a> {
             _ => {}
         }
         if self.rows == 0 {
-            cli::tell("no rows");
+            cli::info("no rows");
         }
         Ok(Answer::from(self.rows > 0))
     }

@@ -86,7 +86,7 @@ impl<'a> Service<'a> {
         to: &mut Printed,
     ) -> cli::Result<()> {
         let id = self.start(how, text, parameters)?;
-        cli::note(format!("Athena runs {id}"));
+        cli::verbose(format!("Athena runs {id}"));
         if let Err(error) = self.wait(&id) {
             if self.stop.is_requested() {
                 self.cancel(&id);
@@ -159,7 +159,7 @@ impl<'a> Service<'a> {
                     let bytes = found["QueryExecution"]["Statistics"]["DataScannedInBytes"]
                         .as_u64()
                         .unwrap_or_default();
-                    cli::tell(format!("Athena scanned {bytes} bytes for {id}"));
+                    cli::info(format!("Athena scanned {bytes} bytes for {id}"));
                     return Ok(());
                 }
                 Some("QUEUED" | "RUNNING") => {}
@@ -232,9 +232,9 @@ impl<'a> Service<'a> {
             request = request.header(name, value);
         }
         let answer = client.send(&request.body(body), Instant::now() + attempt);
-        let answer = answer.doing(ASKING).map_err(|error| No { error, asked: None })?;
+        let answer = answer.context(ASKING).map_err(|error| No { error, asked: None })?;
         let (status, asked) = (answer.status(), answer.retry_after());
-        let text = answer.bytes(ANSWER_BYTES).doing(ASKING).map_err(|error| No { error, asked })?;
+        let text = answer.bytes(ANSWER_BYTES).context(ASKING).map_err(|error| No { error, asked })?;
         let error = match (status, serde_json::from_slice(&text)) {
             (200, Ok(answer)) => return Ok(answer),
             (200, Err(_)) => garbled(),

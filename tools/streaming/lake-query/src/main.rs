@@ -193,7 +193,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limit = args.ask.timeout.map(|limit| Instant::now() + Duration::from(limit));
     let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?,
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?,
     );
     match &args.verb {
         None => ask(&args.ask, args.format, &stop, out),

@@ -41,8 +41,8 @@ impl Place {
         let doing = format!("opening the lake {url}");
         let access = url.starts_with("s3://").then(|| self.aws.access("S3")).transpose()?;
         let store = Store::of(url, access.map(|access| options(access, stop)));
-        let lake = Lake::open(store.doing(&doing)?).doing(&doing)?;
-        let topics = lake.topics().doing(&doing)?;
+        let lake = Lake::open(store.context(&doing)?).context(&doing)?;
+        let topics = lake.topics().context(&doing)?;
         if topics.is_empty() {
             return Err(Error::invalid(doing, "it is empty").hint("lake-sink writes rows to it"));
         }
@@ -57,7 +57,7 @@ fn options(access: Access, stop: &Arc<StopSignal>) -> S3Options {
 }
 
 fn of_document(file: &cli::Input, step: &str) -> cli::Result<String> {
-    let pipeline = file.document(pipeline::parse)?;
+    let pipeline = file.parse_document(pipeline::parse)?;
     let lake = pipeline.sink(step, "lake", |sink| match sink {
         Sink::Lake(lake) => Some(lake),
         _ => None,

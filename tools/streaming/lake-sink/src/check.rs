@@ -6,15 +6,15 @@ use records::{Finding, Severity, Status};
 
 /// Prints what is wrong; no if anything is.
 pub(crate) fn check(lake: &Lake, url: &str, out: &mut Out) -> cli::Result {
-    let checked = lake.check().doing(format!("checking the lake {url}"))?;
+    let checked = lake.check().context(format!("checking the lake {url}"))?;
     if checked.commits == 0 && checked.wrong.is_empty() {
         return Err(Error::invalid(format!("checking the lake {url}"), "none found"));
     }
     let damaged = checked.wrong.iter().any(|wrong| wrong.check.starts_with("log"));
-    let answer = out.findings(checked.wrong.iter().map(|wrong| finding(wrong, url, damaged)))?;
+    let answer = out.emit_findings(checked.wrong.iter().map(|wrong| finding(wrong, url, damaged)))?;
     let bad = checked.wrong.iter().filter(|wrong| !wrong.passing).count();
     let lake::Checked { commits, files, rows, .. } = checked;
-    cli::note(format!("{commits} commits, {files} files, {rows} rows; {bad} problems"));
+    cli::verbose(format!("{commits} commits, {files} files, {rows} rows; {bad} problems"));
     Ok(answer)
 }
 

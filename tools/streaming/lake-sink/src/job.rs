@@ -138,7 +138,7 @@ impl Job {
 type Step = (String, Vec<Partition>, Roll, Vec<String>, Option<Kafka>);
 
 fn step_of(file: &cli::Input, step: &str) -> cli::Result<Step> {
-    let pipeline = file.document(pipeline::parse)?;
+    let pipeline = file.parse_document(pipeline::parse)?;
     let lake = pipeline.sink(step, "lake", |sink| match sink {
         Sink::Lake(lake) => Some(lake),
         _ => None,
@@ -187,7 +187,7 @@ impl Job {
 }
 
 fn schema(file: &cli::Input) -> cli::Result<Schema> {
-    file.json(1 << 20, |text| serde_json::from_slice(text))
+    file.parse_json(1 << 20, |text| serde_json::from_slice(text))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::{Batch, Context, Error, Input};
+use cli::{BatchId, Context, Error, Input};
 use lake::Bad;
 use ndjson::{Line, LineReader};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -23,7 +23,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSign
     let mut lines =
         LineReader::new(input.rows(stop)?, LINE_BYTES).with_name_checker(run.job.named(args.messages));
     let doing = format!("reading {}", args.input);
-    let mut known = Known::of(run, args, Batch::current()?);
+    let mut known = Known::of(run, args, BatchId::current()?);
     let mut interrupted = false;
     if let Some(topic) = run.job.topic.as_ref().filter(|topic| run.lake.has(topic)) {
         // Other columns or folders are told before anything is read.
@@ -54,7 +54,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSign
                 interrupted = true;
                 break;
             }
-            Err(error) => return Err(error).doing(doing),
+            Err(error) => return Err(error).context(doing),
         }
     }
     if interrupted {
@@ -68,7 +68,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSign
     }
     known.finish()?;
     run.commit_all(Cut::End)?;
-    cli::warn_of_missing(lines.name_checker());
+    cli::warn_missing_fields(lines.name_checker());
     Ok(())
 }
 
@@ -131,7 +131,7 @@ struct Known {
 
 impl Known {
     /// A source that gives batches is an input of its own: each comes after the last one, or is there.
-    fn of(run: &mut Run, args: &Args, batch: Option<Batch>) -> Self {
+    fn of(run: &mut Run, args: &Args, batch: Option<BatchId>) -> Self {
         let batch = batch.filter(|_| run.job.topic.is_some() && args.input == From::Input(cli::Input::Stdin));
         let said = args.source.as_ref().map(|source| &source.0);
         let source = said.or(batch.as_ref().map(|batch| &batch.stream)).cloned().unwrap_or("0".to_owned());

@@ -143,7 +143,7 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     roll_age: Option<Span>,
     #[command(flatten)]
-    aside: cli::Aside,
+    aside: cli::RejectArgs,
     /// Where to stop reading topics [default: never]
     #[arg(long, value_name = "WHERE")]
     until: Option<Until>,
@@ -158,7 +158,7 @@ struct Args {
     #[command(flatten)]
     place: Place,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 /// How a bucket is reached.
@@ -185,7 +185,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::of(args)?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
-    let stop = Arc::new(stop.doing("catching signals")?);
+    let stop = Arc::new(stop.context("catching signals")?);
     let lake = place::open(&job.url, &args.place, &stop, args.check)?;
     if args.check {
         return check::check(&lake, &job.url, out);

@@ -14,8 +14,8 @@ use crate::Place;
 pub(crate) fn open(url: &str, place: &Place, stop: &Arc<StopSignal>, damaged: bool) -> cli::Result<Lake> {
     let doing = format!("opening the lake {url}");
     let access = url.starts_with("s3://").then(|| place.aws.access("S3")).transpose()?;
-    let store = Store::of(url, access.map(|access| options(access, place, stop))).doing(&doing)?;
-    if damaged { Lake::open_damaged(store) } else { Lake::open(store) }.doing(doing)
+    let store = Store::of(url, access.map(|access| options(access, place, stop))).context(&doing)?;
+    if damaged { Lake::open_damaged(store) } else { Lake::open(store) }.context(doing)
 }
 
 fn options(access: Access, place: &Place, stop: &Arc<StopSignal>) -> S3Options {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Context, Error, Out, Rejects};
+use cli::{Answer, Context, Error, Out, RejectWriter};
 use fault::FaultKind;
 use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
 use message::change::{PlainRowGuard, UnexpectedChangeRecord};
@@ -46,7 +46,7 @@ impl Counts {
     pub(crate) fn say(&self) {
         let Self { read, written, held, rejected } = self;
         let said = format!("{read} in = {written} written + {held} held already + {rejected} rejected");
-        if *rejected > 0 { cli::tell(said) } else { cli::note(said) }
+        if *rejected > 0 { cli::info(said) } else { cli::verbose(said) }
     }
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct Run<'a> {
     pub(crate) lake: Lake,
     pub(crate) counts: Counts,
     out: &'a mut Out,
-    reject: Option<Rejects>,
+    reject: Option<RejectWriter>,
     topics: BTreeMap<String, Topic>,
     /// When the first row came that is not committed.
     since: Option<Instant>,
@@ -254,7 +254,7 @@ impl Run<'_> {
             self.since = Some(Instant::now());
         }
         let Some(stream) = self.stream(topic, partition)? else { return self.sample(topic, partition, row) };
-        match stream.push(row.offset, row.value).doing("writing rows")? {
+        match stream.push(row.offset, row.value).context("writing rows")? {
             Taken::In if stream.is_full() => self.commit(topic, partition),
             Taken::In => Ok(()),
             Taken::Again => {
@@ -295,7 +295,7 @@ impl Run<'_> {
         due.iter().try_for_each(|partition| self.commit(topic, partition))?;
         if let Some(state) = self.topics.get_mut(topic) {
             for stream in state.streams.values_mut() {
-                stream.widen(Arc::clone(&table)).doing(&doing)?;
+                stream.widen(Arc::clone(&table)).context(&doing)?;
             }
             state.columns = Columns::Known(table);
         }
@@ -318,7 +318,7 @@ impl Run<'_> {
         let Columns::Known(table) = &state.columns else { return Ok(None) };
         if !state.streams.contains_key(partition) {
             let mut stream = Stream::open(&self.lake, topic, partition, 0, Arc::clone(table), self.limits)
-                .doing(format!("opening the lake {}", self.job.url))?;
+                .context(format!("opening the lake {}", self.job.url))?;
             if let Some(batch) = &self.batch {
                 stream.begin_batch(batch);
             }
@@ -406,7 +406,7 @@ impl Run<'_> {
         let to = stream.next();
         let commit = stream.commit(&mut self.lake, to);
         self.fenced |= matches!(commit, Err(lake::Error::Fenced { .. }));
-        let commit = commit.doing(format!("committing to the lake {}", self.job.url))?;
+        let commit = commit.context(format!("committing to the lake {}", self.job.url))?;
         if let Some(commit) = commit {
             self.counts.written += commit.files.iter().map(|file| file.rows).sum::<u64>();
             records(&commit).try_for_each(|record| self.out.emit(&record))?;
@@ -432,7 +432,7 @@ impl Run<'_> {
                 .hint("--reject FILE keeps such rows and continues"));
         };
         let whole = row.whole.bytes();
-        reject.put(&Reject {
+        reject.write(&Reject {
             rule: bad.field.is_some().then(|| "column".to_owned()),
             field: bad.field,
             error: bad.why,
@@ -460,7 +460,7 @@ fn table(job: &Job, lake: &Lake, topic: &str, sample: Option<&Sample>) -> cli::R
         return Err(Error::invalid(&doing, why).hint("use --topic to write these to another topic"));
     }
     let folders: Vec<_> = job.folders.iter().map(ToString::to_string).collect();
-    let schema = match (&job.schema, lake.table(topic).doing(&doing)?, sample) {
+    let schema = match (&job.schema, lake.table(topic).context(&doing)?, sample) {
         (_, Some((_, there)), _) if there != folders => return changed("folders"),
         // Who says them may widen them, to text as well.
         (Some(asked), Some((there, _)), _) => match there.joined(asked) {

@@ -141,7 +141,7 @@ fn through(
                 Event::Assigned(_) | Event::Revoked(_) => {}
             }
         }
-        named.check_sample().doing(doing)?;
+        named.check_sample().context(doing)?;
         run.commit_old()?;
         if any {
             came = Instant::now();
@@ -156,7 +156,7 @@ fn through(
             return Err(Error::unavailable(doing, format!("stalled: {error}")));
         }
     }
-    cli::warn_of_missing(&named);
+    cli::warn_missing_fields(&named);
     Ok(())
 }
 

@@ -152,7 +152,7 @@ impl How {
 pub(crate) fn maker(pipeline: &Pipeline, source: &Source) -> Result<Maker, String> {
     let url = &pipeline.databases[&source.from].url;
     let found = match place::elsewhere(url) {
-        Some(place) => cli::secret(&place).map_err(|error| error.to_string())?,
+        Some(place) => cli::read_secret(&place).map_err(|error| error.to_string())?,
         None => url.clone(),
     };
     Maker::of(&found)

@@ -205,23 +205,23 @@ fn read(path: &Path) -> cli::Result<Option<Kept>> {
     if !path.exists() {
         return Ok(None);
     }
-    let text = files::read_versioned(path, KEPT_BYTES, VERSION).doing("reading the last change")?;
+    let text = files::read_versioned(path, KEPT_BYTES, VERSION).context("reading the last change")?;
     serde_json::from_slice(&text).invalid(format!("reading {}", path.display()))
 }
 
 fn write(path: &Path, kept: &Kept) -> cli::Result<()> {
     let doing = format!("writing {}", path.display());
     if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder).doing(&doing)?;
+        std::fs::create_dir_all(folder).context(&doing)?;
     }
     let text = serde_json::to_vec(kept).invalid(&doing)?;
-    files::replace(path, &text, &Attributes::mode(0o600)).doing(doing)
+    files::replace(path, &text, &Attributes::mode(0o600)).context(doing)
 }
 
 fn remove(path: &Path) -> cli::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).doing(format!("removing {}", path.display()))
+            Err(error).context(format!("removing {}", path.display()))
         }
         _ => Ok(()),
     }

@@ -251,9 +251,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Verb::Check { how, nifi, manifests } => {
             let flow = how.render(nifi)?;
-            let catalogue = Catalogue::read(manifests).doing(format!("reading {}", manifests.display()))?;
+            let catalogue = Catalogue::read(manifests).context(format!("reading {}", manifests.display()))?;
             let (flaws, components) = nifi::check(&flow, &catalogue);
-            out.findings(watch::flaws(&flaws, components))
+            out.emit_findings(watch::flaws(&flaws, components))
         }
         Verb::Diff { how, server } => Site::open(server, how)?.diff(out),
         Verb::Plan { how, server, renew_secrets } => {
@@ -276,13 +276,13 @@ fn secrets(renews: bool) -> Secrets {
 
 impl How {
     fn pipeline(&self) -> cli::Result<Pipeline> {
-        self.pipeline.document(pipeline::parse)
+        self.pipeline.parse_document(pipeline::parse)
     }
 
     fn render(&self, version: &Version) -> cli::Result<Value> {
         let pipeline = self.pipeline()?;
         for pipeline::Warning { path, message: why, hint, .. } in pipeline.warnings() {
-            cli::warn_hint(format!("{path}: {why}"), hint);
+            cli::warn_with_hint(format!("{path}: {why}"), hint);
         }
         flow::render(&pipeline, self, version)
             .map_err(|wrong| Error::invalid_all(format!("rendering {}", self.pipeline), wrong))

@@ -140,18 +140,18 @@ fn local_values(
     for (name, database) in pipeline.databases.iter().filter(|(name, _)| is_used(&format!("{name}.url"))) {
         if let Some(place) = place::elsewhere(&database.url) {
             let wrong = |why| Error::invalid(format!("reading databases.{name}.url"), why);
-            let address = place::address(&cli::secret(&place)?).map_err(wrong)?;
+            let address = place::address(&cli::read_secret(&place)?).map_err(wrong)?;
             values.extend(place::ADDRESS.into_iter().map(|what| format!("{name}.{what}")).zip(address));
         }
         let password = format!("{name}.password");
         if let Some(place) = database.password.as_ref().filter(|_| is_needed(&password)) {
-            values.insert(password, cli::secret(place)?);
+            values.insert(password, cli::read_secret(place)?);
         }
     }
     let security = pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());
     if let Some(place) = security.filter(|_| is_needed("kafka.security.protocol")) {
         let wrong = |why| Error::invalid(format!("reading the settings {place}"), why);
-        values.extend(place::settings(&cli::secret(place)?).map_err(wrong)?);
+        values.extend(place::settings(&cli::read_secret(place)?).map_err(wrong)?);
     }
     Ok(values)
 }

@@ -41,15 +41,16 @@ fn id(text: &str) -> Result<String, &'static str> {
 
 impl Server {
     pub(crate) fn url(&self) -> cli::Result<String> {
-        Ok(cli::url(&self.url)?.trim_end_matches('/').to_owned())
+        Ok(cli::parse_url_option(&self.url)?.trim_end_matches('/').to_owned())
     }
 
     pub(crate) fn api(&self) -> cli::Result<Api> {
         let url = self.url()?;
-        let trust = self.ca_file.as_deref().map(Trust::ca_file).transpose().doing("reading certificates")?;
+        let trust =
+            self.ca_file.as_deref().map(Trust::ca_file).transpose().context("reading certificates")?;
         let identity = match (&self.certificate, &self.key) {
             (Some(certificate), Some(key)) => {
-                Some(Identity::from_files(certificate, key).doing("reading the client certificate")?)
+                Some(Identity::from_files(certificate, key).context("reading the client certificate")?)
             }
             _ => None,
         };
@@ -59,14 +60,14 @@ impl Server {
             token: self.token_file.clone().map(Token::File),
             ..http_client::Options::default()
         };
-        let client = http_client::Client::new(&options).doing("using the certificates")?;
+        let client = http_client::Client::new(&options).context("using the certificates")?;
         Ok(Api::new(client, &url, Instant::now() + *self.timeout))
     }
 
     /// The API, and the group of this name.
     pub(crate) fn group(&self, name: &str) -> cli::Result<(Api, String)> {
         let api = self.api()?;
-        let (_, group) = api.find_group(self.parent_group.as_deref(), name).doing(self.asking())?;
+        let (_, group) = api.find_group(self.parent_group.as_deref(), name).context(self.asking())?;
         let missing = || {
             Error::invalid(self.asking(), format!("it has no group {name}"))
                 .hint("nifi-flow apply creates it")

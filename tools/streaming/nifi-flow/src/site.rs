@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use cli::{Answer, Context, Error, Out, Steps};
+use cli::{Answer, Context, Error, Out, StepReporter};
 use nifi::{Api, ParameterContext, PropertyDefaults, Version};
 use pipeline::Pipeline;
 use records::{Action, Change, Difference, Finding, Rule, Severity, Status};
@@ -64,11 +64,11 @@ impl<'a> Site<'a> {
     pub(crate) fn open(server: &'a Server, how: &How) -> cli::Result<Self> {
         let pipeline = how.pipeline()?;
         let api = server.api()?;
-        let version: Version = api.version().doing(server.asking())?;
+        let version: Version = api.version().context(server.asking())?;
         let wanted = flow::render(&pipeline, how, &version)
             .map_err(|wrong| Error::invalid_all(format!("rendering {}", pipeline.name), wrong))?;
         let (within, group) =
-            api.find_group(server.parent_group.as_deref(), &pipeline.name).doing(server.asking())?;
+            api.find_group(server.parent_group.as_deref(), &pipeline.name).context(server.asking())?;
         let defaults = PropertyDefaults::default();
         let mut site = Self { server, api, pipeline, within, group: None, context: None, defaults, wanted };
         site.refresh(group)?;
@@ -77,13 +77,13 @@ impl<'a> Site<'a> {
 
     fn refresh(&mut self, group: Option<String>) -> cli::Result<()> {
         let asking = self.server.asking();
-        self.context = self.api.parameter_context(&self.pipeline.name).doing(&asking)?;
+        self.context = self.api.parameter_context(&self.pipeline.name).context(&asking)?;
         self.group = None;
         if let Some(group) = group {
-            let processors = self.api.processors(&group).doing(&asking)?;
-            let services = self.api.services(&group).doing(&asking)?;
+            let processors = self.api.processors(&group).context(&asking)?;
+            let services = self.api.services(&group).context(&asking)?;
             self.defaults = PropertyDefaults::from_components(&processors, &services);
-            let snapshot = self.api.snapshot(&group).doing(&asking)?;
+            let snapshot = self.api.snapshot(&group).context(&asking)?;
             self.group = Some((group, snapshot));
         }
         Ok(())
@@ -198,7 +198,7 @@ impl<'a> Site<'a> {
 
     pub(crate) fn plan(&self, secrets: Secrets, out: &mut Out) -> cli::Result {
         let plan = self.decide(secrets)?;
-        if out.findings(&plan.findings)? == Answer::No {
+        if out.emit_findings(&plan.findings)? == Answer::No {
             return Ok(Answer::No);
         }
         let changes = self.changes(&plan);
@@ -220,7 +220,7 @@ impl<'a> Site<'a> {
         paths.sort();
         paths.dedup();
         let mut same =
-            out.findings(plan.findings.iter().filter(|finding| finding.is_failing()))? == Answer::Yes;
+            out.emit_findings(plan.findings.iter().filter(|finding| finding.is_failing()))? == Answer::Yes;
         for path in paths.into_iter().filter(|path| ours.get(*path) != there.get(*path)) {
             same = false;
             let (before, after) = (ours.get(path).cloned(), there.get(path).cloned());
@@ -231,7 +231,7 @@ impl<'a> Site<'a> {
 
     pub(crate) fn apply(&mut self, secrets: Secrets, keep: &Path, out: &mut Out) -> cli::Result {
         let plan = self.decide(secrets)?;
-        if out.findings(&plan.findings)? == Answer::No {
+        if out.emit_findings(&plan.findings)? == Answer::No {
             return Ok(Answer::No);
         }
         let changes = self.changes(&plan);
@@ -257,7 +257,7 @@ impl<'a> Site<'a> {
         place.finish(&kept)?;
         changes.iter().try_for_each(|change| out.emit(change))?;
         let left = self.changes(&self.decide(Secrets::Missing)?);
-        out.findings(left.iter().map(|change| INEFFECTIVE.pass_if(&change.target, false)))
+        out.emit_findings(left.iter().map(|change| INEFFECTIVE.pass_if(&change.target, false)))
     }
 
     /// Writes a flow and its parameters, and reads them back. Parameters exist before the flow that uses
@@ -270,11 +270,11 @@ impl<'a> Site<'a> {
             let merged = self.merged(flow).map_err(|finding| Error::invalid(&doing, finding.why))?;
             let observed = self.observed();
             if observed.lines_of(Some(&merged)) != observed.lines {
-                self.api.replace_group(&group, &merged).doing(&doing)?;
+                self.api.replace_group(&group, &merged).context(&doing)?;
             }
             group
         } else {
-            self.api.create_group(&self.within, &self.pipeline.name, flow).doing(&doing)?
+            self.api.create_group(&self.within, &self.pipeline.name, flow).context(&doing)?
         };
         self.refresh(Some(group))?;
         self.write_parameters(updates, |update| !had_context || update.after.is_none())
@@ -285,7 +285,9 @@ impl<'a> Site<'a> {
         let requests: Vec<_> =
             due.map(|(name, update)| parameters::request(name, update.after.as_ref())).collect();
         let Some(context) = self.context.as_ref().filter(|_| !requests.is_empty()) else { return Ok(()) };
-        self.api.set_parameters(&context.id, &requests).doing(format!("changing {}", self.pipeline.name))?;
+        self.api
+            .set_parameters(&context.id, &requests)
+            .context(format!("changing {}", self.pipeline.name))?;
         self.refresh(self.group_id())
     }
 
@@ -294,8 +296,8 @@ impl<'a> Site<'a> {
         let name = self.pipeline.name.clone();
         let place = Place::of(keep, &name, &self.within);
         let mut refuse = |error: &str, why: &str, hint: &str| -> cli::Result {
-            cli::warn_hint(format!("undoing the change of {name}: {error}: {why}"), hint);
-            Steps::new(out).failed("undo", error)?;
+            cli::warn_with_hint(format!("undoing the change of {name}: {error}: {why}"), hint);
+            StepReporter::new(out).failed("undo", error)?;
             Ok(Answer::No)
         };
         let same_options = "give undo the same --url and --parent-group as apply";
@@ -352,7 +354,7 @@ impl<'a> Site<'a> {
         if observed.lines_of(restored.as_ref()) != observed.lines
             || !is_shared && !kept.reverts(&observed).is_empty()
         {
-            return out.findings([INEFFECTIVE.pass_if(&name, false)]);
+            return out.emit_findings([INEFFECTIVE.pass_if(&name, false)]);
         }
         place.forget(&kept)?;
         Ok(Answer::Yes)
@@ -362,7 +364,7 @@ impl<'a> Site<'a> {
     fn remove(&mut self, had_context: bool, reverts: &Updates) -> cli::Result<()> {
         let doing = format!("undoing the change of {}", self.pipeline.name);
         if let Some(group) = self.group_id() {
-            self.api.delete_group(&group).doing(&doing)?;
+            self.api.delete_group(&group).context(&doing)?;
             self.refresh(None)?;
         }
         let Some(context) = self.context.as_ref().filter(|_| self.other_users_of_context().is_empty()) else {
@@ -371,7 +373,7 @@ impl<'a> Site<'a> {
         if had_context || !context.parameters.values().all(parameters::is_rendered) {
             return self.write_parameters(reverts, |_| true);
         }
-        self.api.delete_parameter_context(&context.id).doing(&doing)?;
+        self.api.delete_parameter_context(&context.id).context(&doing)?;
         self.refresh(None)
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::{Answer, Context, Error, Out, Steps};
+use cli::{Answer, Context, Error, Out, StepReporter};
 use nifi::{Api, Component, ConnectionStatusSnapshot, ProcessorEntity, RunAction, Violation};
 use process::StopSignal;
 use records::{Finding, Severity, Status};
@@ -69,16 +69,16 @@ pub(crate) fn start(server: &Server, name: &str, out: &mut Out) -> cli::Result {
     if !ready(&api, &group, &doing)? {
         return Ok(Answer::No);
     }
-    api.schedule_processors(&group, RunAction::Start).doing(&doing)?;
-    Steps::new(out).done(&format!("start {name}"))?;
+    api.schedule_processors(&group, RunAction::Start).context(&doing)?;
+    StepReporter::new(out).done(&format!("start {name}"))?;
     Ok(Answer::Yes)
 }
 
 /// Enables the services; tells what is invalid then.
 fn ready(api: &Api, group: &str, doing: &str) -> cli::Result<bool> {
-    api.activate_services(group, RunAction::Start).doing(doing)?;
+    api.activate_services(group, RunAction::Start).context(doing)?;
     let mut wrong = Vec::new();
-    let broken = service_components(api, group).doing(doing)?.any(|service| service.is_invalid());
+    let broken = service_components(api, group).context(doing)?.any(|service| service.is_invalid());
     // Processors are judged anew a moment after their services are there.
     let settled = api.wait_until("components are invalid", || {
         wrong = invalid(api, group)?;
@@ -93,7 +93,7 @@ fn ready(api: &Api, group: &str, doing: &str) -> cli::Result<bool> {
         cli::warn(format!("{doing}: {component}: {why}"));
     }
     if wrong.is_empty() {
-        settled.doing(doing)?;
+        settled.context(doing)?;
     }
     Ok(wrong.is_empty())
 }
@@ -102,20 +102,20 @@ fn ready(api: &Api, group: &str, doing: &str) -> cli::Result<bool> {
 pub(crate) fn stop(server: &Server, name: &str, now: bool, out: &mut Out) -> cli::Result {
     let (api, group) = server.group(name)?;
     let doing = format!("stopping {name}");
-    let mut steps = Steps::new(out);
+    let mut steps = StepReporter::new(out);
     if !now {
         let runs = |one: &&ProcessorEntity| one.has_state("RUNNING");
-        let processors = api.processor_statuses(&group).doing(&doing)?;
+        let processors = api.processor_statuses(&group).context(&doing)?;
         for one in processors.iter().filter(runs).filter(|one| one.is_source()) {
-            api.set_run_status(one, "STOPPED").doing(&doing)?;
+            api.set_run_status(one, "STOPPED").context(&doing)?;
         }
         if processors.iter().any(|one| runs(&one)) {
-            drained(&api, &group).doing(&doing)?;
+            drained(&api, &group).context(&doing)?;
             steps.done("drain")?;
         }
     }
-    api.schedule_processors(&group, RunAction::Stop).doing(&doing)?;
-    api.activate_services(&group, RunAction::Stop).doing(&doing)?;
+    api.schedule_processors(&group, RunAction::Stop).context(&doing)?;
+    api.activate_services(&group, RunAction::Stop).context(&doing)?;
     steps.done(&format!("stop {name}"))?;
     Ok(Answer::Yes)
 }
@@ -124,7 +124,7 @@ pub(crate) fn stop(server: &Server, name: &str, now: bool, out: &mut Out) -> cli
 pub(crate) fn run(server: &Server, name: &str, out: &mut Out) -> cli::Result {
     let (api, group) = server.group(name)?;
     let doing = format!("running {name}");
-    let processors = api.processor_statuses(&group).doing(&doing)?;
+    let processors = api.processor_statuses(&group).context(&doing)?;
     if processors.iter().any(|one| one.has_state("RUNNING")) {
         return Err(Error::invalid(doing, "it is already running").hint("run nifi-flow stop first"));
     }
@@ -132,14 +132,14 @@ pub(crate) fn run(server: &Server, name: &str, out: &mut Out) -> cli::Result {
         return Ok(Answer::No);
     }
     // Older complaints are not about this run.
-    let complaints = api.bulletins(&group, None).doing(&doing)?;
+    let complaints = api.bulletins(&group, None).context(&doing)?;
     let last = complaints.iter().filter_map(|one| one["id"].as_i64()).max().unwrap_or(-1);
-    let mut steps = Steps::new(out);
+    let mut steps = StepReporter::new(out);
     let stop = Arc::new(StopSignal::on_signals().unavailable(&doing)?);
-    once_and_stop(&api, &group, &processors, &stop).doing(&doing)?;
+    once_and_stop(&api, &group, &processors, &stop).context(&doing)?;
     steps.done(&format!("run {name}"))?;
-    let findings = findings(&api, &group, name, Some(last)).doing(&doing)?;
-    steps.out.findings(findings.iter().filter(|one| one.check == "bulletin" || one.check == "stuck"))
+    let findings = findings(&api, &group, name, Some(last)).context(&doing)?;
+    steps.out.emit_findings(findings.iter().filter(|one| one.check == "bulletin" || one.check == "stuck"))
 }
 
 /// Lets the flow run once; whatever comes of it, a signal included, nothing runs on.
@@ -178,8 +178,8 @@ fn once(api: &Api, group: &str, processors: &[ProcessorEntity]) -> nifi::Result<
 /// What is wrong with a flow, one finding each; one that passes if nothing is.
 pub(crate) fn status(server: &Server, name: &str, out: &mut Out) -> cli::Result {
     let (api, group) = server.group(name)?;
-    let mut findings = findings(&api, &group, name, None).doing(server.asking())?;
-    let processors = api.processor_statuses(&group).doing(server.asking())?;
+    let mut findings = findings(&api, &group, name, None).context(server.asking())?;
+    let processors = api.processor_statuses(&group).context(server.asking())?;
     let stopped: Vec<_> = processors.iter().filter(|processor| !processor.has_state("RUNNING")).collect();
     if !stopped.is_empty() {
         let mut it =
@@ -195,7 +195,7 @@ pub(crate) fn status(server: &Server, name: &str, out: &mut Out) -> cli::Result 
         it.current(format!("{} processors", processors.len()));
         findings.push(it);
     }
-    out.findings(findings)
+    out.emit_findings(findings)
 }
 
 fn finding(target: &str, check: &str, status: Status, severity: Severity, why: &str) -> Finding {

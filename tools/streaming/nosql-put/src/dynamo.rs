@@ -87,7 +87,7 @@ impl Dynamo {
             Options { credentials, region, endpoint, trust, request_timeout: attempt },
         )
         .map_err(|why| Error::invalid(&doing, why))?;
-        let backoff = Backoff::new(stop).tries(tries);
+        let backoff = Backoff::new(stop).with_max_retries(tries);
         let (table, hash) = (job.table.clone(), Part::default());
         let mut dynamo = Self { doing, service, table, hash, range: None, width: WIDTH, backoff };
         let table = dynamo.describe()?;
@@ -236,7 +236,7 @@ impl Dynamo {
     fn settle(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()> {
         let mut left = items;
         while !left.is_empty() {
-            self.backoff.stopped(&self.doing)?;
+            self.backoff.check_stop(&self.doing)?;
             let went = self.round(&left);
             let (mut again, mut later, mut failed) = (Vec::new(), None, None);
             let before = left.len();

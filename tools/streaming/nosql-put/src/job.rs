@@ -41,20 +41,20 @@ impl Job {
                 Some(("env" | "file", _)) => {
                     let place: SecretRef =
                         text.parse().map_err(|why: String| Error::invalid("reading the store's URL", why))?;
-                    cli::secret(&place)?.trim().to_owned()
+                    cli::read_secret(&place)?.trim().to_owned()
                 }
                 _ => text,
             });
         }
         if let Some(place) = &args.password {
-            job.password = Some(cli::secret(place)?);
+            job.password = Some(cli::read_secret(place)?);
         }
         Ok(job)
     }
 }
 
 fn of_document(document: &Input, step: &str) -> cli::Result<Job> {
-    let pipeline = document.document(pipeline::parse)?;
+    let pipeline = document.parse_document(pipeline::parse)?;
     let nosql = pipeline.sink(step, "store of keys", |sink| match sink {
         Sink::Nosql(nosql) => Some(nosql),
         _ => None,
@@ -68,7 +68,7 @@ fn of_document(document: &Input, step: &str) -> cli::Result<Job> {
     Ok(Job {
         kind,
         url: nosql.url,
-        password: nosql.password.as_ref().map(cli::secret).transpose()?,
+        password: nosql.password.as_ref().map(cli::read_secret).transpose()?,
         table: nosql.table,
         pk: nosql.pk,
         sk: nosql.sk,

@@ -141,14 +141,14 @@ struct Args {
     #[arg(long)]
     messages: bool,
     #[command(flatten)]
-    aside: cli::Aside,
+    aside: cli::RejectArgs,
     /// Time limit
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
     #[command(flatten)]
     aws: aws_options::Aws,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -172,7 +172,7 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
         .invalid("reading arguments")?;
     let limit = args.timeout.map(|limit| Instant::now() + Duration::from(limit));
     let stop =
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?;
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?;
     let stop = Arc::new(stop);
     let mut store = open(&job, args, &stop)?;
     let mut run = Run {

@@ -309,7 +309,7 @@ impl Mongo {
                 continue;
             }
             while !left.is_empty() {
-                self.backoff.stopped(&self.doing)?;
+                self.backoff.check_stop(&self.doing)?;
                 left = if look { self.replace(left, tally)? } else { self.insert(left, tally)? };
                 look = !look;
             }

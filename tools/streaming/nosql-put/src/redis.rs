@@ -207,7 +207,7 @@ impl Store for Redis {
     }
 
     fn put(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()> {
-        self.connection.backoff.stopped(&self.connection.doing)?;
+        self.connection.backoff.check_stop(&self.connection.doing)?;
         self.batch_count += 1;
         let is_probe = self.batch_count.is_multiple_of(PROBE_INTERVAL_BATCHES);
         self.send_batch(if is_probe { WriteMode::SetIfAbsent } else { self.preferred_mode }, items)?;

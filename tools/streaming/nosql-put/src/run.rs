@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cli::{Context, Error, Input, Rejects};
+use cli::{Context, Error, Input, RejectWriter};
 use message::change::UnexpectedChangeRecord;
 use ndjson::{Line, LineReader};
 use process::{Linger, StopSignal};
@@ -35,7 +35,7 @@ impl Counts {
     pub(crate) fn say(&self) {
         let Tally { put, deleted, same, older, .. } = &self.tally;
         let Self { read, rejected, .. } = self;
-        cli::note(format!(
+        cli::verbose(format!(
             "{read} in = {put} put + {deleted} deleted + {same} there already + {older} older + {rejected} rejected"
         ));
     }
@@ -60,7 +60,7 @@ pub(crate) struct Run<'a> {
     pub(crate) reading: Reading,
     pub(crate) messages: bool,
     pub(crate) store: &'a mut dyn Store,
-    pub(crate) rejects: Option<Rejects>,
+    pub(crate) rejects: Option<RejectWriter>,
     pub(crate) batch: Vec<Item>,
     pub(crate) batch_bytes: usize,
     pub(crate) linger: Linger,
@@ -80,16 +80,16 @@ impl Run<'_> {
             if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.settle()?;
             }
-            if !lines.fill().doing(&self.doing)? {
+            if !lines.fill().context(&self.doing)? {
                 break;
             }
         }
         if let Some(line) = lines.unterminated_line() {
             self.line(&line)?;
         }
-        cli::warn_of_missing(lines.name_checker());
+        cli::warn_missing_fields(lines.name_checker());
         self.settle()?;
-        self.rejects.as_mut().map_or(Ok(()), Rejects::sync)
+        self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)
     }
 
     fn line(&mut self, line: &Line) -> cli::Result<()> {
@@ -157,7 +157,7 @@ impl Run<'_> {
     fn reject(&mut self, line: &Line, bad: RowError) -> cli::Result<()> {
         self.counts.rejected += 1;
         if let Some(rejects) = &mut self.rejects {
-            return rejects.put(&bad.into_reject(line.number, line.bytes, line.length_bytes));
+            return rejects.write(&bad.into_reject(line.number, line.bytes, line.length_bytes));
         }
         let at = bad.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
         Err(Error::invalid(format!("{} line {}{at}", self.doing, line.number), bad.message)

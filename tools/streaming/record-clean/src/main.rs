@@ -116,7 +116,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::Parser;
-use cli::{Answer, Context, Error, Input, Metrics, Out};
+use cli::{Answer, Context, Error, Input, MetricsArgs, Out};
 use jiff::Timestamp;
 use jiff::tz::Offset;
 use pipeline::SecretRef;
@@ -157,7 +157,7 @@ struct Args {
     #[arg(long, visible_alias = "at", value_name = "TIME")]
     now: Option<Timestamp>,
     #[command(flatten)]
-    metrics: Metrics,
+    metrics: MetricsArgs,
 }
 
 /// How many rows may be rejected.
@@ -210,7 +210,7 @@ fn clean(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let now = Offset::UTC.to_datetime(args.now.unwrap_or_else(Timestamp::now));
     let named = pipeline::clean::expected_fields(&rules);
     let cleaner = Cleaner::new(rules, now, |hash| key(args, hash))?;
-    let rejects = args.reject.as_deref().map(cli::Rejects::create).transpose()?;
+    let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
     let mut run = Run::new(&args.rows, cleaner, named, rejects, out)?;
     let done = run.all(&args.rows);
     let counts = run.counts;
@@ -218,9 +218,9 @@ fn clean(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
         cli::warn("dedupe: more keys than `last` allows within the time: the oldest were dropped");
     }
     if counts.out == counts.rows {
-        cli::note(counts.to_string());
+        cli::verbose(counts.to_string());
     } else {
-        cli::tell(counts.to_string());
+        cli::info(counts.to_string());
     }
     metrics(&args.metrics, &counts)?;
     done?;
@@ -238,7 +238,7 @@ fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
     let mut rules = Vec::new();
     let mut schema = None;
     if let (Some(document), Some(step)) = (&args.pipeline, &args.step) {
-        let pipeline = document.document(pipeline::parse)?;
+        let pipeline = document.parse_document(pipeline::parse)?;
         let names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
         let source = pipeline.sources.into_iter().find(|source| source.name == *step);
         let source = source.ok_or_else(|| {
@@ -269,7 +269,7 @@ fn key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
     };
     let doing = format!("reading the key {secret}");
     let mut bytes = match &secret {
-        SecretRef::File(path) => files::read(path.as_ref(), 1 << 20).doing(&doing)?,
+        SecretRef::File(path) => files::read(path.as_ref(), 1 << 20).context(&doing)?,
         SecretRef::Env(name) => std::env::var(name).invalid(&doing)?.into_bytes(),
     };
     while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
@@ -282,7 +282,7 @@ fn key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
     Ok(hmac::Key::new(hmac::HMAC_SHA256, &bytes))
 }
 
-fn metrics(metrics: &Metrics, counts: &Counts) -> cli::Result<()> {
+fn metrics(metrics: &MetricsArgs, counts: &Counts) -> cli::Result<()> {
     #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
     let number = |count: u64| count as f64;
     metrics.write(&[

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Context, Error, Input, Out, Rejects};
+use cli::{Context, Error, Input, Out, RejectWriter};
 use ndjson::{FieldNameChecker, Line, LineReader};
 use process::StopSignal;
 use records::Reject;
@@ -51,7 +51,7 @@ struct Held {
 pub(crate) struct Run<'a> {
     doing: String,
     pub(crate) cleaner: Cleaner,
-    rejects: Option<Rejects>,
+    rejects: Option<RejectWriter>,
     /// Covers the rows that have left; held ones are not counted.
     pub(crate) counts: Counts,
     counts_with_held: Counts,
@@ -68,7 +68,7 @@ impl<'a> Run<'a> {
         input: &Input,
         cleaner: Cleaner,
         named: FieldNameChecker,
-        rejects: Option<Rejects>,
+        rejects: Option<RejectWriter>,
         out: &'a mut Out,
     ) -> cli::Result<Self> {
         Ok(Self {
@@ -101,7 +101,7 @@ impl<'a> Run<'a> {
             return Err(unmatched);
         }
         read?;
-        cli::warn_of_missing(&self.named);
+        cli::warn_missing_fields(&self.named);
         Ok(())
     }
 
@@ -129,7 +129,7 @@ impl<'a> Run<'a> {
                     let why = "interrupted by a signal; all rows read so far are printed";
                     return Err(Error::unavailable(&self.doing, why));
                 }
-                Err(error) => return Err(error).doing(&self.doing),
+                Err(error) => return Err(error).context(&self.doing),
             }
         }
         lines.unterminated_line().map_or(Ok(()), |line| self.one(&line))
@@ -144,7 +144,7 @@ impl<'a> Run<'a> {
         if let Some(rows) = self.first_rows.as_ref().filter(|rows| !rows.is_empty()) {
             // A failed comparison is repeated with the same result, so the rows are never released.
             let mut named = self.named.clone();
-            named.check_lines(rows, true).doing(&self.doing)?;
+            named.check_lines(rows, true).context(&self.doing)?;
             (self.named, self.first_rows) = (named, None);
         }
         if self.cleaner.unmatched().is_some() {
@@ -156,7 +156,7 @@ impl<'a> Run<'a> {
         let written = self.out.write(&self.held.rows);
         self.held.rows.clear();
         if let Some(rejects) = &mut self.rejects {
-            self.held.rejects.drain(..).try_for_each(|reject| rejects.put(&reject))?;
+            self.held.rejects.drain(..).try_for_each(|reject| rejects.write(&reject))?;
             rejects.flush()?;
         }
         written.and_then(|()| self.out.flush())

@@ -22,7 +22,8 @@ impl Schema {
     /// Reads it from a file.
     pub(crate) fn read(file: &Path) -> cli::Result<Self> {
         let doing = format!("reading the schema {}", file.display());
-        let schema: Value = Input::File(file.into()).json(1 << 20, |text| serde_json::from_slice(text))?;
+        let schema: Value =
+            Input::File(file.into()).parse_json(1 << 20, |text| serde_json::from_slice(text))?;
         // An expression that does not backtrack takes no row's time. Formats are checked: who
         // writes one means it.
         let options = jsonschema::options()

@@ -52,14 +52,14 @@ pub(crate) fn sparks(
     sample: &Path,
     timeout: Duration,
 ) -> cli::Result<Answers> {
-    let folder = tempfile::tempdir().doing("creating a folder")?;
+    let folder = tempfile::tempdir().context("creating a folder")?;
     let file = folder.path().join("job.py");
-    std::fs::write(&file, job).doing(format!("writing {}", file.display()))?;
+    std::fs::write(&file, job).context(format!("writing {}", file.display()))?;
     let doing = format!("running the job with {}", python.display());
     let mut command = Command::new(python);
     command.arg(&file).arg("--sample").arg(sample).env("PYSPARK_PYTHON", python);
     let limits = RunOptions { max_output_bytes: OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
-    let done = process::run(&mut command, &limits).doing(&doing)?;
+    let done = process::run(&mut command, &limits).context(&doing)?;
     let said = String::from_utf8_lossy(&done.stderr);
     match done.exit {
         ProcessExit::Code(0) if !done.is_truncated => {}
@@ -123,7 +123,7 @@ pub(crate) fn ours(step: &Step, unit: Option<Unit>, sample: &Path) -> cli::Resul
     let mut engine = Engine::new(plan(&step.windows)).invalid(&doing)?;
     let mut answers = Answers::default();
     let mut rows = Vec::new();
-    let content = files::read(sample, SAMPLE_BYTES).doing(&doing)?;
+    let content = files::read(sample, SAMPLE_BYTES).context(&doing)?;
     for (number, line) in (1..).zip(content.split(|byte| *byte == b'\n')) {
         if line.trim_ascii().is_empty() {
             continue;

@@ -210,10 +210,10 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let document = args.pipeline.document(pipeline::parse)?;
+    let document = args.pipeline.parse_document(pipeline::parse)?;
     for pipeline::Warning { path, message: why, hint, steps } in document.warnings() {
         if steps.contains(&args.step) {
-            cli::warn_hint(format!("{path}: {why}"), hint);
+            cli::warn_with_hint(format!("{path}: {why}"), hint);
         }
     }
     let step =
@@ -253,9 +253,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         };
         let path = folder.join(name);
         let doing = format!("writing {}", path.display());
-        std::fs::create_dir_all(folder).doing(&doing)?;
+        std::fs::create_dir_all(folder).context(&doing)?;
         let mode = u32::from_str_radix(mode, 8).unwrap_or(0o644);
-        files::replace(&path, content.as_bytes(), &Attributes::mode(mode)).doing(doing)?;
+        files::replace(&path, content.as_bytes(), &Attributes::mode(mode)).context(doing)?;
     }
     Ok(Answer::Yes)
 }

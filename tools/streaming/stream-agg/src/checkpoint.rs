@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use cli::{Batch, Behind, Context, Error};
+use cli::{BatchId, BatchState, Context, Error};
 use serde::{Deserialize, Serialize};
 
 use crate::run::Counts;
@@ -38,7 +38,7 @@ pub(crate) enum Checkpoint {
     /// Of an input that can be read again from any place.
     File { path: PathBuf, _lock: files::Lock },
     /// Of batches, each an input of its own.
-    Batches(Behind),
+    Batches(BatchState),
 }
 
 /// A place and the engine's state.
@@ -48,19 +48,19 @@ const LIMIT_BYTES: u64 = 8 << 30;
 
 impl Checkpoint {
     /// Takes hold of it; with what was kept there, if anything was.
-    pub(crate) fn open(path: &Path, batch: Option<&Batch>) -> cli::Result<(Self, Option<Saved>)> {
+    pub(crate) fn open(path: &Path, batch: Option<&BatchId>) -> cli::Result<(Self, Option<Saved>)> {
         let doing = format!("reading {}", path.display());
         let (this, sealed) = if let Some(batch) = batch {
-            let (behind, sealed) = Behind::open(path, batch)?;
+            let (behind, sealed) = BatchState::open(path, batch)?;
             (Self::Batches(behind), sealed)
         } else {
-            let lock = files::Lock::acquire(&beside(path, ".lock")).doing("locking the checkpoint")?;
-            let there = path.try_exists().doing(&doing)?;
+            let lock = files::Lock::acquire(&beside(path, ".lock")).context("locking the checkpoint")?;
+            let there = path.try_exists().context(&doing)?;
             let sealed = there.then(|| files::read(path, LIMIT_BYTES)).transpose();
-            (Self::File { path: path.to_owned(), _lock: lock }, sealed.doing("reading the checkpoint")?)
+            (Self::File { path: path.to_owned(), _lock: lock }, sealed.context("reading the checkpoint")?)
         };
         let Some(sealed) = sealed else { return Ok((this, None)) };
-        let bytes = event_windows::open(&sealed).doing(&doing)?;
+        let bytes = event_windows::open(&sealed).context(&doing)?;
         let corrupt = || Error::invalid(&doing, "not a checkpoint of stream-agg");
         let (length, rest) = bytes.split_first_chunk::<8>().ok_or_else(corrupt)?;
         let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| corrupt())?;
@@ -76,9 +76,9 @@ impl Checkpoint {
         let sealed = event_windows::seal(&bytes);
         match self {
             Self::File { path, .. } => {
-                files::replace(path, &sealed, &files::Attributes::mode(0o600)).doing(doing)
+                files::replace(path, &sealed, &files::Attributes::mode(0o600)).context(doing)
             }
-            Self::Batches(behind) => behind.keep(&sealed),
+            Self::Batches(behind) => behind.save(&sealed),
         }
     }
 }

@@ -220,10 +220,10 @@ pub(crate) fn again(
         Isolation::Committed,
         &[(place.clone(), from)].into_iter().collect(),
     )
-    .doing(doing())?;
+    .context(doing())?;
     let mut heard = Instant::now();
     loop {
-        match reader.poll(Duration::from_millis(100)).doing(doing())? {
+        match reader.poll(Duration::from_millis(100)).context(doing())? {
             Event::Message(message) => {
                 heard = Instant::now();
                 if message.offset() >= to || take(message.offset(), message.value().unwrap_or_default())? {
@@ -233,7 +233,7 @@ pub(crate) fn again(
             // After a crash a partition may seem shorter for a while than it was when `to` was committed.
             Event::PartitionEof(_, end) if end >= to => return Ok(()),
             _ if heard.elapsed() > connection.request_timeout() => {
-                return Err(reader.explain(kafka::Error::Timeout)).doing(doing());
+                return Err(reader.explain(kafka::Error::Timeout)).context(doing());
             }
             _ => {}
         }

@@ -76,27 +76,27 @@ const PATIENCE: Duration = Duration::from_mins(1);
 pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &mut Counts) -> cli::Result {
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(topics.deadline))
-        .doing("catching signals")?;
+        .context("catching signals")?;
     let stop = Arc::new(stop);
     let ended = Arc::clone(&stop);
     let connection = &connection.clone().with_stop_check(move || ended.is_requested());
-    let cluster = connection.cluster().doing("asking the brokers")?;
+    let cluster = connection.cluster().context("asking the brokers")?;
     let all = places::read(&cluster, job, topics)?;
     let parts = format!("{}.parts", topics.group);
     let parts_count = places::own_topic(connection, &cluster, &parts, &all)?;
     let mut names: Vec<_> = topics.from.iter().chain(&job.reading.joined).map(|name| &**name).collect();
     let rejects = names.iter().filter_map(|name| topics.reject.of(name));
     for name in [topics.to.clone()].into_iter().chain(topics.late.clone()).chain(rejects) {
-        cluster.wait_for_topic(&name).doing(format!("looking for topic {name}"))?;
+        cluster.wait_for_topic(&name).context(format!("looking for topic {name}"))?;
     }
-    let pinned = cluster.end_offsets(&all).doing("asking the brokers")?;
+    let pinned = cluster.end_offsets(&all).context("asking the brokers")?;
     let sender = Sender::open(connection, job, topics)?;
     names.push(&parts);
     // Who comes back under a name gets its partitions back at once.
     let instance = topics.is_named.then_some(&*topics.transactional_id);
     let join = || {
         Consumer::subscribed(connection, &topics.group, instance, Isolation::Committed, &names)
-            .doing("joining the group")
+            .context("joining the group")
     };
     let mut reader = join()?;
     let mut flow = Flow {
@@ -127,7 +127,7 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
     };
     let went = flow.go(&mut reader, join, &stop);
     *counts = flow.committed;
-    cli::warn_of_missing(&flow.named);
+    cli::warn_missing_fields(&flow.named);
     if topics.until_end && matches!(went, Ok(Answer::Yes)) {
         flow.settle()?;
     }
@@ -160,14 +160,14 @@ impl Flow<'_> {
                     *reader = join()?;
                 }
                 Err(Failure::Kafka(kafka::Error::Fenced)) => {
-                    cli::warn_hint(
+                    cli::warn_with_hint(
                         format!("fenced: another process writes as {}", self.topics.transactional_id),
                         "each process needs its own --txn-id; a retry would stop the other process",
                     );
                     return Ok(Answer::No);
                 }
                 Err(Failure::Kafka(kafka::Error::CoordinatorLost)) => self.begin_again(reader)?,
-                Err(Failure::Kafka(error)) => return Err(error).doing("writing"),
+                Err(Failure::Kafka(error)) => return Err(error).context("writing"),
                 Err(Failure::Other(error)) => return Err(error),
             }
         }
@@ -179,7 +179,7 @@ impl Flow<'_> {
         for _ in 0..STRIDE {
             let event = match reader.poll(std::mem::take(&mut wait)) {
                 Err(kafka::Error::Fenced) => return Err(Failure::Kafka(kafka::Error::Fenced)),
-                event => event.doing("reading")?,
+                event => event.context("reading")?,
             };
             let Event::Message(message) = event else {
                 self.told(reader, event)?;
@@ -227,7 +227,7 @@ impl Flow<'_> {
                     self.commit(reader)?;
                 }
                 self.give_up()?;
-                reader.unassign().doing("releasing partitions")?;
+                reader.unassign().context("releasing partitions")?;
             }
             Event::Message(_) | Event::Idle => {}
         }
@@ -353,13 +353,13 @@ impl Flow<'_> {
                 self.sender.producer = sender::writer(self.connection, self.topics)?;
                 Ok(false)
             }
-            asked => asked.doing("writing"),
+            asked => asked.context("writing"),
         }
     }
 
     /// The transaction has no end: a new writer breaks it off, and what was in it is read again.
     fn begin_again(&mut self, reader: &Consumer) -> cli::Result<()> {
-        cli::note("committing: no group coordinator within the time limit: starting again");
+        cli::verbose("committing: no group coordinator within the time limit: starting again");
         let sources = self.lanes.iter().flat_map(|lane| &lane.sources).map(|source| source.place.clone());
         let parts = self.ends.keys().map(|partition| TopicPartition::new(&self.parts, *partition));
         let ours: Vec<_> = sources.chain(parts).collect();
@@ -370,7 +370,7 @@ impl Flow<'_> {
 
     /// Writes what was gathered, and how far we are, as one.
     fn commit(&mut self, reader: &Consumer) -> Went<()> {
-        self.named.check_sample().doing("reading")?;
+        self.named.check_sample().context("reading")?;
         self.since = Instant::now();
         self.messages = 0;
         let mut next = BTreeMap::new();
@@ -438,7 +438,7 @@ impl Flow<'_> {
             // Nobody reads these again. Where we may not delete they stay.
             let deleted = self.connection.admin().and_then(|admin| admin.delete_records(&gone));
             if let Err(error) = deleted {
-                cli::note(format!("finished parts remain in {}: {error}", self.parts));
+                cli::verbose(format!("finished parts remain in {}: {error}", self.parts));
             }
         }
         Ok(())

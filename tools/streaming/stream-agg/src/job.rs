@@ -124,11 +124,11 @@ impl Asked {
     }
 
     fn step(file: &cli::Input, step: &str, args: &Args) -> cli::Result<Self> {
-        let pipeline = file.document(pipeline::parse)?;
+        let pipeline = file.parse_document(pipeline::parse)?;
         let doing = format!("reading {file}");
         for pipeline::Warning { path, message: why, hint, steps } in pipeline.warnings() {
             if steps.iter().any(|counts| *counts == step) {
-                cli::warn_hint(format!("{path}: {why}"), hint);
+                cli::warn_with_hint(format!("{path}: {why}"), hint);
             }
         }
         let Some(found) = pipeline.windows.into_iter().find(|found| found.name == step) else {
@@ -176,7 +176,7 @@ impl Asked {
         };
         plan.check().invalid(doing)?;
         if matches!(plan.windows, Windows::Tumbling { size_us } if size_us % (7 * MICROS_PER_DAY) == 0) {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 "windows of seven days begin on Thursdays, like 1970",
                 "--window week begins them on Mondays, week:Europe/Berlin,sunday on Sundays there",
             );

@@ -273,7 +273,7 @@ struct Args {
     #[arg(long, value_name = "WHAT")]
     at_eof: Option<AtEof>,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
     /// Input file; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-", conflicts_with_all = ["from", "kafka"])]
     input: cli::Input,

@@ -13,7 +13,7 @@ pub(crate) fn read(cluster: &Cluster, job: &Job, topics: &Topics) -> cli::Result
     let meet = job.reading.joined.is_some();
     let mut known = Vec::new();
     for name in topics.from.iter().chain(&job.reading.joined) {
-        known.push(cluster.wait_for_topic(name).doing(format!("looking for topic {name}"))?);
+        known.push(cluster.wait_for_topic(name).context(format!("looking for topic {name}"))?);
     }
     let most = known.iter().map(|topic| topic.partitions.len()).max().unwrap_or_default();
     if meet && let Some(odd) = known.iter().find(|topic| topic.partitions.len() != most) {
@@ -45,7 +45,7 @@ pub(crate) fn own_topic(
     let missing = match cluster.topic(name) {
         Ok(_) => false,
         Err(kafka::Error::NoSuchTopic(_)) => true,
-        Err(error) => return Err(error).doing(format!("looking for topic {name}")),
+        Err(error) => return Err(error).context(format!("looking for topic {name}")),
     };
     if missing {
         make_own_topic(connection, cluster, name, all)?;
@@ -58,7 +58,7 @@ pub(crate) fn own_topic(
             None if Instant::now() < until => std::thread::sleep(Duration::from_millis(50)),
             None => {
                 let error = found.err().unwrap_or(kafka::Error::NoLeader("it has no leader".to_owned()));
-                return Err(error).doing(format!("looking for topic {name}"));
+                return Err(error).context(format!("looking for topic {name}"));
             }
         }
     }
@@ -70,7 +70,8 @@ fn make_own_topic(
     name: &str,
     all: &[TopicPartition],
 ) -> cli::Result<()> {
-    let model = cluster.wait_for_topic(&all[0].topic).doing(format!("looking for topic {}", all[0].topic))?;
+    let model =
+        cluster.wait_for_topic(&all[0].topic).context(format!("looking for topic {}", all[0].topic))?;
     let replicas = model.partitions.first().map_or(1, |partition| partition.replicas.len());
     let config = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
     let topic = NewTopic {
@@ -79,8 +80,8 @@ fn make_own_topic(
         replicas: u16::try_from(replicas).unwrap_or(1),
         config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().collect(),
     };
-    match connection.admin().doing("asking the brokers")?.create(&topic) {
+    match connection.admin().context("asking the brokers")?.create(&topic) {
         Ok(()) | Err(kafka::Error::TopicExists(_)) => Ok(()),
-        Err(error) => Err(error).doing(format!("creating topic {name}")),
+        Err(error) => Err(error).context(format!("creating topic {name}")),
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cli::{Batch as Given, Context, Error, Input, Kept, Out};
+use cli::{BatchId as Given, Context, Error, Input, Out, ResumableFile};
 use event_windows::{Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
 use process::{InterruptibleReader, StopSignal};
@@ -59,9 +59,9 @@ impl Counts {
         let said =
             format!("{read} in = {aggregated} aggregated + {late} late{duplicates} + {rejected} rejected");
         match (late + rejected, late) {
-            (0, _) => cli::note(said),
+            (0, _) => cli::verbose(said),
             (_, 1..) if !late_kept => {
-                cli::warn_hint(said, "late rows were dropped; keep them with --late FILE");
+                cli::warn_with_hint(said, "late rows were dropped; keep them with --late FILE");
             }
             _ => cli::warn(said),
         }
@@ -69,7 +69,7 @@ impl Counts {
         match late_rows {
             0 => {}
             _ if late_kept => cli::warn(said),
-            _ => cli::warn_hint(said, "they were dropped; keep them with --late topic:NAME"),
+            _ => cli::warn_with_hint(said, "they were dropped; keep them with --late topic:NAME"),
         }
     }
 }
@@ -78,7 +78,7 @@ impl Counts {
 pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) -> cli::Result<()> {
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(args.brokers.deadline()))
-        .doing("catching signals")?;
+        .context("catching signals")?;
     let batch = if args.input == Input::Stdin { Given::current()? } else { None };
     check(args, batch.is_some())?;
     let (checkpoint, saved) = match &args.checkpoint {
@@ -90,8 +90,8 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     };
     let stop = Arc::new(stop);
     let doing = format!("reading {}", args.input);
-    let input = args.input.open().doing(&doing)?;
-    if checkpoint.is_some() && batch.is_none() && !input.metadata().doing(&doing)?.is_file() {
+    let input = args.input.open().context(&doing)?;
+    if checkpoint.is_some() && batch.is_none() && !input.metadata().context(&doing)?.is_file() {
         return Err(Error::invalid(doing, "a pipe cannot be read again")
             .hint("--checkpoint needs a file: stream-agg … < FILE"));
     }
@@ -116,7 +116,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     } else if checkpoint.is_some() && resume(&input, &place, &doing)? {
         return Ok(());
     }
-    let kept = |path: Option<&PathBuf>, bytes| path.map(|path| Kept::open(path, bytes)).transpose();
+    let kept = |path: Option<&PathBuf>, bytes| path.map(|path| ResumableFile::open(path, bytes)).transpose();
     let mut run = Run {
         job,
         stage,
@@ -125,7 +125,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         file: kept(args.out.as_ref(), place.out_bytes)?,
         late: kept(Aside::file(args.late.as_ref()), place.late_bytes)?,
         reject: kept(Aside::file(args.reject.as_ref()), place.reject_bytes)?,
-        input: input.try_clone().doing(&doing)?,
+        input: input.try_clone().context(&doing)?,
         stop: Arc::clone(&stop),
         doing,
         counts: place.counts,
@@ -213,9 +213,9 @@ struct Run<'a> {
     stage: Stage<'a>,
     spill: Option<Spill>,
     out: &'a mut Out,
-    file: Option<Kept>,
-    late: Option<Kept>,
-    reject: Option<Kept>,
+    file: Option<ResumableFile>,
+    late: Option<ResumableFile>,
+    reject: Option<ResumableFile>,
     /// What is read, for a look at what was.
     input: File,
     stop: Arc<StopSignal>,
@@ -278,7 +278,7 @@ impl Run<'_> {
                 Ok(more) => more,
                 // Told above.
                 Err(_) if self.stop.is_requested() => continue,
-                Err(error) => return Err(error).doing(&self.doing),
+                Err(error) => return Err(error).context(&self.doing),
             };
             let Task { block, batch } = rooms.pop().unwrap_or_default();
             if let Some(block) = lines.next_block(block) {
@@ -297,7 +297,7 @@ impl Run<'_> {
                 self.at = (lines.offset(), lines.line_count());
             }
         }
-        cli::warn_of_missing(lines.name_checker());
+        cli::warn_missing_fields(lines.name_checker());
         self.stage.tell_of_ahead();
         let flushes = args.at_eof != Some(AtEof::Keep) && (!self.in_batch || args.at_eof.is_some());
         if (flushes || self.in_batch)
@@ -438,7 +438,7 @@ impl Run<'_> {
     /// Outputs first, then the checkpoint that knows of them.
     fn keep(&mut self, checkpoint: &Checkpoint, done: bool) -> cli::Result<()> {
         self.write()?;
-        let sync = |file: &mut Option<Kept>| file.as_mut().map_or(Ok(0), Kept::sync);
+        let sync = |file: &mut Option<ResumableFile>| file.as_mut().map_or(Ok(0), ResumableFile::sync);
         let (out_bytes, late_bytes, reject_bytes) =
             (sync(&mut self.file)?, sync(&mut self.late)?, sync(&mut self.reject)?);
         let (offset_bytes, lines) = self.at;
@@ -447,7 +447,7 @@ impl Run<'_> {
         let before_sha256 = if self.in_batch {
             String::new()
         } else {
-            checkpoint::before(&self.input, offset_bytes).doing(&self.doing)?
+            checkpoint::before(&self.input, offset_bytes).context(&self.doing)?
         };
         let place = Place {
             fingerprint: self.job.fingerprint.clone(),
@@ -509,10 +509,10 @@ fn put(rows: &mut String, name: &str, value: &str) {
 /// Goes to where the checkpoint was; true if nothing is left to do.
 fn resume(mut input: &File, place: &Place, doing: &str) -> cli::Result<bool> {
     let begin_anew = "remove the checkpoint to start over";
-    let length = input.metadata().doing(doing)?.len();
+    let length = input.metadata().context(doing)?.len();
     let offset = place.offset_bytes;
     if length < offset
-        || (offset > 0 && checkpoint::before(input, offset).doing(doing)? != place.before_sha256)
+        || (offset > 0 && checkpoint::before(input, offset).context(doing)? != place.before_sha256)
     {
         return Err(Error::invalid(doing, "not the input that the checkpoint belongs to").hint(begin_anew));
     }
@@ -522,6 +522,6 @@ fn resume(mut input: &File, place: &Place, doing: &str) -> cli::Result<bool> {
             Error::invalid(doing, why).hint(format!("{begin_anew}; --at-eof keep leaves windows open"))
         );
     }
-    input.seek(SeekFrom::Start(offset)).doing(doing)?;
+    input.seek(SeekFrom::Start(offset)).context(doing)?;
     Ok(place.done)
 }

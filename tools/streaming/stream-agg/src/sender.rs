@@ -42,8 +42,8 @@ impl From<Error> for Failure {
 pub(crate) fn writer(connection: &Connection, topics: &Topics) -> cli::Result<Producer> {
     let id = &topics.transactional_id;
     let producer = Producer::open(connection, Partitioner::Murmur2, Some(id), MESSAGE_BYTES)
-        .doing("opening a writer")?;
-    producer.init_transactions().doing(format!("starting the transaction id {id}"))?;
+        .context("opening a writer")?;
+    producer.init_transactions().context(format!("starting the transaction id {id}"))?;
     Ok(producer)
 }
 

@@ -55,7 +55,7 @@ impl Spill {
     /// Nothing yet; the file is below `dir`, and gone with the process.
     pub(crate) fn new(dir: &Path, most_bytes: usize, plan: &Plan) -> cli::Result<Self> {
         let open_us = Self::open_us(plan)?;
-        let file = tempfile::tempfile_in(dir).doing(format!("making a file in {}", dir.display()))?;
+        let file = tempfile::tempfile_in(dir).context(format!("making a file in {}", dir.display()))?;
         let (windows, rows, gone) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         Ok(Self { file, end: 0, most_bytes, open_us, windows, rows, gone, is_kept: false })
     }
@@ -66,14 +66,14 @@ impl Spill {
         let doing = format!("reading {}", path.display());
         let mut options = OpenOptions::new();
         options.create(true).read(true).write(true).truncate(false).mode(0o600);
-        let file = options.open(path).doing(&doing)?;
+        let file = options.open(path).context(&doing)?;
         let Spilled { end, windows, end_sha256 } = spilled;
-        let there = file.metadata().doing(&doing)?.len();
-        if there < end || (end > 0 && checkpoint::before(&file, end).doing(&doing)? != end_sha256) {
+        let there = file.metadata().context(&doing)?.len();
+        if there < end || (end > 0 && checkpoint::before(&file, end).context(&doing)? != end_sha256) {
             return Err(Error::invalid(doing, "not the file that the checkpoint belongs to")
                 .hint("remove the checkpoint to start over"));
         }
-        file.set_len(end).doing(&doing)?;
+        file.set_len(end).context(&doing)?;
         let (rows, gone) = (BTreeMap::new(), Vec::new());
         Ok(Self { file, end, most_bytes, open_us, windows, rows, gone, is_kept: true })
     }
@@ -116,7 +116,7 @@ impl Spill {
         if engine.bytes() <= most_bytes {
             return Ok(());
         }
-        self.file.seek(SeekFrom::Start(self.end)).doing(DOING)?;
+        self.file.seek(SeekFrom::Start(self.end)).context(DOING)?;
         let mut to = BufWriter::with_capacity(1 << 20, &self.file);
         let (windows, end) = (&mut self.windows, &mut self.end);
         let mut went = Ok(());
@@ -138,7 +138,7 @@ impl Spill {
                 *to = *end;
             }
         });
-        went.and_then(|()| to.flush()).doing(DOING)
+        went.and_then(|()| to.flush()).context(DOING)
     }
 
     /// Brings out the windows the watermark has passed; all of them at the input's end.
@@ -172,8 +172,8 @@ impl Spill {
         if self.windows.is_empty() {
             return Ok(Spilled::default());
         }
-        self.file.sync_data().doing(DOING)?;
-        let end_sha256 = checkpoint::before(&self.file, self.end).doing(DOING)?;
+        self.file.sync_data().context(DOING)?;
+        let end_sha256 = checkpoint::before(&self.file, self.end).context(DOING)?;
         Ok(Spilled { end: self.end, windows: self.windows.clone(), end_sha256 })
     }
 
@@ -192,7 +192,7 @@ impl Spill {
     /// Gives back to the disk what was read: no checkpoint needs it now.
     pub(crate) fn give_back(&mut self) -> cli::Result<()> {
         if self.windows.is_empty() && self.end > 0 {
-            self.file.set_len(0).doing(DOING)?;
+            self.file.set_len(0).context(DOING)?;
             (self.end, self.gone) = (0, Vec::new());
         }
         let hole = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
@@ -240,7 +240,7 @@ impl<'a> Run<'a> {
     }
 
     fn advance(&mut self) -> cli::Result<()> {
-        self.next = self.from.next().transpose().doing(DOING)?;
+        self.next = self.from.next().transpose().context(DOING)?;
         Ok(())
     }
 

@@ -180,7 +180,7 @@ impl<'a> Stage<'a> {
         let Some((count, first_us)) = self.ahead.take() else { return };
         let mut first = String::new();
         crate::time::write_rfc3339(first_us, &mut first);
-        cli::warn_hint(
+        cli::warn_with_hint(
             format!("rows more than a day ahead of the clock: {count}, the first of {first}"),
             "they are counted in their windows and close no others; check the clock of the sender",
         );

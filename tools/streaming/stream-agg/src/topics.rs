@@ -98,7 +98,7 @@ impl Topics {
     pub(crate) fn of(args: &Args) -> cli::Result<Option<(Self, Connection)>> {
         let wrong = |why: &str| Error::invalid("reading arguments", why);
         let document = match (&args.pipeline, args.kafka) {
-            (Some(file), true) => Some(file.document(pipeline::parse)?),
+            (Some(file), true) => Some(file.parse_document(pipeline::parse)?),
             _ => None,
         };
         let step = document.iter().flat_map(|document| &document.windows);
@@ -141,7 +141,7 @@ impl Topics {
         let connection =
             args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
         let connection =
-            connection.set_default("transaction.timeout.ms", "15000").doing("reading arguments")?;
+            connection.set_default("transaction.timeout.ms", "15000").context("reading arguments")?;
         let topics = Self {
             late,
             reject: match named(&args.reject)? {

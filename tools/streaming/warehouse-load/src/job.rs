@@ -94,7 +94,7 @@ impl Job {
             if !matches!(url, Url::Postgres(_)) {
                 return Err(Error::invalid(doing, "a warehouse is postgres://… or redshift://…"));
             }
-            let password = password.map(|place| cli::secret(&place)).transpose()?;
+            let password = password.map(|place| cli::read_secret(&place)).transpose()?;
             Warehouse::Postgres { url, password }
         };
         Ok(Self { warehouse, table, key, from })
@@ -102,7 +102,7 @@ impl Job {
 }
 
 fn of_document(document: &Input, step: &str, given: Option<From>) -> cli::Result<Said> {
-    let pipeline = document.document(pipeline::parse)?;
+    let pipeline = document.parse_document(pipeline::parse)?;
     let warehouse = pipeline.sink(step, "warehouse", |sink| match sink {
         Sink::Warehouse(warehouse) => Some(warehouse),
         _ => None,
@@ -138,5 +138,5 @@ fn url_of(text: &str) -> cli::Result<(String, bool)> {
     }
     let place: SecretRef =
         text.parse().map_err(|why: String| Error::invalid("reading the database's URL", why))?;
-    Ok((cli::secret(&place)?.trim().to_owned(), false))
+    Ok((cli::read_secret(&place)?.trim().to_owned(), false))
 }

@@ -166,14 +166,14 @@ struct Asked {
     #[arg(long, value_name = "NAME", default_value = "bareplane_loads")]
     ledger: String,
     #[command(flatten)]
-    aside: cli::Aside,
+    aside: cli::RejectArgs,
     /// Time limit
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
     #[command(flatten)]
     aws: aws_options::Aws,
     #[command(flatten)]
-    metrics: cli::Metrics,
+    metrics: cli::MetricsArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -202,7 +202,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = Job::of(asked)?;
     let limit = asked.timeout.map(|limit| Instant::now() + Duration::from(limit));
     let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?,
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?,
     );
     let mut load = Load::default();
     let went = match &job.warehouse {
@@ -219,7 +219,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn say(load: &Load) {
     let Load { rows, inserted, updated, unchanged, superseded, rejected, already, .. } = load;
     let before = if *already { " (before)" } else { "" };
-    cli::note(format!(
+    cli::verbose(format!(
         "{rows} in = {inserted} inserted + {updated} updated + {unchanged} unchanged + {superseded} superseded + {rejected} rejected{before}"
     ));
 }

@@ -14,7 +14,7 @@ pub(crate) fn open(url: &str, aws: &Aws, stop: &Arc<StopSignal>) -> cli::Result<
     let doing = format!("opening the lake {url}");
     let access = url.starts_with("s3://").then(|| aws.access("S3")).transpose()?;
     let store = Store::of(url, access.map(|access| options(access, stop)));
-    Lake::open(store.doing(&doing)?).doing(doing)
+    Lake::open(store.context(&doing)?).context(doing)
 }
 
 fn options(access: Access, stop: &Arc<StopSignal>) -> S3Options {

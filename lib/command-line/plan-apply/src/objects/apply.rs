@@ -149,5 +149,5 @@ fn finish(transaction: &mut Transaction, objects: &mut impl Objects) -> Result<(
 }
 
 pub(super) fn remove(path: &Path) -> Result<()> {
-    if path.exists() { files::remove(path).doing(format!("removing {}", path.display())) } else { Ok(()) }
+    if path.exists() { files::remove(path).context(format!("removing {}", path.display())) } else { Ok(()) }
 }

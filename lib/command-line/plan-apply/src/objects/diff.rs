@@ -64,7 +64,7 @@ pub fn check(tool: &'static str, objects: &mut impl Objects, wanted: &[Wanted], 
             None => finding,
         }
     });
-    out.findings(findings.chain(objects.unresolved(wanted)?))
+    out.emit_findings(findings.chain(objects.unresolved(wanted)?))
 }
 
 /// Prints the changes that apply would make, and findings for those it cannot make; the answer is no if
@@ -75,7 +75,8 @@ pub fn check(tool: &'static str, objects: &mut impl Objects, wanted: &[Wanted], 
 pub fn plan(tool: &'static str, objects: &mut impl Objects, wanted: &[Wanted], out: &mut Out) -> Result {
     let diff = Diff::compute(objects, wanted)?;
     diff.operations.iter().try_for_each(|operation| out.emit(&operation.record()))?;
-    let answer = out.findings(refusal_findings(tool, &diff.refused).chain(objects.unresolved(wanted)?))?;
+    let answer =
+        out.emit_findings(refusal_findings(tool, &diff.refused).chain(objects.unresolved(wanted)?))?;
     Ok(if diff.operations.is_empty() { answer } else { Answer::No })
 }
 

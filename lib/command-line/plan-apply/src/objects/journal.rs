@@ -108,7 +108,7 @@ impl Transaction {
             return Ok(None);
         }
         let doing = format!("reading {}", path.display());
-        let text = files::read(path, MAX_JOURNAL_BYTES).doing(&doing)?;
+        let text = files::read(path, MAX_JOURNAL_BYTES).context(&doing)?;
         let transaction: Self = serde_json::from_slice(&text).invalid(&doing)?;
         if transaction.version > VERSION {
             return Err(Error::invalid(doing, "written by a newer release").hint("use the newer release"));
@@ -119,11 +119,11 @@ impl Transaction {
     pub(super) fn store(&self, path: &Path) -> Result<()> {
         let doing = format!("writing {}", path.display());
         if let Some(directory) = path.parent() {
-            std::fs::create_dir_all(directory).doing(&doing)?;
+            std::fs::create_dir_all(directory).context(&doing)?;
         }
         let text = serde_json::to_vec(self).invalid(&doing)?;
         // Objects may hold secrets.
-        files::replace(path, &text, &files::Attributes::mode(0o600)).doing(doing)
+        files::replace(path, &text, &files::Attributes::mode(0o600)).context(doing)
     }
 }
 

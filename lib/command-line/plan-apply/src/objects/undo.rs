@@ -1,6 +1,6 @@
 //! Reverts the last apply, on the target that it changed.
 
-use cli::{Answer, Context, Error, Out, Result, Steps};
+use cli::{Answer, Context, Error, Out, Result, StepReporter};
 use serde_json::Value;
 
 use super::apply::{await_effect, execute, ineffective_findings, remove};
@@ -24,7 +24,7 @@ pub fn undo(tool: &'static str, objects: &mut impl Objects, journal: &Journal, o
         return refuse(&why, "give undo the same connection options as apply", "other-target", out);
     }
     let applied_at = path.metadata().and_then(|file| file.modified());
-    let applied_at = applied_at.doing(format!("reading {}", path.display()))?;
+    let applied_at = applied_at.context(format!("reading {}", path.display()))?;
 
     let mut reverts = Vec::new();
     for operation in transaction.operations.iter().rev() {
@@ -52,12 +52,12 @@ pub fn undo(tool: &'static str, objects: &mut impl Objects, journal: &Journal, o
     if rejected.is_empty() && ineffective.is_empty() {
         remove(&path)?;
     }
-    out.findings(refusal_findings(tool, &rejected).chain(ineffective_findings(tool, &ineffective)))
+    out.emit_findings(refusal_findings(tool, &rejected).chain(ineffective_findings(tool, &ineffective)))
 }
 
 fn refuse(why: &str, hint: &str, error: &str, out: &mut Out) -> Result {
-    cli::warn_hint(format!("undoing: {why}"), hint);
-    Steps::new(out).failed("undo", error)?;
+    cli::warn_with_hint(format!("undoing: {why}"), hint);
+    StepReporter::new(out).failed("undo", error)?;
     Ok(Answer::No)
 }
 

@@ -14,7 +14,7 @@ impl Store {
         let response = self.site.call(&format!("GET /{operation}"), &json!({kind.arn_field: arn}));
         match response.and_then(|response| aws::parse_field(&operation, response, kind.response_field)) {
             Err(refusal) if is_not_found(&refusal) => Ok(None),
-            resource => resource.map(Some).doing(format!("reading {arn}")),
+            resource => resource.map(Some).context(format!("reading {arn}")),
         }
     }
 
@@ -39,7 +39,7 @@ impl Store {
                 format!("{}SummaryList", kind.response_field)
             };
             let request = json!({"filters": [{"name": "name", "values": [name]}]});
-            let summaries = self.list(kind, &request, &field).doing(format!("looking for {key}"))?;
+            let summaries = self.list(kind, &request, &field).context(format!("looking for {key}"))?;
             let Some(summary) = summaries.into_iter().find(|summary| summary.name == name) else {
                 return Ok(None);
             };
@@ -57,7 +57,7 @@ impl Store {
                 if kind.prefix == "component" { "componentVersionList" } else { "imageRecipeSummaryList" };
             let request = json!({"owner": "Self", "filters": [{"name": "name", "values": [name]}]});
             let summaries =
-                self.list(kind, &request, field).doing(format!("looking for versions of {key}"))?;
+                self.list(kind, &request, field).context(format!("looking for versions of {key}"))?;
             let mut versions: Vec<_> =
                 summaries.iter().filter_map(|summary| Version::from_summary(summary, name)).collect();
             versions.sort_by_key(|version| std::cmp::Reverse(version.number));

@@ -86,7 +86,7 @@ impl Relay<'_, '_> {
         }
         let target_ids = self.cluster.wait_for_topic(to).map_err(told(&self.doing))?.topic_partitions();
         if self.cluster.end_offsets(&target_ids).map_err(told(&self.doing))?.values().any(|end| *end > 0) {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!(
                     "{}: group {group} has no offsets, so it starts over, but {to} already has messages",
                     self.doing

@@ -125,7 +125,7 @@ impl Relay<'_, '_> {
         let ids: Vec<_> = self.assigned().map(|partition| partition.id.clone()).collect();
         self.discard_pending();
         if let Some(target) = &mut self.target {
-            cli::note(format!(
+            cli::verbose(format!(
                 "{}: no group coordinator within the time limit: starting again",
                 target.doing()
             ));

@@ -98,7 +98,7 @@ impl Connection {
     }
 
     fn io_error(&self, error: &io::Error) -> Error {
-        if let Err(stopped) = self.backoff.stopped(&self.doing) {
+        if let Err(stopped) = self.backoff.check_stop(&self.doing) {
             return stopped;
         }
         let reason = match error.kind() {

@@ -20,14 +20,14 @@ impl Flow<'_> {
     /// The group gives us partitions: takes them up where they were.
     pub(super) fn assigned(&mut self, reader: &Consumer, places: &[TopicPartition]) -> cli::Result<()> {
         let doing = "resuming partitions";
-        let committed = reader.committed(places).doing(doing)?;
-        let begins = self.cluster.start_offsets(places).doing(doing)?;
+        let committed = reader.committed(places).context(doing)?;
+        let begins = self.cluster.start_offsets(places).context(doing)?;
         if places.iter().any(|place| place.topic != self.parts && !committed.contains_key(place)) {
             self.never_began(reader)?;
         }
         // Only a run that comes to its end has no time to find out who is silent.
         let ends = if self.topics.until_end && self.topics.idle.is_some() {
-            self.connection.cluster_uncommitted().and_then(|asks| asks.end_offsets(places)).doing(doing)?
+            self.connection.cluster_uncommitted().and_then(|asks| asks.end_offsets(places)).context(doing)?
         } else {
             BTreeMap::new()
         };
@@ -67,10 +67,10 @@ impl Flow<'_> {
         // Alone we have everything; if not, the group has not heard of a topic yet.
         let some = places.len() < self.all.len() + usize::try_from(self.parts_count).unwrap_or_default();
         self.lacks = some && self.topics.until_end && {
-            let group = self.cluster.group(&self.topics.group).doing(doing)?;
+            let group = self.cluster.group(&self.topics.group).context(doing)?;
             group.members <= 1
         };
-        reader.assign(&from).doing(doing)?;
+        reader.assign(&from).context(doing)?;
         self.since = Instant::now();
         Ok(())
     }
@@ -79,14 +79,14 @@ impl Flow<'_> {
     /// them. What it left in its own topic says so: to begin again would write all windows twice.
     fn never_began(&self, reader: &Consumer) -> cli::Result<()> {
         let doing = format!("resuming group {}", self.topics.group);
-        if !reader.committed(&self.all).doing(&doing)?.is_empty() {
+        if !reader.committed(&self.all).context(&doing)?.is_empty() {
             return Ok(());
         }
         let parts: Vec<_> =
             (0..self.parts_count).map(|number| TopicPartition::new(&self.parts, number)).collect();
         let (begins, ends) = (
-            self.cluster.start_offsets(&parts).doing(&doing)?,
-            self.cluster.end_offsets(&parts).doing(&doing)?,
+            self.cluster.start_offsets(&parts).context(&doing)?,
+            self.cluster.end_offsets(&parts).context(&doing)?,
         );
         let mut has_worked = begins.values().any(|begin| *begin > 0);
         for place in &parts {

@@ -48,7 +48,7 @@ impl Flow<'_> {
     /// Names them, once.
     pub(super) fn tell_of(&mut self, held_up: &[String]) {
         if !held_up.is_empty() && self.began.take().is_some() {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("windows are waiting for silent partitions: {}", held_up.join(", ")),
                 "set time.idle in the document, or --idle 1m, to continue without silent partitions",
             );
@@ -88,15 +88,15 @@ impl Flow<'_> {
             return Ok(false);
         }
         self.asked = Instant::now();
-        let mut come = self.cluster.start_offsets(&others).doing(doing)?;
-        let committed = reader.committed(&others).doing(doing)?;
+        let mut come = self.cluster.start_offsets(&others).context(doing)?;
+        let committed = reader.committed(&others).context(doing)?;
         come.extend(committed.into_iter().map(|(place, committed)| (place, committed.offset)));
         come.extend(
             self.ends.iter().map(|(number, end)| (TopicPartition::new(&self.parts, *number), end.next)),
         );
         // What is about to be committed counts as well.
-        let asks = self.connection.cluster_uncommitted().doing(doing)?;
-        let mut ends = asks.end_offsets(&parts).doing(doing)?;
+        let asks = self.connection.cluster_uncommitted().context(doing)?;
+        let mut ends = asks.end_offsets(&parts).context(doing)?;
         ends.extend(self.pinned.iter().map(|(place, end)| (place.clone(), *end)));
         Ok(come.iter().all(|(place, come)| ends.get(place).is_none_or(|end| come >= end)))
     }
@@ -109,7 +109,7 @@ impl Flow<'_> {
         let places: Vec<_> = written.keys().cloned().collect();
         let until = Instant::now() + self.connection.request_timeout();
         loop {
-            let ends = self.cluster.end_offsets(&places).doing("asking for what is committed")?;
+            let ends = self.cluster.end_offsets(&places).context("asking for what is committed")?;
             if written.iter().all(|(place, last)| ends.get(place).is_some_and(|end| end > last)) {
                 return Ok(());
             }

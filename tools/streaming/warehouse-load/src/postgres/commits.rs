@@ -27,7 +27,7 @@ pub(crate) fn load(
     all.already = true;
     let mut sources = BTreeSet::new();
     for commit in lake.entries() {
-        let commit = commit.doing(&doing)?;
+        let commit = commit.context(&doing)?;
         if commit.topic != topic {
             continue;
         }
@@ -78,10 +78,10 @@ fn rows(
 ) -> cli::Result<String> {
     let (mut hash, mut line, mut number) = (Sha256::new(), Vec::new(), 0);
     for file in &commit.files {
-        let mut rows = lake.read(&commit.topic, file).doing(doing)?;
+        let mut rows = lake.read(&commit.topic, file).context(doing)?;
         hash.update(rows.sha256());
         let before = number;
-        while rows.next(&mut line).doing(doing)? {
+        while rows.next(&mut line).context(doing)? {
             number += 1;
             take(&Line { bytes: &line, number, offset: 0, length_bytes: line.len() as u64 })?;
         }

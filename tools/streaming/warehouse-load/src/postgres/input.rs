@@ -27,7 +27,7 @@ pub(crate) fn lines(
                 take(&line)?;
             }
         }
-        if !lines.fill().doing(doing)? {
+        if !lines.fill().context(doing)? {
             break;
         }
     }

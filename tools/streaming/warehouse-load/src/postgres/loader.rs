@@ -1,6 +1,6 @@
 //! One load: rows read, checked, copied and noted, in one transaction.
 
-use cli::{Answer, Aside, Context, Error, Rejects};
+use cli::{Answer, Context, Error, RejectArgs, RejectWriter};
 use database::load::{Session, Target};
 use ndjson::Line;
 use process::StopSignal;
@@ -27,15 +27,15 @@ pub(crate) struct Loader<'a> {
     pub(crate) target: Target,
     pub(crate) key: &'a [String],
     pub(crate) ledger: &'a str,
-    pub(crate) rejects: Option<Rejects>,
-    pub(crate) aside: &'a Aside,
+    pub(crate) rejects: Option<RejectWriter>,
+    pub(crate) aside: &'a RejectArgs,
     pub(crate) stop: &'a StopSignal,
 }
 
 /// The database's own words.
 pub(crate) fn told<T>(doing: &str, result: database::Result<T>) -> cli::Result<T> {
     let hint = result.as_ref().err().and_then(|error| error.hint.clone());
-    result.doing(doing).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
+    result.context(doing).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
 }
 
 /// Hands rows out, one after the other, and tells what they were made of: a SHA-256.
@@ -187,14 +187,14 @@ impl Loader<'_> {
             ));
             return Ok((Answer::No, load));
         }
-        if let Some(most) = self.aside.exceeded(rejected) {
+        if let Some(most) = self.aside.exceeded_limit(rejected) {
             self.run(&doing, "ROLLBACK")?;
             cli::warn(format!(
                 "{doing}: {rejected} rows were rejected, more than {most}; nothing was loaded"
             ));
             return Ok((Answer::No, load));
         }
-        self.rejects.as_mut().map_or(Ok(()), Rejects::sync)?;
+        self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)?;
         if self.ledger_columns()?.is_empty() {
             self.run(&doing, &plain.alone_with_ledger())?;
             self.run(&doing, &plain.make_ledger())?;
@@ -254,13 +254,13 @@ impl Loader<'_> {
             let word = |at: usize| row.get(at).and_then(Option::as_deref).unwrap_or_default();
             let (line, number): (u64, usize) = (word(0).parse().unwrap_or(0), word(1).parse().unwrap_or(1));
             let field = sql.columns().get(number.saturating_sub(1)).map_or("", |column| &column.name);
-            if !self.aside.is_asked() {
+            if !self.aside.is_enabled() {
                 return Err(Error::invalid(format!("{doing}: line {line}: {field}"), NO_NULLS)
                     .hint("--reject FILE keeps such rows and continues"));
             }
             let bytes = word(2).as_bytes();
             if let Some(rejects) = &mut self.rejects {
-                rejects.put(&RowError::field(field, "null", NO_NULLS).into_reject(
+                rejects.write(&RowError::field(field, "null", NO_NULLS).into_reject(
                     line,
                     bytes,
                     bytes.len() as u64,

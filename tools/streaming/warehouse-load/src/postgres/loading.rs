@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cli::{Error, Rejects};
+use cli::{Error, RejectWriter};
 use database::load::{CopyIn, Session, Target};
 use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use ndjson::Line;
@@ -25,7 +25,7 @@ pub(super) struct Loading<'a> {
     /// Whether bad rows do not end the run.
     puts_aside: bool,
     /// Where they go; nowhere if nothing is sent.
-    rejects: &'a mut Option<Rejects>,
+    rejects: &'a mut Option<RejectWriter>,
     stop: &'a StopSignal,
     doing: String,
     /// Whether anything is sent at all.
@@ -66,7 +66,7 @@ impl<'a> Loading<'a> {
             target: &loader.target,
             key: loader.key,
             ledger: loader.ledger,
-            puts_aside: loader.aside.is_asked(),
+            puts_aside: loader.aside.is_enabled(),
             rejects: &mut loader.rejects,
             stop: loader.stop,
             sends,
@@ -159,7 +159,7 @@ impl<'a> Loading<'a> {
         if self.puts_aside {
             self.rejected += 1;
             return match self.rejects {
-                Some(rejects) => rejects.put(&bad.into_reject(line.number, line.bytes, line.length_bytes)),
+                Some(rejects) => rejects.write(&bad.into_reject(line.number, line.bytes, line.length_bytes)),
                 None => Ok(()),
             };
         }

@@ -9,7 +9,7 @@ mod sql;
 
 use std::sync::Arc;
 
-use cli::{Answer, Batch, Context, Error, Input, Out};
+use cli::{Answer, BatchId, Context, Error, Input, Out};
 use database::load::Session;
 use database::{Url, WaitPolicy};
 use process::StopSignal;
@@ -48,7 +48,7 @@ pub(crate) fn load(
     match &job.from {
         From::Input(input) => {
             // A source that runs us gives a batch again, whole, until we answer well.
-            let batch = if *input == Input::Stdin { Batch::current()? } else { None };
+            let batch = if *input == Input::Stdin { BatchId::current()? } else { None };
             let is_batch = batch.is_some() && asked.load_id.is_none();
             let id = asked.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
             let (answer, load) = of_input(loader, input, id, is_batch, applies, stop, out)?;
@@ -87,7 +87,7 @@ fn of_input(
     // What can be read twice has its name before it is copied.
     let hashed = || match input {
         Input::File(path) if path.is_file() => {
-            files::sha256_hex_reader(input.rows(stop)?).doing(&doing).map(Some)
+            files::sha256_hex_reader(input.rows(stop)?).context(&doing).map(Some)
         }
         _ => Ok(None),
     };
@@ -100,7 +100,7 @@ fn of_input(
     let (answer, load) = if let Some(load) = known {
         let sha256 = match hashed()? {
             // The commands before this one may turn a repeated batch into other rows.
-            None if !is_batch => Some(files::sha256_hex_reader(input.rows(stop)?).doing(&doing)?),
+            None if !is_batch => Some(files::sha256_hex_reader(input.rows(stop)?).context(&doing)?),
             sha256 => sha256,
         };
         if let Some(ours) = sha256.filter(|ours| *ours != load.sha256) {
@@ -124,7 +124,7 @@ fn of_input(
     if applies && answer == Answer::Yes {
         // Who gave the load a name asks for it again on purpose; equal rows may be new ones.
         if load.already && load.rows > 0 && load.load_id == input::by_content(&load.sha256) {
-            cli::warn_hint(
+            cli::warn_with_hint(
                 format!("{doing}: nothing was loaded: these {} rows were loaded before", load.rows),
                 "if they are new rows that happen to be equal, give this load its own name: --load-id NAME",
             );

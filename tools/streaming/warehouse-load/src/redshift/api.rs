@@ -63,7 +63,7 @@ impl Api {
         Ok(Self {
             service,
             at: place.asked(),
-            backoff: Backoff::new(stop).tries(tries),
+            backoff: Backoff::new(stop).with_max_retries(tries),
             stop: Arc::clone(stop),
             run: format!("{} {}", std::process::id(), since.as_nanos()),
             asked: 0,
@@ -72,7 +72,7 @@ impl Api {
 
     /// Runs statements as one transaction, and waits for their end.
     pub(crate) fn run(&mut self, doing: &str, statements: &[String]) -> cli::Result<End> {
-        self.backoff.stopped(doing)?;
+        self.backoff.check_stop(doing)?;
         let mut body = self.at.clone();
         let operation = match statements {
             [one] => {

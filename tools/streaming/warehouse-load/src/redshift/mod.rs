@@ -44,7 +44,7 @@ pub(crate) fn load(
                 .hint("write rows there with lake-sink; then use --lake s3://BUCKET/PREFIX"));
         }
     };
-    if asked.aside.is_asked() {
+    if asked.aside.is_enabled() {
         return Err(wrong("--reject: a load into Redshift is all or nothing"));
     }
     let doing = format!("reading {} in {place}", job.table);
@@ -141,9 +141,9 @@ impl Loader<'_> {
         let mut answer = Answer::Yes;
         all.already = true;
         // Of runs that were killed; those of loads that are not known yet may still be needed.
-        let left = if applies { self.lake.beside(MANIFESTS).doing(&doing)? } else { Vec::new() };
+        let left = if applies { self.lake.beside(MANIFESTS).context(&doing)? } else { Vec::new() };
         for commit in self.lake.entries() {
-            let commit = commit.doing(&doing)?;
+            let commit = commit.context(&doing)?;
             if commit.topic != topic {
                 continue;
             }
@@ -152,7 +152,7 @@ impl Loader<'_> {
                 crate::of_lake::require_same(&commit, None, &known, &doing)?;
                 add(all, &known);
                 if !left.is_empty() {
-                    self.tidy(&left, &commit).doing(&doing)?;
+                    self.tidy(&left, &commit).context(&doing)?;
                 }
                 continue;
             }
@@ -220,7 +220,7 @@ impl Loader<'_> {
         statements: &[(Step, String)],
     ) -> cli::Result<Option<Load>> {
         let doing = format!("loading {id} into {}", self.sql.name());
-        self.lake.put_beside(&manifest.name, &manifest.content).doing(&doing)?;
+        self.lake.put_beside(&manifest.name, &manifest.content).context(&doing)?;
         let sql: Vec<_> = statements.iter().map(|(_, statement)| statement.clone()).collect();
         let already = match self.api.run(&doing, &sql)? {
             End::Done(_) => false,
@@ -229,13 +229,13 @@ impl Loader<'_> {
                     failure.at.and_then(|at| statements.get(at)).map_or(Step::Other, |(step, _)| *step);
                 // Somebody else has made it since the ledger was read, or a run of ours that was killed.
                 if step != Step::New || failure.passes() {
-                    self.lake.remove_beside(&manifest.name).doing(&doing)?;
+                    self.lake.remove_beside(&manifest.name).context(&doing)?;
                     return self.failed(&doing, step, &failure, rows);
                 }
                 true
             }
         };
-        self.lake.remove_beside(&manifest.name).doing(&doing)?;
+        self.lake.remove_beside(&manifest.name).context(&doing)?;
         let found = known(&mut self.api, &self.sql, Some(id))?.remove(id);
         let load = found.ok_or_else(|| Error::unavailable(&doing, "it is not in the ledger"))?;
         Ok(Some(Load { already, source: self.url.to_owned(), ..load }))
