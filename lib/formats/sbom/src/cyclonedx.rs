@@ -1,15 +1,15 @@
-//! `CycloneDX`: 1.6 is written as JSON; all versions are read, as JSON or XML.
+//! `CycloneDX`: writes version 1.6 as JSON, and reads all versions as JSON or XML.
 
 use image_records::{Package, PackageList, UnreadableFile};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::told::{self, Property, Told};
-use crate::{Bom, Error, Purl, release};
+use crate::component::{self, DeclaredPackage, Property};
+use crate::{Bom, Error, Purl, release, release_id};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Document {
+struct OutputDocument {
     #[serde(rename = "$schema")]
     schema: &'static str,
     bom_format: &'static str,
@@ -34,7 +34,7 @@ struct Component {
     #[serde(rename = "type")]
     kind: String,
     #[serde(rename = "bom-ref")]
-    reference: Option<String>,
+    bom_ref: Option<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
     group: String,
     name: String,
@@ -62,30 +62,31 @@ struct Occurrence {
     location: String,
 }
 
-/// Writes `CycloneDX` 1.6: a component for each record. The time of its making,
-/// RFC 3339, is left out if there is none.
+/// Serializes an SBOM as `CycloneDX` 1.6 JSON, with one component per package.
+///
+/// `created` is an RFC 3339 timestamp; with `None` the document has no timestamp.
 pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
     let list = &bom.list;
     let target = Component {
         kind: if list.digest.is_some() { "container" } else { "file" }.to_owned(),
-        reference: Some("target".to_owned()),
+        bom_ref: Some("target".to_owned()),
         name: list.target.clone(),
         version: list.digest.clone().unwrap_or_default(),
-        properties: told::shared(bom),
+        properties: component::image_properties(bom),
         ..Component::default()
     };
-    let system = list.distro.as_deref().map(|distro| {
-        let (name, version) = release::parts(distro);
+    let os = list.distro.as_deref().map(|distro| {
+        let (name, version) = release::split_release(distro);
         Component {
             kind: "operating-system".to_owned(),
-            reference: Some("distro".to_owned()),
+            bom_ref: Some("distro".to_owned()),
             name: name.to_owned(),
             version: version.to_owned(),
             ..Component::default()
         }
     });
-    let packages = bom.packages.iter().enumerate().map(|(number, package)| component(number, package));
-    let document = Document {
+    let packages = bom.packages.iter().enumerate().map(|(index, package)| package_component(index, package));
+    let document = OutputDocument {
         schema: "http://cyclonedx.org/schema/bom-1.6.schema.json",
         bom_format: "CycloneDX",
         spec_version: "1.6",
@@ -98,18 +99,18 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
             ]}),
             component: target,
         },
-        components: system.into_iter().chain(packages).collect(),
+        components: os.into_iter().chain(packages).collect(),
     };
-    crate::pretty(&document)
+    crate::to_pretty_json(&document)
 }
 
-fn component(number: usize, package: &Package) -> Component {
+fn package_component(index: usize, package: &Package) -> Component {
     let (group, name) = package.name.split_once(':').unwrap_or(("", &package.name));
-    let mut properties = told::trivy_source(package);
-    properties.extend(told::properties(package));
+    let mut properties = component::trivy_source_properties(package);
+    properties.extend(component::package_properties(package));
     Component {
         kind: "library".to_owned(),
-        reference: Some(format!("package-{number}")),
+        bom_ref: Some(format!("package-{index}")),
         group: group.to_owned(),
         name: name.to_owned(),
         version: package.version.clone(),
@@ -122,66 +123,67 @@ fn component(number: usize, package: &Package) -> Component {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Read {
-    metadata: ReadMetadata,
+struct InputDocument {
+    metadata: InputMetadata,
     components: Vec<Component>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct ReadMetadata {
+struct InputMetadata {
     component: Component,
-    /// Who made it, in one of two shapes.
+    /// The tools that generated the document. The schema has two shapes for this field.
     tools: Value,
 }
 
-/// Reads a document of any version.
+/// Parses a JSON document of any `CycloneDX` version.
 pub(crate) fn read(document: Value) -> Result<Bom, Error> {
-    Ok(bom(serde_json::from_value(document)?))
+    Ok(build_bom(serde_json::from_value(document)?))
 }
 
-/// Reads one that is XML.
+/// Parses a `CycloneDX` XML document.
 pub(crate) fn read_xml(text: &str) -> Result<Bom, Error> {
     let document = xml::parse(text)?;
     let root = document.root_element();
-    let space = root.tag_name().namespace().unwrap_or_default();
-    if root.tag_name().name() != "bom" || !space.contains("cyclonedx.org") {
-        let other = if text.contains("spdx.org/rdf") { "SPDX as RDF" } else { "XML, but not CycloneDX" };
-        return Err(Error::Other(other));
+    let namespace = root.tag_name().namespace().unwrap_or_default();
+    if root.tag_name().name() != "bom" || !namespace.contains("cyclonedx.org") {
+        let format_name =
+            if text.contains("spdx.org/rdf") { "SPDX as RDF" } else { "XML, but not CycloneDX" };
+        return Err(Error::Unsupported(format_name));
     }
-    let inside = |name| xml::children(root, name).next();
-    let mut read = Read::default();
-    if let Some(metadata) = inside("metadata") {
-        read.metadata.component =
-            xml::children(metadata, "component").next().map(Component::of_xml).unwrap_or_default();
+    let root_child = |name| xml::children(root, name).next();
+    let mut input = InputDocument::default();
+    if let Some(metadata) = root_child("metadata") {
+        input.metadata.component =
+            xml::children(metadata, "component").next().map(Component::from_xml).unwrap_or_default();
         let tools = xml::children(metadata, "tools").flat_map(|tools| tools.descendants());
         let names =
             tools.filter(|node| node.tag_name().name() == "name").map(|name| Value::String(xml::text(name)));
-        read.metadata.tools = Value::Array(names.collect());
+        input.metadata.tools = Value::Array(names.collect());
     }
-    read.components = inside("components").map(components_of_xml).unwrap_or_default();
-    Ok(bom(read))
+    input.components = root_child("components").map(components_from_xml).unwrap_or_default();
+    Ok(build_bom(input))
 }
 
-fn components_of_xml(list: xml::Node) -> Vec<Component> {
-    xml::children(list, "component").map(Component::of_xml).collect()
+fn components_from_xml(list: xml::Node) -> Vec<Component> {
+    xml::children(list, "component").map(Component::from_xml).collect()
 }
 
-fn bom(read: Read) -> Bom {
-    let Read { metadata, components } = read;
+fn build_bom(input: InputDocument) -> Bom {
+    let InputDocument { metadata, components } = input;
     let target = metadata.component;
-    let mut all = Vec::new();
-    flatten(components, &mut all);
-    flatten(target.components, &mut all);
-    let (layers, unread, harmless) = told::unshared(&target.properties);
-    let system = all.iter().find(|component| component.kind == "operating-system");
-    let distro = system.map(|system| release(&system.name, &system.version));
+    let mut flattened = Vec::new();
+    flatten(components, &mut flattened);
+    flatten(target.components, &mut flattened);
+    let (layers, unread, harmless) = component::parse_image_properties(&target.properties);
+    let os = flattened.iter().find(|component| component.kind == "operating-system");
+    let distro = os.map(|os| release_id(&os.name, &os.version));
     let digest = Some(target.version).filter(|version| version.starts_with("sha"));
     let mut bom = Bom {
         packages: Vec::new(),
         list: PackageList { target: target.name, digest, distro, unread, harmless, ..PackageList::default() },
     };
-    for component in &all {
+    for component in &flattened {
         if component.purl.is_empty() {
             if component.is_package() {
                 let unread =
@@ -190,9 +192,9 @@ fn bom(read: Read) -> Bom {
             }
             continue;
         }
-        let places = component.places();
-        for location in places {
-            let told = Told {
+        let locations = component.locations();
+        for location in locations {
+            let declared = DeclaredPackage {
                 purl: &component.purl,
                 name: component.full_name(),
                 location: location.clone(),
@@ -201,32 +203,34 @@ fn bom(read: Read) -> Bom {
                 distro: bom.list.distro.as_deref(),
                 layers: &layers,
             };
-            match told.package() {
+            match declared.to_package() {
                 Ok(package) => bom.packages.push(package),
-                Err(_) if told.is_beside() => {}
-                Err(why) => bom.list.unread.push(UnreadableFile { location: component.full_name(), why }),
+                Err(_) if declared.is_github_action() => {}
+                Err(reason) => {
+                    bom.list.unread.push(UnreadableFile { location: component.full_name(), why: reason });
+                }
             }
         }
     }
-    told::same_sources(&mut bom.packages, &metadata.tools.to_string());
-    bom.count();
+    component::fill_implicit_sources(&mut bom.packages, &metadata.tools.to_string());
+    bom.sort_and_count();
     bom
 }
 
-fn flatten(components: Vec<Component>, all: &mut Vec<Component>) {
+fn flatten(components: Vec<Component>, out: &mut Vec<Component>) {
     for mut component in components {
-        let inner = std::mem::take(&mut component.components);
-        all.push(component);
-        flatten(inner, all);
+        let children = std::mem::take(&mut component.components);
+        out.push(component);
+        flatten(children, out);
     }
 }
 
 impl Component {
-    fn of_xml(node: xml::Node) -> Self {
+    fn from_xml(node: xml::Node) -> Self {
         let text = |name| xml::children(node, name).next().map(xml::text).unwrap_or_default();
         let properties = xml::children(node, "properties").flat_map(|list| xml::children(list, "property"));
-        let places = node.children().filter(|child| child.tag_name().name() == "evidence");
-        let places = places.flat_map(|evidence| evidence.descendants());
+        let evidence_nodes = node.children().filter(|child| child.tag_name().name() == "evidence");
+        let evidence_nodes = evidence_nodes.flat_map(|evidence| evidence.descendants());
         Self {
             kind: node.attribute("type").unwrap_or_default().to_owned(),
             group: text("group"),
@@ -240,18 +244,18 @@ impl Component {
                 })
                 .collect(),
             evidence: Some(Evidence {
-                occurrences: places
-                    .filter(|place| place.tag_name().name() == "location")
-                    .map(|place| Occurrence { location: xml::text(place) })
+                occurrences: evidence_nodes
+                    .filter(|node| node.tag_name().name() == "location")
+                    .map(|node| Occurrence { location: xml::text(node) })
                     .collect(),
             }),
-            components: xml::children(node, "components").flat_map(components_of_xml).collect(),
+            components: xml::children(node, "components").flat_map(components_from_xml).collect(),
             ..Self::default()
         }
     }
 
-    /// Whether it should have a URL. Files, systems and applications without a version have none:
-    /// packages are listed beside them.
+    /// Returns whether the component is expected to have a package URL. Files, operating systems and
+    /// unversioned applications have none; their packages are listed as separate components.
     fn is_package(&self) -> bool {
         match self.kind.as_str() {
             "library" | "framework" | "" => true,
@@ -264,22 +268,27 @@ impl Component {
         if self.group.is_empty() {
             return self.name.clone();
         }
-        let maven = self.purl.parse::<Purl>().is_ok_and(|purl| purl.kind == "maven");
-        format!("{}{}{}", self.group, if maven { ':' } else { '/' }, self.name)
+        let is_maven = self.purl.parse::<Purl>().is_ok_and(|purl| purl.kind == "maven");
+        format!("{}{}{}", self.group, if is_maven { ':' } else { '/' }, self.name)
     }
 
-    /// Where it is, at least one; empty if it does not say.
-    fn places(&self) -> Vec<String> {
-        let seen = self.evidence.iter().flat_map(|evidence| &evidence.occurrences);
-        let mut places: Vec<_> =
-            seen.map(|place| place.location.clone()).filter(|place| !place.is_empty()).collect();
-        if places.is_empty() {
-            // Trivy's and Syft's own; of Syft's many, the first stands for the package.
+    /// Returns the component's file locations: always at least one, which is empty if the document gives
+    /// none.
+    fn locations(&self) -> Vec<String> {
+        let occurrences = self.evidence.iter().flat_map(|evidence| &evidence.occurrences);
+        let mut locations: Vec<_> =
+            occurrences.map(|entry| entry.location.clone()).filter(|entry| !entry.is_empty()).collect();
+        if locations.is_empty() {
+            // Fall back to the properties of Trivy and Syft. Syft lists several paths; use the first.
             let names = ["aquasecurity:trivy:FilePath", "syft:location:0:path"];
-            let found = self.properties.iter().find(|property| names.contains(&property.name.as_str()));
-            places
-                .push(found.map(|place| place.value.trim_start_matches('/').to_owned()).unwrap_or_default());
+            let path_property =
+                self.properties.iter().find(|property| names.contains(&property.name.as_str()));
+            locations.push(
+                path_property
+                    .map(|property| property.value.trim_start_matches('/').to_owned())
+                    .unwrap_or_default(),
+            );
         }
-        places
+        locations
     }
 }

@@ -1,8 +1,8 @@
-//! Bills of materials: what is inside an image, in the forms others read and write.
+//! Reads and writes software bills of materials (SBOMs) and package URLs ([`Purl`]) for container images.
 //!
-//! A [`Bom`] is the records of packages with the one that ends them. [`cyclonedx`]
-//! and [`spdx`] write it for other tools, with the same bytes each time, and
-//! [`read`] takes back what they wrote without a loss, and what others write:
+//! A [`Bom`] holds the `package` records of an image and the `package-list` record that ends them.
+//! [`cyclonedx`] and [`spdx`] serialize it deterministically. [`read`] parses their output without loss, and
+//! also the SBOMs of other tools:
 //!
 //! ```
 //! let records = br#"{"record":"package","purl":"pkg:npm/lodash@4.17.21","type":"npm","name":"lodash","version":"4.17.21","source_name":null,"source_version":null,"distro":null,"location":"app/node_modules/lodash/package.json","layer":null,"confidence":"high","owner":null,"replace":null}
@@ -12,13 +12,13 @@
 //! # Ok::<(), sbom::Error>(())
 //! ```
 
+mod component;
 mod cyclonedx;
 mod envelope;
 mod purl;
 mod release;
 mod spdx;
 mod syft;
-mod told;
 
 use std::io::Read as _;
 
@@ -29,178 +29,183 @@ use sha2::{Digest, Sha256};
 use text_input::{ForeignFormat, InputReader};
 
 pub use cyclonedx::write as cyclonedx;
-pub use envelope::opened;
-pub use purl::{NotAPurl, Purl, decoded};
-pub use release::{code_name, release, said as release_said, vendor};
+pub use envelope::unwrap_envelopes;
+pub use purl::{InvalidPurl, Purl, percent_decode};
+pub use release::{parse_release, release_by_code_name, release_id, vendor};
 pub use spdx::write as spdx;
 
-/// Packages, and the record that ends their list.
+/// A software bill of materials: `package` records and the `package-list` record that ends them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Bom {
     /// The packages, in the order of their records.
     pub packages: Vec<Package>,
-    /// What ends the list.
+    /// The closing summary record: target, digest, distribution and package counts.
     pub list: PackageList,
 }
 
-/// Why a text is no bill of materials.
+/// An error from parsing an SBOM.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is no JSON, or not of the shape its form has.
+    /// The input is not JSON, or does not match the schema of its format.
     #[error("{0}")]
     Json(#[from] serde_json::Error),
-    /// A line is none of the records it should be.
+    /// A line of a record stream is not a valid record.
     #[error("line {line}: {source}")]
     Record {
-        /// The line, from 1.
+        /// The 1-based line number.
         line: usize,
-        /// What is wrong.
+        /// The deserialization error.
         source: serde_json::Error,
     },
-    /// Whoever should have written it has failed.
+    /// The input is empty, which suggests that its producer failed.
     #[error("it is empty")]
     Empty,
-    /// It begins as XML, and is none.
+    /// The input starts like XML but is malformed.
     #[error(transparent)]
     Xml(#[from] xml::Error),
-    /// Something else, by its name.
+    /// A recognized but unsupported document type, with its name for the message.
     #[error("this is {0}")]
-    Other(&'static str),
-    /// A format that no list of packages has.
+    Unsupported(&'static str),
+    /// A file format that no supported SBOM uses, such as CSV or YAML.
     #[error("this is {0}")]
-    Foreign(ForeignFormat),
-    /// JSON, but of no form we know.
+    ForeignFormat(ForeignFormat),
+    /// The input matches no known format.
     #[error("not a list of packages in a supported format")]
-    Unknown,
-    /// Several documents in one file.
+    UnknownFormat,
+    /// The input contains this many SBOMs instead of one.
     #[error("{0} lists of packages; pass one at a time")]
-    Several(usize),
-    /// The record that ends the list is missing: whoever wrote it was cut off.
+    MultipleDocuments(usize),
+    /// The closing `package-list` record is missing, so the stream was truncated.
     #[error("cut off: the last record `package-list` is missing")]
-    CutOff,
+    Truncated,
 }
 
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
-            Self::CutOff | Self::Empty => FaultKind::Unavailable,
-            // Whoever wrote it was cut off within a record.
+            Self::Truncated | Self::Empty => FaultKind::Unavailable,
+            // The input was truncated in the middle of a record.
             Self::Json(source) | Self::Record { source, .. } if source.is_eof() => FaultKind::Unavailable,
             _ => FaultKind::Invalid,
         }
     }
 
     fn hint(&self) -> Option<String> {
-        let known = "use img-sbom's records, CycloneDX, SPDX, or Syft's JSON";
-        matches!(self, Self::Other(_) | Self::Foreign(_) | Self::Unknown).then(|| known.to_owned())
+        let hint = "use img-sbom's records, CycloneDX, SPDX, or Syft's JSON";
+        matches!(self, Self::Unsupported(_) | Self::ForeignFormat(_) | Self::UnknownFormat)
+            .then(|| hint.to_owned())
     }
 }
 
-/// Reads records of packages, `CycloneDX` as JSON or XML, SPDX 2 as JSON or tags, SPDX 3, or Syft's
-/// own JSON, inside of a signed statement or GitHub's answer as well.
+/// Parses an SBOM: package records, `CycloneDX` (JSON or XML), SPDX 2 (JSON or tag-value), SPDX 3, or Syft's
+/// JSON. The document may be wrapped in a signed attestation or a GitHub API response.
 ///
 /// # Errors
-/// Fails if it is none of these, or was cut off.
-pub fn read(text: &[u8]) -> Result<Bom, Error> {
-    if let Some(bom) = records(text)? {
+/// Fails if the input is in none of these formats or is truncated.
+pub fn read(input: &[u8]) -> Result<Bom, Error> {
+    if let Some(bom) = read_records(input)? {
         return Ok(bom);
     }
-    let words = str::from_utf8(text).unwrap_or_default();
-    if words.trim_start().starts_with('<') {
-        return cyclonedx::read_xml(words);
+    let text = str::from_utf8(input).unwrap_or_default();
+    if text.trim_start().starts_with('<') {
+        return cyclonedx::read_xml(text);
     }
-    if spdx::is_tags(words) {
-        return Ok(spdx::read_tags(words));
+    if spdx::is_tag_value(text) {
+        return Ok(spdx::read_tag_value(text));
     }
-    match serde_json::from_slice(text) {
-        Ok(Value::Array(_)) => rows(text, Error::Unknown),
-        Ok(found) => document(found),
-        Err(_) if text.trim_ascii().is_empty() => Err(Error::Empty),
+    match serde_json::from_slice(input) {
+        Ok(Value::Array(_)) => read_json_sequence(input, Error::UnknownFormat),
+        Ok(value) => read_document(value),
+        Err(_) if input.trim_ascii().is_empty() => Err(Error::Empty),
         Err(error) if error.is_eof() => Err(error.into()),
-        Err(_) if !words.trim_start().starts_with(['{', '[']) => {
-            Err(ForeignFormat::detect_text(words).map_or(Error::Unknown, Error::Foreign))
+        Err(_) if !text.trim_start().starts_with(['{', '[']) => {
+            Err(ForeignFormat::detect_text(text).map_or(Error::UnknownFormat, Error::ForeignFormat))
         }
-        Err(error) => rows(text, error.into()),
+        Err(error) => read_json_sequence(input, error.into()),
     }
 }
 
-/// Records in a list or over several lines; or several documents, of which one lists packages, as
-/// `cosign download attestation` prints them.
-fn rows(text: &[u8], otherwise: Error) -> Result<Bom, Error> {
+/// Parses records in a JSON array or spread over several lines. Also accepts several JSON documents of which
+/// exactly one is an SBOM, as `cosign download attestation` prints them.
+fn read_json_sequence(text: &[u8], fallback_error: Error) -> Result<Bom, Error> {
     let mut lines = Vec::new();
     if InputReader::records(text).read_to_end(&mut lines).is_err() {
-        return Err(otherwise);
+        return Err(fallback_error);
     }
-    if let Some(bom) = records(&lines)? {
+    if let Some(bom) = read_records(&lines)? {
         return Ok(bom);
     }
     let values = lines.split(|&byte| byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
-    let mut found: Vec<_> = values.filter_map(|value: Value| document(value).ok()).collect();
-    match (found.pop(), found.len()) {
-        (None, _) => Err(otherwise),
+    let mut boms: Vec<_> = values.filter_map(|value: Value| read_document(value).ok()).collect();
+    match (boms.pop(), boms.len()) {
+        (None, _) => Err(fallback_error),
         (Some(bom), 0) => Ok(bom),
-        (_, others) => Err(Error::Several(others + 1)),
+        (_, remaining) => Err(Error::MultipleDocuments(remaining + 1)),
     }
 }
 
-fn document(found: Value) -> Result<Bom, Error> {
-    let mut document = opened(found);
+/// Detects the format of a JSON document and parses it.
+fn read_document(value: Value) -> Result<Bom, Error> {
+    let mut document = unwrap_envelopes(value);
     if let Value::String(text) = &document {
         return read(text.as_bytes());
     }
-    envelope::tidy(&mut document);
-    let says = |name: &str, word: &str| document[name].as_str().is_some_and(|text| text.contains(word));
-    if says("bomFormat", "CycloneDX") || says("$schema", "cyclonedx") {
+    envelope::normalize(&mut document);
+    let field_contains =
+        |name: &str, needle: &str| document[name].as_str().is_some_and(|text| text.contains(needle));
+    if field_contains("bomFormat", "CycloneDX") || field_contains("$schema", "cyclonedx") {
         cyclonedx::read(document)
-    } else if says("spdxVersion", "SPDX-2") {
+    } else if field_contains("spdxVersion", "SPDX-2") {
         spdx::read(document)
     } else if spdx::is_graph(&document) {
         Ok(spdx::read_graph(&document))
-    } else if syft::is_it(&document) {
+    } else if syft::matches_format(&document) {
         syft::read(document)
     } else {
-        Err(envelope::other(&document).map_or(Error::Unknown, Error::Other))
+        Err(envelope::unsupported_format_name(&document).map_or(Error::UnknownFormat, Error::Unsupported))
     }
 }
 
-/// The records of a stream; `None` if it does not begin with one.
-fn records(text: &[u8]) -> Result<Option<Bom>, Error> {
+/// Parses a stream of records. Returns `None` if the input does not start with a record.
+fn read_records(text: &[u8]) -> Result<Option<Bom>, Error> {
     let lines =
         text.split(|&byte| byte == b'\n').enumerate().filter(|(_, line)| !line.trim_ascii().is_empty());
     let mut bom = Bom::default();
-    let (mut first, mut ended) = (true, false);
-    for (number, line) in lines {
-        let wrong = |source| Error::Record { line: number + 1, source };
+    let (mut is_first, mut has_ended) = (true, false);
+    for (index, line) in lines {
+        let record_error = |source| Error::Record { line: index + 1, source };
         let record: Value = match serde_json::from_slice(line) {
             Ok(record) => record,
-            Err(_) if first => return Ok(None),
-            Err(source) => return Err(wrong(source)),
+            Err(_) if is_first => return Ok(None),
+            Err(source) => return Err(record_error(source)),
         };
         match record["record"].as_str() {
-            Some("package" | "package-list") if ended => {
-                return Err(wrong(serde::de::Error::custom("a second list begins; pass one at a time")));
+            Some("package" | "package-list") if has_ended => {
+                return Err(record_error(serde::de::Error::custom(
+                    "a second list begins; pass one at a time",
+                )));
             }
-            Some("package") => bom.packages.push(serde_json::from_value(record).map_err(wrong)?),
+            Some("package") => bom.packages.push(serde_json::from_value(record).map_err(record_error)?),
             Some("package-list") => {
-                bom.list = serde_json::from_value(record).map_err(wrong)?;
-                ended = true;
+                bom.list = serde_json::from_value(record).map_err(record_error)?;
+                has_ended = true;
             }
-            None if first => return Ok(None),
-            // A stream can mix types.
+            None if is_first => return Ok(None),
+            // Skip records of other types; a stream may mix them.
             _ => {}
         }
-        first = false;
+        is_first = false;
     }
-    match (first, ended) {
+    match (is_first, has_ended) {
         (true, _) => Ok(None),
         (_, true) => Ok(Some(bom)),
-        _ => Err(Error::CutOff),
+        _ => Err(Error::Truncated),
     }
 }
 
 impl Bom {
-    /// Puts the packages in order and counts them by kind.
-    pub fn count(&mut self) {
+    /// Sorts and deduplicates the packages, then recomputes the counts by package type.
+    pub fn sort_and_count(&mut self) {
         self.packages.sort_unstable();
         self.packages.dedup();
         self.list.packages.clear();
@@ -209,7 +214,7 @@ impl Bom {
         }
     }
 
-    /// A UUID (RFC 9562, version 8) of what is in it.
+    /// Derives a UUID (RFC 9562, version 8) from the SHA-256 of the content.
     fn uuid(&self) -> String {
         let mut hash = Sha256::new();
         for package in &self.packages {
@@ -222,14 +227,14 @@ impl Bom {
     }
 }
 
-/// A document as a person can read it, with a line break at its end.
-fn pretty(document: &impl serde::Serialize) -> Vec<u8> {
+/// Serializes a document as indented JSON with a trailing newline.
+fn to_pretty_json(document: &impl serde::Serialize) -> Vec<u8> {
     let mut text = serde_json::to_vec_pretty(document).unwrap_or_default();
     text.push(b'\n');
     text
 }
 
-// The tests in `tests/` use the crate by its name.
+// Lets the tests in `tests/` refer to the crate by its name.
 #[cfg(test)]
 extern crate self as sbom;
 #[cfg(test)]

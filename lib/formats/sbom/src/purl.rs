@@ -1,8 +1,7 @@
 //! Package URLs: `pkg:TYPE/NAMESPACE/NAME@VERSION?QUALIFIERS#SUBPATH`.
 //!
-//! The rules are those of [ECMA-427](https://github.com/package-url/purl-spec)
-//! and of its types. Reading is lenient: what Syft and Trivy write differs in
-//! what is encoded.
+//! Follows [ECMA-427](https://github.com/package-url/purl-spec) and its type definitions. Parsing is lenient,
+//! because Syft and Trivy percent-encode different characters.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,32 +10,32 @@ use std::str::FromStr;
 use quoting::percent_encode;
 use records::PackageType;
 
-/// A package URL, decoded.
+/// A parsed package URL with percent-decoded components.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Purl {
-    /// The type, lower case: `deb`, `npm`.
+    /// The package type in lowercase, such as `deb` or `npm`.
     pub kind: String,
-    /// What stands before the name, joined by `/`: a distribution, a Maven group,
-    /// an npm scope with its `@`; empty if there is none.
+    /// The namespace segments joined by `/`: a distribution, a Maven group, or an npm scope including its
+    /// `@`. Empty if there is none.
     pub namespace: String,
-    /// The name.
+    /// The package name, without the namespace.
     pub name: String,
-    /// The version; `None` if it is left open.
+    /// The package version, if specified.
     pub version: Option<String>,
-    /// Further properties: `arch`, `distro`, `epoch`.
+    /// Qualifiers such as `arch`, `distro` and `epoch`.
     pub qualifiers: BTreeMap<String, String>,
-    /// A place inside the package; empty if there is none.
+    /// A path inside the package. Empty if there is none.
     pub subpath: String,
 }
 
-/// Why a text is no package URL.
+/// The error for a string that is not a valid package URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a package URL, such as pkg:npm/lodash@4.17.21")]
-pub struct NotAPurl(String);
+pub struct InvalidPurl(String);
 
 impl Purl {
-    /// The URL of a package by the name and version its kind gives it, normalised
-    /// as the kind's rules say. A distribution's package lacks its namespace still.
+    /// Builds a package URL from a name and version, normalized by the rules of the package type. For
+    /// distribution packages, the caller must still set the namespace.
     pub fn new(kind: PackageType, name: &str, version: &str) -> Self {
         let name = match kind {
             PackageType::Pypi => name.to_lowercase().replace('_', "-"),
@@ -62,26 +61,27 @@ impl Purl {
         }
     }
 
-    /// The same with one property more; nothing changes if it is empty.
+    /// Adds a qualifier, unless its value is empty.
     #[must_use]
-    pub fn with(mut self, key: &str, value: &str) -> Self {
+    pub fn with_qualifier(mut self, key: &str, value: &str) -> Self {
         if !value.is_empty() {
             self.qualifiers.insert(key.to_owned(), value.to_owned());
         }
         self
     }
 
-    /// A property; `None` if it does not say.
+    /// Returns the value of a qualifier, if present.
     pub fn qualifier(&self, key: &str) -> Option<&str> {
         self.qualifiers.get(key).map(String::as_str)
     }
 
-    /// Its kind; `None` if it is none of ours.
+    /// Returns the package type, or `None` if it is not supported.
     pub fn package_type(&self) -> Option<PackageType> {
         PackageType::ALL.into_iter().find(|kind| kind.as_str() == self.kind)
     }
 
-    /// The name as records have it: with the namespace, if that is part of the name.
+    /// Returns the name as used in package records. It includes the namespace, except for distribution
+    /// packages.
     pub fn full_name(&self) -> String {
         match self.package_type() {
             _ if self.namespace.is_empty() => self.name.clone(),
@@ -102,10 +102,10 @@ impl fmt::Display for Purl {
         if let Some(version) = &self.version {
             write!(f, "@{}", percent_encode(version, ":"))?;
         }
-        let mut mark = '?';
+        let mut separator = '?';
         for (key, value) in &self.qualifiers {
-            write!(f, "{mark}{key}={}", percent_encode(value, ":/"))?;
-            mark = '&';
+            write!(f, "{separator}{key}={}", percent_encode(value, ":/"))?;
+            separator = '&';
         }
         if !self.subpath.is_empty() {
             write!(f, "#{}", percent_encode(&self.subpath, ":/"))?;
@@ -114,14 +114,14 @@ impl fmt::Display for Purl {
     }
 }
 
-/// `%41` is `A`; `None` if that is not how it is written, or not UTF-8.
-pub fn decoded(text: &str) -> Option<String> {
+/// Percent-decodes a string (`%41` becomes `A`). Returns `None` for a malformed escape or invalid UTF-8.
+pub fn percent_decode(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((&byte, after)) = rest.split_first() {
         rest = after;
         if byte == b'%' {
-            // A sign would be taken for a part of the number.
+            // `from_str_radix` would accept a leading `+`.
             let digits = rest.get(..2).filter(|digits| digits[0] != b'+')?;
             let digits = std::str::from_utf8(digits).ok()?;
             bytes.push(u8::from_str_radix(digits, 16).ok()?);
@@ -134,19 +134,19 @@ pub fn decoded(text: &str) -> Option<String> {
 }
 
 impl FromStr for Purl {
-    type Err = NotAPurl;
+    type Err = InvalidPurl;
 
-    fn from_str(text: &str) -> Result<Self, NotAPurl> {
-        parsed(text).ok_or_else(|| NotAPurl(text.to_owned()))
+    fn from_str(text: &str) -> Result<Self, InvalidPurl> {
+        parse_purl(text).ok_or_else(|| InvalidPurl(text.to_owned()))
     }
 }
 
-/// From the right to the left, as the specification says.
-fn parsed(text: &str) -> Option<Purl> {
+/// Parses a package URL from right to left, as the specification prescribes.
+fn parse_purl(text: &str) -> Option<Purl> {
     let rest = text.strip_prefix("pkg:")?.trim_start_matches('/');
     let (rest, subpath) = rest.rsplit_once('#').unwrap_or((rest, ""));
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-    // An `@` with a slash after it is a scope's.
+    // An `@` that is followed by a slash starts an npm scope, not a version.
     let (path, version) = match rest.rsplit_once('@') {
         Some((path, version)) if !version.contains('/') && !path.ends_with('/') => (path, Some(version)),
         _ => (rest, None),
@@ -156,19 +156,19 @@ fn parsed(text: &str) -> Option<Purl> {
     let mut qualifiers = BTreeMap::new();
     for (key, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
         if !value.is_empty() {
-            qualifiers.insert(key.to_lowercase(), decoded(value)?);
+            qualifiers.insert(key.to_lowercase(), percent_decode(value)?);
         }
     }
     let purl = Purl {
         kind: kind.to_lowercase(),
-        namespace: decoded(namespace)?,
-        name: decoded(name)?,
+        namespace: percent_decode(namespace)?,
+        name: percent_decode(name)?,
         version: version
             .filter(|version| !version.is_empty())
-            .map(decoded)
+            .map(percent_decode)
             .map_or(Some(None), |v| v.map(Some))?,
         qualifiers,
-        subpath: decoded(subpath.trim_matches('/'))?,
+        subpath: percent_decode(subpath.trim_matches('/'))?,
     };
     (!purl.name.is_empty() && !purl.kind.is_empty()).then_some(purl)
 }
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_specification_s_examples_come_back_as_they_were() {
+    fn specification_examples_round_trip() {
         for text in [
             "pkg:deb/debian/attr@1:2.4.47-2%2Bb1?arch=amd64",
             "pkg:golang/google.golang.org/genproto@abcdedf#googleapis/api/annotations",
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn other_ways_to_write_it_are_understood() {
+    fn canonicalizes_alternative_spellings() {
         for (text, canonical) in [
             (
                 "pkg:npm/@babel/core#/googleapis/api/annotations/",
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_s_rules_make_the_name() {
+    fn normalizes_names_by_package_type() {
         for (kind, name, version, url) in [
             (PackageType::Pypi, "Django_Allauth", "12.23", "pkg:pypi/django-allauth@12.23"),
             (PackageType::Npm, "@types/node", "20.1.0", "pkg:npm/%40types/node@20.1.0"),
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_comes_back_from_its_url() {
+    fn recovers_the_full_name_from_a_url() {
         for (url, name) in [
             ("pkg:maven/org.slf4j/slf4j-api@2.0.9", "org.slf4j:slf4j-api"),
             ("pkg:npm/%40types/node@20.1.0", "@types/node"),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_is_refused() {
+    fn rejects_invalid_urls() {
         for text in [
             "",
             "npm/a@1",
@@ -263,14 +263,14 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_text_survives(name in "\\PC{1,12}", version in "\\PC{1,12}", value in "\\PC{1,12}") {
+        fn arbitrary_components_round_trip(name in "\\PC{1,12}", version in "\\PC{1,12}", value in "\\PC{1,12}") {
             let purl = Purl {
                 kind: "nuget".into(),
                 name,
                 version: Some(version),
                 ..Purl::default()
             };
-            let purl = purl.with("upstream", &value);
+            let purl = purl.with_qualifier("upstream", &value);
             proptest::prop_assert_eq!(purl.to_string().parse::<Purl>().unwrap(), purl);
         }
     }

@@ -1,7 +1,7 @@
-//! Distributions and their releases, as one word.
+//! Canonical identifiers of Linux distribution releases, such as `debian-12`.
 
-/// What others call distributions that have another name in their own os-release.
-const NAMES: [(&str, &str); 14] = [
+/// Maps the distribution names that other tools use to the `ID` in os-release.
+const DISTRO_ALIASES: [(&str, &str); 14] = [
     ("alma", "almalinux"),
     ("amazon", "amzn"),
     ("amazonlinux", "amzn"),
@@ -18,7 +18,7 @@ const NAMES: [(&str, &str); 14] = [
     ("suse linux enterprise server", "sles"),
 ];
 
-/// Releases by their code names; by the `distro-info-data` of Debian and Ubuntu.
+/// Pairs of code name and release, from the `distro-info-data` package of Debian and Ubuntu.
 const CODE_NAMES: &str = "
     hamm debian-2.0      slink debian-2.1     potato debian-2.2    woody debian-3.0     sarge debian-3.1
     etch debian-4        lenny debian-5       squeeze debian-6     wheezy debian-7      jessie debian-8
@@ -28,51 +28,53 @@ const CODE_NAMES: &str = "
     kinetic ubuntu-22.10 lunar ubuntu-23.04   mantic ubuntu-23.10  noble ubuntu-24.04   oracular ubuntu-24.10
     plucky ubuntu-25.04  questing ubuntu-25.10 resolute ubuntu-26.04";
 
-/// The release of Debian or Ubuntu with a code name, such as `bookworm`; `None` if it is none.
+/// Looks up the Debian or Ubuntu release that has a code name such as `bookworm`.
 ///
 /// ```
-/// assert_eq!(sbom::code_name("jammy"), Some("ubuntu-22.04"));
+/// assert_eq!(sbom::release_by_code_name("jammy"), Some("ubuntu-22.04"));
 /// ```
-pub fn code_name(word: &str) -> Option<&'static str> {
-    let mut words = CODE_NAMES.split_whitespace();
-    while let (Some(name), Some(release)) = (words.next(), words.next()) {
-        if name == word {
+pub fn release_by_code_name(code_name: &str) -> Option<&'static str> {
+    let mut tokens = CODE_NAMES.split_whitespace();
+    while let (Some(name), Some(release)) = (tokens.next(), tokens.next()) {
+        if name == code_name {
             return Some(release);
         }
     }
     None
 }
 
-/// A release in the words of other tools, beside the vendor that a package URL names: `debian-12`,
-/// `bookworm`, `ubuntu-jammy`, `3.19.1` or `v3.19` of Alpine's, `el9` of Red Hat's.
+/// Converts another tool's spelling of a release to the canonical identifier. `vendor` is the namespace of
+/// the package URL.
+///
+/// Accepts `debian-12`, `bookworm`, `ubuntu-jammy`, Alpine's `3.19.1` or `v3.19`, and Red Hat's `el9`.
 ///
 /// ```
-/// assert_eq!(sbom::release_said("alpine", "v3.19"), "alpine-3.19");
+/// assert_eq!(sbom::parse_release("alpine", "v3.19"), "alpine-3.19");
 /// ```
-pub fn said(vendor: &str, words: &str) -> String {
-    let words = words.trim().to_lowercase().replace([' ', ':'], "-");
+pub fn parse_release(vendor: &str, text: &str) -> String {
+    let text = text.trim().to_lowercase().replace([' ', ':'], "-");
     let is_number = |text: &str| text.starts_with(|first: char| first.is_ascii_digit());
-    let bare = ["v", "el", "fc", ""]
+    let bare_version = ["v", "el", "fc", ""]
         .iter()
-        .find_map(|start| words.strip_prefix(start).filter(|rest| is_number(rest)));
-    let (name, version) = bare.map_or_else(|| parts(&words), |number| (vendor, number));
-    if let Some(release) = code_name(if version.is_empty() { name } else { version }) {
+        .find_map(|prefix| text.strip_prefix(prefix).filter(|rest| is_number(rest)));
+    let (name, version) = bare_version.map_or_else(|| split_release(&text), |number| (vendor, number));
+    if let Some(release) = release_by_code_name(if version.is_empty() { name } else { version }) {
         return release.to_owned();
     }
-    release(name, version.strip_prefix('v').filter(|rest| is_number(rest)).unwrap_or(version))
+    release_id(name, version.strip_prefix('v').filter(|rest| is_number(rest)).unwrap_or(version))
 }
 
-/// A distribution and its release, by the name and version it gives itself or
-/// others give it: `debian-12`, `alpine-3.19.1`.
+/// Builds the canonical release identifier, such as `debian-12` or `alpine-3.19.1`, from a distribution's
+/// name or alias and its version.
 ///
 /// ```
-/// assert_eq!(sbom::release("debian", "12.5"), "debian-12"); // a point release is no other release
-/// assert_eq!(sbom::release("redhat", "9.3"), "rhel-9.3");
-/// assert_eq!(sbom::release("arch", ""), "arch");
+/// assert_eq!(sbom::release_id("debian", "12.5"), "debian-12"); // Debian's point release is dropped
+/// assert_eq!(sbom::release_id("redhat", "9.3"), "rhel-9.3");
+/// assert_eq!(sbom::release_id("arch", ""), "arch");
 /// ```
-pub fn release(name: &str, version: &str) -> String {
+pub fn release_id(name: &str, version: &str) -> String {
     let name = name.to_lowercase();
-    let name = NAMES.iter().find(|(theirs, _)| *theirs == name).map_or(name.as_str(), |(_, own)| own);
+    let name = DISTRO_ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name.as_str(), |(_, id)| id);
     let version = match version.split_once('.') {
         Some((major, _)) if name == "debian" => major,
         _ => version,
@@ -80,22 +82,22 @@ pub fn release(name: &str, version: &str) -> String {
     if version.is_empty() { name.to_owned() } else { format!("{name}-{version}") }
 }
 
-/// The name and the version of a release; the version is empty if it has none.
-pub(crate) fn parts(release: &str) -> (&str, &str) {
+/// Splits a release identifier into distribution name and version. The version is empty if there is none.
+pub(crate) fn split_release(release: &str) -> (&str, &str) {
     match release.rsplit_once('-') {
         Some((name, version)) if release != "opensuse-tumbleweed" => (name, version),
         _ => (release, ""),
     }
 }
 
-/// Who makes a release, as the namespace of package URLs has it.
+/// Returns the vendor of a release, as used in the namespace of package URLs.
 ///
 /// ```
 /// assert_eq!(sbom::vendor("rhel-9.3"), "redhat");
 /// assert_eq!(sbom::vendor("debian-12"), "debian");
 /// ```
 pub fn vendor(release: &str) -> &str {
-    match parts(release).0 {
+    match split_release(release).0 {
         "rhel" => "redhat",
         name if name.starts_with("opensuse") => "opensuse",
         name => name,

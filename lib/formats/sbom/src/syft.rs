@@ -1,14 +1,14 @@
-//! Syft's own JSON.
+//! Parses Syft's native JSON format.
 
 use image_records::{PackageLayer, PackageList, UnreadableFile};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::told::{self, Property, Told};
-use crate::{Bom, Error, release};
+use crate::component::{self, DeclaredPackage, Property};
+use crate::{Bom, Error, release_id};
 
 #[derive(Deserialize)]
-struct Read {
+struct InputDocument {
     artifacts: Vec<Artifact>,
     #[serde(default)]
     source: Source,
@@ -39,9 +39,9 @@ struct Location {
 #[serde(default)]
 struct Source {
     name: String,
-    /// Of an image, what was asked for, its digest and its layers.
+    /// For an image: the requested reference, the digest and the layers.
     metadata: Value,
-    /// What older versions had in place of name and metadata.
+    /// Used by older Syft versions instead of `name` and `metadata`.
     target: Value,
 }
 
@@ -53,13 +53,13 @@ struct Distro {
     version_id: String,
 }
 
-/// Whether it is such a document.
-pub(crate) fn is_it(document: &Value) -> bool {
+/// Returns whether the document is Syft JSON.
+pub(crate) fn matches_format(document: &Value) -> bool {
     document["artifacts"].is_array() && document.get("matches").is_none()
 }
 
 pub(crate) fn read(document: Value) -> Result<Bom, Error> {
-    let Read { artifacts, source, distro } = serde_json::from_value(document)?;
+    let InputDocument { artifacts, source, distro } = serde_json::from_value(document)?;
     let image = if source.metadata.is_object() { &source.metadata } else { &source.target };
     let text = |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
     let layers = image["layers"].as_array().into_iter().flatten().filter_map(|layer| text(&layer["digest"]));
@@ -70,18 +70,20 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
         list: PackageList {
             target: text(&image["userInput"]).or_else(|| text(&source.target)).unwrap_or(source.name),
             digest: text(&image["manifestDigest"]),
-            distro: (!distro.id.is_empty()).then(|| release(&distro.id, &distro.version_id)),
+            distro: (!distro.id.is_empty()).then(|| release_id(&distro.id, &distro.version_id)),
             ..PackageList::default()
         },
     };
     for artifact in &artifacts {
-        let first = artifact.locations.first();
-        let layer = first.map(|place| place.layer_id.clone()).unwrap_or_default();
+        let first_location = artifact.locations.first();
+        let layer = first_location.map(|location| location.layer_id.clone()).unwrap_or_default();
         let property = |name: &str, value: String| Property { name: name.to_owned(), value };
-        let told = Told {
+        let declared = DeclaredPackage {
             purl: &artifact.purl,
             name: artifact.name.clone(),
-            location: first.map(|place| place.path.trim_start_matches('/').to_owned()).unwrap_or_default(),
+            location: first_location
+                .map(|location| location.path.trim_start_matches('/').to_owned())
+                .unwrap_or_default(),
             source: None,
             properties: &[
                 property("syft:package:type", artifact.kind.clone()),
@@ -90,17 +92,19 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
             distro: bom.list.distro.as_deref(),
             layers: &layers,
         };
-        match told.package() {
+        match declared.to_package() {
             Ok(package) => bom.packages.push(package),
-            Err(_) if told.is_beside() => {}
+            Err(_) if declared.is_github_action() => {}
             Err(_) if artifact.purl.is_empty() => {
                 let location = format!("{} {}", artifact.name, artifact.version).trim_end().to_owned();
                 bom.list.unread.push(UnreadableFile { location, why: "not a package URL".to_owned() });
             }
-            Err(why) => bom.list.unread.push(UnreadableFile { location: artifact.name.clone(), why }),
+            Err(reason) => {
+                bom.list.unread.push(UnreadableFile { location: artifact.name.clone(), why: reason });
+            }
         }
     }
-    told::same_sources(&mut bom.packages, "syft");
-    bom.count();
+    component::fill_implicit_sources(&mut bom.packages, "syft");
+    bom.sort_and_count();
     Ok(bom)
 }

@@ -1,45 +1,46 @@
-//! What is written comes back whole, and others' documents are understood.
+//! Tests that SBOMs round-trip without loss, and that documents from Trivy and Syft are parsed correctly.
 
 use fault::{Fault, FaultKind};
 use image_records::{Confidence, Package, PackageLayer, PackageList, UnreadableFile};
 use proptest::prelude::*;
 use records::PackageType;
-use sbom::{Bom, Purl, cyclonedx, read, release, spdx};
+use sbom::{Bom, Purl, cyclonedx, read, release_id, spdx};
 
-fn word() -> impl Strategy<Value = String> {
+fn identifier() -> impl Strategy<Value = String> {
     "[a-z][a-z0-9+.]{0,8}"
 }
 
-/// A distribution's package as the catalog makes it: the URL says what the fields say.
+/// Generates a Debian package as the catalog builds it, with a URL that agrees with its fields.
 fn deb() -> impl Strategy<Value = Package> {
-    (word(), word(), word(), word(), prop::option::of(0..3u32)).prop_map(
-        |(name, version, source, place, layer)| {
+    (identifier(), identifier(), identifier(), identifier(), prop::option::of(0..3u32)).prop_map(
+        |(name, version, source, location, layer)| {
             let version = format!("1:{version}-1");
-            let mut package = Package::new(PackageType::Deb, &name, &version, &place);
+            let mut package = Package::new(PackageType::Deb, &name, &version, &location);
             let purl = Purl { namespace: "debian".into(), ..Purl::new(PackageType::Deb, &name, &version) };
             let upstream = format!("{source}@{version}");
-            package.purl = purl.with("distro", "debian-12").with("upstream", &upstream).to_string();
+            package.purl =
+                purl.with_qualifier("distro", "debian-12").with_qualifier("upstream", &upstream).to_string();
             package.source_name = Some(source);
             package.source_version = Some(version);
             package.distro = Some("debian-12".into());
-            package.layer = layer.map(step);
+            package.layer = layer.map(package_layer);
             package
         },
     )
 }
 
-fn step(index: u32) -> PackageLayer {
+fn package_layer(index: u32) -> PackageLayer {
     let created_by = (index > 0).then(|| format!("RUN apt-get install \"{index}\": # all"));
     PackageLayer { index, diff_id: format!("sha256:{index:064x}"), created_by }
 }
 
 fn npm() -> impl Strategy<Value = Package> {
-    ("[A-Za-z]{1,9}", word(), "\\PC{1,20}", prop::option::of(word()), any::<bool>()).prop_map(
-        |(name, version, place, owner, low)| {
+    ("[A-Za-z]{1,9}", identifier(), "\\PC{1,20}", prop::option::of(identifier()), any::<bool>()).prop_map(
+        |(name, version, location, owner, is_low_confidence)| {
             let name = format!("@types/{name}");
-            let mut package = Package::new(PackageType::Npm, &name, &version, &place);
+            let mut package = Package::new(PackageType::Npm, &name, &version, &location);
             package.purl = Purl::new(PackageType::Npm, &name, &version).to_string();
-            package.confidence = if low { Confidence::Low } else { Confidence::High };
+            package.confidence = if is_low_confidence { Confidence::Low } else { Confidence::High };
             package.replace = owner.as_ref().map(|owner| format!("a v1 => ../{owner}"));
             package.owner = owner;
             package
@@ -50,20 +51,20 @@ fn npm() -> impl Strategy<Value = Package> {
 fn bom() -> impl Strategy<Value = Bom> {
     let packages = prop::collection::vec(prop_oneof![deb(), npm()], 0..8);
     (packages, prop::collection::vec(("\\PC{1,20}", "\\PC{1,20}"), 0..3), any::<bool>()).prop_map(
-        |(packages, unread, image)| {
+        |(packages, unread, is_image)| {
             let mut unread: Vec<_> =
                 unread.into_iter().map(|(location, why)| UnreadableFile { location, why }).collect();
             let harmless = unread.split_off(unread.len() / 2);
             let list = PackageList {
                 target: "app:1".into(),
-                digest: image.then(|| format!("sha256:{:064x}", 7)),
+                digest: is_image.then(|| format!("sha256:{:064x}", 7)),
                 distro: Some("debian-12".into()),
                 unread,
                 harmless,
                 ..PackageList::default()
             };
             let mut bom = Bom { packages, list };
-            bom.count();
+            bom.sort_and_count();
             bom
         },
     )
@@ -71,17 +72,17 @@ fn bom() -> impl Strategy<Value = Bom> {
 
 proptest! {
     #[test]
-    fn nothing_is_lost_in_cyclonedx(bom in bom()) {
+    fn cyclonedx_round_trips(bom in bom()) {
         prop_assert_eq!(read(&cyclonedx(&bom, None)).unwrap(), bom);
     }
 
     #[test]
-    fn nothing_is_lost_in_spdx(bom in bom()) {
+    fn spdx_round_trips(bom in bom()) {
         prop_assert_eq!(read(&spdx(&bom, Some("2026-01-01T00:00:00Z"))).unwrap(), bom);
     }
 
     #[test]
-    fn nothing_is_lost_in_records(bom in bom()) {
+    fn records_round_trip(bom in bom()) {
         let lines = bom.packages.iter().map(|package| serde_json::to_string(package).unwrap());
         let end = serde_json::to_string(&bom.list).unwrap();
         let text: Vec<_> = lines.chain([end]).collect();
@@ -90,10 +91,10 @@ proptest! {
 }
 
 #[test]
-fn a_list_without_its_end_was_cut_off() {
+fn reports_a_stream_without_the_closing_record_as_truncated() {
     let package = serde_json::to_string(&Package::new(PackageType::Npm, "a", "1", "b")).unwrap();
-    assert!(matches!(read(package.as_bytes()), Err(sbom::Error::CutOff)));
-    // Wherever that was, the next try may bring all of it.
+    assert!(matches!(read(package.as_bytes()), Err(sbom::Error::Truncated)));
+    // Truncation at any byte is retryable.
     let list = format!("{package}\n{}", serde_json::to_string(&PackageList::default()).unwrap());
     assert!(read(list.as_bytes()).is_ok());
     for length in 1..list.len() {
@@ -106,25 +107,26 @@ fn a_list_without_its_end_was_cut_off() {
 }
 
 #[test]
-fn two_lists_are_not_taken_for_one() {
+fn rejects_two_package_lists() {
     let list = serde_json::to_string(&PackageList::default()).unwrap();
     let package = serde_json::to_string(&Package::new(PackageType::Npm, "a", "1", "b")).unwrap();
     for second in [&list, &package] {
-        let why = read(format!("{list}\n{second}\n").as_bytes()).unwrap_err();
-        assert_eq!(why.to_string(), "line 2: a second list begins; pass one at a time");
+        let error = read(format!("{list}\n{second}\n").as_bytes()).unwrap_err();
+        assert_eq!(error.to_string(), "line 2: a second list begins; pass one at a time");
     }
 }
 
 #[test]
-fn what_is_no_bill_is_refused() {
+fn rejects_input_that_is_not_an_sbom() {
     for text in ["", "{}", "[]", "null", "<bom/>", "{\"bomFormat\":\"other\"}", "{\"record\":\"package\"}"] {
         assert!(read(text.as_bytes()).is_err(), "{text}");
     }
 }
 
-/// Trivy: the source's version in parts, the epoch beside the version, the release with its point.
+/// Trivy splits the source version into properties, puts the epoch in a qualifier, and includes the point
+/// release.
 #[test]
-fn trivy_s_document_says_source_epoch_layer_and_release() {
+fn parses_source_epoch_layer_and_release_from_trivy() {
     let document = r#"{"bomFormat":"CycloneDX","specVersion":"1.5","metadata":{"component":{"type":"container","name":"app",
         "properties":[{"name":"aquasecurity:trivy:DiffID","value":"sha256:aa"},{"name":"aquasecurity:trivy:DiffID","value":"sha256:bb"}]}},
       "components":[{"type":"operating-system","name":"debian","version":"12.5"},
@@ -145,9 +147,9 @@ fn trivy_s_document_says_source_epoch_layer_and_release() {
     assert_eq!(package.layer.as_ref().map(|layer| layer.index), Some(1));
 }
 
-/// Syft: the source in the URL, sometimes with its version; packages of kinds nobody judges.
+/// Syft puts the source, sometimes with its version, in the URL, and lists packages of unsupported types.
 #[test]
-fn syft_s_document_says_the_source_in_the_url() {
+fn parses_the_source_from_syft_urls() {
     let document = r#"{"bomFormat":"CycloneDX","specVersion":"1.6","metadata":{"component":{"type":"container","name":"app","version":"sha256:cc"}},
       "components":[
         {"type":"library","name":"libc6","version":"2.36-9+deb12u4","purl":"pkg:deb/debian/libc6@2.36-9%2Bdeb12u4?arch=amd64&distro=debian-12&upstream=glibc",
@@ -184,7 +186,7 @@ fn syft_s_document_says_the_source_in_the_url() {
 }
 
 #[test]
-fn spdx_of_trivy_and_syft_is_understood() {
+fn parses_spdx_from_trivy_and_syft() {
     let document = r#"{"spdxVersion":"SPDX-2.3","SPDXID":"SPDXRef-DOCUMENT","name":"app","packages":[
         {"SPDXID":"SPDXRef-ContainerImage-1","name":"app","attributionTexts":["DiffID: sha256:aa"],
          "externalRefs":[{"referenceCategory":"PACKAGE-MANAGER","referenceType":"purl","referenceLocator":"pkg:oci/app@sha256%3Acc"}]},
@@ -204,7 +206,7 @@ fn spdx_of_trivy_and_syft_is_understood() {
 }
 
 #[test]
-fn a_package_without_a_url_is_not_passed_over() {
+fn reports_packages_without_a_url_as_unread() {
     let spdx = r#"{"spdxVersion":"SPDX-2.3","name":"app","packages":[{"SPDXID":"SPDXRef-Package-1","name":"zlib"},
         {"SPDXID":"SPDXRef-1","name":"bash","primaryPackagePurpose":"LIBRARY"},
         {"SPDXID":"SPDXRef-Application-2","name":"node-pkg","primaryPackagePurpose":"APPLICATION"}]}"#;
@@ -217,7 +219,7 @@ fn a_package_without_a_url_is_not_passed_over() {
 }
 
 #[test]
-fn the_same_packages_give_the_same_bytes() {
+fn output_is_deterministic() {
     let mut bom = Bom::default();
     bom.packages.push(Package::new(PackageType::Npm, "a", "1", "b"));
     assert_eq!(cyclonedx(&bom, None), cyclonedx(&bom.clone(), None));
@@ -229,8 +231,8 @@ fn the_same_packages_give_the_same_bytes() {
 }
 
 #[test]
-fn releases_have_one_name() {
-    for (name, version, want) in [
+fn canonicalizes_release_identifiers() {
+    for (name, version, expected) in [
         ("alpine", "3.19.1", "alpine-3.19.1"),
         ("debian", "trixie", "debian-trixie"),
         ("ubuntu", "22.04", "ubuntu-22.04"),
@@ -238,6 +240,6 @@ fn releases_have_one_name() {
         ("opensuse.leap", "15.5", "opensuse-leap-15.5"),
         ("opensuse-tumbleweed", "20240101", "opensuse-tumbleweed-20240101"),
     ] {
-        assert_eq!(release(name, version), want);
+        assert_eq!(release_id(name, version), expected);
     }
 }

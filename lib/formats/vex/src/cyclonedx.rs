@@ -81,7 +81,7 @@ fn affected(said: &Value, components: &HashMap<String, String>, harmless: bool) 
     let Some(reference) = text(said, "ref") else { return Vec::new() };
     // `urn:cdx:SERIAL/VERSION#REFERENCE`
     let own = match reference.strip_prefix("urn:cdx:").and_then(|link| link.split_once('#')) {
-        Some((_, own)) => sbom::decoded(own).unwrap_or_default(),
+        Some((_, own)) => sbom::percent_decode(own).unwrap_or_default(),
         None => reference,
     };
     let name = components.get(&own).cloned().unwrap_or(own);

@@ -65,7 +65,7 @@ impl Vex {
     pub fn parse(text: &[u8]) -> Result<Self, Error> {
         let words = str::from_utf8(text).unwrap_or_default();
         let document = match serde_json::from_slice(text) {
-            Ok(document) => sbom::opened(document),
+            Ok(document) => sbom::unwrap_envelopes(document),
             Err(error) => match cyclonedx::of_xml(words)? {
                 Some(document) => document,
                 None => {

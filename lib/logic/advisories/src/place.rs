@@ -4,13 +4,13 @@ use records::PackageType;
 
 /// The release of Debian by its code name, such as `debian-12` for `bookworm`; none if it is not known.
 pub(crate) fn release(code_name: &str) -> Option<&'static str> {
-    sbom::code_name(code_name).filter(|release| release.starts_with("debian-"))
+    sbom::release_by_code_name(code_name).filter(|release| release.starts_with("debian-"))
 }
 
 /// The release whose data an image's packages are judged by, as a feed names it: without code names,
 /// and SUSE's first release as the one before its service packs.
 pub(crate) fn held(release: &str) -> String {
-    if let Some(known) = release.rsplit('-').next().and_then(sbom::code_name) {
+    if let Some(known) = release.rsplit('-').next().and_then(sbom::release_by_code_name) {
         return known.to_owned();
     }
     let is_first = release.strip_prefix("sles-").is_some_and(|version| !version.contains('.'));

@@ -26,9 +26,9 @@ fn package(path: &str, paragraph: &str, owners: &mut Owners) -> Result<Package, 
         return Err(format!("a paragraph without name or version: `{name}{version}`"));
     }
     let source = if source.is_empty() { name } else { source };
-    let purl = Purl::new(PackageType::Apk, name, version).with("arch", field("A"));
+    let purl = Purl::new(PackageType::Apk, name, version).with_qualifier("arch", field("A"));
     let mut package = Package::new(PackageType::Apk, name, version, path);
-    package.purl = purl.with("upstream", if source == name { "" } else { source }).to_string();
+    package.purl = purl.with_qualifier("upstream", if source == name { "" } else { source }).to_string();
     package.source_name = Some(source.to_owned());
     package.source_version = Some(version.to_owned());
     files(name, paragraph, owners);

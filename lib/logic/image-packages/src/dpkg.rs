@@ -66,7 +66,8 @@ impl<'a> Fields<'a> {
         };
         let purl = Purl::new(PackageType::Deb, self.name, self.version);
         let mut package = Package::new(PackageType::Deb, self.name, self.version, path);
-        package.purl = purl.with("arch", self.architecture).with("upstream", &upstream).to_string();
+        package.purl =
+            purl.with_qualifier("arch", self.architecture).with_qualifier("upstream", &upstream).to_string();
         package.source_name = Some(source.to_owned());
         package.source_version = Some(source_version.to_owned());
         Ok(package)

@@ -10,7 +10,7 @@ use crate::package;
 fn gem(name: &str, version: &str, platform: &str, path: &str) -> Package {
     let platform = if platform == "ruby" { "" } else { platform };
     let mut gem = package(PackageType::Gem, name, version, path);
-    gem.purl = Purl::new(PackageType::Gem, name, version).with("platform", platform).to_string();
+    gem.purl = Purl::new(PackageType::Gem, name, version).with_qualifier("platform", platform).to_string();
     gem
 }
 

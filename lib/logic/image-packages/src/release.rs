@@ -18,7 +18,7 @@ pub(crate) const LEGACY: [&str; 6] = [
 pub(crate) fn of(path: &str, text: &str) -> Option<String> {
     match path.rsplit('/').next()? {
         "os-release" => os_release(text),
-        "alpine-release" => Some(sbom::release("alpine", text.lines().next()?.trim())),
+        "alpine-release" => Some(sbom::release_id("alpine", text.lines().next()?.trim())),
         "debian_version" => Some(debian_version(text.lines().next()?.trim())),
         _ => sentence(text.lines().next()?),
     }
@@ -37,12 +37,12 @@ fn os_release(text: &str) -> Option<String> {
         let name = field("PRETTY_NAME")?;
         (id == "debian" && name.ends_with("/sid")).then(|| "sid".to_owned())
     });
-    Some(sbom::release(&id, &version.unwrap_or_default()))
+    Some(sbom::release_id(&id, &version.unwrap_or_default()))
 }
 
 /// `12.5`, `trixie/sid`.
 fn debian_version(text: &str) -> String {
-    sbom::release("debian", text.split('/').next().unwrap_or_default())
+    sbom::release_id("debian", text.split('/').next().unwrap_or_default())
 }
 
 /// `CentOS Linux release 7.9.2009 (Core)`.
@@ -60,7 +60,7 @@ fn sentence(text: &str) -> Option<String> {
         ("oracle", "ol"),
     ];
     let (_, id) = ids.into_iter().find(|(begin, _)| name.starts_with(begin))?;
-    Some(sbom::release(id, version))
+    Some(sbom::release_id(id, version))
 }
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ pub(crate) fn from_top(image: &Image, target: &str, sheets: &[Sheet]) -> Result<
     list.unread.sort_unstable();
     list.harmless.sort_unstable();
     let mut bom = Bom { packages: installed, list };
-    bom.count();
+    bom.sort_and_count();
     Ok(bom)
 }
 
@@ -227,7 +227,7 @@ fn of_distro(package: &mut Package, distro: Option<&str>) {
     let (Some(distro), true) = (distro, package.kind.is_distro()) else { return };
     let Ok(mut purl) = package.purl.parse::<Purl>() else { return };
     sbom::vendor(distro).clone_into(&mut purl.namespace);
-    package.purl = purl.with("distro", distro).to_string();
+    package.purl = purl.with_qualifier("distro", distro).to_string();
     package.distro = Some(distro.to_owned());
 }
 

@@ -1,59 +1,63 @@
-//! SPDX 3: a graph of elements, as JSON-LD.
+//! Parses SPDX 3, which is a JSON-LD graph of elements.
 
 use serde_json::Value;
 
-use super::{Package, Read, Reference};
+use super::{ExternalRef, InputDocument, Package};
 
-/// Whether it is such a document.
-pub(crate) fn is_it(document: &Value) -> bool {
+/// Returns whether the document has an SPDX 3 `@context`.
+pub(crate) fn matches_format(document: &Value) -> bool {
     let context = &document["@context"];
     let contexts = context.as_array().map_or(std::slice::from_ref(context), Vec::as_slice);
     contexts.iter().any(|context| context.as_str().is_some_and(|url| url.contains("spdx.org/rdf/3")))
 }
 
-pub(super) fn read(document: &Value) -> Read {
-    // A single element stands alone.
+pub(super) fn read(document: &Value) -> InputDocument {
+    // A document with a single element has no `@graph`.
     let elements = document["@graph"].as_array().map_or(std::slice::from_ref(document), Vec::as_slice);
-    let mut read = Read::default();
+    let mut input = InputDocument::default();
     for element in elements {
         let ids = |name: &str| element[name].as_array().into_iter().flatten().filter_map(Value::as_str);
         match element["type"].as_str().unwrap_or_default() {
-            "software_Package" => read.packages.push(package(element)),
+            "software_Package" => input.packages.push(parse_package(element)),
             "SpdxDocument" => {
-                read.name = text(element, "name");
-                read.document_describes.extend(ids("rootElement").map(str::to_owned));
+                input.name = string_field(element, "name");
+                input.document_describes.extend(ids("rootElement").map(str::to_owned));
             }
-            "software_Sbom" => read.document_describes.extend(ids("rootElement").map(str::to_owned)),
+            "software_Sbom" => input.document_describes.extend(ids("rootElement").map(str::to_owned)),
             "Relationship" if element["relationshipType"] == "describes" => {
-                read.document_describes.extend(ids("to").map(str::to_owned));
+                input.document_describes.extend(ids("to").map(str::to_owned));
             }
-            "Tool" => read.creation_info.creators.push(text(element, "name")),
+            "Tool" => input.creation_info.creators.push(string_field(element, "name")),
             _ => {}
         }
     }
-    read
+    input
 }
 
-fn package(element: &Value) -> Package {
-    let others = element["externalIdentifier"].as_array().into_iter().flatten();
-    let mut urls = others.filter(|other| other["externalIdentifierType"] == "packageUrl");
-    let own = text(element, "software_packageUrl");
-    let url = if own.is_empty() { urls.next().map(|other| text(other, "identifier")) } else { Some(own) };
+fn parse_package(element: &Value) -> Package {
+    let identifiers = element["externalIdentifier"].as_array().into_iter().flatten();
+    let mut urls = identifiers.filter(|identifier| identifier["externalIdentifierType"] == "packageUrl");
+    let package_url = string_field(element, "software_packageUrl");
+    let url = if package_url.is_empty() {
+        urls.next().map(|identifier| string_field(identifier, "identifier"))
+    } else {
+        Some(package_url)
+    };
     let purpose = match element["software_primaryPurpose"].as_str().unwrap_or_default() {
         "operatingSystem" => "OPERATING-SYSTEM".to_owned(),
         purpose => purpose.to_uppercase(),
     };
     Package {
-        id: text(element, "spdxId"),
-        name: text(element, "name"),
-        version_info: text(element, "software_packageVersion"),
+        id: string_field(element, "spdxId"),
+        name: string_field(element, "name"),
+        version_info: string_field(element, "software_packageVersion"),
         primary_package_purpose: purpose,
-        source_info: text(element, "software_sourceInfo"),
-        external_refs: url.into_iter().map(Reference::url).collect(),
+        source_info: string_field(element, "software_sourceInfo"),
+        external_refs: url.into_iter().map(ExternalRef::from_purl).collect(),
         ..Package::default()
     }
 }
 
-fn text(element: &Value, name: &str) -> String {
+fn string_field(element: &Value, name: &str) -> String {
     element[name].as_str().unwrap_or_default().to_owned()
 }

@@ -1,27 +1,27 @@
-//! SPDX: 2.3 is written as JSON; 2 is read as JSON or as tags, and 3.
+//! SPDX: writes version 2.3 as JSON, and reads version 2 (JSON or tag-value) and version 3.
 #![expect(clippy::struct_field_names, reason = "the fields have the names of the specification")]
 
 mod graph;
-mod tags;
+mod tag_value;
 
 use image_records::{PackageList, UnreadableFile};
 use records::PackageType;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::told::{self, Property, Told};
-use crate::{Bom, Error, Purl, release};
+use crate::component::{self, DeclaredPackage, Property};
+use crate::{Bom, Error, Purl, release, release_id};
 
-pub(crate) use graph::is_it as is_graph;
-pub(crate) use tags::is_it as is_tags;
+pub(crate) use graph::matches_format as is_graph;
+pub(crate) use tag_value::matches_format as is_tag_value;
 
-/// Before it, nobody made such documents: the time of one that was made at no time.
-const NO_TIME: &str = "1970-01-01T00:00:00Z";
-const BUILT_FROM: &str = "built package from: ";
+/// The creation time written when the caller gives none. No real SPDX document is this old.
+const DEFAULT_CREATED: &str = "1970-01-01T00:00:00Z";
+const SOURCE_INFO_PREFIX: &str = "built package from: ";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Document {
+struct OutputDocument {
     spdx_version: &'static str,
     data_license: &'static str,
     #[serde(rename = "SPDXID")]
@@ -51,7 +51,7 @@ struct Package {
     #[serde(skip_serializing_if = "String::is_empty")]
     source_info: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    external_refs: Vec<Reference>,
+    external_refs: Vec<ExternalRef>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     annotations: Vec<Annotation>,
     #[serde(skip_serializing)]
@@ -60,7 +60,7 @@ struct Package {
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Reference {
+struct ExternalRef {
     reference_category: String,
     reference_type: String,
     reference_locator: String,
@@ -83,19 +83,20 @@ struct Relationship {
     related_spdx_element: String,
 }
 
-/// Writes SPDX 2.3: a package for each record. SPDX demands the time of its
-/// making, RFC 3339; without one it is that of the beginning.
+/// Serializes an SBOM as SPDX 2.3 JSON, with one SPDX package per package.
+///
+/// `created` is an RFC 3339 timestamp. SPDX requires one, so `None` is written as the Unix epoch.
 pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
-    let created = created.unwrap_or(NO_TIME);
+    let created = created.unwrap_or(DEFAULT_CREATED);
     let tool = concat!("Tool: bareplane-", env!("CARGO_PKG_VERSION"));
     let annotations = |properties: Vec<Property>| {
-        let note = |property: Property| Annotation {
+        let to_annotation = |property: Property| Annotation {
             annotation_date: created.to_owned(),
             annotation_type: "OTHER".to_owned(),
             annotator: tool.to_owned(),
             comment: format!("{}: {}", property.name, property.value),
         };
-        properties.into_iter().map(note).collect()
+        properties.into_iter().map(to_annotation).collect()
     };
     let list = &bom.list;
     let target = Package {
@@ -103,43 +104,43 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
         name: list.target.clone(),
         version_info: list.digest.clone().unwrap_or_default(),
         primary_package_purpose: if list.digest.is_some() { "CONTAINER" } else { "FILE" }.to_owned(),
-        annotations: annotations(told::shared(bom)),
-        ..unlocated()
+        annotations: annotations(component::image_properties(bom)),
+        ..base_package()
     };
-    let system = list.distro.as_deref().map(|distro| {
-        let (name, version) = release::parts(distro);
+    let os = list.distro.as_deref().map(|distro| {
+        let (name, version) = release::split_release(distro);
         Package {
             id: "SPDXRef-Distro".to_owned(),
             name: name.to_owned(),
             version_info: version.to_owned(),
             primary_package_purpose: "OPERATING-SYSTEM".to_owned(),
-            ..unlocated()
+            ..base_package()
         }
     });
-    let packages = bom.packages.iter().enumerate().map(|(number, package)| Package {
-        id: format!("SPDXRef-Package-{number}"),
+    let packages = bom.packages.iter().enumerate().map(|(index, package)| Package {
+        id: format!("SPDXRef-Package-{index}"),
         name: package.name.clone(),
         version_info: package.version.clone(),
         package_file_name: package.location.clone(),
         source_info: match (&package.source_name, &package.source_version) {
-            (Some(name), Some(version)) => format!("{BUILT_FROM}{name} {version}"),
+            (Some(name), Some(version)) => format!("{SOURCE_INFO_PREFIX}{name} {version}"),
             _ => String::new(),
         },
-        external_refs: vec![Reference {
+        external_refs: vec![ExternalRef {
             reference_category: "PACKAGE-MANAGER".to_owned(),
             reference_type: "purl".to_owned(),
             reference_locator: package.purl.clone(),
         }],
-        annotations: annotations(told::properties(package)),
-        ..unlocated()
+        annotations: annotations(component::package_properties(package)),
+        ..base_package()
     });
-    let packages: Vec<_> = std::iter::once(target).chain(system).chain(packages).collect();
-    let relationships = packages.iter().enumerate().map(|(place, package)| Relationship {
-        spdx_element_id: if place == 0 { "SPDXRef-DOCUMENT" } else { "SPDXRef-Target" }.to_owned(),
-        relationship_type: if place == 0 { "DESCRIBES" } else { "CONTAINS" },
+    let packages: Vec<_> = std::iter::once(target).chain(os).chain(packages).collect();
+    let relationships = packages.iter().enumerate().map(|(index, package)| Relationship {
+        spdx_element_id: if index == 0 { "SPDXRef-DOCUMENT" } else { "SPDXRef-Target" }.to_owned(),
+        relationship_type: if index == 0 { "DESCRIBES" } else { "CONTAINS" },
         related_spdx_element: package.id.clone(),
     });
-    crate::pretty(&Document {
+    crate::to_pretty_json(&OutputDocument {
         spdx_version: "SPDX-2.3",
         data_license: "CC0-1.0",
         id: "SPDXRef-DOCUMENT",
@@ -151,51 +152,51 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
     })
 }
 
-fn unlocated() -> Package {
+fn base_package() -> Package {
     Package { download_location: "NOASSERTION".to_owned(), ..Package::default() }
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Read {
+struct InputDocument {
     name: String,
-    creation_info: Creation,
+    creation_info: CreationInfo,
     packages: Vec<Package>,
-    /// What the document is about.
+    /// The SPDX IDs of the elements that the document describes.
     document_describes: Vec<String>,
-    relationships: Vec<Described>,
+    relationships: Vec<InputRelationship>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Creation {
+struct CreationInfo {
     creators: Vec<String>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Described {
+struct InputRelationship {
     relationship_type: String,
     related_spdx_element: String,
 }
 
-/// Reads a document of any version 2.
+/// Parses an SPDX 2.x JSON document.
 pub(crate) fn read(document: Value) -> Result<Bom, Error> {
-    Ok(bom(serde_json::from_value(document)?))
+    Ok(build_bom(serde_json::from_value(document)?))
 }
 
-/// Reads one of version 2 that is written as tags and values.
-pub(crate) fn read_tags(text: &str) -> Bom {
-    bom(tags::read(text))
+/// Parses an SPDX 2.x document in tag-value format.
+pub(crate) fn read_tag_value(text: &str) -> Bom {
+    build_bom(tag_value::read(text))
 }
 
-/// Reads one of version 3.
+/// Parses an SPDX 3 document.
 pub(crate) fn read_graph(document: &Value) -> Bom {
-    bom(graph::read(document))
+    build_bom(graph::read(document))
 }
 
-fn bom(read: Read) -> Bom {
-    let Read { name, creation_info, packages, document_describes, relationships } = read;
+fn build_bom(input: InputDocument) -> Bom {
+    let InputDocument { name, creation_info, packages, document_describes, relationships } = input;
     let mut described = document_describes;
     described.extend(
         relationships
@@ -204,35 +205,38 @@ fn bom(read: Read) -> Bom {
             .map(|relationship| relationship.related_spdx_element),
     );
     described.dedup();
-    // One that is said to be about each of its packages is about none of them.
+    // A document that describes several packages has no single subject.
     let subject = match described.as_slice() {
         [subject] => subject.as_str(),
         _ => "",
     };
     let is_target = |package: &&Package| package.is_target() || !subject.is_empty() && package.id == subject;
     let target = packages.iter().find(is_target);
-    let (layers, unread, harmless) = told::unshared(&target.map(Package::properties).unwrap_or_default());
-    let system = packages.iter().find(|package| package.is_system());
+    let (layers, unread, harmless) =
+        component::parse_image_properties(&target.map(Package::properties).unwrap_or_default());
+    let os = packages.iter().find(|package| package.is_operating_system());
     let digest = target.map(|target| target.version_info.clone()).filter(|digest| digest.starts_with("sha"));
     let mut list = PackageList {
         target: target.map_or(name, |target| target.name.clone()),
         digest,
-        distro: system.map(|system| release(&system.name, &system.version_info)),
+        distro: os.map(|os| release_id(&os.name, &os.version_info)),
         unread,
         harmless,
         ..PackageList::default()
     };
-    let mut found = Vec::new();
+    let mut converted = Vec::new();
     for package in &packages {
-        let Some(url) = package.url() else {
-            // Trivy's applications have none either: packages are listed beside them.
-            if !package.is_system() && !is_target(&package) && !package.is_heading() {
-                list.unread
-                    .push(UnreadableFile { location: package.named(), why: "not a package URL".to_owned() });
+        let Some(url) = package.purl() else {
+            // Trivy's application entries have no URL either; their packages are listed separately.
+            if !package.is_operating_system() && !is_target(&package) && !package.is_unversioned_file() {
+                list.unread.push(UnreadableFile {
+                    location: package.name_and_version(),
+                    why: "not a package URL".to_owned(),
+                });
             }
             continue;
         };
-        let told = Told {
+        let declared = DeclaredPackage {
             purl: &url,
             name: package.name.clone(),
             location: package.location(),
@@ -241,21 +245,21 @@ fn bom(read: Read) -> Bom {
             distro: list.distro.as_deref(),
             layers: &layers,
         };
-        match told.package() {
-            Ok(package) => found.push(package),
-            // The image or project itself, as others write it.
-            Err(_) if is_target(&package) || told.is_beside() => {}
-            Err(why) => list.unread.push(UnreadableFile { location: package.name.clone(), why }),
+        match declared.to_package() {
+            Ok(package) => converted.push(package),
+            // Other tools list the image or project itself as a package.
+            Err(_) if is_target(&package) || declared.is_github_action() => {}
+            Err(reason) => list.unread.push(UnreadableFile { location: package.name.clone(), why: reason }),
         }
     }
-    told::same_sources(&mut found, &creation_info.creators.join(" "));
-    let mut bom = Bom { packages: found, list };
-    bom.count();
+    component::fill_implicit_sources(&mut converted, &creation_info.creators.join(" "));
+    let mut bom = Bom { packages: converted, list };
+    bom.sort_and_count();
     bom
 }
 
-impl Reference {
-    fn url(url: String) -> Self {
+impl ExternalRef {
+    fn from_purl(url: String) -> Self {
         Self {
             reference_category: "PACKAGE-MANAGER".to_owned(),
             reference_type: "purl".to_owned(),
@@ -263,7 +267,8 @@ impl Reference {
         }
     }
 
-    /// The package URL: itself, or from what SPDX had for registries before there were any.
+    /// Returns the package URL. Converts the registry-specific reference types that SPDX had before package
+    /// URLs.
     fn purl(&self) -> Option<String> {
         let locator = self.reference_locator.as_str();
         let (kind, parts) = match self.reference_type.rsplit('/').next()? {
@@ -285,28 +290,30 @@ impl Package {
             || self.primary_package_purpose == "CONTAINER"
     }
 
-    fn url(&self) -> Option<String> {
-        self.external_refs.iter().find_map(Reference::purl)
+    fn purl(&self) -> Option<String> {
+        self.external_refs.iter().find_map(ExternalRef::purl)
     }
 
-    /// Whether it is a file that lists packages, or a program of the image's own.
-    fn is_heading(&self) -> bool {
+    /// Returns whether the entry is an unversioned file or application, such as a lock file or one of the
+    /// image's own programs.
+    fn is_unversioned_file(&self) -> bool {
         let is_file = ["APPLICATION", "FILE"].contains(&self.primary_package_purpose.as_str());
         is_file && self.version_info.is_empty()
     }
 
-    fn named(&self) -> String {
+    fn name_and_version(&self) -> String {
         format!("{} {}", self.name, self.version_info).trim_end().to_owned()
     }
 
-    fn is_system(&self) -> bool {
+    fn is_operating_system(&self) -> bool {
         self.id.starts_with("SPDXRef-OperatingSystem") || self.primary_package_purpose == "OPERATING-SYSTEM"
     }
 
-    /// Ours have their name before the first `: `, Trivy's lack what it calls them elsewhere.
+    /// Parses `NAME: VALUE` annotations and attribution texts. Names without a namespace are Trivy's, and get
+    /// the prefix that Trivy uses in `CycloneDX`.
     fn properties(&self) -> Vec<Property> {
-        let notes = self.annotations.iter().map(|note| &note.comment).chain(&self.attribution_texts);
-        let pairs = notes.filter_map(|note| note.split_once(": "));
+        let comments = self.annotations.iter().map(|note| &note.comment).chain(&self.attribution_texts);
+        let pairs = comments.filter_map(|note| note.split_once(": "));
         let property = |(name, value): (&str, &str)| Property {
             name: if name.contains(':') { name.to_owned() } else { format!("aquasecurity:trivy:{name}") },
             value: value.to_owned(),
@@ -314,7 +321,7 @@ impl Package {
         pairs.map(property).collect()
     }
 
-    /// Syft lists the files it looked into in a sentence.
+    /// Returns `packageFileName`, or else the first file that Syft lists in `sourceInfo`.
     fn location(&self) -> String {
         if !self.package_file_name.is_empty() {
             return self.package_file_name.clone();
@@ -328,7 +335,7 @@ impl Package {
     }
 
     fn source(&self) -> Option<(String, String)> {
-        let (name, version) = self.source_info.strip_prefix(BUILT_FROM)?.split_once(' ')?;
+        let (name, version) = self.source_info.strip_prefix(SOURCE_INFO_PREFIX)?.split_once(' ')?;
         Some((name.to_owned(), version.to_owned()))
     }
 }

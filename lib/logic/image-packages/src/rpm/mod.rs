@@ -110,10 +110,10 @@ impl Facts<'_> {
         });
         let (source, source_version) = source.unwrap_or_else(|| (self.name.to_owned(), version.clone()));
         let purl = Purl::new(PackageType::Rpm, self.name, self.release)
-            .with("arch", self.arch)
-            .with("epoch", &epoch.unwrap_or_default())
-            .with("rpmmod", self.module)
-            .with("upstream", self.source_rpm);
+            .with_qualifier("arch", self.arch)
+            .with_qualifier("epoch", &epoch.unwrap_or_default())
+            .with_qualifier("rpmmod", self.module)
+            .with_qualifier("upstream", self.source_rpm);
         let mut package = Package::new(PackageType::Rpm, self.name, &version, path);
         package.purl = purl.to_string();
         package.source_name = Some(source);

@@ -1,4 +1,5 @@
-//! What a document tells of a package, whoever wrote it, and what is made of it.
+//! Converts between package records and the format-independent package data of an SBOM: URL, location and
+//! properties.
 
 use image_records::{Confidence, Package, PackageLayer, UnreadableFile};
 use records::PackageType;
@@ -6,12 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Bom, Purl, release};
 
-/// A name and a value, as documents carry what they have no field for.
+/// A name-value pair. SBOM formats use these for data that has no field of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Property {
-    /// The name, with the one who gave it before a colon.
+    /// The name, prefixed with the defining tool and a colon.
     pub(crate) name: String,
-    /// The value.
     #[serde(default)]
     pub(crate) value: String,
 }
@@ -22,27 +22,28 @@ impl Property {
     }
 }
 
-const LAYER: &str = "bareplane:layer";
-const UNREAD: &str = "bareplane:unread";
-const HARMLESS: &str = "bareplane:harmless";
+const LAYER_PROPERTY: &str = "bareplane:layer";
+const UNREAD_PROPERTY: &str = "bareplane:unread";
+const HARMLESS_PROPERTY: &str = "bareplane:harmless";
 
-/// What there is beside URL, name, version and place.
-pub(crate) fn properties(package: &Package) -> Vec<Property> {
-    let layer = package.layer.as_ref().map(|layer| Property::new(LAYER, layer.index.to_string()));
-    let low = (package.confidence == Confidence::Low).then(|| Property::new("bareplane:confidence", "low"));
+/// Encodes the fields of a package other than URL, name, version and location as properties.
+pub(crate) fn package_properties(package: &Package) -> Vec<Property> {
+    let layer = package.layer.as_ref().map(|layer| Property::new(LAYER_PROPERTY, layer.index.to_string()));
+    let confidence =
+        (package.confidence == Confidence::Low).then(|| Property::new("bareplane:confidence", "low"));
     let owner = package.owner.as_ref().map(|owner| Property::new("bareplane:owner", owner));
     let replace = package.replace.as_ref().map(|replace| Property::new("bareplane:replace", replace));
-    [layer, low, owner, replace].into_iter().flatten().collect()
+    [layer, confidence, owner, replace].into_iter().flatten().collect()
 }
 
-/// What there is of the whole: the layers packages are in, and what could not be read.
-pub(crate) fn shared(bom: &Bom) -> Vec<Property> {
+/// Encodes image-level data as properties: the layers that contain packages, and the unreadable files.
+pub(crate) fn image_properties(bom: &Bom) -> Vec<Property> {
     let mut layers: Vec<_> = bom.packages.iter().filter_map(|package| package.layer.as_ref()).collect();
     layers.sort_unstable();
     layers.dedup();
     let layers = layers.into_iter().map(|layer| {
-        let step = layer.created_by.as_ref().map(|step| format!(" {step}")).unwrap_or_default();
-        Property::new(format!("{LAYER}:{}", layer.index), format!("{}{step}", layer.diff_id))
+        let command = layer.created_by.as_ref().map(|command| format!(" {command}")).unwrap_or_default();
+        Property::new(format!("{LAYER_PROPERTY}:{}", layer.index), format!("{}{command}", layer.diff_id))
     });
     let files = |name, files: &[UnreadableFile]| -> Vec<Property> {
         files
@@ -50,25 +51,28 @@ pub(crate) fn shared(bom: &Bom) -> Vec<Property> {
             .map(|file| Property::new(name, serde_json::to_string(file).unwrap_or_default()))
             .collect()
     };
-    layers.chain(files(UNREAD, &bom.list.unread)).chain(files(HARMLESS, &bom.list.harmless)).collect()
+    layers
+        .chain(files(UNREAD_PROPERTY, &bom.list.unread))
+        .chain(files(HARMLESS_PROPERTY, &bom.list.harmless))
+        .collect()
 }
 
-/// The layers of a whole, the files that could not be read, and those of them that do no harm; Trivy
-/// names the layers alone.
-pub(crate) fn unshared(
+/// Decodes image-level properties into layers, unreadable files, and unreadable files that are harmless.
+/// Trivy's documents have only the layers.
+pub(crate) fn parse_image_properties(
     properties: &[Property],
 ) -> (Vec<PackageLayer>, Vec<UnreadableFile>, Vec<UnreadableFile>) {
     let (mut layers, mut unread, mut harmless) = (Vec::new(), Vec::new(), Vec::new());
     for Property { name, value } in properties {
-        if name == UNREAD {
+        if name == UNREAD_PROPERTY {
             unread.extend(serde_json::from_str::<UnreadableFile>(value));
-        } else if name == HARMLESS {
+        } else if name == HARMLESS_PROPERTY {
             harmless.extend(serde_json::from_str::<UnreadableFile>(value));
         } else if let Some(index) = name.strip_prefix("bareplane:layer:").and_then(|index| index.parse().ok())
         {
-            let (diff_id, step) =
-                value.split_once(' ').map_or((value.as_str(), None), |(id, step)| (id, Some(step)));
-            layers.push(PackageLayer { index, diff_id: diff_id.into(), created_by: step.map(Into::into) });
+            let (diff_id, command) =
+                value.split_once(' ').map_or((value.as_str(), None), |(id, command)| (id, Some(command)));
+            layers.push(PackageLayer { index, diff_id: diff_id.into(), created_by: command.map(Into::into) });
         } else if name == "aquasecurity:trivy:DiffID" {
             let index = u32::try_from(layers.len()).unwrap_or(u32::MAX);
             layers.push(PackageLayer { index, diff_id: value.clone(), created_by: None });
@@ -77,45 +81,49 @@ pub(crate) fn unshared(
     (layers, unread, harmless)
 }
 
-/// What a document tells of a package.
-pub(crate) struct Told<'a> {
-    /// Its URL.
+/// A package as an SBOM declares it, in any format.
+pub(crate) struct DeclaredPackage<'a> {
+    /// The package URL.
     pub(crate) purl: &'a str,
-    /// Its name, if the document has one beside the URL.
+    /// The name that the document gives in addition to the URL, if any.
     pub(crate) name: String,
-    /// Where it is; empty if it does not say.
+    /// The file location. Empty if the document gives none.
     pub(crate) location: String,
-    /// What it was built from, name and version, if it says so in a way of its own.
+    /// The name and version of the source package, if the format has a field for them.
     pub(crate) source: Option<(String, String)>,
-    /// What else it says.
+    /// Tool-specific properties.
     pub(crate) properties: &'a [Property],
-    /// The distribution of the whole.
+    /// The distribution release of the image.
     pub(crate) distro: Option<&'a str>,
-    /// The layers of the whole.
+    /// The layers of the image.
     pub(crate) layers: &'a [PackageLayer],
 }
 
-impl Told<'_> {
-    /// The package.
+impl DeclaredPackage<'_> {
+    /// Converts the declaration to a package record.
     ///
     /// # Errors
-    /// Says why it is none of ours.
-    pub(crate) fn package(&self) -> Result<Package, String> {
-        let purl: Purl = self.purl.parse().map_err(|error: crate::NotAPurl| error.to_string())?;
+    /// Returns the reason if the URL is invalid, has no version, or has an unsupported type.
+    pub(crate) fn to_package(&self) -> Result<Package, String> {
+        let purl: Purl = self.purl.parse().map_err(|error: crate::InvalidPurl| error.to_string())?;
         let kind =
             purl.package_type().ok_or_else(|| format!("packages of type {} are not supported", purl.kind))?;
         let version = purl.version.clone().ok_or("no version")?;
         let epoch = purl.qualifier("epoch").filter(|epoch| *epoch != "0" && !version.contains(':'));
         let version = epoch.map_or(version.clone(), |epoch| format!("{epoch}:{version}"));
-        // A URL may have lost capitals and underscores.
-        let alike = Purl::new(kind, &self.name, "");
-        let same = alike.name == purl.name && (kind.is_distro() || alike.namespace == purl.namespace);
-        let name = if same { self.name.clone() } else { purl.full_name() };
+        // URL normalization loses capitals and underscores, so prefer the declared name if it matches.
+        let normalized = Purl::new(kind, &self.name, "");
+        let is_same_name =
+            normalized.name == purl.name && (kind.is_distro() || normalized.namespace == purl.namespace);
+        let name = if is_same_name { self.name.clone() } else { purl.full_name() };
         let mut package = Package::new(kind, &name, &version, &self.location);
         self.purl.clone_into(&mut package.purl);
         if kind.is_distro() {
-            let source =
-                self.source.clone().or_else(|| upstream(&purl, &version)).or_else(|| self.trivy_source());
+            let source = self
+                .source
+                .clone()
+                .or_else(|| parse_upstream(&purl, &version))
+                .or_else(|| self.trivy_source());
             (package.source_name, package.source_version) = source.unzip();
             package.distro = self.release(&purl);
         }
@@ -128,27 +136,27 @@ impl Told<'_> {
         Ok(package)
     }
 
-    /// Whether it is nothing that an image holds: what a workflow of GitHub's uses.
-    pub(crate) fn is_beside(&self) -> bool {
+    /// Returns whether this is a GitHub Action. Workflows use these, but images do not contain them.
+    pub(crate) fn is_github_action(&self) -> bool {
         let is_action = |kind: &str| kind.starts_with("github-action");
         self.purl.starts_with("pkg:githubactions/")
             || self.property("syft:package:type").is_some_and(is_action)
     }
 
-    /// The release it belongs to, by what its URL says in any tool's words, or else that of the whole.
+    /// Returns the distribution release from the URL's qualifiers, in any tool's spelling, or else the
+    /// release of the image.
     fn release(&self, purl: &Purl) -> Option<String> {
-        let whole = self.distro.map(str::to_owned);
-        // Docker Scout has a name and a version.
+        let image_release = self.distro.map(str::to_owned);
+        // Docker Scout uses separate qualifiers for name and version.
         if let (Some(name), Some(version)) = (purl.qualifier("os_name"), purl.qualifier("os_version")) {
-            return Some(release::said(name, &format!("{name}-{version}")));
+            return Some(release::parse_release(name, &format!("{name}-{version}")));
         }
         match purl.qualifier("distro") {
-            Some(distro) if self.distro == Some(distro) => whole,
-            Some(distro) => Some(release::said(&purl.namespace, distro)),
-            // Some have no releases, such as Wolfi.
-            None => {
-                whole.or_else(|| Some(release::release(&purl.namespace, "")).filter(|name| !name.is_empty()))
-            }
+            Some(distro) if self.distro == Some(distro) => image_release,
+            Some(distro) => Some(release::parse_release(&purl.namespace, distro)),
+            // Some distributions, such as Wolfi, have no releases.
+            None => image_release
+                .or_else(|| Some(release::release_id(&purl.namespace, "")).filter(|name| !name.is_empty())),
         }
     }
 
@@ -157,16 +165,16 @@ impl Told<'_> {
     }
 
     fn layer(&self) -> Option<PackageLayer> {
-        let index = self.property(LAYER).and_then(|index| index.parse::<u32>().ok());
+        let index = self.property(LAYER_PROPERTY).and_then(|index| index.parse::<u32>().ok());
         let diff_id = self.property("aquasecurity:trivy:LayerDiffID");
-        let found = self
+        let matching = self
             .layers
             .iter()
             .find(|layer| Some(layer.index) == index || Some(layer.diff_id.as_str()) == diff_id);
-        found.cloned()
+        matching.cloned()
     }
 
-    /// Trivy keeps the parts of a source's version apart.
+    /// Reassembles the source package's name and version from Trivy's separate properties.
     fn trivy_source(&self) -> Option<(String, String)> {
         let part =
             |name: &str| self.property(&format!("aquasecurity:trivy:{name}")).filter(|part| !part.is_empty());
@@ -180,8 +188,8 @@ impl Told<'_> {
     }
 }
 
-/// The source package's name and version as a version of Trivy's properties has them.
-pub(crate) fn trivy_source(package: &Package) -> Vec<Property> {
+/// Encodes the source package's name and version as Trivy's properties.
+pub(crate) fn trivy_source_properties(package: &Package) -> Vec<Property> {
     let (Some(name), Some(version)) = (&package.source_name, &package.source_version) else {
         return Vec::new();
     };
@@ -195,8 +203,9 @@ pub(crate) fn trivy_source(package: &Package) -> Vec<Property> {
         .collect()
 }
 
-/// The source package by the qualifier `upstream`: `NAME`, `NAME@VERSION`, `NAME-VERSION-RELEASE.src.rpm`.
-fn upstream(purl: &Purl, version: &str) -> Option<(String, String)> {
+/// Parses the source package from the `upstream` qualifier: `NAME`, `NAME@VERSION` or
+/// `NAME-VERSION-RELEASE.src.rpm`.
+fn parse_upstream(purl: &Purl, version: &str) -> Option<(String, String)> {
     let upstream = purl.qualifier("upstream")?;
     if let Some(source) = upstream.strip_suffix(".src.rpm") {
         let (rest, release) = source.rsplit_once('-')?;
@@ -207,13 +216,16 @@ fn upstream(purl: &Purl, version: &str) -> Option<(String, String)> {
     Some((name.to_owned(), version.to_owned()))
 }
 
-/// Sources that have the name of their package, where the document names the others: most tools
-/// leave it out then. One that never names any says nothing by it.
-pub(crate) fn same_sources(packages: &mut [Package], tools: &str) {
+/// Makes each distribution package that has no source its own source, because most tools omit a source of the
+/// same name.
+///
+/// Applies only if the generating tool is known to record sources, or the document records at least one.
+/// Otherwise a missing source is unknown.
+pub(crate) fn fill_implicit_sources(packages: &mut [Package], tools: &str) {
     let tools = tools.to_lowercase();
-    let names_them = ["syft", "trivy", "bareplane"].iter().any(|tool| tools.contains(tool))
+    let records_sources = ["syft", "trivy", "bareplane"].iter().any(|tool| tools.contains(tool))
         || packages.iter().any(|package| package.source_name.is_some());
-    for package in packages.iter_mut().filter(|package| names_them && package.kind.is_distro()) {
+    for package in packages.iter_mut().filter(|package| records_sources && package.kind.is_distro()) {
         if package.source_name.is_none() {
             package.source_name = Some(package.name.clone());
             package.source_version = Some(package.version.clone());

@@ -1,4 +1,4 @@
-//! The same package in every form others have for it.
+//! Tests that every supported SBOM format yields the same packages.
 
 use data_encoding::BASE64;
 use sbom::{Bom, read};
@@ -9,19 +9,19 @@ const SPDX: &str = r#"{"spdxVersion":"SPDX-2.3","name":"till","packages":[
       {"referenceCategory":"PACKAGE-MANAGER","referenceType":"purl","referenceLocator":"pkg:pypi/jinja2@3.1.2"}]}],
     "relationships":[{"spdxElementId":"SPDXRef-DOCUMENT","relationshipType":"DESCRIBES","relatedSpdxElement":"SPDXRef-till"}]}"#;
 
-/// The URLs of the packages; nothing may be left unread.
+/// Returns the package URLs of a document, and asserts that no entry was unreadable.
 fn urls(document: &str) -> Vec<String> {
     let bom = read(document.as_bytes()).unwrap_or_else(|error| panic!("{error}: {document}"));
     assert!(bom.list.unread.is_empty(), "{:?}", bom.list.unread);
     bom.packages.into_iter().map(|package| package.purl).collect()
 }
 
-fn unread(bom: &Bom) -> Vec<&str> {
+fn unread_locations(bom: &Bom) -> Vec<&str> {
     bom.list.unread.iter().map(|unread| unread.location.as_str()).collect()
 }
 
 #[test]
-fn each_form_lists_the_same_package() {
+fn every_format_yields_the_same_package() {
     let envelope = format!(
         r#"{{"payloadType":"application/vnd.in-toto+json","signatures":[],"payload":"{}"}}"#,
         BASE64.encode(
@@ -35,7 +35,7 @@ fn each_form_lists_the_same_package() {
         &format!(
             r#"{{"mediaType":"application/vnd.dev.sigstore.bundle.v0.3+json","dsseEnvelope":{envelope}}}"#
         ),
-        // As cosign downloads them, with one that lists nothing.
+        // Output of `cosign download attestation`, including an attestation that is not an SBOM.
         &format!(
             "{{\"_type\":\"https://in-toto.io/Statement/v0.1\",\"predicate\":{{\"buildType\":\"x\"}}}}\n{envelope}\n"
         ),
@@ -56,7 +56,7 @@ fn each_form_lists_the_same_package() {
 }
 
 #[test]
-fn another_form_is_refused_by_its_name() {
+fn rejects_unsupported_formats_by_name() {
     for (document, name) in [
         ("<rdf:RDF xmlns:rdf='a' xmlns='http://spdx.org/rdf/terms#'/>", "SPDX as RDF"),
         (r#"{"SchemaVersion":2,"ArtifactName":"a","Results":[]}"#, "Trivy's own JSON"),
@@ -72,9 +72,10 @@ fn another_form_is_refused_by_its_name() {
 }
 
 #[test]
-fn what_has_no_url_is_judged_by_its_registry_or_named() {
-    let package =
-        |id: &str, rest: &str| format!(r#"{{"SPDXID":"{id}","name":"{id}","versionInfo":"1.2"{rest}}}"#);
+fn uses_registry_references_and_reports_packages_without_a_url() {
+    let package = |id: &str, extra_fields: &str| {
+        format!(r#"{{"SPDXID":"{id}","name":"{id}","versionInfo":"1.2"{extra_fields}}}"#)
+    };
     let maven =
         r#","externalRefs":[{"referenceType":"maven-central","referenceLocator":"org.example:parser:1.2"}]"#;
     let document = format!(
@@ -85,12 +86,12 @@ fn what_has_no_url_is_judged_by_its_registry_or_named() {
     );
     let bom = read(document.as_bytes()).unwrap();
     assert_eq!(bom.packages[0].name, "org.example:parser");
-    assert_eq!(unread(&bom), ["Example Parser 1.2"]);
+    assert_eq!(unread_locations(&bom), ["Example Parser 1.2"]);
 }
 
 #[test]
-fn a_release_is_known_in_the_words_of_each_tool() {
-    for (kind, rest, release) in [
+fn parses_each_tools_spelling_of_a_release() {
+    for (kind, qualifiers, release) in [
         ("deb/debian", "?os_distro=trixie&os_name=debian&os_version=13", "debian-13"),
         ("deb/ubuntu", "?distro=noble", "ubuntu-24.04"),
         ("deb/ubuntu", "?distro=ubuntu-jammy", "ubuntu-22.04"),
@@ -101,26 +102,26 @@ fn a_release_is_known_in_the_words_of_each_tool() {
         ("apk/chainguard", "", "chainguard"),
     ] {
         let document = format!(
-            r#"{{"bomFormat":"CycloneDX","components":[{{"type":"library","name":"a","purl":"pkg:{kind}/a@1{rest}"}}]}}"#
+            r#"{{"bomFormat":"CycloneDX","components":[{{"type":"library","name":"a","purl":"pkg:{kind}/a@1{qualifiers}"}}]}}"#
         );
         let bom = read(document.as_bytes()).unwrap();
-        assert_eq!(bom.packages[0].distro.as_deref(), Some(release), "{kind}{rest}");
+        assert_eq!(bom.packages[0].distro.as_deref(), Some(release), "{kind}{qualifiers}");
     }
 }
 
-/// Syft leaves the source out where it has the package's name; cdxgen never has it.
+/// Syft omits a source that has the package's own name; cdxgen never records sources.
 #[test]
-fn a_source_is_unknown_where_the_document_names_none() {
-    let sources = |tool: &str, more: &str| {
+fn source_is_unknown_if_the_tool_records_no_sources() {
+    let source_name = |tool: &str, extra_components: &str| {
         let document = format!(
             r#"{{"bomFormat":"CycloneDX","metadata":{{"tools":{{"components":[{{"name":"{tool}"}}]}}}},"components":[
-              {{"type":"library","name":"zlib1g","purl":"pkg:deb/debian/zlib1g@1?distro=debian-12"}}{more}]}}"#
+              {{"type":"library","name":"zlib1g","purl":"pkg:deb/debian/zlib1g@1?distro=debian-12"}}{extra_components}]}}"#
         );
         let bom = read(document.as_bytes()).unwrap();
         bom.packages.into_iter().find(|package| package.name == "zlib1g").unwrap().source_name
     };
-    assert_eq!(sources("cdxgen", ""), None);
-    assert_eq!(sources("syft", "").as_deref(), Some("zlib1g"));
-    let other = r#",{"type":"library","name":"libc6","purl":"pkg:deb/debian/libc6@2?distro=debian-12&upstream=glibc"}"#;
-    assert_eq!(sources("another", other).as_deref(), Some("zlib1g"));
+    assert_eq!(source_name("cdxgen", ""), None);
+    assert_eq!(source_name("syft", "").as_deref(), Some("zlib1g"));
+    let with_upstream = r#",{"type":"library","name":"libc6","purl":"pkg:deb/debian/libc6@2?distro=debian-12&upstream=glibc"}"#;
+    assert_eq!(source_name("another", with_upstream).as_deref(), Some("zlib1g"));
 }
