@@ -3,14 +3,14 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let wanted = calico::Wanted {
+    let wanted = calico::DesiredSettings {
         cidrs: vec!["10.244.0.0/16".parse().unwrap(), "fd44::/48".parse().unwrap()],
-        encap: calico::encap_named("vxlan").ok(),
+        encap: calico::parse_encap("vxlan").ok(),
         autodetect: Some("interface=eth.*".to_owned()),
         block_size: Some(24),
         block_size6: None,
     };
-    if let Ok(once) = calico::set(text, &wanted) {
-        assert_eq!(calico::set(&once, &wanted).as_deref(), Ok(once.as_str()));
+    if let Ok(once) = calico::edit_manifest(text, &wanted) {
+        assert_eq!(calico::edit_manifest(&once, &wanted).as_deref(), Ok(once.as_str()));
     }
 });

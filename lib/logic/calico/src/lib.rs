@@ -1,10 +1,11 @@
-//! What a Calico manifest says about addresses, and the bytes that say it.
+//! Reads and edits the address settings of a Calico manifest.
 //!
-//! [`settings`] finds every setting of the forms Calico is installed by: the
-//! `DaemonSet` of calico.yaml and canal.yaml (variables of its environment,
-//! active, commented out, or half of each), their `ConfigMap`, and the
-//! operator's Installation. [`set`] writes other values and leaves every
-//! other byte as it was; done twice, it changes nothing.
+//! [`find_settings`] returns a [`Setting`] for each value in any [`InstallMethod`]: the environment variables
+//! of the `DaemonSet` in calico.yaml and canal.yaml (active, commented out or incomplete), their `ConfigMap`,
+//! and the operator's `Installation`.
+//!
+//! [`edit_manifest`] writes the values of a [`DesiredSettings`] and leaves every other byte unchanged. It is
+//! idempotent.
 //!
 //! ```
 //! let text = "\
@@ -14,51 +15,53 @@
 //! spec:
 //!   calicoNetwork:
 //!     ipPools:
-//!     - cidr: 192.168.0.0/16 # ours
+//!     - cidr: 192.168.0.0/16 # pod network
 //! ";
-//! let wanted = calico::Wanted { cidrs: vec!["10.244.0.0/16".parse().unwrap()], ..Default::default() };
-//! let edited = calico::set(text, &wanted)?;
+//! let desired = calico::DesiredSettings { cidrs: vec!["10.244.0.0/16".parse().unwrap()], ..Default::default() };
+//! let edited = calico::edit_manifest(text, &desired)?;
 //! assert_eq!(edited, text.replace("192.168.0.0/16", "10.244.0.0/16"));
 //! # Ok::<(), calico::Error>(())
 //! ```
 
-mod config;
+mod config_map;
+mod convert;
+mod edit;
+mod encapsulation;
 mod env;
-mod form;
 mod operator;
-mod set;
-mod words;
-mod wrapping;
+mod setting;
 
-pub use form::{Form, Name, Setting, State, settings};
-pub use set::{Wanted, set};
-pub use words::{Mode, autodetect, encap, encap_named, encap_word, mode};
-pub use wrapping::{Wrapping, wrappings};
+pub use convert::{
+    EncapMode, encap_from_modes, encap_name, parse_autodetect_method, parse_encap, parse_encap_mode,
+};
+pub use edit::{DesiredSettings, edit_manifest};
+pub use encapsulation::{PoolEncapsulation, pool_encapsulations};
+pub use setting::{InstallMethod, Setting, SettingKind, SettingState, find_settings};
 
 use fault::{Fault, FaultKind};
 
-/// Why a manifest cannot be read or edited.
+/// An error from reading or editing a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It is no YAML, or an edit of it would spread.
+    /// The manifest is not valid YAML, or an edit would affect other values.
     #[error(transparent)]
     Yaml(#[from] yaml_edit::Error),
-    /// There is nothing of Calico in it.
+    /// The manifest contains no Calico objects.
     #[error("no Calico in it: neither a DaemonSet with a container calico-node nor an Installation")]
-    None,
-    /// A value is written in a way that is not edited.
-    #[error("line {line}: {field}: {why}")]
-    Fixed {
-        /// The variable or path.
+    NotCalico,
+    /// A value is written in a way that cannot be edited.
+    #[error("line {line}: {field}: {reason}")]
+    NotEditable {
+        /// The environment variable or field path.
         field: String,
-        /// The line, from 1.
+        /// The 1-based line number.
         line: u32,
-        /// What is in the way.
-        why: &'static str,
+        /// The reason why the value cannot be edited.
+        reason: &'static str,
     },
-    /// It still does not say what is wanted.
+    /// The manifest still lacks the desired values after the maximum number of editing passes.
     #[error("{0} does not accept the value: left alone")]
-    Unsettled(String),
+    NotConverged(String),
 }
 
 impl Fault for Error {

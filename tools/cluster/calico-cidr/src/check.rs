@@ -5,7 +5,7 @@ mod wrapping;
 
 use std::net::IpAddr;
 
-use calico::{Form, Name, Setting, State, wrappings};
+use calico::{InstallMethod, Setting, SettingKind, SettingState, pool_encapsulations};
 use cidr::limits::Encapsulation;
 use cidr::{Cidr, Family};
 use platform::{Encap, Platform, Role};
@@ -38,18 +38,20 @@ impl Manifest<'_, '_> {
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut found = Vec::new();
         for setting in self.settings {
-            if let Some(line) = setting.other {
+            if let Some(line) = setting.overridden_line {
                 let why = format!("set twice, on line {line} too: tools disagree on which one counts");
                 let fix = Some("remove one of the two".to_owned());
                 found.push(Finding { fix, ..self.warn(setting, "duplicate", why) });
             }
-            match setting.name {
-                Name::Cidr => found.extend(self.pool(setting)),
-                Name::Network => found.extend(self.network(setting)),
-                Name::BlockSize => found.extend(self.block_size(setting)),
-                Name::Autodetect if setting.form != Form::Canal => found.extend(self.autodetect(setting)),
-                Name::Mtu => found.extend(self.mtu(setting)),
-                Name::Plugin => found.extend(self.assign_ipv6(setting)),
+            match setting.kind {
+                SettingKind::Cidr => found.extend(self.pool(setting)),
+                SettingKind::FlannelNetwork => found.extend(self.network(setting)),
+                SettingKind::BlockSize => found.extend(self.block_size(setting)),
+                SettingKind::Autodetect if setting.install_method != InstallMethod::Canal => {
+                    found.extend(self.autodetect(setting))
+                }
+                SettingKind::Mtu => found.extend(self.mtu(setting)),
+                SettingKind::AssignIpv6 => found.extend(self.assign_ipv6(setting)),
                 _ => {}
             }
         }
@@ -79,10 +81,14 @@ impl Manifest<'_, '_> {
     }
 
     /// The settings of a name and a family that count.
-    pub(crate) fn active(&self, name: Name, family: Option<Family>) -> impl Iterator<Item = &Setting<'_>> {
+    pub(crate) fn active(
+        &self,
+        name: SettingKind,
+        family: Option<Family>,
+    ) -> impl Iterator<Item = &Setting<'_>> {
         let counts = move |setting: &&Setting| {
-            setting.name == name
-                && setting.state == State::Active
+            setting.kind == name
+                && setting.state == SettingState::Active
                 && (family.is_none() || setting.family == family)
         };
         self.settings.iter().filter(counts)
@@ -97,7 +103,7 @@ impl Manifest<'_, '_> {
     fn block_size(&self, setting: &Setting) -> Option<Finding> {
         let six = setting.family == Some(Family::V6);
         let (from, to, default) = if six { (116, 128, 122) } else { (20, 32, 26) };
-        let written = setting.value.as_deref().filter(|_| setting.state == State::Active);
+        let written = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
         let size = written.map_or(Some(default), |text| text.parse::<u8>().ok());
         let Some(size) = size.filter(|size| (from..=to).contains(size)) else {
             let want = Some(format!("{from} to {to}"));
@@ -106,7 +112,8 @@ impl Manifest<'_, '_> {
         };
         let cni = self.platform?.cluster.cni.as_ref()?;
         let want = if six { cni.block_size6 } else { cni.block_size };
-        let asked = setting.form != Form::Canal && (!six || self.pods(setting.family).is_some());
+        let asked =
+            setting.install_method != InstallMethod::Canal && (!six || self.pods(setting.family).is_some());
         (asked && size != want).then(|| Finding {
             current: Some(size.to_string()),
             want: Some(want.to_string()),
@@ -122,9 +129,11 @@ impl Manifest<'_, '_> {
             return None;
         }
         // `IP` from the field status.hostIP is the kubelet's word for it, as kubespray has it.
-        let is_given = self.active(Name::Address, setting.family).any(|address| address.value.is_none());
+        let is_given =
+            self.active(SettingKind::NodeAddress, setting.family).any(|address| address.value.is_none());
         let default = if is_given { "kubernetes-internal-ip" } else { "first-found" };
-        let way = setting.value.as_deref().filter(|_| setting.state == State::Active).unwrap_or(default);
+        let way =
+            setting.value.as_deref().filter(|_| setting.state == SettingState::Active).unwrap_or(default);
         let wanted = platform.cluster.cni.as_ref().map(|cni| cni.autodetect.clone());
         let differs = wanted.as_ref().is_some_and(|wanted| wanted != way);
         let current = Some(way.to_owned());
@@ -156,8 +165,9 @@ impl Manifest<'_, '_> {
     fn mtu(&self, setting: &Setting) -> Option<Finding> {
         let platform = self.platform?;
         let mtu: u32 = setting.value.as_ref()?.parse().ok().filter(|mtu| *mtu > 0)?;
-        let wrapping = wrappings(self.settings).into_iter().find_map(|wrapping| wrapping.encap);
-        let wrapping = if setting.form == Form::Canal { Some(Encap::Vxlan) } else { wrapping };
+        let wrapping = pool_encapsulations(self.settings).into_iter().find_map(|wrapping| wrapping.encap);
+        let wrapping =
+            if setting.install_method == InstallMethod::Canal { Some(Encap::Vxlan) } else { wrapping };
         let overhead = Encapsulation {
             ipip: matches!(wrapping, Some(Encap::Ipip | Encap::IpipCrossSubnet)),
             vxlan: matches!(wrapping, Some(Encap::Vxlan | Encap::VxlanCrossSubnet)),
@@ -178,7 +188,7 @@ impl Manifest<'_, '_> {
     }
 
     fn assign_ipv6(&self, setting: &Setting) -> Option<Finding> {
-        let pools = self.active(Name::Cidr, Some(Family::V6)).next().is_some();
+        let pools = self.active(SettingKind::Cidr, Some(Family::V6)).next().is_some();
         (pools && setting.value.as_deref() != Some("true")).then(|| Finding {
             want: Some("\"assign_ipv6\": \"true\" beside \"type\": \"calico-ipam\"".into()),
             fix: Some("calico-cidr set --cidr, with the network of IPv6".into()),

@@ -1,6 +1,6 @@
 //! Settings as records.
 
-use calico::{Form, Name, Setting, State, encap_word, wrappings};
+use calico::{InstallMethod, Setting, SettingKind, SettingState, encap_name, pool_encapsulations};
 use cidr::Family;
 use cli::Input;
 use cluster_records::{CalicoSetting, CalicoState};
@@ -8,19 +8,21 @@ use cluster_records::{CalicoSetting, CalicoState};
 /// What the manifest says, in its order, wrappings last.
 pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> {
     let plain = settings.iter().filter_map(|setting| {
-        let word = word(setting.name)?;
+        let word = word(setting.kind)?;
         // What canal leaves to flannel is no news.
-        let idle = setting.form == Form::Canal && setting.state == State::Absent;
+        let idle = setting.install_method == InstallMethod::Canal && setting.state == SettingState::Absent;
         let value = setting.value.clone();
         (!idle).then(|| record(setting, file, word, value))
     });
-    let wrapped = wrappings(settings).into_iter().filter(|wrapping| wrapping.by.form != Form::Canal);
+    let wrapped = pool_encapsulations(settings)
+        .into_iter()
+        .filter(|wrapping| wrapping.setting.install_method != InstallMethod::Canal);
     let wrapped = wrapped.map(|wrapping| {
-        let value = wrapping.encap.map_or(wrapping.said, |encap| encap_word(encap).to_owned());
-        let known = wrapping.encap.map(|encap| encap_word(encap).to_owned());
-        let record = record(wrapping.by, file, "encap", Some(value));
+        let value = wrapping.encap.map_or(wrapping.raw_value, |encap| encap_name(encap).to_owned());
+        let known = wrapping.encap.map(|encap| encap_name(encap).to_owned());
+        let record = record(wrapping.setting, file, "encap", Some(value));
         CalicoSetting {
-            value: record.value.filter(|_| wrapping.by.state == State::Active),
+            value: record.value.filter(|_| wrapping.setting.state == SettingState::Active),
             effective: known,
             ..record
         }
@@ -28,27 +30,32 @@ pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> 
     plain.chain(wrapped).collect()
 }
 
-fn word(name: Name) -> Option<&'static str> {
+fn word(name: SettingKind) -> Option<&'static str> {
     Some(match name {
-        Name::Cidr => "cidr",
-        Name::Network => "network",
-        Name::BlockSize => "block-size",
-        Name::Autodetect => "autodetect",
-        Name::Mtu => "mtu",
-        Name::Backend => "backend",
+        SettingKind::Cidr => "cidr",
+        SettingKind::FlannelNetwork => "network",
+        SettingKind::BlockSize => "block-size",
+        SettingKind::Autodetect => "autodetect",
+        SettingKind::Mtu => "mtu",
+        SettingKind::Backend => "backend",
         // Wrappings come on their own.
-        Name::Encap | Name::Ipip | Name::Vxlan | Name::Address | Name::Support | Name::Plugin => return None,
+        SettingKind::Encap
+        | SettingKind::Ipip
+        | SettingKind::Vxlan
+        | SettingKind::NodeAddress
+        | SettingKind::Ipv6Support
+        | SettingKind::AssignIpv6 => return None,
     })
 }
 
 fn record(setting: &Setting, file: &Input, word: &str, value: Option<String>) -> CalicoSetting {
-    let default = match (setting.name, setting.family) {
-        (Name::BlockSize, Some(Family::V6)) => Some("122"),
-        (Name::BlockSize, _) => Some("26"),
-        (Name::Autodetect, _) => Some("first-found"),
+    let default = match (setting.kind, setting.family) {
+        (SettingKind::BlockSize, Some(Family::V6)) => Some("122"),
+        (SettingKind::BlockSize, _) => Some("26"),
+        (SettingKind::Autodetect, _) => Some("first-found"),
         _ => None,
     };
-    let counts = setting.state == State::Active;
+    let counts = setting.state == SettingState::Active;
     CalicoSetting {
         file: file.to_string(),
         line: setting.line,
@@ -57,10 +64,10 @@ fn record(setting: &Setting, file: &Input, word: &str, value: Option<String>) ->
         setting: word.to_owned(),
         family: setting.family.map(|family| if family == Family::V4 { "ipv4" } else { "ipv6" }.to_owned()),
         state: match setting.state {
-            State::Active => CalicoState::Active,
-            State::Commented => CalicoState::Commented,
-            State::Half => CalicoState::Half,
-            State::Absent => CalicoState::Absent,
+            SettingState::Active => CalicoState::Active,
+            SettingState::Commented => CalicoState::Commented,
+            SettingState::Incomplete => CalicoState::Half,
+            SettingState::Absent => CalicoState::Absent,
         },
         effective: value
             .clone()

@@ -1,6 +1,6 @@
 //! What is wanted of a manifest, and what comes of it.
 
-use calico::{Form, Wanted};
+use calico::{DesiredSettings, InstallMethod};
 use cidr::{Cidr, Family};
 use clap::Args;
 use cli::{Context, Error, Input};
@@ -41,10 +41,10 @@ pub(crate) struct Values {
     #[arg(long, value_name = "NETWORK")]
     cidr: Vec<Cidr>,
     /// Encapsulation: none, ipip, ipip-cross-subnet, vxlan, vxlan-cross-subnet
-    #[arg(long, value_name = "WORD", value_parser = calico::encap_named)]
+    #[arg(long, value_name = "WORD", value_parser = calico::parse_encap)]
     encap: Option<Encap>,
     /// Address autodetection, such as kubernetes-internal-ip or cidr=10.0.0.0/24
-    #[arg(long, value_name = "METHOD", value_parser = calico::autodetect)]
+    #[arg(long, value_name = "METHOD", value_parser = calico::parse_autodetect_method)]
     autodetect: Option<String>,
     /// Prefix length of a node's address block: 20 to 32, or 116 to 128 for IPv6
     #[arg(long, value_name = "BITS", value_parser = block_size)]
@@ -88,7 +88,7 @@ impl Job {
         let before = file.read_text(LIMIT_BYTES)?;
         let wanted = values.wanted(platform.as_ref())?;
         self.fits(&before, &wanted)?;
-        let after = calico::set(&before, &wanted).context(format!("editing {file}"))?;
+        let after = calico::edit_manifest(&before, &wanted).context(format!("editing {file}"))?;
         if let Some((why, hint)) = manifests::edit_protection(&before).filter(|_| after != before) {
             return Err(Error::invalid(format!("editing {file}"), why).hint(hint));
         }
@@ -110,9 +110,11 @@ impl Job {
     }
 
     /// Canal has no place for some values.
-    fn fits(&self, text: &str, wanted: &Wanted) -> cli::Result<()> {
+    fn fits(&self, text: &str, wanted: &DesiredSettings) -> cli::Result<()> {
         let stream = parse(text, &self.source.file)?;
-        let canal = settings(&stream, &self.source.file)?.iter().all(|setting| setting.form == Form::Canal);
+        let canal = settings(&stream, &self.source.file)?
+            .iter()
+            .all(|setting| setting.install_method == InstallMethod::Canal);
         let values = &self.values;
         if canal && (values.encap.is_some() || values.autodetect.is_some() || !values.block_size.is_empty()) {
             let why = "canal.yaml leaves encapsulation and addresses to flannel: only --cidr applies";
@@ -132,8 +134,8 @@ impl Job {
 
 impl Values {
     /// The platform's values, and those that were named in place of them.
-    fn wanted(&self, platform: Option<&Platform>) -> cli::Result<Wanted> {
-        let mut wanted = platform.map(Wanted::by).unwrap_or_default();
+    fn wanted(&self, platform: Option<&Platform>) -> cli::Result<DesiredSettings> {
+        let mut wanted = platform.map(DesiredSettings::from_platform).unwrap_or_default();
         for family in [Family::V4, Family::V6] {
             let mut cidrs = self.cidr.iter().filter(|cidr| cidr.family() == family);
             if let Some(cidr) = cidrs.next() {

@@ -197,7 +197,7 @@ fn parse<'t>(text: &'t str, file: &Input) -> cli::Result<Stream<'t>> {
 }
 
 fn settings<'s>(stream: &'s Stream<'_>, file: &Input) -> cli::Result<Vec<calico::Setting<'s>>> {
-    calico::settings(stream, false).context(format!("reading {file}"))
+    calico::find_settings(stream, false).context(format!("reading {file}"))
 }
 
 fn judge(

@@ -1,6 +1,8 @@
 //! The pools a cluster has, against the manifest: what is there stays.
 
-use calico::{Form, Name, Setting, encap, encap_word, mode, wrappings};
+use calico::{
+    InstallMethod, Setting, SettingKind, encap_from_modes, encap_name, parse_encap_mode, pool_encapsulations,
+};
 use cidr::{Cidr, Family};
 use records::Finding;
 use serde::Deserialize;
@@ -51,7 +53,7 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[Pool]) -> Vec<Finding> {
     let of_family =
         |family: Option<Family>| pools.iter().filter(move |pool| Some(pool.spec.cidr.family()) == family);
     let mut found = Vec::new();
-    for setting in manifest.active(Name::Cidr, None) {
+    for setting in manifest.active(SettingKind::Cidr, None) {
         let Some(first) = of_family(setting.family).next() else { continue };
         let wanted = setting.value.as_deref().and_then(|text| text.parse::<Cidr>().ok());
         match of_family(setting.family).find(|pool| Some(pool.spec.cidr) == wanted) {
@@ -61,9 +63,9 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[Pool]) -> Vec<Finding> {
                 found.push(in_vain(manifest, setting, first, live, fix));
             }
             Some(pool) => {
-                let mut sizes = manifest.settings.iter().filter(|size| size.name == Name::BlockSize);
+                let mut sizes = manifest.settings.iter().filter(|size| size.kind == SettingKind::BlockSize);
                 let size = sizes.find(|size| size.family == setting.family).unwrap_or(setting);
-                let written = manifest.active(Name::BlockSize, setting.family).next();
+                let written = manifest.active(SettingKind::BlockSize, setting.family).next();
                 // set does not write Calico's default, even if the platform asks for it.
                 let cni = manifest.platform.and_then(|platform| platform.cluster.cni.as_ref());
                 let is_six = setting.family == Some(Family::V6);
@@ -80,17 +82,21 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[Pool]) -> Vec<Finding> {
         }
     }
     // The operator writes wrappings into the pools it made.
-    for wrapping in wrappings(manifest.settings).iter().filter(|wrapping| wrapping.by.form == Form::Manifest)
+    for wrapping in pool_encapsulations(manifest.settings)
+        .iter()
+        .filter(|wrapping| wrapping.setting.install_method == InstallMethod::Manifest)
     {
         // Pools that an administrator has added may have their own encapsulation.
-        let family = wrapping.by.family;
-        let cidr =
-            manifest.active(Name::Cidr, family).find_map(|cidr| cidr.value.as_ref()?.parse::<Cidr>().ok());
+        let family = wrapping.setting.family;
+        let cidr = manifest
+            .active(SettingKind::Cidr, family)
+            .find_map(|cidr| cidr.value.as_ref()?.parse::<Cidr>().ok());
         let own = of_family(family).find(|pool| Some(pool.spec.cidr) == cidr);
         let default = || of_family(family).find(|pool| pool.metadata.name.starts_with("default-ipv"));
         if let Some(pool) = own.or_else(default).or_else(|| of_family(family).next()) {
-            let live =
-                mode(&pool.spec.ipip_mode).zip(mode(&pool.spec.vxlan_mode)).and_then(|(i, v)| encap(i, v));
+            let live = parse_encap_mode(&pool.spec.ipip_mode)
+                .zip(parse_encap_mode(&pool.spec.vxlan_mode))
+                .and_then(|(i, v)| encap_from_modes(i, v));
             if let (Some(live), Some(wanted)) = (live, wrapping.encap)
                 && live != wanted
             {
@@ -98,8 +104,8 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[Pool]) -> Vec<Finding> {
                     "kubectl patch ippool {} --type merge, with its ipipMode and vxlanMode",
                     pool.metadata.name
                 );
-                let finding = in_vain(manifest, wrapping.by, pool, encap_word(live).to_owned(), &fix);
-                found.push(Finding { want: Some(encap_word(wanted).to_owned()), ..finding });
+                let finding = in_vain(manifest, wrapping.setting, pool, encap_name(live).to_owned(), &fix);
+                found.push(Finding { want: Some(encap_name(wanted).to_owned()), ..finding });
             }
         }
     }

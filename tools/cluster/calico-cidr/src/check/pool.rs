@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use calico::{Form, Name, Setting, State};
+use calico::{InstallMethod, Setting, SettingKind, SettingState};
 use cidr::limits;
 use cidr::{Cidr, Error, Family};
 use records::{Finding, Severity};
@@ -14,7 +14,7 @@ impl Manifest<'_, '_> {
         let want = self.pods(setting.family).map(|cidr| cidr.to_string());
         let fix = Some(FIXED.to_owned());
         match setting.state {
-            State::Half => {
+            SettingState::Incomplete => {
                 let why = "its name or value is commented out or missing: Calico ignores it and uses another network";
                 let reference = Some("calico/node: configureIPPools".to_owned());
                 vec![Finding {
@@ -25,13 +25,17 @@ impl Manifest<'_, '_> {
                     ..self.fail(setting, "half", why)
                 }]
             }
-            State::Commented | State::Absent if setting.form == Form::Canal => Vec::new(),
-            State::Commented | State::Absent => {
+            SettingState::Commented | SettingState::Absent
+                if setting.install_method == InstallMethod::Canal =>
+            {
+                Vec::new()
+            }
+            SettingState::Commented | SettingState::Absent => {
                 let why =
                     "no network set: Calico uses podSubnet of kubeadm-config, or else a free private network";
                 vec![Finding { want, fix, ..self.warn(setting, "commented", why) }]
             }
-            State::Active => {
+            SettingState::Active => {
                 let text = setting.value.as_deref().unwrap_or_default();
                 match text.parse::<Cidr>() {
                     Ok(cidr) => self.network_of_pool(setting, &cidr, want),
@@ -85,7 +89,9 @@ impl Manifest<'_, '_> {
             }
         }
         let before = self.settings.iter().take_while(|other| !std::ptr::eq(*other, setting));
-        for other in before.filter(|other| other.name == Name::Cidr && other.state == State::Active) {
+        for other in
+            before.filter(|other| other.kind == SettingKind::Cidr && other.state == SettingState::Active)
+        {
             if other
                 .value
                 .as_deref()
@@ -137,7 +143,7 @@ impl Manifest<'_, '_> {
             None => other.object == pool.object,
         };
         let size = self
-            .active(Name::BlockSize, pool.family)
+            .active(SettingKind::BlockSize, pool.family)
             .find(near)
             .and_then(|size| size.value.as_ref()?.parse().ok());
         size.filter(|size| is_block_size(*size)).unwrap_or(default)

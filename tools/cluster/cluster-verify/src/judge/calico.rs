@@ -81,14 +81,14 @@ fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
         size.map(|size| BLOCK_SIZE.finding(name, Status::Fail).with_current(size).with_expected(wanted));
     // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
     let has_modes = family == Family::V4 && (spec.ipip_mode.is_some() || spec.vxlan_mode.is_some());
-    let [ipip, vxlan] =
-        [&spec.ipip_mode, &spec.vxlan_mode].map(|mode| calico::mode(mode.as_deref().unwrap_or_default()));
-    let encap = ipip.zip(vxlan).and_then(|(ipip, vxlan)| calico::encap(ipip, vxlan));
+    let [ipip, vxlan] = [&spec.ipip_mode, &spec.vxlan_mode]
+        .map(|mode| calico::parse_encap_mode(mode.as_deref().unwrap_or_default()));
+    let encap = ipip.zip(vxlan).and_then(|(ipip, vxlan)| calico::encap_from_modes(ipip, vxlan));
     let encap = encap.filter(|encap| has_modes && *encap != cni.encap).map(|encap| {
         ENCAP
             .finding(name, Status::Fail)
-            .with_current(calico::encap_word(encap))
-            .with_expected(calico::encap_word(cni.encap))
+            .with_current(calico::encap_name(encap))
+            .with_expected(calico::encap_name(cni.encap))
     });
     size.into_iter().chain(encap).collect()
 }

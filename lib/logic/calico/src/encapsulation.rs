@@ -1,0 +1,69 @@
+//! Determines the effective encapsulation of each IP pool from its settings.
+
+use cidr::Family;
+use platform::Encap;
+
+use crate::convert::{self, EncapMode};
+use crate::setting::{Setting, SettingKind, SettingState};
+
+/// The effective encapsulation of an IP pool.
+#[derive(Clone, Debug)]
+pub struct PoolEncapsulation<'a, 's> {
+    /// The setting that determines the encapsulation, for reporting its line and state.
+    pub setting: &'a Setting<'s>,
+    /// The encapsulation; `None` if the values are invalid or contradict each other.
+    pub encap: Option<Encap>,
+    /// The configured values as written in the manifest, for messages.
+    pub raw_value: String,
+}
+
+/// Returns the encapsulation of every pool.
+pub fn pool_encapsulations<'a, 's>(settings: &'a [Setting<'s>]) -> Vec<PoolEncapsulation<'a, 's>> {
+    let mut found = Vec::new();
+    for setting in settings {
+        let value = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
+        match (setting.kind, setting.family) {
+            (SettingKind::Encap, _) => found.push(PoolEncapsulation {
+                setting,
+                // IP-in-IP is the operator's default.
+                encap: value.map_or(Some(Encap::Ipip), convert::parse_operator_encap),
+                raw_value: value.unwrap_or("nothing").to_owned(),
+            }),
+            (SettingKind::Vxlan, family)
+                if !(family == Some(Family::V6) && setting.state == SettingState::Absent) =>
+            {
+                let ipip = settings.iter().find(|other| {
+                    (other.kind, other.family) == (SettingKind::Ipip, family)
+                        && other.object == setting.object
+                });
+                found.push(from_mode_variables(ipip, setting));
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+fn from_mode_variables<'a, 's>(
+    ipip: Option<&'a Setting<'s>>,
+    vxlan: &'a Setting<'s>,
+) -> PoolEncapsulation<'a, 's> {
+    let value = |setting: &Setting| match &setting.value {
+        Some(value) if setting.state == SettingState::Active => value.clone(),
+        _ => String::new(),
+    };
+    let mode = |setting: Option<&Setting>| {
+        setting.map_or(Some(EncapMode::Never), |s| convert::parse_encap_mode(&value(s)))
+    };
+    let (ipip_mode, vxlan_mode) = (mode(ipip), mode(Some(vxlan)));
+    let deciding = ipip.filter(|_| ipip_mode != Some(EncapMode::Never)).unwrap_or(vxlan);
+    let configured = ipip.into_iter().chain([vxlan]).filter(|setting| !value(setting).is_empty());
+    PoolEncapsulation {
+        setting: deciding,
+        encap: ipip_mode.zip(vxlan_mode).and_then(|(ipip, vxlan)| convert::encap_from_modes(ipip, vxlan)),
+        raw_value: configured
+            .map(|setting| format!("{}={}", setting.field, value(setting)))
+            .collect::<Vec<_>>()
+            .join(", "),
+    }
+}
