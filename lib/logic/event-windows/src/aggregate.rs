@@ -1,43 +1,43 @@
-//! What is computed of the events of a window.
+//! Aggregate functions and their accumulators.
 
 use std::fmt::Write;
 
 use crate::Decimal;
-use crate::bytes::{Corrupt, Reader, Writer};
-use crate::distinct::Distinct;
-use crate::quantile::Quantiles;
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::distinct::DistinctCounter;
+use crate::quantile::QuantileSketch;
 
-/// One thing to compute.
+/// An aggregate function, computed for each window and key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aggregate {
-    /// How many events have a value.
+    /// The number of events that have a value.
     Count,
-    /// Their exact sum.
+    /// The exact sum.
     Sum,
-    /// The least number.
+    /// The minimum.
     Min,
-    /// The greatest number.
+    /// The maximum.
     Max,
-    /// The mean, to 12 digits after the point.
+    /// The mean, rounded to 12 decimal places.
     Average,
-    /// The value of the earliest event, of those at the same time the one that came first.
+    /// The value of the earliest event. On equal timestamps, the first to arrive wins.
     First,
-    /// The value of the latest event, of those at the same time the one that came last.
+    /// The value of the latest event. On equal timestamps, the last to arrive wins.
     Last,
-    /// How many different values: exact up to 256, then within some percent.
+    /// The number of distinct values: exact up to 256, then estimated to within a few percent.
     Distinct,
-    /// The number below which so many thousandths lie, within a percent of it.
+    /// The quantile given in thousandths (990 is p99), with a relative error of at most 1%.
     Quantile(u16),
 }
 
 impl Aggregate {
-    /// Whether it is about numbers.
+    /// Returns whether the aggregate needs numeric input.
     pub fn needs_numbers(self) -> bool {
         matches!(self, Self::Sum | Self::Min | Self::Max | Self::Average | Self::Quantile(_))
     }
 
-    /// Its word in a saved plan.
-    pub(crate) fn word(self) -> String {
+    /// Returns the aggregate's name in checkpoints. These texts are a stored format and must not change.
+    pub(crate) fn stored_name(self) -> String {
         let name = match self {
             Self::Count => "Count",
             Self::Sum => "Sum",
@@ -52,55 +52,55 @@ impl Aggregate {
         name.to_owned()
     }
 
-    pub(crate) fn begin(self) -> State {
+    pub(crate) fn new_accumulator(self) -> Accumulator {
         match self {
-            Self::Count => State::Count(0),
-            Self::Sum => State::Sum(Decimal::default(), 0),
-            Self::Min => State::Min(None),
-            Self::Max => State::Max(None),
-            Self::Average => State::Average(Decimal::default(), 0),
-            Self::First => State::First(None),
-            Self::Last => State::Last(None),
-            Self::Distinct => State::Distinct(Box::default()),
-            Self::Quantile(per_mille) => State::Quantile(per_mille, Box::default()),
+            Self::Count => Accumulator::Count(0),
+            Self::Sum => Accumulator::Sum(Decimal::default(), 0),
+            Self::Min => Accumulator::Min(None),
+            Self::Max => Accumulator::Max(None),
+            Self::Average => Accumulator::Average(Decimal::default(), 0),
+            Self::First => Accumulator::First(None),
+            Self::Last => Accumulator::Last(None),
+            Self::Distinct => Accumulator::Distinct(Box::default()),
+            Self::Quantile(per_mille) => Accumulator::Quantile(per_mille, Box::default()),
         }
     }
 }
 
-/// What a step of the pipeline document asks for.
+/// Converts an aggregate of the pipeline document.
 impl From<&pipeline::Aggregate> for Aggregate {
-    fn from(asked: &pipeline::Aggregate) -> Self {
-        use pipeline::{Aggregate as Asked, Function};
-        match asked {
-            Asked::Count => Self::Count,
-            Asked::Quantile { per_mille, .. } => Self::Quantile(*per_mille),
-            Asked::Field(Function::Sum, _) => Self::Sum,
-            Asked::Field(Function::Min, _) => Self::Min,
-            Asked::Field(Function::Max, _) => Self::Max,
-            Asked::Field(Function::Avg, _) => Self::Average,
-            Asked::Field(Function::First, _) => Self::First,
-            Asked::Field(Function::Last, _) => Self::Last,
-            Asked::Field(Function::Distinct, _) => Self::Distinct,
+    fn from(spec: &pipeline::Aggregate) -> Self {
+        use pipeline::{Aggregate as Spec, Function};
+        match spec {
+            Spec::Count => Self::Count,
+            Spec::Quantile { per_mille, .. } => Self::Quantile(*per_mille),
+            Spec::Field(Function::Sum, _) => Self::Sum,
+            Spec::Field(Function::Min, _) => Self::Min,
+            Spec::Field(Function::Max, _) => Self::Max,
+            Spec::Field(Function::Avg, _) => Self::Average,
+            Spec::Field(Function::First, _) => Self::First,
+            Spec::Field(Function::Last, _) => Self::Last,
+            Spec::Field(Function::Distinct, _) => Self::Distinct,
         }
     }
 }
 
-/// What an event brings for one aggregate.
+/// An event's input to one aggregate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input<'a> {
-    /// No value, or null: the aggregate passes over it.
+    /// A missing or null value, which the aggregate skips.
     Nothing,
-    /// The event itself, for counting.
-    Here,
+    /// An event without a particular value, for counting.
+    Present,
     /// A number.
     Number(Decimal),
-    /// A value as JSON.
+    /// A value as JSON text.
     Json(&'a str),
 }
 
-/// How far an aggregate has come.
+/// The running state of one aggregate.
 #[derive(Clone, Debug)]
-pub(crate) enum State {
+pub(crate) enum Accumulator {
     Count(u64),
     Sum(Decimal, u64),
     Min(Option<Decimal>),
@@ -108,25 +108,25 @@ pub(crate) enum State {
     Average(Decimal, u64),
     First(Option<(i64, Box<str>)>),
     Last(Option<(i64, Box<str>)>),
-    Distinct(Box<Distinct>),
-    Quantile(u16, Box<Quantiles>),
+    Distinct(Box<DistinctCounter>),
+    Quantile(u16, Box<QuantileSketch>),
 }
 
-impl State {
+impl Accumulator {
     #[inline]
     pub(crate) fn add(&mut self, time_us: i64, input: Input) {
         match (self, input) {
             (_, Input::Nothing) => {}
             (Self::Count(count), _) => *count = count.saturating_add(1),
             (Self::Sum(sum, count) | Self::Average(sum, count), Input::Number(number)) => {
-                *sum = sum.plus(number);
+                *sum = sum.saturating_add(number);
                 *count = count.saturating_add(1);
             }
-            (Self::Min(least), Input::Number(number)) => {
-                *least = Some(least.map_or(number, |least| least.min(number)));
+            (Self::Min(min), Input::Number(number)) => {
+                *min = Some(min.map_or(number, |min| min.min(number)));
             }
-            (Self::Max(most), Input::Number(number)) => {
-                *most = Some(most.map_or(number, |most| most.max(number)));
+            (Self::Max(max), Input::Number(number)) => {
+                *max = Some(max.map_or(number, |max| max.max(number)));
             }
             (Self::First(first), Input::Json(json))
                 if first.as_ref().is_none_or(|(time, _)| time_us < *time) =>
@@ -149,88 +149,102 @@ impl State {
         }
     }
 
-    /// Takes in what another session of the same key has; no event of the two has the same time.
+    /// Merges another accumulator of the same aggregate and key. No event of one has the timestamp of an
+    /// event of the other.
     pub(crate) fn merge(&mut self, other: Self) {
         match (self, other) {
-            (Self::Count(ours), Self::Count(theirs)) => *ours = ours.saturating_add(theirs),
-            (Self::Sum(sum, count), Self::Sum(theirs, more))
-            | (Self::Average(sum, count), Self::Average(theirs, more)) => {
-                *sum = sum.plus(theirs);
-                *count = count.saturating_add(more);
+            (Self::Count(current), Self::Count(incoming)) => *current = current.saturating_add(incoming),
+            (Self::Sum(sum, count), Self::Sum(incoming, other_count))
+            | (Self::Average(sum, count), Self::Average(incoming, other_count)) => {
+                *sum = sum.saturating_add(incoming);
+                *count = count.saturating_add(other_count);
             }
-            (Self::Min(ours), Self::Min(theirs)) => *ours = [*ours, theirs].into_iter().flatten().min(),
-            (Self::Max(ours), Self::Max(theirs)) => *ours = [*ours, theirs].into_iter().flatten().max(),
-            (Self::First(ours), Self::First(theirs)) => {
-                *ours = [ours.take(), theirs].into_iter().flatten().min_by_key(|(time, _)| *time);
+            (Self::Min(current), Self::Min(incoming)) => {
+                *current = [*current, incoming].into_iter().flatten().min();
             }
-            (Self::Last(ours), Self::Last(theirs)) => {
-                *ours = [ours.take(), theirs].into_iter().flatten().max_by_key(|(time, _)| *time);
+            (Self::Max(current), Self::Max(incoming)) => {
+                *current = [*current, incoming].into_iter().flatten().max();
             }
-            (Self::Distinct(ours), Self::Distinct(theirs)) => ours.merge(&theirs),
-            (Self::Quantile(_, ours), Self::Quantile(_, theirs)) => ours.merge(&theirs),
+            (Self::First(current), Self::First(incoming)) => {
+                *current = [current.take(), incoming].into_iter().flatten().min_by_key(|(time, _)| *time);
+            }
+            (Self::Last(current), Self::Last(incoming)) => {
+                *current = [current.take(), incoming].into_iter().flatten().max_by_key(|(time, _)| *time);
+            }
+            (Self::Distinct(current), Self::Distinct(incoming)) => current.merge(&incoming),
+            (Self::Quantile(_, current), Self::Quantile(_, incoming)) => current.merge(&incoming),
             _ => {}
         }
     }
 
-    /// The answer as JSON; null if there were no values.
-    pub(crate) fn json(&self) -> String {
+    /// Returns the result as JSON, or `null` if there were no values.
+    pub(crate) fn to_json(&self) -> String {
         let mut text = String::new();
-        let said = match self {
+        let write_result = match self {
             Self::Count(count) => Some(write!(text, "{count}")),
             Self::Sum(sum, count) => (*count > 0).then(|| write!(text, "{sum}")),
             Self::Min(number) | Self::Max(number) => number.map(|number| write!(text, "{number}")),
             Self::Average(sum, count) => sum.mean(*count).map(|mean| write!(text, "{mean}")),
             Self::First(value) | Self::Last(value) => value.as_ref().map(|(_, json)| text.write_str(json)),
             Self::Distinct(distinct) => Some(write!(text, "{}", distinct.count())),
-            // Nine digits say more than a percent can.
+            // Nine significant digits are more than enough for an estimate within 1%.
             Self::Quantile(per_mille, quantiles) => quantiles
-                .at(*per_mille)
+                .quantile(*per_mille)
                 .map(|value| write!(text, "{}", format!("{value:.8e}").parse().unwrap_or(value))),
         };
-        if said.is_some_and(|written| written.is_ok()) { text } else { "null".to_owned() }
+        if write_result.is_some_and(|written| written.is_ok()) { text } else { "null".to_owned() }
     }
 
-    pub(crate) fn save(&self, to: &mut Writer) {
-        let decimal =
-            |to: &mut Writer, number: Decimal| number.halves().iter().for_each(|half| to.i128(*half));
+    pub(crate) fn save(&self, writer: &mut Writer) {
+        let write_decimal = |writer: &mut Writer, number: Decimal| {
+            number.to_parts().iter().for_each(|part| writer.i128(*part));
+        };
         match self {
-            Self::Count(count) => to.u64(*count),
+            Self::Count(count) => writer.u64(*count),
             Self::Sum(sum, count) | Self::Average(sum, count) => {
-                decimal(to, *sum);
-                to.u64(*count);
+                write_decimal(writer, *sum);
+                writer.u64(*count);
             }
             Self::Min(number) | Self::Max(number) => {
-                to.u8(u8::from(number.is_some()));
-                number.iter().for_each(|number| decimal(to, *number));
+                writer.u8(u8::from(number.is_some()));
+                number.iter().for_each(|number| write_decimal(writer, *number));
             }
             Self::First(value) | Self::Last(value) => {
-                to.u8(u8::from(value.is_some()));
+                writer.u8(u8::from(value.is_some()));
                 if let Some((time, json)) = value {
-                    to.i64(*time);
-                    to.bytes(json.as_bytes());
+                    writer.i64(*time);
+                    writer.bytes(json.as_bytes());
                 }
             }
-            Self::Distinct(distinct) => distinct.save(to),
-            Self::Quantile(_, quantiles) => quantiles.save(to),
+            Self::Distinct(distinct) => distinct.save(writer),
+            Self::Quantile(_, quantiles) => quantiles.save(writer),
         }
     }
 
-    pub(crate) fn restore(aggregate: Aggregate, from: &mut Reader) -> Result<Self, Corrupt> {
-        let decimal = |from: &mut Reader| Ok::<_, Corrupt>(Decimal::of_halves([from.i128()?, from.i128()?]));
-        let number = |from: &mut Reader| if from.flag()? { decimal(from).map(Some) } else { Ok(None) };
-        let value = |from: &mut Reader| {
-            if from.flag()? { Ok(Some((from.i64()?, from.text()?.into()))) } else { Ok::<_, Corrupt>(None) }
+    pub(crate) fn restore(aggregate: Aggregate, reader: &mut Reader) -> Result<Self, DecodeError> {
+        let read_decimal =
+            |reader: &mut Reader| Ok::<_, DecodeError>(Decimal::from_parts([reader.i128()?, reader.i128()?]));
+        let read_number =
+            |reader: &mut Reader| if reader.flag()? { read_decimal(reader).map(Some) } else { Ok(None) };
+        let read_value = |reader: &mut Reader| {
+            if reader.flag()? {
+                Ok(Some((reader.i64()?, reader.text()?.into())))
+            } else {
+                Ok::<_, DecodeError>(None)
+            }
         };
         Ok(match aggregate {
-            Aggregate::Count => Self::Count(from.u64()?),
-            Aggregate::Sum => Self::Sum(decimal(from)?, from.u64()?),
-            Aggregate::Average => Self::Average(decimal(from)?, from.u64()?),
-            Aggregate::Min => Self::Min(number(from)?),
-            Aggregate::Max => Self::Max(number(from)?),
-            Aggregate::First => Self::First(value(from)?),
-            Aggregate::Last => Self::Last(value(from)?),
-            Aggregate::Distinct => Self::Distinct(Box::new(Distinct::restore(from)?)),
-            Aggregate::Quantile(per_mille) => Self::Quantile(per_mille, Box::new(Quantiles::restore(from)?)),
+            Aggregate::Count => Self::Count(reader.u64()?),
+            Aggregate::Sum => Self::Sum(read_decimal(reader)?, reader.u64()?),
+            Aggregate::Average => Self::Average(read_decimal(reader)?, reader.u64()?),
+            Aggregate::Min => Self::Min(read_number(reader)?),
+            Aggregate::Max => Self::Max(read_number(reader)?),
+            Aggregate::First => Self::First(read_value(reader)?),
+            Aggregate::Last => Self::Last(read_value(reader)?),
+            Aggregate::Distinct => Self::Distinct(Box::new(DistinctCounter::restore(reader)?)),
+            Aggregate::Quantile(per_mille) => {
+                Self::Quantile(per_mille, Box::new(QuantileSketch::restore(reader)?))
+            }
         })
     }
 }

@@ -1,255 +1,263 @@
-//! Events in, rows out.
+//! The engine: assigns events to windows, tracks watermarks and emits rows.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 
 use foldhash::fast::RandomState;
 
-use crate::aggregate::State;
-use crate::bytes::{Corrupt, Reader, Writer};
-use crate::days::Days;
+use crate::aggregate::Accumulator;
+use crate::calendar::CalendarWindows;
+use crate::codec::{DecodeError, Reader, Writer};
 use crate::session::Sessions;
-use crate::{Emit, Input, NoPlan, Plan, Windows};
+use crate::{Emit, Input, Plan, PlanError, Windows};
 
-/// The event-time engine.
+/// Aggregates events by window and key, in event time.
 #[derive(Debug)]
 pub struct Engine {
     plan: Plan,
-    partitions: Vec<Partition>,
+    partitions: Vec<PartitionProgress>,
     watermark_us: i64,
-    /// Nothing comes out before the watermark is here.
-    due_us: i64,
-    /// Whether it only gathers parts, which another engine brings to their windows' ends.
-    gathers: bool,
-    bytes: usize,
-    frames: Frames,
-    store: Store,
+    /// No row is emitted before the watermark reaches this time.
+    next_fire_us: i64,
+    /// Whether the engine only computes partial aggregates, and leaves closing windows to another engine.
+    is_pre_aggregator: bool,
+    memory_bytes: usize,
+    assigner: WindowAssigner,
+    store: WindowStore,
 }
 
-/// Where windows begin and end.
+/// Computes the start and end of windows.
 #[derive(Debug)]
-struct Frames {
+struct WindowAssigner {
     size_us: i64,
-    every_us: i64,
-    /// Of days, which are not all as long.
-    days: Option<Days>,
+    hop_us: i64,
+    /// Set for calendar windows, whose length varies.
+    calendar: Option<CalendarWindows>,
 }
 
-impl Frames {
+impl WindowAssigner {
     fn new(windows: Windows) -> Self {
-        let (size_us, every_us) = lengths(windows);
-        let days = match windows {
-            Windows::Days { count, first, zone } => Some(Days::new(count, first, zone)),
+        let (size_us, hop_us) = size_and_hop(windows);
+        let calendar = match windows {
+            Windows::Days { count, anchor_day, zone } => Some(CalendarWindows::new(count, anchor_day, zone)),
             _ => None,
         };
-        Self { size_us, every_us, days }
+        Self { size_us, hop_us, calendar }
     }
 
-    /// The start of the last window a time is in.
+    /// Returns the start of the latest window that contains `time_us`.
     #[inline]
-    fn start(&self, time_us: i64) -> i64 {
-        match &self.days {
-            // Floored by hand: the start nearest to the beginning of time would overflow.
-            None => time_us.saturating_sub(time_us.rem_euclid(self.every_us)),
-            Some(days) => days.around(time_us).0,
+    fn latest_start(&self, time_us: i64) -> i64 {
+        match &self.calendar {
+            // Saturates, because the start of the window nearest to `i64::MIN` would overflow.
+            None => time_us.saturating_sub(time_us.rem_euclid(self.hop_us)),
+            Some(calendar) => calendar.window_containing(time_us).0,
         }
     }
 
-    /// The end of the window that begins there.
+    /// Returns the end of the window that starts at `start`.
     #[inline]
     fn end(&self, start: i64) -> i64 {
-        match &self.days {
+        match &self.calendar {
             None => start.saturating_add(self.size_us),
-            Some(days) => days.around(start).1,
+            Some(calendar) => calendar.window_containing(start).1,
         }
     }
 
-    /// The start of the window before that one.
+    /// Returns the start of the window before the one that starts at `start`.
     #[inline]
-    fn before(&self, start: i64) -> Option<i64> {
-        match &self.days {
-            None => start.checked_sub(self.every_us),
-            Some(days) => start.checked_sub(1).map(|before| days.around(before).0),
+    fn previous_start(&self, start: i64) -> Option<i64> {
+        match &self.calendar {
+            None => start.checked_sub(self.hop_us),
+            Some(calendar) => start.checked_sub(1).map(|before| calendar.window_containing(before).0),
         }
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Partition {
+struct PartitionProgress {
     latest_us: i64,
-    idle: bool,
+    is_idle: bool,
 }
 
-impl Partition {
-    const NEW: Self = Self { latest_us: i64::MIN, idle: false };
+impl PartitionProgress {
+    const INITIAL: Self = Self { latest_us: i64::MIN, is_idle: false };
 
     fn watermark_us(self, plan: &Plan) -> i64 {
-        self.latest_us.saturating_sub(plan.bound_us)
+        self.latest_us.saturating_sub(plan.watermark_delay_us)
     }
 }
 
 #[derive(Debug)]
-enum Store {
-    /// By start.
+enum WindowStore {
+    /// Tumbling, hopping or calendar windows, by start time.
     Panes(BTreeMap<i64, Pane>),
     Sessions(Sessions),
 }
 
-/// What a group takes beside its key and its aggregates: its place in a table that is half full,
-/// and what the allocator takes for itself.
-const GROUP_BYTES: usize = 128;
+/// The memory a group needs besides its key and accumulators: its slot in a half-full hash table, and
+/// allocator overhead.
+const GROUP_OVERHEAD_BYTES: usize = 128;
 
-/// What is known of one window.
+/// The state of one window: a group for each key.
 #[derive(Debug, Default)]
 struct Pane {
     groups: HashMap<Box<[u8]>, Group, RandomState>,
-    /// Whether its rows came out at its end.
-    told: bool,
+    /// Whether the on-time rows were emitted at the window's end.
+    has_fired: bool,
 }
 
 #[derive(Debug)]
 struct Group {
-    states: Box<[State]>,
-    /// How many rows came out so far.
-    rows: u64,
+    accumulators: Box<[Accumulator]>,
+    /// The number of rows emitted so far.
+    emitted_rows: u64,
 }
 
-/// What became of an event.
+/// Whether an event was counted or was late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
-    /// It is in at least one window.
+pub enum EventOutcome {
+    /// The event was added to at least one window.
     Counted,
-    /// All its windows are closed.
+    /// All windows of the event are closed.
     Late,
 }
 
-/// What was computed for one window and one key.
+/// The result for one window and one key.
 #[derive(Debug)]
 pub struct Row<'a> {
-    /// The window's start, in microseconds since 1970.
+    /// The window's start, in microseconds since the Unix epoch.
     pub start_us: i64,
-    /// Its end; it is not in the window.
+    /// The window's end (exclusive).
     pub end_us: i64,
-    /// The key, as it was pushed.
+    /// The key, as passed to [`Engine::push`].
     pub key: &'a [u8],
-    /// How many rows came out before for the same window and key.
-    pub rev: u64,
-    /// Whether no other row can follow.
+    /// The number of earlier rows for the same window and key.
+    pub revision: u64,
+    /// Whether this is the last row for its window and key.
     pub is_final: bool,
-    states: &'a [State],
+    accumulators: &'a [Accumulator],
 }
 
 impl<'a> Row<'a> {
-    pub(crate) fn only(start_us: i64, end_us: i64, key: &'a [u8], states: &'a [State]) -> Self {
-        Self { start_us, end_us, key, rev: 0, is_final: true, states }
+    pub(crate) fn new_final(
+        start_us: i64,
+        end_us: i64,
+        key: &'a [u8],
+        accumulators: &'a [Accumulator],
+    ) -> Self {
+        Self { start_us, end_us, key, revision: 0, is_final: true, accumulators }
     }
 
-    /// The row as a part, for [`merged`].
-    pub fn part(&self) -> Vec<u8> {
-        part(self.start_us, self.end_us, self.key, self.states)
+    /// Encodes the row as a partial aggregate, for [`merge_partials`].
+    pub fn to_partial(&self) -> Vec<u8> {
+        encode_partial(self.start_us, self.end_us, self.key, self.accumulators)
     }
 
-    /// The answers as JSON, one for each aggregate.
+    /// Returns the results as JSON, one for each aggregate.
     pub fn values(&self) -> Vec<String> {
-        self.states.iter().map(State::json).collect()
+        self.accumulators.iter().map(Accumulator::to_json).collect()
     }
 }
 
-/// Why a saved engine cannot go on.
+/// An error from restoring saved state or decoding a partial aggregate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoState {
-    /// Bytes nobody saved.
+pub enum RestoreError {
+    /// The bytes are not a valid saved state.
     #[error("not a saved state")]
     Corrupt,
-    /// It computed something else.
+    /// The state was saved with a different plan.
     #[error("saved with other options")]
-    OtherPlan,
+    PlanMismatch,
 }
 
-impl From<Corrupt> for NoState {
-    fn from(_: Corrupt) -> Self {
+impl From<DecodeError> for RestoreError {
+    fn from(_: DecodeError) -> Self {
         Self::Corrupt
     }
 }
 
 impl Engine {
-    /// An engine that has seen nothing.
+    /// Creates an empty engine.
     ///
     /// # Errors
-    /// Fails if the plan makes no sense.
-    pub fn new(plan: Plan) -> Result<Self, NoPlan> {
-        plan.check()?;
+    /// Fails if the plan is invalid.
+    pub fn new(plan: Plan) -> Result<Self, PlanError> {
+        plan.validate()?;
         let store = match plan.windows {
-            Windows::Session { gap_us } => Store::Sessions(Sessions::new(gap_us)),
-            _ => Store::Panes(BTreeMap::new()),
+            Windows::Session { gap_us } => WindowStore::Sessions(Sessions::new(gap_us)),
+            _ => WindowStore::Panes(BTreeMap::new()),
         };
-        let frames = Frames::new(plan.windows);
+        let assigner = WindowAssigner::new(plan.windows);
         Ok(Self {
             plan,
             partitions: Vec::new(),
             watermark_us: i64::MIN,
-            due_us: i64::MAX,
-            gathers: false,
-            bytes: 0,
-            frames,
+            next_fire_us: i64::MAX,
+            is_pre_aggregator: false,
+            memory_bytes: 0,
+            assigner,
             store,
         })
     }
 
-    /// An engine that judges and adds up, and closes no window: what it has is taken from it by
-    /// [`Engine::shed`], for another to [`Engine::absorb`]. All rows of a partition go to one of
-    /// these, all parts of a key to one of those: then the answers are those of a single engine.
+    /// Creates an engine that drops late events and computes partial aggregates, but closes no window.
+    ///
+    /// The caller takes the partials with [`Engine::drain_partials`] and passes them to
+    /// [`Engine::merge_partial`] of another engine. The results equal those of a single engine if all events
+    /// of a partition go to the same pre-aggregator, and all partials of a key to the same merging engine.
     ///
     /// # Errors
-    /// Fails if the plan makes no sense.
-    pub fn gathering(plan: Plan) -> Result<Self, NoPlan> {
-        Ok(Self { gathers: true, ..Self::new(plan)? })
+    /// Fails if the plan is invalid.
+    pub fn pre_aggregator(plan: Plan) -> Result<Self, PlanError> {
+        Ok(Self { is_pre_aggregator: true, ..Self::new(plan)? })
     }
 
-    /// The watermark in microseconds since 1970; `None` before the first event.
+    /// Returns the watermark in microseconds since the Unix epoch, or `None` before the first event.
     #[inline]
     pub fn watermark_us(&self) -> Option<i64> {
         (self.watermark_us > i64::MIN).then_some(self.watermark_us)
     }
 
-    /// About how much memory the open windows take, bytes: what sketches grow to is not in it.
-    pub fn bytes(&self) -> usize {
-        self.bytes
+    /// Estimates the memory used by the open windows, not counting the growth of sketches.
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
-    /// A partition whose events will come: until the first the watermark waits for it.
-    pub fn expect(&mut self, partition: usize) {
+    /// Registers a partition, and all with lower numbers. The watermark waits for the first event of each.
+    pub fn register_partition(&mut self, partition: usize) {
         while self.partitions.len() <= partition {
-            self.partitions.push(Partition::NEW);
+            self.partitions.push(PartitionProgress::INITIAL);
         }
     }
 
-    /// The latest time seen in a partition; `None` if nothing was, and while it is idle.
+    /// Returns a partition's latest event time, or `None` if the partition has had no event or is idle.
     pub fn latest_us(&self, partition: usize) -> Option<i64> {
-        let seen = self.partitions.get(partition)?;
-        (!seen.idle && seen.latest_us > i64::MIN).then_some(seen.latest_us)
+        let progress = self.partitions.get(partition)?;
+        (!progress.is_idle && progress.latest_us > i64::MIN).then_some(progress.latest_us)
     }
 
-    /// What another engine saw in a partition: its latest time, with no event.
+    /// Advances a partition's latest event time without adding an event, as when another engine reads the
+    /// partition.
     #[inline]
-    pub fn saw(&mut self, partition: usize, latest_us: i64, sink: &mut impl FnMut(&Row)) {
-        self.expect(partition);
-        let seen = &mut self.partitions[partition];
-        if seen.idle || latest_us > seen.latest_us {
-            *seen = Partition { latest_us: seen.latest_us.max(latest_us), idle: false };
-            self.advance(sink);
+    pub fn observe_time(&mut self, partition: usize, latest_us: i64, sink: &mut impl FnMut(&Row)) {
+        self.register_partition(partition);
+        let progress = &mut self.partitions[partition];
+        if progress.is_idle || latest_us > progress.latest_us {
+            *progress = PartitionProgress { latest_us: progress.latest_us.max(latest_us), is_idle: false };
+            self.advance_watermark(sink);
         }
     }
 
-    /// A partition from which nothing comes for now: the watermark goes on without it.
-    pub fn idle(&mut self, partition: usize, sink: &mut impl FnMut(&Row)) {
-        self.expect(partition);
-        self.partitions[partition].idle = true;
-        self.advance(sink);
+    /// Marks a partition as idle, so that it no longer holds back the watermark.
+    pub fn mark_idle(&mut self, partition: usize, sink: &mut impl FnMut(&Row)) {
+        self.register_partition(partition);
+        self.partitions[partition].is_idle = true;
+        self.advance_watermark(sink);
     }
 
-    /// Takes an event. `values` has one input for each aggregate of the plan;
-    /// rows that are due come out through `sink`, ordered by window and key.
+    /// Adds an event and advances its partition's watermark. `values` has one input for each aggregate of the
+    /// plan. Rows that become due are passed to `sink`, ordered by window and key.
     pub fn push(
         &mut self,
         partition: usize,
@@ -257,30 +265,32 @@ impl Engine {
         key: &[u8],
         values: &[Input],
         sink: &mut impl FnMut(&Row),
-    ) -> Fate {
-        let fate = self.add(partition, time_us, key, values, sink);
-        self.saw(partition, time_us, sink);
-        fate
+    ) -> EventOutcome {
+        let outcome = self.add(partition, time_us, key, values, sink);
+        self.observe_time(partition, time_us, sink);
+        outcome
     }
 
-    /// Until when all is over for the events of a partition, in microseconds since 1970.
+    /// Returns the watermark that decides whether a partition's events are late: the later of the partition's
+    /// and the engine's, in microseconds since the Unix epoch.
     #[inline]
-    pub fn over_us(&self, partition: usize) -> i64 {
-        let seen = self.partitions.get(partition).copied().unwrap_or(Partition::NEW);
-        seen.watermark_us(&self.plan).max(self.watermark_us)
+    pub fn effective_watermark_us(&self, partition: usize) -> i64 {
+        let progress = self.partitions.get(partition).copied().unwrap_or(PartitionProgress::INITIAL);
+        progress.watermark_us(&self.plan).max(self.watermark_us)
     }
 
-    /// Whether an event of a partition would be late.
+    /// Returns whether an event of `partition` at `time_us` would be late.
     pub fn is_late(&self, partition: usize, time_us: i64) -> bool {
-        let over_us = self.over_us(partition);
-        let closes_us = match self.plan.windows {
+        let watermark_us = self.effective_watermark_us(partition);
+        let window_end_us = match self.plan.windows {
             Windows::Session { .. } => time_us.saturating_add(1),
-            _ => self.frames.end(self.frames.start(time_us)),
+            _ => self.assigner.end(self.assigner.latest_start(time_us)),
         };
-        closes_us.saturating_add(self.plan.lateness_us) <= over_us
+        window_end_us.saturating_add(self.plan.lateness_us) <= watermark_us
     }
 
-    /// Takes an event whose time says nothing of how far its partition is, such as a pair's.
+    /// Adds an event without advancing its partition's watermark. This suits events, such as joined pairs,
+    /// whose time does not show the partition's progress.
     #[inline]
     pub fn add(
         &mut self,
@@ -289,396 +299,415 @@ impl Engine {
         key: &[u8],
         values: &[Input],
         sink: &mut impl FnMut(&Row),
-    ) -> Fate {
+    ) -> EventOutcome {
         if self.partitions.len() <= partition {
-            self.expect(partition);
+            self.register_partition(partition);
         }
-        // Its own partition judges an event, so that it does not matter how far the others are;
-        // what the engine has closed meanwhile stays closed.
-        let over_us = self.over_us(partition);
+        // Lateness is decided by the event's own partition, so it does not depend on the progress of the
+        // others. Windows that the engine has already closed stay closed.
+        let effective_watermark_us = self.effective_watermark_us(partition);
         match &mut self.store {
-            Store::Sessions(sessions) => {
-                let fate = sessions.push(&self.plan, over_us, time_us, key, values);
-                self.due_us = sessions.due();
-                fate
+            WindowStore::Sessions(sessions) => {
+                let outcome = sessions.push(&self.plan, effective_watermark_us, time_us, key, values);
+                self.next_fire_us = sessions.next_fire_us();
+                outcome
             }
-            Store::Panes(_) => self.push_to_panes(over_us, time_us, key, values, sink),
+            WindowStore::Panes(_) => self.push_to_panes(effective_watermark_us, time_us, key, values, sink),
         }
     }
 
-    /// Takes everything out that was gathered, a part for each window and key, ordered by both:
-    /// its key, and the part for [`Engine::absorb`].
-    pub fn shed(&mut self, sink: &mut impl FnMut(&[u8], Vec<u8>)) {
-        let mut part = |start_us, end_us, key: &[u8], states: &[State]| {
-            sink(key, part(start_us, end_us, key, states));
+    /// Removes all state as partial aggregates, one for each window and key, ordered by both. `sink` receives
+    /// the key and the bytes for [`Engine::merge_partial`].
+    pub fn drain_partials(&mut self, sink: &mut impl FnMut(&[u8], Vec<u8>)) {
+        let mut emit_partial = |start_us, end_us, key: &[u8], accumulators: &[Accumulator]| {
+            sink(key, encode_partial(start_us, end_us, key, accumulators));
         };
         match &mut self.store {
-            Store::Sessions(sessions) => sessions.drain(&mut part),
-            Store::Panes(panes) => {
-                self.bytes = 0;
+            WindowStore::Sessions(sessions) => sessions.drain(&mut emit_partial),
+            WindowStore::Panes(panes) => {
+                self.memory_bytes = 0;
                 for (start, mut pane) in std::mem::take(panes) {
-                    let end = self.frames.end(start);
-                    for (key, group) in pane.sorted() {
-                        part(start, end, key, &group.states);
+                    let end = self.assigner.end(start);
+                    for (key, group) in pane.sorted_groups() {
+                        emit_partial(start, end, key, &group.accumulators);
                     }
                 }
             }
         }
-        self.due_us = i64::MAX;
+        self.next_fire_us = i64::MAX;
     }
 
-    /// Whether the window of a part is closed.
-    pub fn is_closed(&self, part: &[u8]) -> bool {
-        let mut from = Reader(part);
-        let (_, end) = (from.i64(), from.i64());
+    /// Returns whether the window of a partial aggregate is closed.
+    pub fn is_closed(&self, partial: &[u8]) -> bool {
+        let mut reader = Reader(partial);
+        let (_, end) = (reader.i64(), reader.i64());
         end.is_ok_and(|end| end.saturating_add(self.plan.lateness_us) <= self.watermark_us)
     }
 
-    /// Takes in a part. One whose window is closed, since its partition was idle, comes back
-    /// through `sink` as a row that is not final.
+    /// Merges a partial aggregate. If its window has closed because its partition was idle, it is passed to
+    /// `sink` as a non-final row instead.
     ///
     /// # Errors
-    /// Fails if the bytes are no part of an engine with this plan.
-    pub fn absorb(&mut self, part: &[u8], sink: &mut impl FnMut(&Row)) -> Result<Fate, NoState> {
-        let mut from = Reader(part);
-        let (start_us, end_us, key) = (from.i64()?, from.i64()?, from.bytes()?);
-        let states = restored(&self.plan, &mut from)?;
-        if !from.0.is_empty() || start_us >= end_us {
-            return Err(NoState::Corrupt);
+    /// Fails if the bytes are not a partial aggregate of this plan.
+    pub fn merge_partial(
+        &mut self,
+        partial: &[u8],
+        sink: &mut impl FnMut(&Row),
+    ) -> Result<EventOutcome, RestoreError> {
+        let mut reader = Reader(partial);
+        let (start_us, end_us, key) = (reader.i64()?, reader.i64()?, reader.bytes()?);
+        let accumulators = restore_accumulators(&self.plan, &mut reader)?;
+        if !reader.0.is_empty() || start_us >= end_us {
+            return Err(RestoreError::Corrupt);
         }
         if end_us.saturating_add(self.plan.lateness_us) <= self.watermark_us {
-            sink(&Row { is_final: false, ..Row::only(start_us, end_us, key, &states) });
-            return Ok(Fate::Late);
+            sink(&Row { is_final: false, ..Row::new_final(start_us, end_us, key, &accumulators) });
+            return Ok(EventOutcome::Late);
         }
         match &mut self.store {
-            Store::Sessions(sessions) => {
-                sessions.insert(&self.plan, start_us, end_us, key, states);
-                self.due_us = sessions.due();
+            WindowStore::Sessions(sessions) => {
+                sessions.insert(&self.plan, start_us, end_us, key, accumulators);
+                self.next_fire_us = sessions.next_fire_us();
             }
-            Store::Panes(panes) => {
-                if self.frames.start(start_us) != start_us || self.frames.end(start_us) != end_us {
-                    return Err(NoState::Corrupt);
+            WindowStore::Panes(panes) => {
+                if self.assigner.latest_start(start_us) != start_us || self.assigner.end(start_us) != end_us {
+                    return Err(RestoreError::Corrupt);
                 }
-                let pane = open(panes, &self.plan, self.watermark_us, &mut self.due_us, (start_us, end_us));
+                let pane = get_or_open_pane(
+                    panes,
+                    &self.plan,
+                    self.watermark_us,
+                    &mut self.next_fire_us,
+                    (start_us, end_us),
+                );
                 let group = match pane.groups.entry(key.into()) {
-                    Entry::Vacant(new) => new.insert(Group { states, rows: 0 }),
-                    Entry::Occupied(known) => {
-                        let group = known.into_mut();
-                        merge(&mut group.states, states);
+                    Entry::Vacant(entry) => entry.insert(Group { accumulators, emitted_rows: 0 }),
+                    Entry::Occupied(entry) => {
+                        let group = entry.into_mut();
+                        merge_accumulators(&mut group.accumulators, accumulators);
                         group
                     }
                 };
-                if pane.told {
+                if pane.has_fired {
                     sink(&group.row(start_us, end_us, key, false));
-                    group.rows = group.rows.saturating_add(1);
+                    group.emitted_rows = group.emitted_rows.saturating_add(1);
                 }
             }
         }
-        Ok(Fate::Counted)
+        Ok(EventOutcome::Counted)
     }
 
-    /// The end of the input: every window closes.
+    /// Closes every window, at the end of the input.
     pub fn finish(&mut self, sink: &mut impl FnMut(&Row)) {
         self.watermark_us = i64::MAX;
         self.fire(sink);
     }
 
-    /// The whole state, for [`Engine::restore`].
+    /// Serializes the whole state, for [`Engine::restore`].
     pub fn save(&self) -> Vec<u8> {
-        let mut to = Writer::default();
-        self.plan.save(&mut to);
-        to.i64(self.watermark_us);
-        to.length(self.partitions.len());
+        let mut writer = Writer::default();
+        self.plan.save(&mut writer);
+        writer.i64(self.watermark_us);
+        writer.length(self.partitions.len());
         for partition in &self.partitions {
-            to.i64(partition.latest_us);
-            to.u8(u8::from(partition.idle));
+            writer.i64(partition.latest_us);
+            writer.u8(u8::from(partition.is_idle));
         }
         match &self.store {
-            Store::Sessions(sessions) => sessions.save(&mut to),
-            Store::Panes(panes) => {
-                to.length(panes.len());
+            WindowStore::Sessions(sessions) => sessions.save(&mut writer),
+            WindowStore::Panes(panes) => {
+                writer.length(panes.len());
                 for (start, pane) in panes {
-                    to.i64(*start);
-                    to.u8(u8::from(pane.told));
-                    to.length(pane.groups.len());
+                    writer.i64(*start);
+                    writer.u8(u8::from(pane.has_fired));
+                    writer.length(pane.groups.len());
                     for (key, group) in &pane.groups {
-                        to.bytes(key);
-                        to.u64(group.rows);
-                        group.states.iter().for_each(|state| state.save(&mut to));
+                        writer.bytes(key);
+                        writer.u64(group.emitted_rows);
+                        group.accumulators.iter().for_each(|state| state.save(&mut writer));
                     }
                 }
             }
         }
-        to.0
+        writer.0
     }
 
-    /// The engine that was saved.
+    /// Restores an engine from the output of [`Engine::save`].
     ///
     /// # Errors
-    /// Fails if the bytes are no state of an engine with this plan.
-    pub fn restore(plan: Plan, saved: &[u8]) -> Result<Self, NoState> {
-        let mut from = Reader(saved);
+    /// Fails if the bytes are corrupt or were saved with a different plan.
+    pub fn restore(plan: Plan, saved: &[u8]) -> Result<Self, RestoreError> {
+        let mut reader = Reader(saved);
         let mut fingerprint = Writer::default();
         plan.save(&mut fingerprint);
-        if from.bytes()? != &fingerprint.0[8..] {
-            return Err(NoState::OtherPlan);
+        if reader.bytes()? != &fingerprint.0[8..] {
+            return Err(RestoreError::PlanMismatch);
         }
-        let mut engine = Self::new(plan).map_err(|_| NoState::Corrupt)?;
-        engine.watermark_us = from.i64()?;
-        for _ in 0..from.u64()? {
-            engine.partitions.push(Partition { latest_us: from.i64()?, idle: from.flag()? });
+        let mut engine = Self::new(plan).map_err(|_| RestoreError::Corrupt)?;
+        engine.watermark_us = reader.i64()?;
+        for _ in 0..reader.u64()? {
+            engine.partitions.push(PartitionProgress { latest_us: reader.i64()?, is_idle: reader.flag()? });
         }
         match &mut engine.store {
-            Store::Sessions(sessions) => sessions.restore(&engine.plan, &mut from)?,
-            Store::Panes(panes) => {
-                for _ in 0..from.u64()? {
-                    let (start, told) = (from.i64()?, from.flag()?);
-                    let mut pane = Pane { told, ..Pane::default() };
-                    for _ in 0..from.u64()? {
-                        let (key, rows) = (from.bytes()?, from.u64()?);
-                        let states = restored(&engine.plan, &mut from)?;
-                        engine.bytes += group_bytes(&engine.plan, key);
-                        pane.groups.insert(key.into(), Group { states, rows });
+            WindowStore::Sessions(sessions) => sessions.restore(&engine.plan, &mut reader)?,
+            WindowStore::Panes(panes) => {
+                for _ in 0..reader.u64()? {
+                    let (start, has_fired) = (reader.i64()?, reader.flag()?);
+                    let mut pane = Pane { has_fired, ..Pane::default() };
+                    for _ in 0..reader.u64()? {
+                        let (key, emitted_rows) = (reader.bytes()?, reader.u64()?);
+                        let accumulators = restore_accumulators(&engine.plan, &mut reader)?;
+                        engine.memory_bytes += group_bytes(&engine.plan, key);
+                        pane.groups.insert(key.into(), Group { accumulators, emitted_rows });
                     }
                     panes.insert(start, pane);
                 }
             }
         }
-        if !from.0.is_empty() {
-            return Err(NoState::Corrupt);
+        if !reader.0.is_empty() {
+            return Err(RestoreError::Corrupt);
         }
-        engine.due_us = engine.next_due();
+        engine.next_fire_us = engine.compute_next_fire_us();
         Ok(engine)
     }
 
     #[inline]
     fn push_to_panes(
         &mut self,
-        over_us: i64,
+        effective_watermark_us: i64,
         time_us: i64,
         key: &[u8],
         values: &[Input],
         sink: &mut impl FnMut(&Row),
-    ) -> Fate {
-        let Store::Panes(panes) = &mut self.store else { return Fate::Late };
-        let frames = &self.frames;
-        let mut fate = Fate::Late;
-        let mut start = frames.start(time_us);
+    ) -> EventOutcome {
+        let WindowStore::Panes(panes) = &mut self.store else { return EventOutcome::Late };
+        let assigner = &self.assigner;
+        let mut outcome = EventOutcome::Late;
+        let mut start = assigner.latest_start(time_us);
         loop {
-            let end = frames.end(start);
+            let end = assigner.end(start);
             if end <= time_us {
                 break;
             }
-            if end.saturating_add(self.plan.lateness_us) <= over_us {
+            if end.saturating_add(self.plan.lateness_us) <= effective_watermark_us {
                 break;
             }
-            fate = Fate::Counted;
-            let pane = open(panes, &self.plan, self.watermark_us, &mut self.due_us, (start, end));
+            outcome = EventOutcome::Counted;
+            let pane =
+                get_or_open_pane(panes, &self.plan, self.watermark_us, &mut self.next_fire_us, (start, end));
             let group = if let Some(group) = pane.groups.get_mut(key) {
                 group
             } else {
-                self.bytes += group_bytes(&self.plan, key);
-                let new = || Group { states: begun(&self.plan), rows: 0 };
-                pane.groups.entry(key.into()).or_insert_with(new)
+                self.memory_bytes += group_bytes(&self.plan, key);
+                let new_group = || Group { accumulators: new_accumulators(&self.plan), emitted_rows: 0 };
+                pane.groups.entry(key.into()).or_insert_with(new_group)
             };
-            for (state, value) in group.states.iter_mut().zip(values) {
+            for (state, value) in group.accumulators.iter_mut().zip(values) {
                 state.add(time_us, *value);
             }
-            if pane.told {
+            if pane.has_fired {
                 sink(&group.row(start, end, key, false));
-                group.rows = group.rows.saturating_add(1);
+                group.emitted_rows = group.emitted_rows.saturating_add(1);
             }
-            let Some(before) = frames.before(start) else { break };
-            start = before;
+            let Some(previous_start) = assigner.previous_start(start) else { break };
+            start = previous_start;
         }
-        fate
+        outcome
     }
 
     #[inline]
-    fn advance(&mut self, sink: &mut impl FnMut(&Row)) {
-        if self.gathers {
+    fn advance_watermark(&mut self, sink: &mut impl FnMut(&Row)) {
+        if self.is_pre_aggregator {
             return;
         }
-        let active = self.partitions.iter().filter(|partition| !partition.idle);
+        let active = self.partitions.iter().filter(|partition| !partition.is_idle);
         let slowest = active.map(|partition| partition.latest_us).min();
-        // Where all are idle none holds up the one that is farthest.
-        let farthest = || self.partitions.iter().map(|partition| partition.latest_us).max();
-        let Some(slowest) = slowest.or_else(farthest) else { return };
-        self.watermark_us = self.watermark_us.max(slowest.saturating_sub(self.plan.bound_us));
-        if self.watermark_us >= self.due_us {
+        // If all partitions are idle, the watermark follows the most advanced one.
+        let most_advanced = || self.partitions.iter().map(|partition| partition.latest_us).max();
+        let Some(slowest) = slowest.or_else(most_advanced) else { return };
+        self.watermark_us = self.watermark_us.max(slowest.saturating_sub(self.plan.watermark_delay_us));
+        if self.watermark_us >= self.next_fire_us {
             self.fire(sink);
         }
     }
 
-    /// Brings out what the watermark has passed.
+    /// Emits the rows of the windows that the watermark has passed, and drops closed windows.
     fn fire(&mut self, sink: &mut impl FnMut(&Row)) {
         let (watermark, lateness) = (self.watermark_us, self.plan.lateness_us);
-        let (tells, closes) = (self.plan.tells_at_end(), self.plan.tells_at_close());
+        let (emits_at_end, emits_at_close) = (self.plan.emits_at_end(), self.plan.emits_at_close());
         match &mut self.store {
-            Store::Sessions(sessions) => sessions.fire(watermark, lateness, sink),
-            Store::Panes(panes) => {
-                let mut gone = Vec::new();
+            WindowStore::Sessions(sessions) => sessions.fire(watermark, lateness, sink),
+            WindowStore::Panes(panes) => {
+                let mut closed_starts = Vec::new();
                 for (start, pane) in panes.iter_mut() {
-                    let end = self.frames.end(*start);
+                    let end = self.assigner.end(*start);
                     if end > watermark {
                         break;
                     }
-                    if tells && !pane.told {
-                        pane.told = true;
-                        pane.tell(*start, end, false, sink);
+                    if emits_at_end && !pane.has_fired {
+                        pane.has_fired = true;
+                        pane.emit_rows(*start, end, false, sink);
                     }
                     if end.saturating_add(lateness) <= watermark {
-                        if closes {
-                            pane.tell(*start, end, true, sink);
+                        if emits_at_close {
+                            pane.emit_rows(*start, end, true, sink);
                         }
-                        gone.push(*start);
+                        closed_starts.push(*start);
                     }
                 }
-                for start in gone {
+                for start in closed_starts {
                     let pane = panes.remove(&start);
-                    // Keys of a window are about as long as each other.
+                    // The estimate assumes that keys have about the same length.
                     let Some(groups) = pane.map(|pane| pane.groups.len()).filter(|groups| *groups > 0) else {
                         continue;
                     };
-                    let left: usize = panes.values().map(|pane| pane.groups.len()).sum();
-                    self.bytes = self.bytes / (groups + left) * left;
+                    let remaining: usize = panes.values().map(|pane| pane.groups.len()).sum();
+                    self.memory_bytes = self.memory_bytes / (groups + remaining) * remaining;
                 }
             }
         }
-        self.due_us = self.next_due();
+        self.next_fire_us = self.compute_next_fire_us();
     }
 
-    fn next_due(&self) -> i64 {
+    fn compute_next_fire_us(&self) -> i64 {
         let panes = match &self.store {
-            Store::Sessions(sessions) => return sessions.due(),
-            Store::Panes(panes) => panes,
+            WindowStore::Sessions(sessions) => return sessions.next_fire_us(),
+            WindowStore::Panes(panes) => panes,
         };
-        let tells = self.plan.tells_at_end();
-        let due = panes.iter().map(|(start, pane)| {
-            let end = self.frames.end(*start);
-            if tells && !pane.told { end } else { end.saturating_add(self.plan.lateness_us) }
+        let emits_at_end = self.plan.emits_at_end();
+        let fire_times = panes.iter().map(|(start, pane)| {
+            let end = self.assigner.end(*start);
+            if emits_at_end && !pane.has_fired { end } else { end.saturating_add(self.plan.lateness_us) }
         });
-        due.min().unwrap_or(i64::MAX)
+        fire_times.min().unwrap_or(i64::MAX)
     }
 }
 
 impl Pane {
-    /// Its groups, in the order of their keys.
-    fn sorted(&mut self) -> Vec<(&[u8], &mut Group)> {
+    /// Returns the groups, sorted by key.
+    fn sorted_groups(&mut self) -> Vec<(&[u8], &mut Group)> {
         let mut groups: Vec<_> = self.groups.iter_mut().map(|(key, group)| (&**key, group)).collect();
         groups.sort_unstable_by_key(|(key, _)| *key);
         groups
     }
 
-    fn tell(&mut self, start: i64, end: i64, is_final: bool, sink: &mut impl FnMut(&Row)) {
-        for (key, group) in self.sorted() {
+    fn emit_rows(&mut self, start: i64, end: i64, is_final: bool, sink: &mut impl FnMut(&Row)) {
+        for (key, group) in self.sorted_groups() {
             sink(&group.row(start, end, key, is_final));
-            group.rows = group.rows.saturating_add(1);
+            group.emitted_rows = group.emitted_rows.saturating_add(1);
         }
     }
 }
 
 impl Group {
     fn row<'a>(&'a self, start_us: i64, end_us: i64, key: &'a [u8], is_final: bool) -> Row<'a> {
-        Row { start_us, end_us, key, rev: self.rows, is_final, states: &self.states }
+        Row { start_us, end_us, key, revision: self.emitted_rows, is_final, accumulators: &self.accumulators }
     }
 }
 
 impl Plan {
-    /// Whether rows come out at a window's end that later ones may revise.
-    fn tells_at_end(&self) -> bool {
+    /// Returns whether provisional rows are emitted at a window's end, for later rows to revise.
+    fn emits_at_end(&self) -> bool {
         self.emit != Emit::Final && self.lateness_us > 0
     }
 
-    /// Whether rows come out when a window closes for good.
-    fn tells_at_close(&self) -> bool {
+    /// Returns whether final rows are emitted when a window closes.
+    fn emits_at_close(&self) -> bool {
         self.emit != Emit::Updates || self.lateness_us == 0
     }
 }
 
-/// About how much memory a group takes.
+/// Estimates the memory used by one group.
 fn group_bytes(plan: &Plan, key: &[u8]) -> usize {
-    GROUP_BYTES + key.len() + plan.aggregates.len() * size_of::<State>()
+    GROUP_OVERHEAD_BYTES + key.len() + plan.aggregates.len() * size_of::<Accumulator>()
 }
 
-/// A part of a window: its start, its end, its key, and how far its aggregates have come.
-fn part(start_us: i64, end_us: i64, key: &[u8], states: &[State]) -> Vec<u8> {
-    let mut to = Writer::default();
-    to.i64(start_us);
-    to.i64(end_us);
-    to.bytes(key);
-    states.iter().for_each(|state| state.save(&mut to));
-    to.0
+/// Encodes a partial aggregate: window start, window end, key and accumulators.
+fn encode_partial(start_us: i64, end_us: i64, key: &[u8], accumulators: &[Accumulator]) -> Vec<u8> {
+    let mut writer = Writer::default();
+    writer.i64(start_us);
+    writer.i64(end_us);
+    writer.bytes(key);
+    accumulators.iter().for_each(|state| state.save(&mut writer));
+    writer.0
 }
 
-/// The start and the key of a part.
+/// Returns the window start and the key of a partial aggregate.
 ///
 /// # Errors
-/// Fails if the bytes are no part.
-pub fn part_of(part: &[u8]) -> Result<(i64, &[u8]), NoState> {
-    let mut from = Reader(part);
-    let start_us = from.i64()?;
-    from.i64()?;
-    Ok((start_us, from.bytes()?))
+/// Fails if the bytes are not a partial aggregate.
+pub fn partial_start_and_key(partial: &[u8]) -> Result<(i64, &[u8]), RestoreError> {
+    let mut reader = Reader(partial);
+    let start_us = reader.i64()?;
+    reader.i64()?;
+    Ok((start_us, reader.bytes()?))
 }
 
-/// The row of a window and key whose parts these are, in the order they were shed.
+/// Merges the partial aggregates of one window and key, given in the order they were drained, and passes the
+/// row to `sink`.
 ///
 /// # Errors
-/// Fails if the bytes are no parts of an engine with this plan.
-pub fn merged(plan: &Plan, parts: &[impl AsRef<[u8]>], sink: &mut impl FnMut(&Row)) -> Result<(), NoState> {
-    let mut all: Option<(Row, Box<[State]>)> = None;
-    for part in parts {
-        let mut from = Reader(part.as_ref());
-        let (start_us, end_us, key) = (from.i64()?, from.i64()?, from.bytes()?);
-        let states = restored(plan, &mut from)?;
-        match &mut all {
-            Some((_, ours)) => merge(ours, states),
-            None => all = Some((Row::only(start_us, end_us, key, &[]), states)),
+/// Fails if the bytes are not partial aggregates of this plan.
+pub fn merge_partials(
+    plan: &Plan,
+    partials: &[impl AsRef<[u8]>],
+    sink: &mut impl FnMut(&Row),
+) -> Result<(), RestoreError> {
+    let mut merged: Option<(Row, Box<[Accumulator]>)> = None;
+    for partial in partials {
+        let mut reader = Reader(partial.as_ref());
+        let (start_us, end_us, key) = (reader.i64()?, reader.i64()?, reader.bytes()?);
+        let accumulators = restore_accumulators(plan, &mut reader)?;
+        match &mut merged {
+            Some((_, current)) => merge_accumulators(current, accumulators),
+            None => merged = Some((Row::new_final(start_us, end_us, key, &[]), accumulators)),
         }
     }
-    if let Some((row, states)) = &all {
-        sink(&Row::only(row.start_us, row.end_us, row.key, states));
+    if let Some((row, accumulators)) = &merged {
+        sink(&Row::new_final(row.start_us, row.end_us, row.key, accumulators));
     }
     Ok(())
 }
 
-/// The pane that starts there; `due_us` hears of it if it is new.
-fn open<'a>(
+/// Returns the pane that starts at `start`. If the pane is new, lowers `next_fire_us` to its fire time.
+fn get_or_open_pane<'a>(
     panes: &'a mut BTreeMap<i64, Pane>,
     plan: &Plan,
     watermark_us: i64,
-    due_us: &mut i64,
+    next_fire_us: &mut i64,
     (start, end): (i64, i64),
 ) -> &'a mut Pane {
     panes.entry(start).or_insert_with(|| {
-        let tells = plan.tells_at_end();
-        let told = tells && end <= watermark_us;
-        let due = if tells && !told { end } else { end.saturating_add(plan.lateness_us) };
-        *due_us = (*due_us).min(due);
-        Pane { told, ..Pane::default() }
+        let emits_at_end = plan.emits_at_end();
+        let has_fired = emits_at_end && end <= watermark_us;
+        let fire_us = if emits_at_end && !has_fired { end } else { end.saturating_add(plan.lateness_us) };
+        *next_fire_us = (*next_fire_us).min(fire_us);
+        Pane { has_fired, ..Pane::default() }
     })
 }
 
-/// What came later goes into what came before.
-pub(crate) fn merge(ours: &mut [State], theirs: Box<[State]>) {
-    for (ours, theirs) in ours.iter_mut().zip(theirs) {
-        ours.merge(theirs);
+/// Merges later accumulators into earlier ones.
+pub(crate) fn merge_accumulators(earlier: &mut [Accumulator], later: Box<[Accumulator]>) {
+    for (target, source) in earlier.iter_mut().zip(later) {
+        target.merge(source);
     }
 }
 
-pub(crate) fn begun(plan: &Plan) -> Box<[State]> {
-    plan.aggregates.iter().map(|aggregate| aggregate.begin()).collect()
+pub(crate) fn new_accumulators(plan: &Plan) -> Box<[Accumulator]> {
+    plan.aggregates.iter().map(|aggregate| aggregate.new_accumulator()).collect()
 }
 
-pub(crate) fn restored(plan: &Plan, from: &mut Reader) -> Result<Box<[State]>, Corrupt> {
-    plan.aggregates.iter().map(|aggregate| State::restore(*aggregate, from)).collect()
+pub(crate) fn restore_accumulators(
+    plan: &Plan,
+    reader: &mut Reader,
+) -> Result<Box<[Accumulator]>, DecodeError> {
+    plan.aggregates.iter().map(|aggregate| Accumulator::restore(*aggregate, reader)).collect()
 }
 
-/// How long windows are, and how often one begins.
-fn lengths(windows: Windows) -> (i64, i64) {
+/// Returns the length of a window and the distance between window starts.
+fn size_and_hop(windows: Windows) -> (i64, i64) {
     match windows {
-        Windows::Hopping { size_us, every_us } => (size_us, every_us),
-        windows => (windows.reach_us(), windows.reach_us()),
+        Windows::Hopping { size_us, hop_us } => (size_us, hop_us),
+        windows => (windows.max_length_us(), windows.max_length_us()),
     }
 }

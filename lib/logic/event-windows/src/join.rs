@@ -1,52 +1,51 @@
-//! Two streams side by side.
+//! Interval join of two streams.
 
 use std::collections::{BTreeMap, HashMap};
 
 use foldhash::fast::RandomState;
 
-use crate::NoState;
-use crate::bytes::{Reader, Writer};
+use crate::RestoreError;
+use crate::codec::{Reader, Writer};
 
-/// Which of the two streams.
+/// One of the two inputs of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// The one that is joined to.
+    /// The stream that the other is joined to.
     Left,
-    /// The one that is joined.
+    /// The stream that is joined to the left one.
     Right,
 }
 
-/// Rows of two streams that wait for each other: those with the same key and at
-/// most so far apart in time are pairs (an inner join). Each pair comes out
-/// once, when the second of the two has come, whichever that is.
+/// An inner join of rows that have the same key and are at most a given time apart. Each pair is emitted
+/// once, when its second row arrives, from either side.
 #[derive(Debug)]
-pub struct Join {
+pub struct IntervalJoin {
     within_us: i64,
-    left: Waiting,
-    right: Waiting,
+    left: SideBuffer,
+    right: SideBuffer,
 }
 
-/// Rows of one key, by time and by which came first.
-type Rows = BTreeMap<(i64, u64), Box<[u8]>>;
+/// The rows of one key, by timestamp and arrival order.
+type RowsByTime = BTreeMap<(i64, u64), Box<[u8]>>;
 
-/// Rows by key, and by time.
+/// The buffered rows of one side, indexed by key and by time.
 #[derive(Debug, Default)]
-struct Waiting {
-    rows: HashMap<Box<[u8]>, Rows, RandomState>,
-    /// When each came, and under which key it stands.
-    times: BTreeMap<(i64, u64), Box<[u8]>>,
-    /// Of rows of the same time the one that came first has the least.
-    next: u64,
+struct SideBuffer {
+    rows: HashMap<Box<[u8]>, RowsByTime, RandomState>,
+    /// The key of each row, by timestamp and arrival order, for eviction.
+    keys_by_time: BTreeMap<(i64, u64), Box<[u8]>>,
+    /// The arrival counter, which orders rows with equal timestamps.
+    next_sequence: u64,
 }
 
-impl Join {
-    /// Rows `within_us` or less apart are pairs.
+impl IntervalJoin {
+    /// Creates a join that pairs rows at most `within_us` apart.
     pub fn new(within_us: i64) -> Self {
-        Self { within_us: within_us.max(0), left: Waiting::default(), right: Waiting::default() }
+        Self { within_us: within_us.max(0), left: SideBuffer::default(), right: SideBuffer::default() }
     }
 
-    /// Takes a row, and hands out its pairs: the time of the later one, the left and the right
-    /// row, ordered by the time of the one that had waited.
+    /// Buffers a row and passes its matches to `sink`, ordered by the time of the buffered row. `sink`
+    /// receives the later of the two timestamps, the left row and the right row.
     pub fn push(
         &mut self,
         side: Side,
@@ -59,76 +58,77 @@ impl Join {
             Side::Left => (&mut self.left, &self.right),
             Side::Right => (&mut self.right, &self.left),
         };
-        let (from, to) = (time_us.saturating_sub(self.within_us), time_us.saturating_add(self.within_us));
-        for (&(time, _), twin) in
-            other.rows.get(key).into_iter().flat_map(|rows| rows.range((from, 0)..=(to, u64::MAX)))
+        let (earliest, latest) =
+            (time_us.saturating_sub(self.within_us), time_us.saturating_add(self.within_us));
+        for (&(time, _), matched) in
+            other.rows.get(key).into_iter().flat_map(|rows| rows.range((earliest, 0)..=(latest, u64::MAX)))
         {
             let later = time.max(time_us);
             match side {
-                Side::Left => sink(later, row, twin),
-                Side::Right => sink(later, twin, row),
+                Side::Left => sink(later, row, matched),
+                Side::Right => sink(later, matched, row),
             }
         }
         own.insert(time_us, key, row);
     }
 
-    /// Forgets the rows of a side to which no row of the other side from `time_us` on belongs.
-    pub fn forget_before(&mut self, side: Side, time_us: i64) {
-        let waiting = match side {
+    /// Evicts the rows of `side` that cannot match any row of the other side at or after `time_us`.
+    pub fn evict_before(&mut self, side: Side, time_us: i64) {
+        let buffer = match side {
             Side::Left => &mut self.left,
             Side::Right => &mut self.right,
         };
-        waiting.forget_before(time_us.saturating_sub(self.within_us));
+        buffer.evict_before(time_us.saturating_sub(self.within_us));
     }
 
-    /// All that waits, for [`Join::restore`].
+    /// Serializes the buffered rows, for [`IntervalJoin::restore`].
     pub fn save(&self) -> Vec<u8> {
-        let mut to = Writer::default();
-        to.i64(self.within_us);
-        for waiting in [&self.left, &self.right] {
-            to.length(waiting.times.len());
-            for (at, key) in &waiting.times {
-                to.i64(at.0);
-                to.bytes(key);
-                to.bytes(waiting.rows.get(key).and_then(|rows| rows.get(at)).map_or(&[], |row| row));
+        let mut writer = Writer::default();
+        writer.i64(self.within_us);
+        for buffer in [&self.left, &self.right] {
+            writer.length(buffer.keys_by_time.len());
+            for (position, key) in &buffer.keys_by_time {
+                writer.i64(position.0);
+                writer.bytes(key);
+                writer.bytes(buffer.rows.get(key).and_then(|rows| rows.get(position)).map_or(&[], |row| row));
             }
         }
-        to.0
+        writer.0
     }
 
-    /// What was saved.
+    /// Restores a join from the output of [`IntervalJoin::save`].
     ///
     /// # Errors
-    /// Fails if the bytes are none, or those of another bound.
-    pub fn restore(within_us: i64, saved: &[u8]) -> Result<Self, NoState> {
-        let mut from = Reader(saved);
+    /// Fails if the bytes are corrupt or were saved with a different `within_us`.
+    pub fn restore(within_us: i64, saved: &[u8]) -> Result<Self, RestoreError> {
+        let mut reader = Reader(saved);
         let mut join = Self::new(within_us);
-        if from.i64()? != join.within_us {
-            return Err(NoState::OtherPlan);
+        if reader.i64()? != join.within_us {
+            return Err(RestoreError::PlanMismatch);
         }
-        for waiting in [&mut join.left, &mut join.right] {
-            for _ in 0..from.u64()? {
-                let (time, key, row) = (from.i64()?, from.bytes()?, from.bytes()?);
-                waiting.insert(time, key, row);
+        for buffer in [&mut join.left, &mut join.right] {
+            for _ in 0..reader.u64()? {
+                let (time, key, row) = (reader.i64()?, reader.bytes()?, reader.bytes()?);
+                buffer.insert(time, key, row);
             }
         }
-        if from.0.is_empty() { Ok(join) } else { Err(NoState::Corrupt) }
+        if reader.0.is_empty() { Ok(join) } else { Err(RestoreError::Corrupt) }
     }
 }
 
-impl Waiting {
+impl SideBuffer {
     fn insert(&mut self, time_us: i64, key: &[u8], row: &[u8]) {
-        let at = (time_us, self.next);
-        self.next += 1;
-        self.rows.entry(key.into()).or_default().insert(at, row.into());
-        self.times.insert(at, key.into());
+        let position = (time_us, self.next_sequence);
+        self.next_sequence += 1;
+        self.rows.entry(key.into()).or_default().insert(position, row.into());
+        self.keys_by_time.insert(position, key.into());
     }
 
-    fn forget_before(&mut self, time_us: i64) {
-        while let Some(first) = self.times.first_entry().filter(|first| first.key().0 < time_us) {
-            let (at, key) = first.remove_entry();
+    fn evict_before(&mut self, time_us: i64) {
+        while let Some(first) = self.keys_by_time.first_entry().filter(|first| first.key().0 < time_us) {
+            let (position, key) = first.remove_entry();
             if let Some(rows) = self.rows.get_mut(&key) {
-                rows.remove(&at);
+                rows.remove(&position);
                 if rows.is_empty() {
                     self.rows.remove(&key);
                 }

@@ -1,22 +1,19 @@
-//! Windows in event time.
+//! Event-time window aggregation.
 //!
-//! An [`Engine`] takes events one after the other, each with its time, its
-//! key and a value for every aggregate, and hands out a [`Row`] for every
-//! window and key once the watermark has passed the window's end. The same
-//! events in the same order give the same rows, whatever the clock says and
-//! however often the engine was saved and restored in between. It reads
-//! nothing, writes nothing and asks no clock.
+//! An [`Engine`] runs a [`Plan`]. It takes events one at a time, each with a timestamp, a key and an
+//! [`Input`] for every aggregate, and emits a [`Row`] for every window and key once the watermark has passed
+//! the window's end. The engine is deterministic: the same events in the same order give the same rows,
+//! however often it was saved and restored in between. It does no I/O and reads no clock.
 //!
-//! The watermark of a partition is the latest time seen in it less the plan's
-//! bound. An event that comes when its own partition's watermark has passed the
-//! ends of all its windows is late and changes nothing (one of a session: when
-//! it has passed the event itself), however far the other partitions are. The
-//! engine's watermark, which closes windows, is that of the partition that is
-//! farthest behind, unless it is idle. So partitions may be read in any order,
-//! by several engines too: those of [`Engine::gathering`] judge and add up
-//! parts, which others [`Engine::absorb`].
+//! The watermark of a partition is its latest event time minus the plan's watermark delay. An event is late,
+//! and is dropped, if its own partition's watermark has passed the ends of all its windows (for sessions: the
+//! event's own time), regardless of the other partitions. The engine's watermark, which closes windows, is
+//! the lowest watermark of the partitions that are not idle. Partitions can therefore be read in any order,
+//! and by several engines: an [`Engine::pre_aggregator`] drops late events and computes partial aggregates,
+//! which other engines combine with [`Engine::merge_partial`].
 //!
-//! [`Seen`] finds duplicates and [`Join`] pairs before they come to an engine.
+//! [`Deduplicator`] finds duplicates and [`IntervalJoin`] joins two streams before the events reach an
+//! engine.
 //!
 //! ```
 //! use event_windows::{Aggregate, Decimal, Emit, Engine, Input, Plan, Windows};
@@ -32,7 +29,7 @@
 //! let mut rows = Vec::new();
 //! for (second, amount) in [(1, "0.1"), (59, "0.2"), (70, "7")] {
 //!     let amount: Decimal = amount.parse()?;
-//!     let values = [Input::Here, Input::Number(amount)];
+//!     let values = [Input::Present, Input::Number(amount)];
 //!     engine.push(0, second * 1_000_000, b"SE", &values, &mut |row| rows.push(row.values()));
 //! }
 //! assert_eq!(rows, [["2", "0.3"]]);
@@ -40,27 +37,27 @@
 //! ```
 
 mod aggregate;
-mod bytes;
-mod days;
+mod calendar;
+mod checkpoint;
+mod codec;
 mod decimal;
+mod dedup;
 mod distinct;
 mod engine;
 mod join;
 mod plan;
 mod quantile;
-mod seal;
-mod seen;
 mod session;
 
 pub use aggregate::{Aggregate, Input};
-pub use decimal::{Decimal, NotExact};
-pub use engine::{Engine, Fate, NoState, Row, merged, part_of};
-pub use join::{Join, Side};
-pub use plan::{Emit, NoPlan, Plan, Windows};
-pub use seal::{Unsealed, open, seal};
-pub use seen::Seen;
+pub use checkpoint::{CheckpointError, open_checkpoint, seal_checkpoint};
+pub use decimal::{Decimal, ParseDecimalError};
+pub use dedup::Deduplicator;
+pub use engine::{Engine, EventOutcome, RestoreError, Row, merge_partials, partial_start_and_key};
+pub use join::{IntervalJoin, Side};
+pub use plan::{Emit, Plan, PlanError, Windows};
 
-// The tests in `tests/` use the crate by its name.
+// The tests in `tests/` import the crate by name.
 #[cfg(test)]
 extern crate self as event_windows;
 #[cfg(test)]

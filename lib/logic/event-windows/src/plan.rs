@@ -1,4 +1,4 @@
-//! What is to be computed.
+//! The engine's configuration: windows, watermark delay, allowed lateness and aggregates.
 
 use std::fmt::{self, Display};
 
@@ -6,160 +6,163 @@ use pipeline::Zone;
 use values::time::MICROS_PER_DAY;
 
 use crate::Aggregate;
-use crate::bytes::Writer;
+use crate::codec::Writer;
 
-/// What windows, how long to wait, and what of.
+/// The configuration of an [`Engine`](crate::Engine).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// How time is cut.
+    /// The kind and size of the windows.
     pub windows: Windows,
-    /// How far the watermark stays behind the latest event.
-    pub bound_us: i64,
-    /// How long after its end a window still takes events.
+    /// The distance of the watermark behind the latest event time.
+    pub watermark_delay_us: i64,
+    /// The allowed lateness: the time after its end during which a window still accepts events.
     pub lateness_us: i64,
-    /// When rows come out.
+    /// The points at which rows are emitted.
     pub emit: Emit,
-    /// What is computed, in this order.
+    /// The aggregates, in output order.
     pub aggregates: Vec<Aggregate>,
 }
 
-/// How time is cut, from 1970 on. A window holds its start, not its end.
+/// The kind and size of windows, aligned to the Unix epoch. A window includes its start and excludes its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Windows {
-    /// One after the other.
+    /// Consecutive windows that do not overlap.
     Tumbling {
-        /// Their length.
+        /// The length of a window.
         size_us: i64,
     },
-    /// One begins every so often, so that they overlap.
+    /// Overlapping windows that start at a fixed interval.
     Hopping {
-        /// Their length.
+        /// The length of a window.
         size_us: i64,
-        /// From one's start to the next one's.
-        every_us: i64,
+        /// The distance between the starts of consecutive windows.
+        hop_us: i64,
     },
-    /// Days, one or several together, from midnight to midnight where people are.
+    /// Windows of one or more calendar days, from local midnight to local midnight.
     Days {
-        /// How many.
+        /// The number of days in a window.
         count: u8,
-        /// A day on which a window begins, since 1970-01-01, a Thursday.
-        first: u8,
-        /// Where.
+        /// A day on which a window starts, counted from 1970-01-01 (a Thursday).
+        anchor_day: u8,
+        /// The time zone.
         zone: Zone,
     },
-    /// One a key, for as long as its events follow each other closely.
+    /// A window for each key, which stays open while the key's events follow each other closely.
     Session {
-        /// An event that comes so long after the last one begins a new session.
+        /// The inactivity gap: an event at least this long after the previous one starts a new session.
         gap_us: i64,
     },
 }
 
 impl Windows {
-    /// How long they are at most; of sessions, their gap.
-    pub fn reach_us(self) -> i64 {
+    /// Returns an upper bound on a window's length, or the gap for sessions.
+    pub fn max_length_us(self) -> i64 {
         match self {
             Self::Tumbling { size_us } | Self::Hopping { size_us, .. } => size_us,
-            // The clocks are never put back by more than a day.
+            // Clocks are never set back by more than a day.
             Self::Days { count, .. } => (i64::from(count) + 1) * MICROS_PER_DAY,
             Self::Session { gap_us } => gap_us,
         }
     }
 }
 
-/// What a step of the pipeline document asks for.
+/// Converts a window shape of the pipeline document.
 impl From<&pipeline::Shape> for Windows {
-    fn from(asked: &pipeline::Shape) -> Self {
-        match asked {
+    fn from(shape: &pipeline::Shape) -> Self {
+        match shape {
             pipeline::Shape::Tumbling(size) => Self::Tumbling { size_us: size.as_micros() },
             pipeline::Shape::Hop { size, every } => {
-                Self::Hopping { size_us: size.as_micros(), every_us: every.as_micros() }
+                Self::Hopping { size_us: size.as_micros(), hop_us: every.as_micros() }
             }
             pipeline::Shape::Session(gap) => Self::Session { gap_us: gap.as_micros() },
-            pipeline::Shape::Day { timezone } => Self::Days { count: 1, first: 0, zone: *timezone },
+            pipeline::Shape::Day { timezone } => Self::Days { count: 1, anchor_day: 0, zone: *timezone },
             pipeline::Shape::Week { timezone, begins } => {
-                Self::Days { count: 7, first: begins.days_from_epoch(), zone: *timezone }
+                Self::Days { count: 7, anchor_day: begins.days_from_epoch(), zone: *timezone }
             }
         }
     }
 }
 
-/// When rows come out.
+/// The points at which a window's rows are emitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Emit {
-    /// Once, when nothing can change them any more.
+    /// Once, when the window closes and its results can no longer change.
     #[default]
     Final,
-    /// At the window's end, and again with each event that comes after it.
+    /// At the window's end, and again for each event that arrives within the allowed lateness.
     Updates,
-    /// Both.
+    /// The updates, and a final row when the window closes.
     Both,
 }
 
-/// Why a plan makes no sense.
+/// The reason why a [`Plan`] is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoPlan {
-    /// A length of nothing.
+pub enum PlanError {
+    /// The window length or hop is not positive.
     #[error("a window must be longer than 0")]
-    Empty,
-    /// Events would fall between windows.
+    EmptyWindow,
+    /// The hop is longer than the window, so events would fall between windows.
     #[error("windows that start further apart than their length miss events")]
-    Gaps,
+    GapsBetweenWindows,
     /// Each event would be counted in too many windows.
     #[error("an event would fall into more than 1000 windows")]
-    TooMany,
-    /// A time below zero.
+    TooManyWindows,
+    /// The watermark delay or the allowed lateness is negative.
     #[error("watermark and lateness cannot be negative")]
-    Negative,
-    /// Too long for the calendar.
+    NegativeDuration,
+    /// A duration exceeds a hundred years.
     #[error("longer than a hundred years")]
-    TooLong,
-    /// Sessions that grow together would have to be taken back.
+    DurationTooLong,
+    /// Sessions cannot emit updates, because merging two sessions would require retracting rows.
     #[error("sessions can only be sent once, when they are final")]
     SessionUpdates,
 }
 
 impl Plan {
-    /// Whether it makes sense.
+    /// Validates the plan.
     ///
     /// # Errors
-    /// Fails if it does not.
-    pub fn check(&self) -> Result<(), NoPlan> {
+    /// Returns the first problem found.
+    pub fn validate(&self) -> Result<(), PlanError> {
         const CENTURY_US: i64 = 36_525 * 86_400_000_000;
-        let (size, every) = match self.windows {
-            Windows::Hopping { size_us, every_us } => (size_us, every_us),
-            windows => (windows.reach_us(), windows.reach_us()),
+        let (size, hop) = match self.windows {
+            Windows::Hopping { size_us, hop_us } => (size_us, hop_us),
+            windows => (windows.max_length_us(), windows.max_length_us()),
         };
-        let session = matches!(self.windows, Windows::Session { .. });
+        let is_session = matches!(self.windows, Windows::Session { .. });
         match () {
-            () if size <= 0 || every <= 0 => Err(NoPlan::Empty),
-            () if self.bound_us < 0 || self.lateness_us < 0 => Err(NoPlan::Negative),
-            () if [size, self.bound_us, self.lateness_us].iter().any(|length| *length > CENTURY_US) => {
-                Err(NoPlan::TooLong)
+            () if size <= 0 || hop <= 0 => Err(PlanError::EmptyWindow),
+            () if self.watermark_delay_us < 0 || self.lateness_us < 0 => Err(PlanError::NegativeDuration),
+            () if [size, self.watermark_delay_us, self.lateness_us]
+                .iter()
+                .any(|length| *length > CENTURY_US) =>
+            {
+                Err(PlanError::DurationTooLong)
             }
-            () if every > size => Err(NoPlan::Gaps),
-            () if size / every > 1000 => Err(NoPlan::TooMany),
-            () if session && self.emit != Emit::Final => Err(NoPlan::SessionUpdates),
+            () if hop > size => Err(PlanError::GapsBetweenWindows),
+            () if size / hop > 1000 => Err(PlanError::TooManyWindows),
+            () if is_session && self.emit != Emit::Final => Err(PlanError::SessionUpdates),
             () => Ok(()),
         }
     }
 
-    pub(crate) fn save(&self, to: &mut Writer) {
-        to.bytes(self.to_string().as_bytes());
+    pub(crate) fn save(&self, writer: &mut Writer) {
+        writer.bytes(self.to_string().as_bytes());
     }
 }
 
-/// The words saved states keep. Only a plan of the very same words takes a state up, so they stay what
-/// they were in 0.1.0, whatever our types are called.
+/// The plan's fingerprint in checkpoints. A checkpoint is restored only if its text is identical, so the text
+/// is a stored format: it stays as in 0.1.0, even where types and fields have other names.
 impl Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let windows = match self.windows {
             Windows::Tumbling { size_us } => format!("Tumbling {{ size_us: {size_us} }}"),
-            Windows::Hopping { size_us, every_us } => {
-                format!("Hopping {{ size_us: {size_us}, every_us: {every_us} }}")
+            Windows::Hopping { size_us, hop_us } => {
+                format!("Hopping {{ size_us: {size_us}, every_us: {hop_us} }}")
             }
             Windows::Session { gap_us } => format!("Session {{ gap_us: {gap_us} }}"),
-            Windows::Days { count, first, zone } => {
-                format!("Days {{ count: {count}, first: {first}, zone: {zone} }}")
+            Windows::Days { count, anchor_day, zone } => {
+                format!("Days {{ count: {count}, first: {anchor_day}, zone: {zone} }}")
             }
         };
         let emit = match self.emit {
@@ -167,11 +170,11 @@ impl Display for Plan {
             Emit::Updates => "Updates",
             Emit::Both => "Both",
         };
-        let aggregates: Vec<_> = self.aggregates.iter().map(|aggregate| aggregate.word()).collect();
-        let Self { bound_us, lateness_us, .. } = self;
+        let aggregates: Vec<_> = self.aggregates.iter().map(|aggregate| aggregate.stored_name()).collect();
+        let Self { watermark_delay_us, lateness_us, .. } = self;
         write!(
             f,
-            "Plan {{ windows: {windows}, bound_us: {bound_us}, lateness_us: {lateness_us}, emit: {emit}, aggregates: [{}] }}",
+            "Plan {{ windows: {windows}, bound_us: {watermark_delay_us}, lateness_us: {lateness_us}, emit: {emit}, aggregates: [{}] }}",
             aggregates.join(", ")
         )
     }
@@ -181,12 +184,12 @@ impl Display for Plan {
 mod tests {
     use super::*;
 
-    // What stream-agg 0.1.0 wrote into its checkpoints.
+    // The expected texts are from checkpoints written by stream-agg 0.1.0.
     #[test]
-    fn words_are_those_that_saved_states_have() {
+    fn fingerprint_matches_stored_checkpoints() {
         let plan = Plan {
             windows: Windows::Tumbling { size_us: 60_000_000 },
-            bound_us: 60_000_000,
+            watermark_delay_us: 60_000_000,
             lateness_us: 0,
             emit: Emit::Final,
             aggregates: vec![Aggregate::Count, Aggregate::Sum, Aggregate::Quantile(990), Aggregate::First],
@@ -196,7 +199,7 @@ mod tests {
             "Plan { windows: Tumbling { size_us: 60000000 }, bound_us: 60000000, lateness_us: 0, emit: Final, aggregates: [Count, Sum, Quantile(990), First] }"
         );
         let hopping = Plan {
-            windows: Windows::Hopping { size_us: 600_000_000, every_us: 300_000_000 },
+            windows: Windows::Hopping { size_us: 600_000_000, hop_us: 300_000_000 },
             lateness_us: 300_000_000,
             emit: Emit::Both,
             aggregates: vec![

@@ -1,86 +1,86 @@
-//! Quantiles within one percent of the value, in bins that can be merged.
+//! A mergeable quantile sketch with a relative error of 1%.
 //!
-//! Bins grow by a factor, as in Masson, Rim and Lee, "`DDSketch`" (VLDB 2019).
+//! Bin widths grow geometrically, as in Masson, Rim and Lee, "`DDSketch`" (VLDB 2019).
 
 use std::collections::BTreeMap;
 
 use crate::Decimal;
-use crate::bytes::{Corrupt, Reader, Writer};
+use crate::codec::{DecodeError, Reader, Writer};
 
-/// From one bin to the next: (GROWTH - 1) / (GROWTH + 1) is the relative error.
+/// The ratio between consecutive bins. The relative error is `(GROWTH - 1) / (GROWTH + 1)`.
 const GROWTH: f64 = 1.02;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Quantiles {
-    /// How many values fell into a bin; negative values are in bins of their own,
-    /// zero in the one between.
+pub(crate) struct QuantileSketch {
+    /// The number of values in each bin, by sign and bin index. Zero has a bin of its own, between the
+    /// negative and the positive ones.
     bins: BTreeMap<(i8, i16), u64>,
 }
 
-impl Quantiles {
+impl QuantileSketch {
     pub(crate) fn add(&mut self, value: Decimal) {
-        let count = self.bins.entry(bin(value.rough())).or_default();
+        let count = self.bins.entry(bin(value.to_f64())).or_default();
         *count = count.saturating_add(1);
     }
 
     pub(crate) fn merge(&mut self, other: &Self) {
         for (bin, count) in &other.bins {
-            let ours = self.bins.entry(*bin).or_default();
-            *ours = ours.saturating_add(*count);
+            let total = self.bins.entry(*bin).or_default();
+            *total = total.saturating_add(*count);
         }
     }
 
-    /// The least value that `per_mille` thousandths of all do not exceed, as `percentile_disc`
-    /// of SQL has it; `None` if there are none.
-    pub(crate) fn at(&self, per_mille: u16) -> Option<f64> {
+    /// Returns the smallest value that `per_mille` thousandths of all values do not exceed, like SQL's
+    /// `percentile_disc`, or `None` if the sketch is empty.
+    pub(crate) fn quantile(&self, per_mille: u16) -> Option<f64> {
         let total = self.bins.values().fold(0_u64, |sum, count| sum.saturating_add(*count));
         total.checked_sub(1)?;
         let rank = (u128::from(total) * u128::from(per_mille)).div_ceil(1000).max(1);
-        let mut before = 0_u128;
-        let found = self.bins.iter().find(|(_, count)| {
-            before += u128::from(**count);
-            before >= rank
+        let mut cumulative = 0_u128;
+        let bin = self.bins.iter().find(|(_, count)| {
+            cumulative += u128::from(**count);
+            cumulative >= rank
         });
-        found.map(|(&(sign, place), _)| {
-            let place = i32::from(sign) * i32::from(place);
-            f64::from(sign) * 2.0 * GROWTH.powi(place) / (GROWTH + 1.0)
+        bin.map(|(&(sign, index), _)| {
+            let index = i32::from(sign) * i32::from(index);
+            f64::from(sign) * 2.0 * GROWTH.powi(index) / (GROWTH + 1.0)
         })
     }
 
-    pub(crate) fn save(&self, to: &mut Writer) {
-        to.length(self.bins.len());
-        for (&(sign, place), count) in &self.bins {
-            to.i64(i64::from(sign));
-            to.i64(i64::from(place));
-            to.u64(*count);
+    pub(crate) fn save(&self, writer: &mut Writer) {
+        writer.length(self.bins.len());
+        for (&(sign, index), count) in &self.bins {
+            writer.i64(i64::from(sign));
+            writer.i64(i64::from(index));
+            writer.u64(*count);
         }
     }
 
-    pub(crate) fn restore(from: &mut Reader) -> Result<Self, Corrupt> {
+    pub(crate) fn restore(reader: &mut Reader) -> Result<Self, DecodeError> {
         let mut bins = BTreeMap::new();
-        for _ in 0..from.u64()? {
-            let sign = i8::try_from(from.i64()?).map_err(|_| Corrupt)?;
-            let place = i16::try_from(from.i64()?).map_err(|_| Corrupt)?;
+        for _ in 0..reader.u64()? {
+            let sign = i8::try_from(reader.i64()?).map_err(|_| DecodeError)?;
+            let index = i16::try_from(reader.i64()?).map_err(|_| DecodeError)?;
             if !(-1..=1).contains(&sign) {
-                return Err(Corrupt);
+                return Err(DecodeError);
             }
-            bins.insert((sign, place), from.u64()?);
+            bins.insert((sign, index), reader.u64()?);
         }
         Ok(Self { bins })
     }
 }
 
-/// Sign, and place among those of that sign, in the order of values.
+/// Returns a value's bin as sign and index. Bins sort in the order of their values.
 #[expect(
     clippy::cast_possible_truncation,
-    reason = "a decimal has at most 24 digits on either side: some thousand bins"
+    reason = "a decimal has at most 24 digits on either side: a few thousand bins"
 )]
 fn bin(value: f64) -> (i8, i16) {
     if value == 0.0 {
         return (0, 0);
     }
-    let place = (value.abs().ln() / GROWTH.ln()).ceil() as i16;
-    if value < 0.0 { (-1, -place) } else { (1, place) }
+    let index = (value.abs().ln() / GROWTH.ln()).ceil() as i16;
+    if value < 0.0 { (-1, -index) } else { (1, index) }
 }
 
 #[cfg(test)]
@@ -94,20 +94,20 @@ mod tests {
             mut cents in prop::collection::vec(-100_000_i32..1_000_000, 1..200), per_mille in 0_u16..=1000, cut in 0_usize..200,
         ) {
             let decimal = |cents: &i32| format!("{cents}e-2").parse::<Decimal>().unwrap();
-            let of = |cents: &[i32]| {
-                let mut all = Quantiles::default();
-                cents.iter().for_each(|cents| all.add(decimal(cents)));
-                all
+            let sketch_from = |cents: &[i32]| {
+                let mut sketch = QuantileSketch::default();
+                cents.iter().for_each(|cents| sketch.add(decimal(cents)));
+                sketch
             };
-            let all = of(&cents);
-            let (one, other) = cents.split_at(cut.min(cents.len()));
-            let mut merged = of(one);
-            merged.merge(&of(other));
-            prop_assert_eq!(&merged, &all);
+            let combined = sketch_from(&cents);
+            let (left, right) = cents.split_at(cut.min(cents.len()));
+            let mut merged = sketch_from(left);
+            merged.merge(&sketch_from(right));
+            prop_assert_eq!(&merged, &combined);
             cents.sort_unstable();
             let exact = f64::from(cents[(cents.len() * usize::from(per_mille)).div_ceil(1000).max(1) - 1]) / 100.0;
-            let said = all.at(per_mille).unwrap();
-            prop_assert!((said - exact).abs() <= exact.abs() * 0.01 + 1e-12, "{} for {}", said, exact);
+            let estimate = combined.quantile(per_mille).unwrap();
+            prop_assert!((estimate - exact).abs() <= exact.abs() * 0.01 + 1e-12, "{} for {}", estimate, exact);
         }
     }
 }

@@ -1,29 +1,30 @@
-//! Windows that last as long as a key's events follow each other closely.
+//! Session windows: a key's session lasts until a gap of inactivity.
 
 use std::collections::{BTreeSet, HashMap};
 
 use foldhash::fast::RandomState;
 
-use crate::aggregate::State;
-use crate::bytes::{Corrupt, Reader, Writer};
-use crate::engine::{begun, merge, restored};
-use crate::{Fate, Input, Plan, Row};
+use crate::aggregate::Accumulator;
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::engine::{merge_accumulators, new_accumulators, restore_accumulators};
+use crate::{EventOutcome, Input, Plan, Row};
 
 #[derive(Debug)]
 pub(crate) struct Sessions {
     gap_us: i64,
-    /// The open sessions of a key; they do not overlap.
+    /// The open sessions of each key. Sessions of one key do not overlap.
     open: HashMap<Box<[u8]>, Vec<Session>, RandomState>,
-    /// When to look at a key: never later than one of its sessions closes.
+    /// Times at which to check a key for closed sessions. A timer is never later than the closing time of the
+    /// key's sessions.
     timers: BTreeSet<(i64, Box<[u8]>)>,
 }
 
 #[derive(Debug)]
 struct Session {
     start_us: i64,
-    /// The last event and the gap.
+    /// The time of the last event plus the gap.
     end_us: i64,
-    states: Box<[State]>,
+    accumulators: Box<[Accumulator]>,
 }
 
 impl Sessions {
@@ -31,129 +32,131 @@ impl Sessions {
         Self { gap_us, open: HashMap::default(), timers: BTreeSet::new() }
     }
 
-    pub(crate) fn due(&self) -> i64 {
-        self.timers.first().map_or(i64::MAX, |(due, _)| *due)
+    pub(crate) fn next_fire_us(&self) -> i64 {
+        self.timers.first().map_or(i64::MAX, |(fire_us, _)| *fire_us)
     }
 
-    /// An event that is older than `over_us`, with the lateness added, is late: what is younger can
-    /// touch no session that is closed, so that the sessions are the same in whatever order it comes.
+    /// Adds an event, unless its time plus the allowed lateness is before `watermark_us`. An accepted event
+    /// cannot touch a closed session, so the sessions do not depend on the arrival order.
     pub(crate) fn push(
         &mut self,
         plan: &Plan,
-        over_us: i64,
+        watermark_us: i64,
         time_us: i64,
         key: &[u8],
         values: &[Input],
-    ) -> Fate {
-        if time_us.saturating_add(plan.lateness_us) < over_us {
-            return Fate::Late;
+    ) -> EventOutcome {
+        if time_us.saturating_add(plan.lateness_us) < watermark_us {
+            return EventOutcome::Late;
         }
         let end_us = time_us.saturating_add(self.gap_us);
-        if let Some(session) = self.touched(time_us, end_us, key) {
+        if let Some(session) = self.merge_overlapping(time_us, end_us, key) {
             session.add(time_us, values);
         } else {
-            let mut session = Session { start_us: time_us, end_us, states: begun(plan) };
+            let mut session = Session { start_us: time_us, end_us, accumulators: new_accumulators(plan) };
             session.add(time_us, values);
-            self.begin(plan, key, session);
+            self.open_session(plan, key, session);
         }
-        Fate::Counted
+        EventOutcome::Counted
     }
 
-    /// Adds what another has of a session.
+    /// Merges a partial session from another engine.
     pub(crate) fn insert(
         &mut self,
         plan: &Plan,
         start_us: i64,
         end_us: i64,
         key: &[u8],
-        states: Box<[State]>,
+        accumulators: Box<[Accumulator]>,
     ) {
-        match self.touched(start_us, end_us, key) {
-            Some(session) => merge(&mut session.states, states),
-            None => self.begin(plan, key, Session { start_us, end_us, states }),
+        match self.merge_overlapping(start_us, end_us, key) {
+            Some(session) => merge_accumulators(&mut session.accumulators, accumulators),
+            None => self.open_session(plan, key, Session { start_us, end_us, accumulators }),
         }
     }
 
-    fn begin(&mut self, plan: &Plan, key: &[u8], session: Session) {
+    fn open_session(&mut self, plan: &Plan, key: &[u8], session: Session) {
         self.timers.insert((session.end_us.saturating_add(plan.lateness_us), key.into()));
         self.open.entry(key.into()).or_default().push(session);
     }
 
-    /// The session of all that the time touches, stretched over it.
-    fn touched(&mut self, start_us: i64, end_us: i64, key: &[u8]) -> Option<&mut Session> {
+    /// Merges all sessions of `key` that overlap the interval, and extends the result to cover it. Returns
+    /// `None` if no session overlaps.
+    fn merge_overlapping(&mut self, start_us: i64, end_us: i64, key: &[u8]) -> Option<&mut Session> {
         let sessions = self.open.get_mut(key)?;
-        let touches = |session: &Session| start_us < session.end_us && session.start_us < end_us;
-        let first = sessions.iter().position(touches)?;
-        let mut at = first + 1;
-        while at < sessions.len() {
-            if touches(&sessions[at]) {
-                let other = sessions.swap_remove(at);
-                sessions[first].stretch(other.start_us, other.end_us);
-                merge(&mut sessions[first].states, other.states);
+        let overlaps = |session: &Session| start_us < session.end_us && session.start_us < end_us;
+        let first = sessions.iter().position(overlaps)?;
+        let mut i = first + 1;
+        while i < sessions.len() {
+            if overlaps(&sessions[i]) {
+                let other = sessions.swap_remove(i);
+                sessions[first].extend_to_cover(other.start_us, other.end_us);
+                merge_accumulators(&mut sessions[first].accumulators, other.accumulators);
             } else {
-                at += 1;
+                i += 1;
             }
         }
-        sessions[first].stretch(start_us, end_us);
+        sessions[first].extend_to_cover(start_us, end_us);
         Some(&mut sessions[first])
     }
 
-    /// Takes all sessions out, by start and key.
-    pub(crate) fn drain(&mut self, sink: &mut impl FnMut(i64, i64, &[u8], &[State])) {
+    /// Removes all sessions and passes them to `sink`, ordered by start and key.
+    pub(crate) fn drain(&mut self, sink: &mut impl FnMut(i64, i64, &[u8], &[Accumulator])) {
         self.timers.clear();
         let open = std::mem::take(&mut self.open);
-        let mut all: Vec<_> = open
+        let mut sorted: Vec<_> = open
             .iter()
             .flat_map(|(key, sessions)| sessions.iter().map(move |session| (key, session)))
             .collect();
-        all.sort_unstable_by_key(|(key, session)| (session.start_us, *key));
-        for (key, session) in all {
-            sink(session.start_us, session.end_us, key, &session.states);
+        sorted.sort_unstable_by_key(|(key, session)| (session.start_us, *key));
+        for (key, session) in sorted {
+            sink(session.start_us, session.end_us, key, &session.accumulators);
         }
     }
 
-    /// Brings out the sessions the watermark has passed, by their ends.
+    /// Emits and removes the sessions that the watermark has closed, ordered by end.
     pub(crate) fn fire(&mut self, watermark_us: i64, lateness_us: i64, sink: &mut impl FnMut(&Row)) {
         let mut closed = Vec::new();
-        while self.due() <= watermark_us {
+        while self.next_fire_us() <= watermark_us {
             let Some((_, key)) = self.timers.pop_first() else { break };
             let Some(sessions) = self.open.get_mut(&key) else { continue };
-            let end = |session: &Session| session.end_us.saturating_add(lateness_us);
-            closed.extend(sessions.extract_if(.., |s| end(s) <= watermark_us).map(|s| (key.clone(), s)));
-            match sessions.iter().map(end).min() {
+            let close_time = |session: &Session| session.end_us.saturating_add(lateness_us);
+            closed
+                .extend(sessions.extract_if(.., |s| close_time(s) <= watermark_us).map(|s| (key.clone(), s)));
+            match sessions.iter().map(close_time).min() {
                 Some(next) => drop(self.timers.insert((next, key))),
                 None => drop(self.open.remove(&key)),
             }
         }
-        closed.sort_by(|(key, one), (other_key, other)| {
-            (one.end_us, one.start_us, key).cmp(&(other.end_us, other.start_us, other_key))
+        closed.sort_by(|(key, session), (other_key, other)| {
+            (session.end_us, session.start_us, key).cmp(&(other.end_us, other.start_us, other_key))
         });
         for (key, session) in &closed {
-            sink(&Row::only(session.start_us, session.end_us, key, &session.states));
+            sink(&Row::new_final(session.start_us, session.end_us, key, &session.accumulators));
         }
     }
 
-    pub(crate) fn save(&self, to: &mut Writer) {
-        to.length(self.open.len());
+    pub(crate) fn save(&self, writer: &mut Writer) {
+        writer.length(self.open.len());
         for (key, sessions) in &self.open {
-            to.bytes(key);
-            to.length(sessions.len());
+            writer.bytes(key);
+            writer.length(sessions.len());
             for session in sessions {
-                to.i64(session.start_us);
-                to.i64(session.end_us);
-                session.states.iter().for_each(|state| state.save(to));
+                writer.i64(session.start_us);
+                writer.i64(session.end_us);
+                session.accumulators.iter().for_each(|state| state.save(writer));
             }
         }
     }
 
-    pub(crate) fn restore(&mut self, plan: &Plan, from: &mut Reader) -> Result<(), Corrupt> {
-        for _ in 0..from.u64()? {
-            let key: Box<[u8]> = from.bytes()?.into();
-            for _ in 0..from.u64()? {
-                let (start_us, end_us) = (from.i64()?, from.i64()?);
-                let states = restored(plan, from)?;
+    pub(crate) fn restore(&mut self, plan: &Plan, reader: &mut Reader) -> Result<(), DecodeError> {
+        for _ in 0..reader.u64()? {
+            let key: Box<[u8]> = reader.bytes()?.into();
+            for _ in 0..reader.u64()? {
+                let (start_us, end_us) = (reader.i64()?, reader.i64()?);
+                let accumulators = restore_accumulators(plan, reader)?;
                 self.timers.insert((end_us.saturating_add(plan.lateness_us), key.clone()));
-                self.open.entry(key.clone()).or_default().push(Session { start_us, end_us, states });
+                self.open.entry(key.clone()).or_default().push(Session { start_us, end_us, accumulators });
             }
         }
         Ok(())
@@ -162,12 +165,12 @@ impl Sessions {
 
 impl Session {
     fn add(&mut self, time_us: i64, values: &[Input]) {
-        for (state, value) in self.states.iter_mut().zip(values) {
+        for (state, value) in self.accumulators.iter_mut().zip(values) {
             state.add(time_us, *value);
         }
     }
 
-    fn stretch(&mut self, start_us: i64, end_us: i64) {
+    fn extend_to_cover(&mut self, start_us: i64, end_us: i64) {
         self.start_us = self.start_us.min(start_us);
         self.end_us = self.end_us.max(end_us);
     }

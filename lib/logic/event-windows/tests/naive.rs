@@ -1,8 +1,11 @@
-//! A naive model is the judge: it keeps every event and computes from all of them, sorted.
+//! Compares the engine with a naive model that keeps every event and computes each result from the sorted
+//! events.
 
 use std::collections::BTreeMap;
 
-use event_windows::{Aggregate, Decimal, Emit, Engine, Fate, Input, Join, Plan, Seen, Side, Windows};
+use event_windows::{
+    Aggregate, Decimal, Deduplicator, Emit, Engine, EventOutcome, Input, IntervalJoin, Plan, Side, Windows,
+};
 use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
@@ -25,14 +28,14 @@ const AGGREGATES: [Aggregate; 9] = [
     Aggregate::Distinct,
 ];
 
-/// Window, key, revision, whether final, values.
-type Told = (i64, i64, String, u64, bool, Vec<String>);
+/// Window start, window end, key, revision, whether the row is final, and values.
+type EmittedRow = (i64, i64, String, u64, bool, Vec<String>);
 
 fn decimal(cents: i64) -> String {
     format!("{cents}e-2").parse::<Decimal>().expect("a decimal").to_string()
 }
 
-fn push(engine: &mut Engine, event: &Event, told: &mut Vec<Told>) -> Fate {
+fn push(engine: &mut Engine, event: &Event, emitted: &mut Vec<EmittedRow>) -> EventOutcome {
     let json = event.cents.map(|cents| cents.to_string());
     let json = json.as_deref().map_or(Input::Nothing, Input::Json);
     let number = event
@@ -43,17 +46,19 @@ fn push(engine: &mut Engine, event: &Event, told: &mut Vec<Told>) -> Fate {
         _ => number,
     });
     let mut values = values;
-    values[0] = Input::Here;
-    engine.push(event.partition, event.time, event.key.as_bytes(), &values, &mut |row| told.push(copy(row)))
+    values[0] = Input::Present;
+    engine.push(event.partition, event.time, event.key.as_bytes(), &values, &mut |row| {
+        emitted.push(copy_row(row));
+    })
 }
 
-fn copy(row: &event_windows::Row) -> Told {
+fn copy_row(row: &event_windows::Row) -> EmittedRow {
     let key = String::from_utf8_lossy(row.key).into_owned();
-    (row.start_us, row.end_us, key, row.rev, row.is_final, row.values())
+    (row.start_us, row.end_us, key, row.revision, row.is_final, row.values())
 }
 
-/// The answers for some events in the order they came.
-fn answers(events: &[&Event]) -> Vec<String> {
+/// Computes the expected aggregate values for events given in arrival order.
+fn expected_values(events: &[&Event]) -> Vec<String> {
     let mut sorted: Vec<_> = events.iter().filter(|event| event.cents.is_some()).collect();
     sorted.sort_by_key(|event| event.time);
     let cents: Vec<i64> = sorted.iter().filter_map(|event| event.cents).map(i64::from).collect();
@@ -66,9 +71,9 @@ fn answers(events: &[&Event]) -> Vec<String> {
         let rounded = (scaled * 2 + half) / (i128::from(count) * 2);
         format!("{rounded}e-12").parse::<Decimal>().expect("a decimal").to_string()
     };
-    let mut different = cents.clone();
-    different.sort_unstable();
-    different.dedup();
+    let mut distinct = cents.clone();
+    distinct.sort_unstable();
+    distinct.dedup();
     vec![
         events.len().to_string(),
         count.to_string(),
@@ -78,95 +83,95 @@ fn answers(events: &[&Event]) -> Vec<String> {
         if count > 0 { mean(count) } else { null() },
         cents.first().map_or_else(null, ToString::to_string),
         cents.last().map_or_else(null, ToString::to_string),
-        different.len().to_string(),
+        distinct.len().to_string(),
     ]
 }
 
-/// What is over for each event: the watermark of its own partition, or the engine's.
-/// Beside it the engine's watermark.
+/// Returns two watermarks for each event: the one that decides its lateness (the later of its partition's and
+/// the engine's), and the engine's.
 fn watermarks(plan: &Plan, events: &[Event]) -> Vec<(i64, i64)> {
     let mut latest: BTreeMap<usize, i64> = BTreeMap::new();
     let mut watermark = i64::MIN;
-    let mut all = Vec::new();
+    let mut per_event = Vec::new();
     for event in events {
         let slot = latest.entry(event.partition).or_insert(i64::MIN);
-        all.push((watermark.max(slot.saturating_sub(plan.bound_us)), watermark));
+        per_event.push((watermark.max(slot.saturating_sub(plan.watermark_delay_us)), watermark));
         *slot = (*slot).max(event.time);
-        let known = 0..=*latest.keys().max().expect("one");
-        let slowest = known.map(|partition| latest.get(&partition).copied().unwrap_or(i64::MIN)).min();
-        watermark = watermark.max(slowest.unwrap_or(i64::MIN).saturating_sub(plan.bound_us));
+        let partitions = 0..=*latest.keys().max().expect("one");
+        let slowest = partitions.map(|partition| latest.get(&partition).copied().unwrap_or(i64::MIN)).min();
+        watermark = watermark.max(slowest.unwrap_or(i64::MIN).saturating_sub(plan.watermark_delay_us));
     }
-    all
+    per_event
 }
 
 fn naive_panes(
     plan: &Plan,
     events: &[Event],
     size: i64,
-    every: i64,
+    hop: i64,
 ) -> (BTreeMap<(i64, String), Vec<String>>, u64) {
     let mut groups: BTreeMap<(i64, String), Vec<&Event>> = BTreeMap::new();
     let mut late = 0;
-    for (event, (over, _)) in events.iter().zip(watermarks(plan, events)) {
-        let starts = (-2000..2000)
-            .map(|n| n * every)
-            .filter(|start| *start <= event.time && event.time < start + size);
-        let open: Vec<_> = starts.filter(|start| start + size + plan.lateness_us > over).collect();
+    for (event, (effective_watermark, _)) in events.iter().zip(watermarks(plan, events)) {
+        let starts =
+            (-2000..2000).map(|n| n * hop).filter(|start| *start <= event.time && event.time < start + size);
+        let open: Vec<_> =
+            starts.filter(|start| start + size + plan.lateness_us > effective_watermark).collect();
         late += u64::from(open.is_empty());
         for start in open {
             groups.entry((start, event.key.clone())).or_default().push(event);
         }
     }
-    (groups.into_iter().map(|(at, events)| (at, answers(&events))).collect(), late)
+    (groups.into_iter().map(|(group_key, events)| (group_key, expected_values(&events))).collect(), late)
 }
 
 /// Start, end, key and values.
 type Session = (i64, i64, String, Vec<String>);
 
-/// The sessions, and how many events were late.
+/// Returns the expected sessions and the number of late events.
 fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64) {
-    let (mut open, mut done, mut late): (Vec<&Event>, Vec<_>, u64) = (Vec::new(), Vec::new(), 0);
-    let cut = |open: &[&Event]| {
+    let (mut open, mut closed, mut late): (Vec<&Event>, Vec<_>, u64) = (Vec::new(), Vec::new(), 0);
+    let split_into_sessions = |open: &[&Event]| {
         let mut sessions: Vec<(i64, i64, String, Vec<usize>)> = Vec::new();
         let mut order: Vec<usize> = (0..open.len()).collect();
-        order.sort_by_key(|at| (open[*at].key.clone(), open[*at].time));
-        for at in order {
-            let event = open[at];
+        order.sort_by_key(|index| (open[*index].key.clone(), open[*index].time));
+        for index in order {
+            let event = open[index];
             match sessions.last_mut() {
                 Some((_, end, key, members)) if *key == event.key && event.time < *end => {
                     *end = event.time + gap;
-                    members.push(at);
+                    members.push(index);
                 }
-                _ => sessions.push((event.time, event.time + gap, event.key.clone(), vec![at])),
+                _ => sessions.push((event.time, event.time + gap, event.key.clone(), vec![index])),
             }
         }
         sessions
     };
     let mut close = |open: &mut Vec<&Event>, watermark: i64| {
-        let mut gone = Vec::new();
-        for (start, end, key, mut members) in cut(open) {
+        let mut closed_members = Vec::new();
+        for (start, end, key, mut members) in split_into_sessions(open) {
             if end.saturating_add(plan.lateness_us) <= watermark {
                 members.sort_unstable();
-                let inside: Vec<_> = members.iter().map(|at| open[*at]).collect();
-                done.push((start, end, key, answers(&inside)));
-                gone.extend(members);
+                let session_events: Vec<_> = members.iter().map(|index| open[*index]).collect();
+                closed.push((start, end, key, expected_values(&session_events)));
+                closed_members.extend(members);
             }
         }
-        gone.sort_unstable();
-        gone.iter().rev().for_each(|at| {
-            open.remove(*at);
+        closed_members.sort_unstable();
+        closed_members.iter().rev().for_each(|index| {
+            open.remove(*index);
         });
     };
-    for (event, (over, watermark)) in events.iter().zip(watermarks(plan, events)) {
+    for (event, (effective_watermark, watermark)) in events.iter().zip(watermarks(plan, events)) {
         close(&mut open, watermark);
-        if event.time + plan.lateness_us >= over {
+        if event.time + plan.lateness_us >= effective_watermark {
             open.push(event);
         } else {
             late += 1;
         }
     }
     close(&mut open, i64::MAX);
-    (done, late)
+    (closed, late)
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
@@ -188,39 +193,40 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
     })
 }
 
-fn plan(windows: Windows, bound_us: i64, lateness_us: i64, emit: Emit) -> Plan {
-    Plan { windows, bound_us, lateness_us, emit, aggregates: AGGREGATES.to_vec() }
+fn plan(windows: Windows, watermark_delay_us: i64, lateness_us: i64, emit: Emit) -> Plan {
+    Plan { windows, watermark_delay_us, lateness_us, emit, aggregates: AGGREGATES.to_vec() }
 }
 
-/// Runs the engine, saving and restoring it before the event `cut`.
-fn run(plan: &Plan, events: &[Event], cut: usize) -> (Vec<Told>, u64) {
-    run_with(Engine::new(plan.clone()).expect("a plan that makes sense"), plan, events, cut)
+/// Runs the engine, saving and restoring it before the event with index `restore_at`.
+fn run(plan: &Plan, events: &[Event], restore_at: usize) -> (Vec<EmittedRow>, u64) {
+    run_with(Engine::new(plan.clone()).expect("the plan is valid"), plan, events, restore_at)
 }
 
-fn run_with(mut engine: Engine, plan: &Plan, events: &[Event], cut: usize) -> (Vec<Told>, u64) {
-    let (mut told, mut late) = (Vec::new(), 0);
-    for (at, event) in events.iter().enumerate() {
-        if at == cut {
-            engine = Engine::restore(plan.clone(), &engine.save()).expect("what was saved");
+fn run_with(mut engine: Engine, plan: &Plan, events: &[Event], restore_at: usize) -> (Vec<EmittedRow>, u64) {
+    let (mut emitted, mut late) = (Vec::new(), 0);
+    for (index, event) in events.iter().enumerate() {
+        if index == restore_at {
+            engine = Engine::restore(plan.clone(), &engine.save()).expect("the saved state is valid");
         }
-        late += u64::from(push(&mut engine, event, &mut told) == Fate::Late);
+        late += u64::from(push(&mut engine, event, &mut emitted) == EventOutcome::Late);
     }
-    engine.finish(&mut |row| told.push(copy(row)));
-    engine.shed(&mut |_, _| panic!("a window is open"));
-    (told, late)
+    engine.finish(&mut |row| emitted.push(copy_row(row)));
+    engine.drain_partials(&mut |_, _| panic!("a window is open"));
+    (emitted, late)
 }
 
-/// Takes the parts of a gatherer to the engine of their key, then tells both how far its partitions are.
-fn bring(gatherer: &mut Engine, enders: &mut [Engine; 2], told: &mut Vec<Told>) {
-    gatherer.shed(&mut |key, part| {
-        let ender = &mut enders[usize::from(key == b"k2")];
-        let fate = ender.absorb(&part, &mut |row| told.push(copy(row)));
-        assert_eq!(fate, Ok(Fate::Counted), "no partition was idle");
+/// Moves each partial aggregate to the merger of its key, then reports the progress of the pre-aggregator's
+/// partitions to both mergers.
+fn transfer_partials(pre_aggregator: &mut Engine, mergers: &mut [Engine; 2], emitted: &mut Vec<EmittedRow>) {
+    pre_aggregator.drain_partials(&mut |key, partial| {
+        let merger = &mut mergers[usize::from(key == b"k2")];
+        let outcome = merger.merge_partial(&partial, &mut |row| emitted.push(copy_row(row)));
+        assert_eq!(outcome, Ok(EventOutcome::Counted), "no partition was idle");
     });
     for partition in 0..2 {
-        for ender in enders.iter_mut() {
-            if let Some(latest) = gatherer.latest_us(partition) {
-                ender.saw(partition, latest, &mut |row| told.push(copy(row)));
+        for merger in mergers.iter_mut() {
+            if let Some(latest) = pre_aggregator.latest_us(partition) {
+                merger.observe_time(partition, latest, &mut |row| emitted.push(copy_row(row)));
             }
         }
     }
@@ -236,24 +242,24 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn panes_are_those_of_the_model(
-        events in events(), size in 1_i64..30, hops in 1_i64..4, bound in 0_i64..40, lateness in 0_i64..30,
-        emit in 0_usize..3, cut in 0_usize..60,
+    fn panes_match_the_model(
+        events in events(), size in 1_i64..30, hops in 1_i64..4, delay in 0_i64..40, lateness in 0_i64..30,
+        emit in 0_usize..3, restore_at in 0_usize..60,
     ) {
-        let every = (size / hops).max(1);
+        let hop = (size / hops).max(1);
         let emit = [Emit::Final, Emit::Updates, Emit::Both][emit];
-        let windows = if hops == 1 { Windows::Tumbling { size_us: size } } else { Windows::Hopping { size_us: size, every_us: every } };
-        let plan = plan(windows, bound, lateness, emit);
-        let (told, late) = run(&plan, &events, cut);
-        let (expected, expected_late) = naive_panes(&plan, &events, size, every);
+        let windows = if hops == 1 { Windows::Tumbling { size_us: size } } else { Windows::Hopping { size_us: size, hop_us: hop } };
+        let plan = plan(windows, delay, lateness, emit);
+        let (emitted, late) = run(&plan, &events, restore_at);
+        let (expected, expected_late) = naive_panes(&plan, &events, size, hop);
         prop_assert_eq!(late, expected_late);
-        // The last row of each window and key is the model's, and revisions are counted without a gap.
+        // The last row of each window and key matches the model, and revisions are consecutive.
         let mut last: BTreeMap<(i64, String), Vec<String>> = BTreeMap::new();
         let mut rows: BTreeMap<(i64, String), u64> = BTreeMap::new();
-        for (start, end, key, rev, is_final, values) in &told {
+        for (start, end, key, revision, is_final, values) in &emitted {
             prop_assert_eq!(end - start, size);
             let count = rows.entry((*start, key.clone())).or_default();
-            prop_assert_eq!(*rev, *count);
+            prop_assert_eq!(*revision, *count);
             *count += 1;
             prop_assert!(*is_final == (emit == Emit::Final || lateness == 0) || emit == Emit::Both);
             last.insert((*start, key.clone()), values.clone());
@@ -265,195 +271,205 @@ proptest! {
     }
 
     #[test]
-    fn sessions_are_those_of_the_model(
-        events in events(), gap in 1_i64..20, bound in 0_i64..40, lateness in 0_i64..30, cut in 0_usize..60,
+    fn sessions_match_the_model(
+        events in events(), gap in 1_i64..20, delay in 0_i64..40, lateness in 0_i64..30, restore_at in 0_usize..60,
     ) {
-        let plan = plan(Windows::Session { gap_us: gap }, bound, lateness, Emit::Final);
-        let (told, late) = run(&plan, &events, cut);
+        let plan = plan(Windows::Session { gap_us: gap }, delay, lateness, Emit::Final);
+        let (emitted, late) = run(&plan, &events, restore_at);
         let (mut expected, expected_late) = naive_sessions(&plan, &events, gap);
-        let mut told: Vec<_> = told.into_iter().map(|(start, end, key, _, _, values)| (start, end, key, values)).collect();
-        told.sort();
+        let mut emitted: Vec<_> = emitted.into_iter().map(|(start, end, key, _, _, values)| (start, end, key, values)).collect();
+        emitted.sort();
         expected.sort();
         prop_assert_eq!(late, expected_late);
-        prop_assert_eq!(told, expected);
+        prop_assert_eq!(emitted, expected);
     }
 
     #[test]
-    fn parts_that_several_gather_give_the_rows_of_one_engine(
-        events in events(), windows in 0_usize..3, bound in 0_i64..40, lateness in 0_i64..30,
-        sheds in prop::collection::vec(any::<bool>(), 60), halves in any::<bool>(),
+    fn merged_partials_match_a_single_engine(
+        events in events(), windows in 0_usize..3, delay in 0_i64..40, lateness in 0_i64..30,
+        drains in prop::collection::vec(any::<bool>(), 60), is_split in any::<bool>(),
     ) {
-        let windows = [Windows::Tumbling { size_us: 9 }, Windows::Hopping { size_us: 12, every_us: 5 }, Windows::Session { gap_us: 7 }][windows];
-        let plan = plan(windows, bound, lateness, Emit::Final);
-        // Events of different partitions at the same time have no order.
+        let windows = [Windows::Tumbling { size_us: 9 }, Windows::Hopping { size_us: 12, hop_us: 5 }, Windows::Session { gap_us: 7 }][windows];
+        let plan = plan(windows, delay, lateness, Emit::Final);
+        // Avoid equal timestamps in different partitions, whose order is undefined.
         let events: Vec<_> = events
             .into_iter()
             .map(|event| Event { time: event.time * 2 + i64::try_from(event.partition).expect("few"), ..event })
             .collect();
         let partitions = events.iter().map(|event| event.partition + 1).max().unwrap_or(1);
-        let mut one = Engine::new(plan.clone()).expect("a plan");
-        one.expect(partitions - 1);
-        let (mut expected, expected_late) = run_with(one, &plan, &events, usize::MAX);
-        // A gatherer a partition, or one for both; then one engine for two of the keys, one for the third.
-        let mut gatherers = [0, 1].map(|_| Engine::gathering(plan.clone()).expect("a plan"));
-        let mut enders = [0, 1].map(|_| Engine::new(plan.clone()).expect("a plan"));
-        enders.iter_mut().for_each(|ender| ender.expect(partitions - 1));
-        let (mut told, mut late) = (Vec::new(), 0);
-        for (event, shed) in events.iter().zip(sheds.into_iter().chain(std::iter::repeat(false))) {
-            let gatherer = &mut gatherers[if halves { event.partition } else { 0 }];
-            late += u64::from(push(gatherer, event, &mut told) == Fate::Late);
-            if shed {
-                bring(gatherer, &mut enders, &mut told);
+        let mut single_engine = Engine::new(plan.clone()).expect("a plan");
+        single_engine.register_partition(partitions - 1);
+        let (mut expected, expected_late) = run_with(single_engine, &plan, &events, usize::MAX);
+        // One pre-aggregator per partition, or one for both; then one merger for two of the keys and one for
+        // the third.
+        let mut pre_aggregators = [0, 1].map(|_| Engine::pre_aggregator(plan.clone()).expect("a plan"));
+        let mut mergers = [0, 1].map(|_| Engine::new(plan.clone()).expect("a plan"));
+        mergers.iter_mut().for_each(|merger| merger.register_partition(partitions - 1));
+        let (mut emitted, mut late) = (Vec::new(), 0);
+        for (event, should_drain) in events.iter().zip(drains.into_iter().chain(std::iter::repeat(false))) {
+            let pre_aggregator = &mut pre_aggregators[if is_split { event.partition } else { 0 }];
+            late += u64::from(push(pre_aggregator, event, &mut emitted) == EventOutcome::Late);
+            if should_drain {
+                transfer_partials(pre_aggregator, &mut mergers, &mut emitted);
             }
         }
-        gatherers.iter_mut().for_each(|gatherer| bring(gatherer, &mut enders, &mut told));
-        enders.iter_mut().for_each(|ender| ender.finish(&mut |row| told.push(copy(row))));
-        told.sort();
+        pre_aggregators.iter_mut().for_each(|pre_aggregator| transfer_partials(pre_aggregator, &mut mergers, &mut emitted));
+        mergers.iter_mut().for_each(|merger| merger.finish(&mut |row| emitted.push(copy_row(row))));
+        emitted.sort();
         expected.sort();
         prop_assert_eq!(late, expected_late);
-        prop_assert_eq!(told, expected);
+        prop_assert_eq!(emitted, expected);
     }
 
     #[test]
-    fn duplicates_are_those_of_the_model(
-        times in prop::collection::vec((0_i64..100, 0_u8..3), 0..60), within in 1_i64..30, cut in 0_usize..60,
+    fn duplicates_match_the_model(
+        times in prop::collection::vec((0_i64..100, 0_u8..3), 0..60), within in 1_i64..30, restore_at in 0_usize..60,
     ) {
-        let mut seen = Seen::new(within);
-        let mut kept: Vec<(i64, u8)> = Vec::new();
+        let mut deduplicator = Deduplicator::new(within);
+        let mut accepted: Vec<(i64, u8)> = Vec::new();
         let mut newest = i64::MIN;
-        for (at, (time, identity)) in times.into_iter().enumerate() {
-            if at == cut {
-                seen = Seen::restore(within, &seen.save()).expect("what was saved");
+        for (index, (time, identity)) in times.into_iter().enumerate() {
+            if index == restore_at {
+                deduplicator = Deduplicator::restore(within, &deduplicator.save()).expect("the saved state is valid");
             }
-            // What is older than this does not come any more.
+            // Events more than 40 behind the newest are late and never reach the deduplicator.
             newest = newest.max(time);
             let oldest = newest - 40;
             if time < oldest {
                 continue;
             }
-            seen.forget_before(oldest);
-            let expected = !kept.iter().any(|(other, same)| *same == identity && other.abs_diff(time) < within.unsigned_abs());
-            prop_assert_eq!(seen.is_new(&[identity], time), expected);
+            deduplicator.evict_before(oldest);
+            let expected = !accepted.iter().any(|(other_time, other_identity)| *other_identity == identity && other_time.abs_diff(time) < within.unsigned_abs());
+            prop_assert_eq!(deduplicator.insert(&[identity], time), expected);
             if expected {
-                kept.push((time, identity));
+                accepted.push((time, identity));
             }
-            prop_assert!(seen.count() <= kept.iter().filter(|(time, _)| *time >= oldest - 3 * within).count());
+            prop_assert!(deduplicator.count() <= accepted.iter().filter(|(time, _)| *time >= oldest - 3 * within).count());
         }
     }
 
     #[test]
-    fn pairs_are_those_of_the_model(
-        rows in prop::collection::vec((any::<bool>(), 0_i64..100, 0_u8..3), 0..60), within in 0_i64..20, cut in 0_usize..60,
+    fn joined_pairs_match_the_model(
+        rows in prop::collection::vec((any::<bool>(), 0_i64..100, 0_u8..3), 0..60), within in 0_i64..20, restore_at in 0_usize..60,
     ) {
-        let mut join = Join::new(within);
-        let (mut told, mut expected, mut kept) = (Vec::new(), Vec::new(), Vec::new());
+        let mut join = IntervalJoin::new(within);
+        let (mut emitted, mut expected, mut buffered) = (Vec::new(), Vec::new(), Vec::new());
         let mut newest = [i64::MIN; 2];
-        for (number, (left, time, key)) in (0_u8..).zip(rows) {
-            if usize::from(number) == cut {
-                join = Join::restore(within, &join.save()).expect("what was saved");
+        for (number, (is_left, time, key)) in (0_u8..).zip(rows) {
+            if usize::from(number) == restore_at {
+                join = IntervalJoin::restore(within, &join.save()).expect("the saved state is valid");
             }
-            let own = usize::from(left);
-            // Rows more than 30 behind their own side are late and never come here.
-            newest[own] = newest[own].max(time);
-            if time < newest[own] - 30 {
+            let side_index = usize::from(is_left);
+            // Rows more than 30 behind the newest of their side are late and never reach the join.
+            newest[side_index] = newest[side_index].max(time);
+            if time < newest[side_index] - 30 {
                 continue;
             }
-            let (side, other) = if left { (Side::Left, Side::Right) } else { (Side::Right, Side::Left) };
-            join.push(side, time, &[key], &[number], &mut |time, one, two| told.push((time, one[0], two[0])));
-            join.forget_before(other, newest[own] - 30);
-            for (twin_left, twin_time, twin_key, twin) in &kept {
-                if *twin_left != left && *twin_key == key && i64::abs(time - twin_time) <= within {
-                    let (one, two) = if left { (number, *twin) } else { (*twin, number) };
-                    expected.push((time.max(*twin_time), one, two));
+            let (side, other) = if is_left { (Side::Left, Side::Right) } else { (Side::Right, Side::Left) };
+            join.push(side, time, &[key], &[number], &mut |time, left_row, right_row| emitted.push((time, left_row[0], right_row[0])));
+            join.evict_before(other, newest[side_index] - 30);
+            for (other_is_left, other_time, other_key, other_number) in &buffered {
+                if *other_is_left != is_left && *other_key == key && i64::abs(time - other_time) <= within {
+                    let (left_row, right_row) = if is_left { (number, *other_number) } else { (*other_number, number) };
+                    expected.push((time.max(*other_time), left_row, right_row));
                 }
             }
-            kept.push((left, time, key, number));
+            buffered.push((is_left, time, key, number));
         }
-        told.sort_unstable();
+        emitted.sort_unstable();
         expected.sort_unstable();
-        prop_assert_eq!(told, expected);
+        prop_assert_eq!(emitted, expected);
     }
 
     #[test]
-    fn a_saved_engine_goes_on_as_if_nothing_had_happened(events in events(), cut in 0_usize..60, session in any::<bool>()) {
-        let windows = if session { Windows::Session { gap_us: 7 } } else { Windows::Hopping { size_us: 12, every_us: 5 } };
-        let emit = if session { Emit::Final } else { Emit::Both };
+    fn restoring_does_not_change_the_output(events in events(), restore_at in 0_usize..60, is_session in any::<bool>()) {
+        let windows = if is_session { Windows::Session { gap_us: 7 } } else { Windows::Hopping { size_us: 12, hop_us: 5 } };
+        let emit = if is_session { Emit::Final } else { Emit::Both };
         let plan = plan(windows, 10, 6, emit);
-        prop_assert_eq!(run(&plan, &events, cut), run(&plan, &events, usize::MAX));
+        prop_assert_eq!(run(&plan, &events, restore_at), run(&plan, &events, usize::MAX));
     }
 
     #[test]
-    fn no_bytes_make_restoring_panic(events in events(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
+    fn restoring_corrupt_state_never_panics(events in events(), position in any::<prop::sample::Index>(), byte in any::<u8>()) {
         let plan = plan(Windows::Tumbling { size_us: 9 }, 10, 6, Emit::Both);
         let mut engine = Engine::new(plan.clone()).expect("a plan");
         for event in &events {
             push(&mut engine, event, &mut Vec::new());
         }
         let mut saved = engine.save();
-        let at = at.index(saved.len());
-        saved[at] = byte;
+        let position = position.index(saved.len());
+        saved[position] = byte;
         if let Ok(mut engine) = Engine::restore(plan.clone(), &saved) {
             for event in &events {
             push(&mut engine, event, &mut Vec::new());
         }
             engine.finish(&mut |row| drop(row.values()));
         }
-        prop_assert!(Engine::restore(plan, &saved[..at]).is_err());
+        prop_assert!(Engine::restore(plan, &saved[..position]).is_err());
     }
 }
 
 #[test]
-fn an_idle_partition_does_not_hold_the_windows() {
+fn an_idle_partition_does_not_hold_back_the_watermark() {
     let plan = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
     let mut engine = Engine::new(plan).expect("a plan");
-    let mut told = Vec::new();
+    let mut emitted = Vec::new();
     let event = |partition, time| Event { partition, time, key: "k".to_owned(), cents: None };
-    push(&mut engine, &event(1, 1), &mut told);
-    push(&mut engine, &event(1, 25), &mut told);
-    assert!(told.is_empty(), "partition 0 has said nothing yet");
-    engine.idle(0, &mut |row| told.push(copy(row)));
-    assert_eq!(told.len(), 1);
-    // What comes from it now is late, and does not take the watermark back.
-    assert_eq!(push(&mut engine, &event(0, 3), &mut told), Fate::Late);
+    push(&mut engine, &event(1, 1), &mut emitted);
+    push(&mut engine, &event(1, 25), &mut emitted);
+    assert!(emitted.is_empty(), "partition 0 has had no event yet");
+    engine.mark_idle(0, &mut |row| emitted.push(copy_row(row)));
+    assert_eq!(emitted.len(), 1);
+    // An old event from the idle partition is late, and does not move the watermark back.
+    assert_eq!(push(&mut engine, &event(0, 3), &mut emitted), EventOutcome::Late);
     assert_eq!(engine.watermark_us(), Some(25));
 }
 
 #[test]
-fn partitions_that_are_all_idle_hold_no_windows_whichever_was_so_first() {
+fn windows_close_when_all_partitions_go_idle_in_any_order() {
     for order in [[0, 1], [1, 0]] {
         let plan = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
         let mut engine = Engine::new(plan).expect("a plan");
-        engine.expect(1);
-        let mut told = Vec::new();
+        engine.register_partition(1);
+        let mut emitted = Vec::new();
         for time in [1, 25] {
-            push(&mut engine, &Event { partition: 0, time, key: "k".to_owned(), cents: None }, &mut told);
+            push(&mut engine, &Event { partition: 0, time, key: "k".to_owned(), cents: None }, &mut emitted);
         }
         for partition in order {
-            engine.idle(partition, &mut |row| told.push(copy(row)));
+            engine.mark_idle(partition, &mut |row| emitted.push(copy_row(row)));
         }
-        assert_eq!(told.len(), 1, "{order:?}");
+        assert_eq!(emitted.len(), 1, "{order:?}");
     }
 }
 
 #[test]
-fn a_state_of_another_plan_is_told() {
-    let one = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
-    let saved = Engine::new(one).expect("a plan").save();
+fn rejects_state_saved_with_another_plan() {
+    let original = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
+    let saved = Engine::new(original).expect("a plan").save();
     let other = plan(Windows::Tumbling { size_us: 20 }, 0, 0, Emit::Final);
-    assert_eq!(Engine::restore(other, &saved).err(), Some(event_windows::NoState::OtherPlan));
+    assert_eq!(Engine::restore(other, &saved).err(), Some(event_windows::RestoreError::PlanMismatch));
 }
 
 #[test]
-fn plans_without_sense_are_refused() {
-    use event_windows::NoPlan;
-    let refused = |windows, bound, emit| Engine::new(plan(windows, bound, 0, emit)).err();
-    assert_eq!(refused(Windows::Tumbling { size_us: 0 }, 0, Emit::Final), Some(NoPlan::Empty));
-    assert_eq!(refused(Windows::Tumbling { size_us: 1 }, -1, Emit::Final), Some(NoPlan::Negative));
-    assert_eq!(refused(Windows::Tumbling { size_us: i64::MAX }, 0, Emit::Final), Some(NoPlan::TooLong));
-    assert_eq!(refused(Windows::Hopping { size_us: 1, every_us: 2 }, 0, Emit::Final), Some(NoPlan::Gaps));
+fn rejects_invalid_plans() {
+    use event_windows::PlanError;
+    let plan_error = |windows, delay, emit| Engine::new(plan(windows, delay, 0, emit)).err();
+    assert_eq!(plan_error(Windows::Tumbling { size_us: 0 }, 0, Emit::Final), Some(PlanError::EmptyWindow));
     assert_eq!(
-        refused(Windows::Hopping { size_us: 2000, every_us: 1 }, 0, Emit::Final),
-        Some(NoPlan::TooMany)
+        plan_error(Windows::Tumbling { size_us: 1 }, -1, Emit::Final),
+        Some(PlanError::NegativeDuration)
     );
-    assert_eq!(refused(Windows::Session { gap_us: 1 }, 0, Emit::Both), Some(NoPlan::SessionUpdates));
+    assert_eq!(
+        plan_error(Windows::Tumbling { size_us: i64::MAX }, 0, Emit::Final),
+        Some(PlanError::DurationTooLong)
+    );
+    assert_eq!(
+        plan_error(Windows::Hopping { size_us: 1, hop_us: 2 }, 0, Emit::Final),
+        Some(PlanError::GapsBetweenWindows)
+    );
+    assert_eq!(
+        plan_error(Windows::Hopping { size_us: 2000, hop_us: 1 }, 0, Emit::Final),
+        Some(PlanError::TooManyWindows)
+    );
+    assert_eq!(plan_error(Windows::Session { gap_us: 1 }, 0, Emit::Both), Some(PlanError::SessionUpdates));
 }

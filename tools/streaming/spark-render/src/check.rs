@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cli::{Context, Error};
-use event_windows::{Engine, Fate, Input, Plan};
+use event_windows::{Engine, EventOutcome, Input, Plan};
 use ndjson::{FieldSelector, Value};
 use pipeline::{Aggregate, Function, Windows};
 use process::{ProcessExit, RunOptions};
@@ -135,7 +135,7 @@ pub(crate) fn ours(step: &Step, unit: Option<Unit>, sample: &Path) -> cli::Resul
         };
         let inputs: Vec<_> = values.iter().map(Held::input).collect();
         let row = &mut |row: &event_windows::Row| rows.push(text(step, row));
-        if engine.push(0, time_us, key.as_bytes(), &inputs, row) == Fate::Late {
+        if engine.push(0, time_us, key.as_bytes(), &inputs, row) == EventOutcome::Late {
             answers.late.insert(number);
         }
     }
@@ -163,7 +163,7 @@ fn text(step: &Step, row: &event_windows::Row) -> String {
 fn plan(windows: &Windows) -> Plan {
     Plan {
         windows: (&windows.window).into(),
-        bound_us: windows.time.watermark.as_micros(),
+        watermark_delay_us: windows.time.watermark.as_micros(),
         lateness_us: windows.time.lateness.as_micros(),
         emit: event_windows::Emit::Final,
         aggregates: windows.aggregates.values().map(Into::into).collect(),
@@ -194,7 +194,7 @@ impl Held {
     fn input(&self) -> Input<'_> {
         match self {
             Self::Nothing => Input::Nothing,
-            Self::Here => Input::Here,
+            Self::Here => Input::Present,
             Self::Number(number) => Input::Number(*number),
             Self::Json(text) => Input::Json(text),
         }
@@ -224,7 +224,7 @@ impl Reader {
             (Value::Text(text), _) => values::time::parse_micros(&text.decode()),
             (Value::Number(text), Some(unit)) => {
                 let number: event_windows::Decimal = text.parse().ok()?;
-                number.times(unit.us()).and_then(|us| i64::try_from(us).ok())
+                number.mul_truncated(unit.us()).and_then(|us| i64::try_from(us).ok())
             }
             _ => None,
         };

@@ -60,7 +60,7 @@ impl Checkpoint {
             (Self::File { path: path.to_owned(), _lock: lock }, sealed.context("reading the checkpoint")?)
         };
         let Some(sealed) = sealed else { return Ok((this, None)) };
-        let bytes = event_windows::open(&sealed).context(&doing)?;
+        let bytes = event_windows::open_checkpoint(&sealed).context(&doing)?;
         let corrupt = || Error::invalid(&doing, "not a checkpoint of stream-agg");
         let (length, rest) = bytes.split_first_chunk::<8>().ok_or_else(corrupt)?;
         let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| corrupt())?;
@@ -73,7 +73,7 @@ impl Checkpoint {
         let doing = "writing the checkpoint";
         let place = serde_json::to_vec(place).invalid(doing)?;
         let bytes = [&(place.len() as u64).to_le_bytes(), &place[..], state].concat();
-        let sealed = event_windows::seal(&bytes);
+        let sealed = event_windows::seal_checkpoint(&bytes);
         match self {
             Self::File { path, .. } => {
                 files::replace(path, &sealed, &files::Attributes::mode(0o600)).context(doing)

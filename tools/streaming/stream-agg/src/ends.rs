@@ -118,7 +118,7 @@ fn foreign(place: &TopicPartition, offset: i64) -> Error {
 impl End {
     pub(crate) fn new(plan: &Plan, sources: usize, mark: Mark, next: i64) -> cli::Result<Self> {
         let mut engine = Engine::new(plan.clone()).invalid("reading arguments")?;
-        (0..sources).for_each(|source| engine.expect(source));
+        (0..sources).for_each(|source| engine.register_partition(source));
         Ok(Self { engine, mark, next, committed: next, read_bytes: 0, snapshot_bytes: 0 })
     }
 
@@ -145,7 +145,7 @@ impl End {
                 _ => Ok(false),
             })?;
             end.engine = Engine::restore(plan.clone(), &saved).invalid(format!("restoring {place}"))?;
-            (0..sources).for_each(|source| end.engine.expect(source));
+            (0..sources).for_each(|source| end.engine.register_partition(source));
             end.snapshot_bytes = saved.len();
         }
         again(connection, place, upto, next, &mut |offset, bytes| {
@@ -171,14 +171,14 @@ impl End {
         match Told::read(bytes).ok_or_else(|| foreign(place, offset))? {
             Told::Part(part) => {
                 let taken = if self.engine.is_closed(part) {
-                    self.engine.absorb(part, late)
+                    self.engine.merge_partial(part, late)
                 } else {
-                    self.engine.absorb(part, sink)
+                    self.engine.merge_partial(part, sink)
                 };
                 taken.map_err(|_| foreign(place, offset))?;
             }
-            Told::Saw(source, latest_us) => self.engine.saw(source, latest_us, sink),
-            Told::Idle(source) => self.engine.idle(source, sink),
+            Told::Saw(source, latest_us) => self.engine.observe_time(source, latest_us, sink),
+            Told::Idle(source) => self.engine.mark_idle(source, sink),
             Told::Snapshot { .. } => {}
         }
         Ok(())
@@ -186,7 +186,7 @@ impl End {
 
     /// Whether every source has come to its end.
     pub(crate) fn is_over(&self, plan: &Plan) -> bool {
-        self.engine.watermark_us().is_some_and(|now| now >= i64::MAX - plan.bound_us)
+        self.engine.watermark_us().is_some_and(|now| now >= i64::MAX - plan.watermark_delay_us)
     }
 
     /// The engine's bytes if it is time to keep them.

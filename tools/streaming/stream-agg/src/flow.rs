@@ -381,9 +381,9 @@ impl Flow<'_> {
         for Lane { stage, .. } in &mut self.lanes {
             stage.tidy();
             stage.tell_of_ahead();
-            stage
-                .engine
-                .shed(&mut |key, part| sender.send(parts, None, Some(key), &Told::Part(&part).bytes()));
+            stage.engine.drain_partials(&mut |key, part| {
+                sender.send(parts, None, Some(key), &Told::Part(&part).bytes())
+            });
         }
         for Lane { stage, sources } in &mut self.lanes {
             for source in sources {

@@ -165,7 +165,7 @@ impl Asked {
         }
         let plan = Plan {
             windows: self.windows,
-            bound_us: self.watermark.as_micros(),
+            watermark_delay_us: self.watermark.as_micros(),
             lateness_us: self.lateness.as_micros(),
             emit: match self.emit {
                 Emit::Final => event_windows::Emit::Final,
@@ -174,7 +174,7 @@ impl Asked {
             },
             aggregates: self.aggregates.iter().map(|agg| (&agg.what).into()).collect(),
         };
-        plan.check().invalid(doing)?;
+        plan.validate().invalid(doing)?;
         if matches!(plan.windows, Windows::Tumbling { size_us } if size_us % (7 * MICROS_PER_DAY) == 0) {
             cli::warn_with_hint(
                 "windows of seven days begin on Thursdays, like 1970",
@@ -409,10 +409,10 @@ impl FromStr for Shape {
                 zone => zone.parse().map_err(|error: UnknownZone| format!("{error}: {}", error.hint))?,
             };
             return match (kind, lengths.contains(',')) {
-                ("day", false) => Ok(Self(Windows::Days { count: 1, first: 0, zone })),
+                ("day", false) => Ok(Self(Windows::Days { count: 1, anchor_day: 0, zone })),
                 ("week", _) => {
                     let first = begins.parse::<Weekday>()?.days_from_epoch();
-                    Ok(Self(Windows::Days { count: 7, first, zone }))
+                    Ok(Self(Windows::Days { count: 7, anchor_day: first, zone }))
                 }
                 _ => Err(wrong(&"")),
             };
@@ -421,7 +421,7 @@ impl FromStr for Shape {
             ("tumbling", None) => Windows::Tumbling { size_us: length(lengths)? },
             ("session", None) => Windows::Session { gap_us: length(lengths)? },
             ("hop", Some((size, every))) => {
-                Windows::Hopping { size_us: length(size)?, every_us: length(every)? }
+                Windows::Hopping { size_us: length(size)?, hop_us: length(every)? }
             }
             _ => return Err(wrong(&"")),
         }))
@@ -449,10 +449,10 @@ mod tests {
     fn windows_are_one_of_three_kinds() {
         let shape = |text: &str| text.parse::<Shape>().map(|Shape(windows)| windows);
         assert_eq!(shape("tumbling:1m"), Ok(Windows::Tumbling { size_us: 60_000_000 }));
-        assert_eq!(shape("hop:10s,1s"), Ok(Windows::Hopping { size_us: 10_000_000, every_us: 1_000_000 }));
+        assert_eq!(shape("hop:10s,1s"), Ok(Windows::Hopping { size_us: 10_000_000, hop_us: 1_000_000 }));
         assert_eq!(shape("session:250ms"), Ok(Windows::Session { gap_us: 250_000 }));
         let zone = |name: &str| name.parse::<Zone>().unwrap();
-        let days = |count, first, name| Ok(Windows::Days { count, first, zone: zone(name) });
+        let days = |count, first, name| Ok(Windows::Days { count, anchor_day: first, zone: zone(name) });
         assert_eq!(shape("day:Europe/Berlin"), days(1, 0, "Europe/Berlin"));
         assert_eq!([shape("week"), shape("week:UTC,sunday")], [days(7, 4, "UTC"), days(7, 3, "UTC")]);
         assert!(shape("day:Berlin").unwrap_err().contains("Europe/Berlin"));

@@ -162,7 +162,7 @@ impl Batch {
         values.clear();
         values.extend(self.values[found.values..found.values + count].iter().map(|kept| match *kept {
             Kept::Nothing => Input::Nothing,
-            Kept::Here => Input::Here,
+            Kept::Here => Input::Present,
             Kept::Number(at) => Input::Number(self.numbers[at]),
             Kept::Json((from, to)) => Input::Json(&self.text[from..to]),
         }));
@@ -346,7 +346,8 @@ impl Reading {
                     Value::Missing | Value::Null => Kept::Nothing,
                     Value::Number(text) => {
                         let number = text.parse();
-                        let told = |error| Bad::field(place, event_windows::NotExact::to_string(&error));
+                        let told =
+                            |error| Bad::field(place, event_windows::ParseDecimalError::to_string(&error));
                         batch.numbers.push(number.map_err(told)?);
                         Kept::Number(batch.numbers.len() - 1)
                     }

@@ -494,7 +494,7 @@ pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, written: &mut u
     for (name, value) in job.aggregates.iter().zip(row.values()) {
         put(rows, name, &value);
     }
-    put(rows, "\"rev\"", &row.rev.to_string());
+    put(rows, "\"rev\"", &row.revision.to_string());
     put(rows, "\"final\"", if row.is_final { "true" } else { "false" });
     rows.push_str("}\n");
 }

@@ -85,7 +85,7 @@ impl Spill {
                 return Err(Error::invalid("reading arguments", "sessions cannot be spilled")
                     .hint("--max-state only works with tumbling and hop windows"));
             }
-            windows => windows.reach_us(),
+            windows => windows.max_length_us(),
         };
         if plan.emit != event_windows::Emit::Final {
             return Err(Error::invalid("reading arguments", "revised windows cannot be spilled")
@@ -99,7 +99,7 @@ impl Spill {
     pub(crate) fn takes(&mut self, row: &Row) -> bool {
         let is_part = self.windows.contains_key(&row.start_us);
         if is_part {
-            self.rows.entry(row.start_us).or_default().push(row.part());
+            self.rows.entry(row.start_us).or_default().push(row.to_partial());
         }
         is_part
     }
@@ -113,7 +113,7 @@ impl Spill {
 
     /// Leaves the engine with no more than that.
     fn leave(&mut self, engine: &mut Engine, most_bytes: usize) -> cli::Result<()> {
-        if engine.bytes() <= most_bytes {
+        if engine.memory_bytes() <= most_bytes {
             return Ok(());
         }
         self.file.seek(SeekFrom::Start(self.end)).context(DOING)?;
@@ -121,11 +121,11 @@ impl Spill {
         let (windows, end) = (&mut self.windows, &mut self.end);
         let mut went = Ok(());
         let mut run: Option<i64> = None;
-        engine.shed(&mut |_, part| {
+        engine.drain_partials(&mut |_, part| {
             if went.is_err() {
                 return;
             }
-            let start_us = event_windows::part_of(&part).map_or(0, |(start_us, _)| start_us);
+            let start_us = event_windows::partial_start_and_key(&part).map_or(0, |(start_us, _)| start_us);
             let length = u32::try_from(part.len()).unwrap_or(u32::MAX);
             went = to.write_all(&length.to_le_bytes()).and_then(|()| to.write_all(&part));
             let ranges = windows.entry(start_us).or_default();
@@ -245,7 +245,10 @@ impl<'a> Run<'a> {
     }
 
     fn key(&self) -> Option<&[u8]> {
-        self.next.as_ref().and_then(|part| event_windows::part_of(part).ok()).map(|(_, key)| key)
+        self.next
+            .as_ref()
+            .and_then(|part| event_windows::partial_start_and_key(part).ok())
+            .map(|(_, key)| key)
     }
 }
 
@@ -278,7 +281,7 @@ fn merge(mut runs: Vec<Run>, plan: &Plan, sink: &mut impl FnMut(&Row)) -> cli::R
                 run.advance()?;
             }
         }
-        event_windows::merged(plan, &parts, sink).invalid(DOING)?;
+        event_windows::merge_partials(plan, &parts, sink).invalid(DOING)?;
     }
     Ok(())
 }
@@ -296,7 +299,7 @@ mod tests {
         let windows = event_windows::Windows::Tumbling { size_us: 1 };
         let plan = Plan {
             windows,
-            bound_us: 0,
+            watermark_delay_us: 0,
             lateness_us: 0,
             emit: event_windows::Emit::Final,
             aggregates: Vec::new(),

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use event_windows::{Engine, Input, Join, NoState, Row, Seen, Side, Windows};
+use event_windows::{Deduplicator, Engine, Input, IntervalJoin, RestoreError, Row, Side, Windows};
 
 use values::time::MICROS_PER_DAY;
 
@@ -13,8 +13,8 @@ use crate::read::{BETWEEN, Bad, Batch, Found};
 pub(crate) struct Stage<'a> {
     job: &'a Job,
     pub(crate) engine: Engine,
-    seen: Option<Seen>,
-    join: Option<Join>,
+    seen: Option<Deduplicator>,
+    join: Option<IntervalJoin>,
     partitions: Vec<Partition>,
     /// Rows before it are not remembered.
     forgotten_us: i64,
@@ -66,8 +66,8 @@ impl<'a> Stage<'a> {
         Self {
             job,
             engine,
-            seen: job.within_us.map(Seen::new),
-            join: job.join_us.map(Join::new),
+            seen: job.within_us.map(Deduplicator::new),
+            join: job.join_us.map(IntervalJoin::new),
             partitions: Vec::new(),
             forgotten_us: i64::MIN,
             horizon_us: horizon_us(),
@@ -89,7 +89,7 @@ impl<'a> Stage<'a> {
         for (topic, number) in all.chain([(topic, number)]) {
             let new = Partition { topic: topic.to_owned(), number };
             if !self.partitions.contains(&new) {
-                self.engine.expect(self.partitions.len());
+                self.engine.register_partition(self.partitions.len());
                 self.partitions.push(new);
             }
         }
@@ -123,14 +123,14 @@ impl<'a> Stage<'a> {
         }
         if let Some(seen) = self.seen.as_mut().filter(|_| found.side == Side::Left)
             && !lacks_a_part(batch.identity(found))
-            && !seen.is_new(batch.identity(found), time_us)
+            && !seen.insert(batch.identity(found), time_us)
         {
-            self.engine.saw(at, seen_us, sink);
+            self.engine.observe_time(at, seen_us, sink);
             return Ok(Fate::Duplicate);
         }
         if let Some(join) = &mut self.join {
             if lacks_a_part(batch.key(found)) {
-                self.engine.saw(at, seen_us, sink);
+                self.engine.observe_time(at, seen_us, sink);
                 return Ok(Fate::Counted);
             }
             let (job, engine, pairs) = (self.job, &mut self.engine, &mut self.pairs);
@@ -146,7 +146,7 @@ impl<'a> Stage<'a> {
                     Err(bad) => wrong = Some(bad),
                 }
             });
-            engine.saw(at, seen_us, sink);
+            engine.observe_time(at, seen_us, sink);
             if let Some(bad) = wrong {
                 return Err(bad);
             }
@@ -155,10 +155,10 @@ impl<'a> Stage<'a> {
             batch.values(found, self.job.reading.inputs.len(), &mut values);
             let fate = self.engine.add(at, time_us, batch.key(found), &values, sink);
             self.values = emptied(values);
-            if fate == event_windows::Fate::Late {
+            if fate == event_windows::EventOutcome::Late {
                 return Ok(Fate::Late);
             }
-            self.engine.saw(at, seen_us, sink);
+            self.engine.observe_time(at, seen_us, sink);
         }
         Ok(Fate::Counted)
     }
@@ -191,7 +191,9 @@ impl<'a> Stage<'a> {
     #[inline]
     fn is_late(&self, at: usize, time_us: i64) -> bool {
         match self.join {
-            Some(_) => time_us.saturating_add(self.job.plan.lateness_us) < self.engine.over_us(at),
+            Some(_) => {
+                time_us.saturating_add(self.job.plan.lateness_us) < self.engine.effective_watermark_us(at)
+            }
             None => self.engine.is_late(at, time_us),
         }
     }
@@ -214,8 +216,12 @@ impl<'a> Stage<'a> {
         let over = |side: Option<Side>| {
             let of_side = |partition: &Partition| side.is_none_or(|side| side == self.side(partition));
             let partitions = self.partitions.iter().enumerate().filter(|(_, partition)| of_side(partition));
-            let alone = self.partitions.is_empty().then(|| self.engine.over_us(0));
-            let over = partitions.map(|(at, _)| self.engine.over_us(at)).min().or(alone).unwrap_or(i64::MIN);
+            let alone = self.partitions.is_empty().then(|| self.engine.effective_watermark_us(0));
+            let over = partitions
+                .map(|(at, _)| self.engine.effective_watermark_us(at))
+                .min()
+                .or(alone)
+                .unwrap_or(i64::MIN);
             over.saturating_sub(self.job.plan.lateness_us)
         };
         let (all, left, right) = (over(None), over(Some(Side::Left)), over(Some(Side::Right)));
@@ -223,16 +229,16 @@ impl<'a> Stage<'a> {
         if let Some(seen) = &mut self.seen {
             let reach = match self.job.plan.windows {
                 Windows::Session { .. } => 0,
-                windows => windows.reach_us(),
+                windows => windows.max_length_us(),
             };
-            seen.forget_before(all.saturating_sub(reach));
+            seen.evict_before(all.saturating_sub(reach));
             // Memory is let go of in pieces.
             let within_us = self.job.within_us.unwrap_or_default();
             forgotten_us = all.saturating_sub(reach).saturating_sub(within_us.saturating_mul(2));
         }
         if let Some(join) = &mut self.join {
-            join.forget_before(Side::Left, right);
-            join.forget_before(Side::Right, left);
+            join.evict_before(Side::Left, right);
+            join.evict_before(Side::Right, left);
             let within_us = self.job.join_us.unwrap_or_default();
             forgotten_us = forgotten_us.min(left.min(right).saturating_sub(within_us));
         }
@@ -247,28 +253,28 @@ impl<'a> Stage<'a> {
     pub(crate) fn save(&self) -> Vec<u8> {
         let parts = [
             self.engine.save(),
-            self.seen.as_ref().map(Seen::save).unwrap_or_default(),
-            self.join.as_ref().map(Join::save).unwrap_or_default(),
+            self.seen.as_ref().map(Deduplicator::save).unwrap_or_default(),
+            self.join.as_ref().map(IntervalJoin::save).unwrap_or_default(),
             serde_json::to_vec(&self.partitions).unwrap_or_default(),
         ];
         parts.iter().flat_map(|part| [&(part.len() as u64).to_le_bytes(), &part[..]].concat()).collect()
     }
 
     /// The stage that was saved.
-    pub(crate) fn restore(job: &'a Job, saved: &[u8]) -> Result<Self, NoState> {
+    pub(crate) fn restore(job: &'a Job, saved: &[u8]) -> Result<Self, RestoreError> {
         let mut rest = saved;
         let mut part = || {
-            let (length, after) = rest.split_first_chunk().ok_or(NoState::Corrupt)?;
-            let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| NoState::Corrupt)?;
-            let (part, after) = after.split_at_checked(length).ok_or(NoState::Corrupt)?;
+            let (length, after) = rest.split_first_chunk().ok_or(RestoreError::Corrupt)?;
+            let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| RestoreError::Corrupt)?;
+            let (part, after) = after.split_at_checked(length).ok_or(RestoreError::Corrupt)?;
             rest = after;
-            Ok::<_, NoState>(part)
+            Ok::<_, RestoreError>(part)
         };
         let (engine, seen, join, partitions) = (part()?, part()?, part()?, part()?);
         let mut stage = Self::new(job, Engine::restore(job.plan.clone(), engine)?);
-        stage.seen = job.within_us.map(|within| Seen::restore(within, seen)).transpose()?;
-        stage.join = job.join_us.map(|within| Join::restore(within, join)).transpose()?;
-        stage.partitions = serde_json::from_slice(partitions).map_err(|_| NoState::Corrupt)?;
+        stage.seen = job.within_us.map(|within| Deduplicator::restore(within, seen)).transpose()?;
+        stage.join = job.join_us.map(|within| IntervalJoin::restore(within, join)).transpose()?;
+        stage.partitions = serde_json::from_slice(partitions).map_err(|_| RestoreError::Corrupt)?;
         Ok(stage)
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn of_number(text: &str, unit: Unit) -> Option<i64> {
         Unit::Us => 1,
     };
     let number: event_windows::Decimal = text.parse().ok()?;
-    number.times(factor).and_then(|us| i64::try_from(us).ok())
+    number.mul_truncated(factor).and_then(|us| i64::try_from(us).ok())
 }
 
 /// Whether a time is one rows may have.

@@ -152,7 +152,7 @@ impl Flow<'_> {
         let lane = if let Some(lane) = known_lane {
             lane
         } else {
-            let engine = Engine::gathering(self.job.plan.clone()).invalid("reading arguments")?;
+            let engine = Engine::pre_aggregator(self.job.plan.clone()).invalid("reading arguments")?;
             self.lanes.push(Lane { stage: Stage::new(self.job, engine), sources: Vec::new() });
             self.lanes.len() - 1
         };
@@ -160,7 +160,7 @@ impl Flow<'_> {
         let at = stage.partition(&place.topic, place.partition);
         let saw = |stage: &mut Stage, latest: Option<i64>| {
             if let Some(latest_us) = latest {
-                stage.engine.saw(at, latest_us, &mut |_| {});
+                stage.engine.observe_time(at, latest_us, &mut |_| {});
             }
         };
         let mut source = Source {
@@ -186,7 +186,7 @@ impl Flow<'_> {
                 let _ = take(job, stage, at, is_joined, value, room, batch, &mut |_| {});
                 Ok(false)
             })?;
-            stage.engine.shed(&mut |_, _| {});
+            stage.engine.drain_partials(&mut |_, _| {});
         }
         saw(stage, progress.latest_us);
         sources.push(source);

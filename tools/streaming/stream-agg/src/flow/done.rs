@@ -34,7 +34,8 @@ impl Flow<'_> {
             return Vec::new();
         };
         let plan = &self.job.plan;
-        let far_us = newest_us.saturating_sub(plan.windows.reach_us().saturating_add(plan.bound_us));
+        let far_us =
+            newest_us.saturating_sub(plan.windows.max_length_us().saturating_add(plan.watermark_delay_us));
         let holds = |found: &(&Lane, &Source)| {
             let (_, source) = found;
             self.topics.idle.is_none()

@@ -1,8 +1,8 @@
-//! State as bytes: little-endian numbers, byte strings with their length.
+//! Binary encoding of saved state: little-endian integers and length-prefixed byte strings.
 
-/// Bytes that are no saved state.
+/// The bytes are not a valid saved state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Corrupt;
+pub(crate) struct DecodeError;
 
 #[derive(Debug, Default)]
 pub(crate) struct Writer(pub(crate) Vec<u8>);
@@ -38,44 +38,44 @@ impl Writer {
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn chunk<const N: usize>(&mut self) -> Result<[u8; N], Corrupt> {
-        let (chunk, rest) = self.0.split_first_chunk().ok_or(Corrupt)?;
+    fn chunk<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+        let (chunk, rest) = self.0.split_first_chunk().ok_or(DecodeError)?;
         self.0 = rest;
         Ok(*chunk)
     }
 
-    pub(crate) fn u8(&mut self) -> Result<u8, Corrupt> {
+    pub(crate) fn u8(&mut self) -> Result<u8, DecodeError> {
         self.chunk().map(|[byte]| byte)
     }
 
-    pub(crate) fn u64(&mut self) -> Result<u64, Corrupt> {
+    pub(crate) fn u64(&mut self) -> Result<u64, DecodeError> {
         self.chunk().map(u64::from_le_bytes)
     }
 
-    pub(crate) fn i64(&mut self) -> Result<i64, Corrupt> {
+    pub(crate) fn i64(&mut self) -> Result<i64, DecodeError> {
         self.chunk().map(i64::from_le_bytes)
     }
 
-    pub(crate) fn i128(&mut self) -> Result<i128, Corrupt> {
+    pub(crate) fn i128(&mut self) -> Result<i128, DecodeError> {
         self.chunk().map(i128::from_le_bytes)
     }
 
-    pub(crate) fn flag(&mut self) -> Result<bool, Corrupt> {
+    pub(crate) fn flag(&mut self) -> Result<bool, DecodeError> {
         match self.u8()? {
             0 => Ok(false),
             1 => Ok(true),
-            _ => Err(Corrupt),
+            _ => Err(DecodeError),
         }
     }
 
-    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], Corrupt> {
-        let length = usize::try_from(self.u64()?).map_err(|_| Corrupt)?;
-        let (bytes, rest) = self.0.split_at_checked(length).ok_or(Corrupt)?;
+    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
+        let length = usize::try_from(self.u64()?).map_err(|_| DecodeError)?;
+        let (bytes, rest) = self.0.split_at_checked(length).ok_or(DecodeError)?;
         self.0 = rest;
         Ok(bytes)
     }
 
-    pub(crate) fn text(&mut self) -> Result<&'a str, Corrupt> {
-        std::str::from_utf8(self.bytes()?).map_err(|_| Corrupt)
+    pub(crate) fn text(&mut self) -> Result<&'a str, DecodeError> {
+        std::str::from_utf8(self.bytes()?).map_err(|_| DecodeError)
     }
 }
