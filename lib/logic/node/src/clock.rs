@@ -1,16 +1,16 @@
-//! The clock: somebody has to keep it right.
+//! Checks that a service synchronizes the clock.
 //!
-//! Certificates, leases and etcd go by it.
+//! Certificates, leases and etcd depend on the correct time.
 
 use file_transaction::DesiredEntry;
 
 use crate::Machine;
-use crate::firewall::runs;
-use crate::machine::UNITS;
+use crate::firewall::is_service_running;
+use crate::machine::ADMIN_UNIT_DIR;
 use file_transaction::InspectionReport;
 
-/// Services that keep the clock; the same daemon goes by several names.
-const SERVICES: [&str; 8] = [
+/// Time synchronization services. Some daemons have several unit names.
+const TIME_SERVICES: [&str; 8] = [
     "chronyd.service",
     "chrony.service",
     "ntpd.service",
@@ -21,31 +21,31 @@ const SERVICES: [&str; 8] = [
     TIMESYNCD,
 ];
 const TIMESYNCD: &str = "systemd-timesyncd.service";
-const BUS: &str = "dbus-org.freedesktop.timesync1.service";
+const TIMESYNCD_DBUS_ALIAS: &str = "dbus-org.freedesktop.timesync1.service";
 
-pub(crate) fn look(machine: &Machine, report: &mut InspectionReport) {
+pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
     if machine.is_container() {
         report.not_applicable("time", "a container uses the clock of its host");
         return;
     }
-    if let Some(service) = SERVICES.iter().find(|service| machine.is_enabled(service)) {
+    if let Some(service) = TIME_SERVICES.iter().find(|service| machine.is_enabled(service)) {
         // A daemon's control group may be named after another of its aliases.
-        let is_stopped = machine.kernel_has("/sys/fs/cgroup/system.slice")
-            && !SERVICES.iter().any(|service| runs(machine, service));
+        let is_stopped = machine.exists_live("/sys/fs/cgroup/system.slice")
+            && !TIME_SERVICES.iter().any(|service| is_service_running(machine, service));
         if is_stopped {
-            let why = "the service that synchronizes the clock is enabled, but not running";
-            report.fail("time", why).current(*service).fix(format!("`systemctl start {service}`"));
+            let message = "the service that synchronizes the clock is enabled, but not running";
+            report.fail("time", message).current(*service).fix(format!("`systemctl start {service}`"));
             return;
         }
         report.pass("time", "a service synchronizes the clock").current(*service);
-        synchronised(machine, report);
+        check_synchronized(machine, report);
         return;
     }
-    let installed = machine.unit(TIMESYNCD).filter(|_| !machine.is_masked(TIMESYNCD));
+    let installed = machine.unit_path(TIMESYNCD).filter(|_| !machine.is_masked(TIMESYNCD));
     let Some(unit) = installed else {
-        if !machine.is_running() && machine.unit("sysinit.target").is_none() {
-            let why = "no service synchronizes the clock, but this tree has no systemd";
-            report.unknown("time", why).want("chrony, systemd-timesyncd or another");
+        if !machine.is_running() && machine.unit_path("sysinit.target").is_none() {
+            let message = "no service synchronizes the clock, but this tree has no systemd";
+            report.unknown("time", message).want("chrony, systemd-timesyncd or another");
             return;
         }
         report
@@ -57,21 +57,24 @@ pub(crate) fn look(machine: &Machine, report: &mut InspectionReport) {
     report
         .fail_fixable("time", "no service synchronizes the clock, but systemd-timesyncd is installed")
         .want(TIMESYNCD);
-    for link in [format!("{UNITS}/sysinit.target.wants/{TIMESYNCD}"), format!("{UNITS}/{BUS}")] {
+    for link in [
+        format!("{ADMIN_UNIT_DIR}/sysinit.target.wants/{TIMESYNCD}"),
+        format!("{ADMIN_UNIT_DIR}/{TIMESYNCD_DBUS_ALIAS}"),
+    ] {
         report.desired.push(DesiredEntry::link(link, &unit));
     }
-    if machine.kernel_has("/run/systemd/system") {
+    if machine.exists_live("/run/systemd/system") {
         report.desired.push(DesiredEntry::setting(format!("service {TIMESYNCD}"), Some("active")));
     }
 }
 
-/// systemd-timesyncd leaves a file once it has the time; others are not asked:
-/// that would start a program.
-fn synchronised(machine: &Machine, report: &mut InspectionReport) {
-    if !machine.kernel_has("/run/systemd/timesync") {
+/// Checks the file that systemd-timesyncd creates once it has set the clock. Other daemons are not checked,
+/// because that would require running a program.
+fn check_synchronized(machine: &Machine, report: &mut InspectionReport) {
+    if !machine.exists_live("/run/systemd/timesync") {
         return;
     }
-    if machine.kernel_has("/run/systemd/timesync/synchronized") {
+    if machine.exists_live("/run/systemd/timesync/synchronized") {
         report.pass("time-synchronised", "the clock was set by a server");
     } else {
         report

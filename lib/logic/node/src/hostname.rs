@@ -1,117 +1,132 @@
-//! The hostname, and what else tells machines apart.
+//! Checks the hostname, the machine ID and the product UUID.
 
 use file_transaction::DesiredEntry;
 
-use crate::{Machine, Result, Want};
+use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-const FILE: &str = "/etc/hostname";
-const MACHINE_ID: &str = "/etc/machine-id";
+const HOSTNAME_PATH: &str = "/etc/hostname";
+const MACHINE_ID_PATH: &str = "/etc/machine-id";
 const KUBELET_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
+pub(crate) fn check(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<()> {
     let registered = registered_name(machine);
-    let name = registered.as_ref().unwrap_or(&want.host.name);
-    if !is(name, &want.host.name) {
+    let name = registered.as_ref().unwrap_or(&requirements.host.name);
+    if !matches_hostname(name, &requirements.host.name) {
         report
             .fail("hostname", "the node has joined under another name, and would lose access to the cluster")
             .file(KUBELET_CERTIFICATE)
             .current(name)
-            .want(&want.host.name)
+            .want(&requirements.host.name)
             .fix("correct --host or the platform document; to rename a node, reset it and join it again");
-        return identity(machine, report);
+        return check_machine_ids(machine, report);
     }
-    let text = machine.text(FILE)?.unwrap_or_default();
-    let written = (1..).zip(text.lines()).find(|(_, line)| {
+    let text = machine.read_text(HOSTNAME_PATH)?.unwrap_or_default();
+    let configured = (1..).zip(text.lines()).find(|(_, line)| {
         let line = line.trim();
         !line.is_empty() && !line.starts_with('#')
     });
-    let running = machine.kernel_text("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
-    match written {
-        Some((line, current)) if is(current.trim(), name) => {
-            report.pass("hostname", "matches the platform").file(FILE).line(line).current(current.trim());
-            if let Some(now) = running.filter(|now| now != current.trim()) {
-                live(now, current.trim(), report);
+    let running = machine.read_live("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
+    match configured {
+        Some((line, current)) if matches_hostname(current.trim(), name) => {
+            report
+                .pass("hostname", "matches the platform")
+                .file(HOSTNAME_PATH)
+                .line(line)
+                .current(current.trim());
+            if let Some(live_name) = running.filter(|live_name| live_name != current.trim()) {
+                set_live_hostname(live_name, current.trim(), report);
             }
         }
-        written => {
-            let finding =
-                report.fail_fixable("hostname", "the kubelet registers the node by it").file(FILE).want(name);
-            finding.line = written.map(|(line, _)| line);
-            finding.current = written.map(|(_, current)| current.trim().to_owned());
-            report.desired.push(machine.edited(FILE, replaced(&text, name)));
-            if let Some(now) = running.filter(|now| now != name) {
-                live(now, name, report);
+        configured => {
+            let finding = report
+                .fail_fixable("hostname", "the kubelet registers the node by it")
+                .file(HOSTNAME_PATH)
+                .want(name);
+            finding.line = configured.map(|(line, _)| line);
+            finding.current = configured.map(|(_, current)| current.trim().to_owned());
+            report.desired.push(machine.with_content(HOSTNAME_PATH, replace_hostname(&text, name)));
+            if let Some(live_name) = running.filter(|live_name| live_name != name) {
+                set_live_hostname(live_name, name, report);
             }
         }
     }
-    identity(machine, report)
+    check_machine_ids(machine, report)
 }
 
 /// Returns the name under which a node has joined, from the kubelet's client certificate.
 fn registered_name(machine: &Machine) -> Option<String> {
     // Only root can read it, and only root can rename the host.
-    let pem = machine.bytes(KUBELET_CERTIFICATE).ok().flatten().filter(|_| machine.has_joined())?;
+    let pem = machine.read_bytes(KUBELET_CERTIFICATE).ok().flatten().filter(|_| machine.has_joined())?;
     let certificates = x509::parse_certificates(&pem).ok()?;
     let (_, name) = certificates.first()?.subject.split_once("CN=system:node:")?;
     name.split(',').next().map(str::to_owned)
 }
 
-/// Whether a hostname is this host's: the name alone, or with a domain, in the
-/// lower case Kubernetes asks for (RFC 1123).
-fn is(current: &str, name: &str) -> bool {
-    let label = |label: &str| {
-        let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+/// Returns whether a hostname is `name`, with or without a domain, in the lower case that Kubernetes requires
+/// (RFC 1123).
+fn matches_hostname(current: &str, name: &str) -> bool {
+    let is_valid_label = |label: &str| {
+        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         !label.is_empty()
             && label.len() <= 63
-            && label.bytes().all(inner)
+            && label.bytes().all(is_allowed)
             && !label.starts_with('-')
             && !label.ends_with('-')
     };
-    // The kernel keeps 64 bytes of a name.
+    // The kernel limits a hostname to 64 bytes.
     let domain = current.strip_prefix(name).and_then(|rest| rest.strip_prefix('.'));
-    current == name || (current.len() <= 64 && domain.is_some_and(|domain| domain.split('.').all(label)))
+    current == name
+        || (current.len() <= 64 && domain.is_some_and(|domain| domain.split('.').all(is_valid_label)))
 }
 
-fn live(now: String, want: &str, report: &mut InspectionReport) {
-    report.fail_fixable("hostname-now", "the kubelet registers the node by it").current(now).want(want);
-    report.desired.push(DesiredEntry::setting("hostname", Some(want)));
+fn set_live_hostname(current: String, expected: &str, report: &mut InspectionReport) {
+    report
+        .fail_fixable("hostname-now", "the kubelet registers the node by it")
+        .current(current)
+        .want(expected);
+    report.desired.push(DesiredEntry::setting("hostname", Some(expected)));
 }
 
-/// The file with another name, its comments kept (hostname(5)).
-fn replaced(text: &str, name: &str) -> String {
+/// Replaces the name in the text of /etc/hostname, keeping its comments (hostname(5)).
+fn replace_hostname(text: &str, name: &str) -> String {
     let comments = text.split_inclusive('\n').filter(|line| line.starts_with('#') && line.ends_with('\n'));
     comments.map(str::to_owned).chain([format!("{name}\n")]).collect()
 }
 
-/// Two machines cloned from one image share a machine-id; one of them alone
-/// cannot know, so the finding carries it for whoever sees all.
-fn identity(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
-    let id = machine.text(MACHINE_ID)?.map(|id| id.trim().to_owned()).unwrap_or_default();
-    let is_id = id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_id && !machine.is_running() {
+/// Checks the machine ID and product UUID. Clones of one image can share them, which a single host cannot
+/// detect, so the findings include the values for comparison across hosts.
+fn check_machine_ids(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
+    let id = machine.read_text(MACHINE_ID_PATH)?.map(|id| id.trim().to_owned()).unwrap_or_default();
+    let is_valid_id = id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_valid_id && !machine.is_running() {
         report
             .warn("machine-id", "every machine from this tree gets the same id, and so the same DHCP lease")
-            .file(MACHINE_ID)
+            .file(MACHINE_ID_PATH)
             .current(id)
             .fix("empty the file: the first boot creates a new id")
             .reference("machine-id(5)");
-    } else if is_id {
-        report.pass("machine-id", "no other node may have the same").file(MACHINE_ID).current(id);
+    } else if is_valid_id {
+        report.pass("machine-id", "no other node may have the same").file(MACHINE_ID_PATH).current(id);
     } else if machine.is_running() {
         report
             .fail("machine-id", "the machine has none, but DHCP leases and logs need it")
-            .file(MACHINE_ID)
+            .file(MACHINE_ID_PATH)
             .fix("`systemd-machine-id-setup`")
             .reference("machine-id(5)");
     } else {
-        report.pass("machine-id", "the first boot creates one").file(MACHINE_ID);
+        report.pass("machine-id", "the first boot creates one").file(MACHINE_ID_PATH);
     }
     if machine.is_running() {
-        const UUID: &str = "/sys/class/dmi/id/product_uuid";
-        let uuid = machine.kernel_text(UUID).map(|uuid| uuid.trim().to_owned());
+        const PRODUCT_UUID_PATH: &str = "/sys/class/dmi/id/product_uuid";
+        let uuid = machine.read_live(PRODUCT_UUID_PATH).map(|uuid| uuid.trim().to_owned());
         if uuid.is_some() {
-            report.pass("product-uuid", "no other node may have the same").file(UUID).current = uuid;
+            report.pass("product-uuid", "no other node may have the same").file(PRODUCT_UUID_PATH).current =
+                uuid;
         } else {
             report.not_applicable("product-uuid", "the machine has no DMI");
         }
@@ -124,16 +139,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_domain_does_not_matter_and_what_kubernetes_refuses_does() {
-        assert!(is("cp1", "cp1") && is("cp1.example.org", "cp1"));
-        for wrong in ["CP1", "cp1.", "cp10", "cp1.Example.org", "cp1.a_b", "", "cp1.-a"] {
-            assert!(!is(wrong, "cp1"), "{wrong}");
+    fn accepts_any_domain_but_only_valid_kubernetes_names() {
+        assert!(matches_hostname("cp1", "cp1") && matches_hostname("cp1.example.org", "cp1"));
+        for invalid in ["CP1", "cp1.", "cp10", "cp1.Example.org", "cp1.a_b", "", "cp1.-a"] {
+            assert!(!matches_hostname(invalid, "cp1"), "{invalid}");
         }
     }
 
     #[test]
-    fn comments_stay() {
-        assert_eq!(replaced("# ours\nlocalhost\n", "cp1"), "# ours\ncp1\n");
-        assert_eq!(replaced("", "cp1"), "cp1\n");
+    fn replacing_the_hostname_keeps_comments() {
+        assert_eq!(replace_hostname("# ours\nlocalhost\n", "cp1"), "# ours\ncp1\n");
+        assert_eq!(replace_hostname("", "cp1"), "cp1\n");
     }
 }

@@ -1,25 +1,24 @@
-//! What a machine is, and what Kubernetes wants of it.
+//! Checks a host against the requirements of Kubernetes, and plans the fixes.
 //!
-//! A [`Machine`] is the running one or an image tree; [`look`] judges one
-//! [`Area`] of it for a host of the platform and says two things: findings,
-//! and what is wanted so that they go away: files, links, and settings of
-//! the running kernel, for [`change`] to make and take back. [`Kernel`] is
-//! who reads and writes those settings.
+//! A [`Machine`] is the running host or an image tree. [`check`] compares one [`Area`] of it with the
+//! [`Requirements`] of a platform host. The report holds the findings, and the desired files, links and
+//! kernel settings that would fix them, for [`file_transaction`] to apply and undo. [`Kernel`] reads and
+//! writes those settings.
 //!
-//! Nothing here starts a program for an image tree, and next to none for the
-//! running machine: what /proc, /sys and /etc say is read, not asked for.
+//! Checks change nothing. They start no program for an image tree, and almost none for the running host: they
+//! read /proc, /sys and /etc directly.
 //!
 //! ```
-//! use node::{Area, Machine, Options, Want};
+//! use node::{Area, Machine, Options, Requirements};
 //! # let text = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 //! let platform = platform::parse(text).unwrap();
 //! # let dir = tempfile::tempdir().unwrap();
 //! # std::fs::create_dir(dir.path().join("etc")).unwrap();
 //! # std::fs::write(dir.path().join("etc/fstab"), "/swap.img\tnone\tswap\tsw\t0\t0\n").unwrap();
 //! let machine = Machine::tree(dir.path());
-//! let want = Want { platform: &platform, host: platform.host("w1").unwrap(), options: Options::default() };
-//! let report = node::look(Area::Swap, &machine, &want).unwrap();
-//! assert!(report.findings.iter().any(|judged| judged.finding.check == "swap-fstab"));
+//! let want = Requirements { platform: &platform, host: platform.host("w1").unwrap(), options: Options::default() };
+//! let report = node::check(Area::Swap, &machine, &want).unwrap();
+//! assert!(report.findings.iter().any(|entry| entry.finding.check == "swap-fstab"));
 //! ```
 
 mod cgroup;
@@ -44,66 +43,66 @@ use fault::{Fault, FaultKind};
 use file_transaction::{DesiredEntry, InspectionReport};
 use platform::{Host, Platform, Role};
 
-/// Who finds, in records.
+/// The value of the `tool` field in findings.
 pub const TOOL: &str = "node-prep";
 
-/// One concern of a machine.
+/// A group of related checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Area {
-    /// Swap in all its forms.
+    /// All sources of swap.
     Swap,
     /// Kernel modules.
     Modules,
     /// Kernel parameters.
     Sysctl,
-    /// The ports the host's roles need.
+    /// The ports that the host's roles need.
     Firewall,
-    /// The hostname and what identifies the machine.
+    /// The hostname, machine ID and product UUID.
     Hostname,
     /// `SELinux` and `AppArmor`.
     Selinux,
     /// Control groups.
     Cgroup,
-    /// The clock.
+    /// Time synchronization.
     Time,
-    /// Programs the kubelet and kubeadm start.
+    /// Programs that the kubelet and kubeadm run.
     Packages,
 }
 
-/// What is asked for beyond the platform document.
+/// Options that are not in the platform document.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// Turn the firewall off rather than open what is needed.
+    /// Disables the firewall instead of opening the required ports.
     pub disable_firewall: bool,
-    /// Make `SELinux` permissive.
+    /// Makes `SELinux` permissive.
     pub selinux_permissive: bool,
 }
 
-/// What a machine is judged by.
+/// The inputs that determine how a machine must be configured.
 #[derive(Clone, Copy, Debug)]
-pub struct Want<'a> {
-    /// The platform.
+pub struct Requirements<'a> {
+    /// The platform document.
     pub platform: &'a Platform,
-    /// The host of it this machine is.
+    /// The platform's entry for this machine.
     pub host: &'a Host,
-    /// What else was asked for.
+    /// Additional options from the command line.
     pub options: Options,
 }
 
-impl Want<'_> {
-    /// Whether a kubelet runs here.
+impl Requirements<'_> {
+    /// Returns whether the host runs a kubelet.
     pub(crate) fn is_node(&self) -> bool {
         self.host.has_role(Role::ControlPlane) || self.host.has_role(Role::Worker)
     }
 
-    /// The Kubernetes version of this host, as (major, minor).
-    pub(crate) fn kubernetes(&self) -> (u32, u32) {
+    /// Returns the host's Kubernetes version as (major, minor).
+    pub(crate) fn kubernetes_version(&self) -> (u32, u32) {
         self.platform.kubernetes_version(self.host)
     }
 }
 
 /// Removes a file that node-prep wrote while the host was a Kubernetes node.
-fn remove_unneeded(machine: &Machine, path: &str, check: &str, report: &mut InspectionReport) {
+fn remove_unneeded_file(machine: &Machine, path: &str, check: &str, report: &mut InspectionReport) {
     if machine.exists(path) {
         report
             .fail_fixable(check, "node-prep wrote the file for a role that the host no longer has")
@@ -112,51 +111,51 @@ fn remove_unneeded(machine: &Machine, path: &str, check: &str, report: &mut Insp
     }
 }
 
-/// Why a machine could not be judged.
+/// An error that prevented a check.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file of it could not be read.
+    /// A file of the machine could not be read.
     #[error(transparent)]
     Files(#[from] files::Error),
-    /// A program that was asked had no answer.
+    /// An external program could not be run, or failed.
     #[error("{0}")]
-    Mute(String),
+    Command(String),
 }
 
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
-            Self::Mute(_) => FaultKind::Unavailable,
+            Self::Command(_) => FaultKind::Unavailable,
         }
     }
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Judges one area of a machine.
+/// Checks one area of a machine.
 ///
 /// # Errors
-/// Fails if a file cannot be read, or a program that has to be asked has no answer.
-pub fn look(area: Area, machine: &Machine, want: &Want) -> Result<InspectionReport> {
-    let mut report = InspectionReport::new(TOOL, &want.host.name);
+/// Fails if a file cannot be read, or a required program cannot be run.
+pub fn check(area: Area, machine: &Machine, requirements: &Requirements) -> Result<InspectionReport> {
+    let mut report = InspectionReport::new(TOOL, &requirements.host.name);
     match area {
-        Area::Swap => swap::look(machine, want, &mut report),
-        Area::Modules => modules::look(machine, want, &mut report),
-        Area::Sysctl => sysctl::look(machine, want, &mut report),
-        Area::Firewall => firewall::look(machine, want, &mut report),
-        Area::Hostname => hostname::look(machine, want, &mut report),
-        Area::Selinux => security::look(machine, want, &mut report),
+        Area::Swap => swap::check(machine, requirements, &mut report),
+        Area::Modules => modules::check(machine, requirements, &mut report),
+        Area::Sysctl => sysctl::check(machine, requirements, &mut report),
+        Area::Firewall => firewall::check(machine, requirements, &mut report),
+        Area::Hostname => hostname::check(machine, requirements, &mut report),
+        Area::Selinux => security::check(machine, requirements, &mut report),
         Area::Cgroup => {
-            cgroup::look(machine, want, &mut report);
+            cgroup::check(machine, requirements, &mut report);
             Ok(())
         }
         Area::Time => {
-            clock::look(machine, &mut report);
+            clock::check(machine, &mut report);
             Ok(())
         }
-        Area::Packages => packages::look(machine, want, &mut report),
+        Area::Packages => packages::check(machine, requirements, &mut report),
     }?;
     Ok(report)
 }

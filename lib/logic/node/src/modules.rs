@@ -1,97 +1,100 @@
-//! Kernel modules, judged by what they do rather than by what modprobe says.
+//! Checks the required kernel modules by their effects, not by modprobe's exit status.
 //!
-//! A module built into the kernel never shows among the loaded ones, and in a
-//! container modprobe fails although the kernel has everything. What counts is
-//! that /proc/sys/net/bridge is there.
+//! A built-in module never appears among the loaded ones, and in a container modprobe fails even if the
+//! kernel has the module. So the check for `br_netfilter`, for example, is that /proc/sys/net/bridge exists.
 
 use std::collections::BTreeSet;
 
 use file_transaction::DesiredEntry;
 use platform::Encap;
 
-use crate::{Machine, Result, Want};
+use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-const FILE: &str = "/etc/modules-load.d/bareplane-node.conf";
+const MODULES_LOAD_FILE: &str = "/etc/modules-load.d/bareplane-node.conf";
 
-/// What nothing loads by itself.
-const BRIDGED: &str = "br_netfilter";
+/// The only required module that is not loaded on demand.
+const BR_NETFILTER: &str = "br_netfilter";
 
-/// The modules every node needs, and what for.
+/// The modules that every node needs, each with the reason.
 pub const MODULES: [(&str, &str); 3] = [
     ("overlay", "containers use overlay file systems"),
     ("br_netfilter", "the firewall rules of services must apply to bridged pod traffic"),
     ("nf_conntrack", "kube-proxy keeps track of connections"),
 ];
 
-/// Whether a kernel has a module.
+/// The availability of a module in a kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    /// It works now.
-    Works,
-    /// It is part of the kernel.
+enum ModuleState {
+    /// The module is active in the running kernel.
+    Active,
+    /// The module is built into the kernel.
     BuiltIn,
-    /// It can be loaded.
+    /// The module is installed and can be loaded.
     Loadable,
-    /// The kernel has none.
+    /// The kernel does not have the module.
     Missing,
-    /// Nobody knows which kernel will run.
+    /// The image tree contains no kernel.
     NoKernel,
 }
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
-    if !want.is_node() {
+pub(crate) fn check(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<()> {
+    if !requirements.is_node() {
         report.not_applicable("modules", "no kubelet runs here");
-        crate::remove_unneeded(machine, FILE, "modules-file", report);
+        crate::remove_unneeded_file(machine, MODULES_LOAD_FILE, "modules-file", report);
         return Ok(());
     }
-    let names = needed(want);
-    let forbidden = forbidden(machine)?;
-    for (name, why) in &names {
-        if let Some((file, line, _)) = forbidden.iter().find(|(.., module)| module == name) {
+    let modules = required_modules(requirements);
+    let blacklist = blacklisted_modules(machine)?;
+    for (name, reason) in &modules {
+        if let Some((file, line, _)) = blacklist.iter().find(|(.., module)| module == name) {
             report
-                .fail("module", format!("{why}, but this line prevents {name} from loading"))
+                .fail("module", format!("{reason}, but this line prevents {name} from loading"))
                 .file(file)
                 .line(*line)
                 .current(*name)
                 .fix("remove the line");
             continue;
         }
-        judge(machine, name, why, report)?;
+        check_module(machine, name, reason, report)?;
     }
-    let text: String = names.iter().map(|(name, _)| format!("{name}\n")).collect();
+    let text: String = modules.iter().map(|(name, _)| format!("{name}\n")).collect();
     let text = format!("# By node-prep: what Kubernetes and Calico need of the kernel.\n{text}");
-    let current = machine.text(FILE)?;
+    let current = machine.read_text(MODULES_LOAD_FILE)?;
     if current.as_deref() == Some(&text) {
-        report.pass("modules-file", "they are loaded at every boot").file(FILE);
+        report.pass("modules-file", "they are loaded at every boot").file(MODULES_LOAD_FILE);
     } else if current.is_some() {
         report
             .fail_fixable("modules-file", "the file does not list the modules that the platform needs")
-            .file(FILE);
-        report.desired.push(DesiredEntry::file(FILE, text, 0o644));
+            .file(MODULES_LOAD_FILE);
+        report.desired.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
     } else {
-        // The others come by themselves: with containerd's unit, with the rules of iptables, with
-        // the interface that needs them.
-        let why = "modules not listed there are not loaded at boot";
-        let bridged = listed(machine)?.contains(BRIDGED);
-        if bridged {
-            report.warn_fixable("modules-file", why)
+        // Only br_netfilter must be listed. The others are loaded on demand: by containerd's unit, by
+        // iptables rules, or with the interface that needs them.
+        let message = "modules not listed there are not loaded at boot";
+        let has_br_netfilter = modules_loaded_at_boot(machine)?.contains(BR_NETFILTER);
+        if has_br_netfilter {
+            report.warn_fixable("modules-file", message)
         } else {
-            report.fail_fixable("modules-file", why)
+            report.fail_fixable("modules-file", message)
         }
-        .file(FILE);
-        report.desired.push(DesiredEntry::file(FILE, text, 0o644));
+        .file(MODULES_LOAD_FILE);
+        report.desired.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
     }
     Ok(())
 }
 
-/// The modules that any file has loaded at boot (modules-load.d(5)).
-fn listed(machine: &Machine) -> Result<BTreeSet<String>> {
+/// Returns the modules that are configured to load at boot (modules-load.d(5)).
+fn modules_loaded_at_boot(machine: &Machine) -> Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for directory in ["/etc", "/run", "/usr/lib", "/lib"] {
         let directory = format!("{directory}/modules-load.d");
-        for name in machine.files(&directory, "conf") {
-            let text = machine.text(&format!("{directory}/{name}"))?.unwrap_or_default();
+        for name in machine.list_with_extension(&directory, "conf") {
+            let text = machine.read_text(&format!("{directory}/{name}"))?.unwrap_or_default();
             let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';']));
             names.extend(lines.map(|line| line.replace('-', "_")));
         }
@@ -99,128 +102,137 @@ fn listed(machine: &Machine) -> Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// The modules this host needs, and what for.
-fn needed(want: &Want) -> Vec<(&'static str, &'static str)> {
-    let mut names = MODULES.to_vec();
-    if let Some(cni) = &want.platform.cluster.cni {
+/// Returns the modules that this host needs, each with the reason.
+fn required_modules(requirements: &Requirements) -> Vec<(&'static str, &'static str)> {
+    let mut modules = MODULES.to_vec();
+    if let Some(cni) = &requirements.platform.cluster.cni {
         match cni.encap {
             Encap::None => {}
-            Encap::Ipip | Encap::IpipCrossSubnet => names.push(("ipip", "Calico wraps packets in IPIP")),
-            Encap::Vxlan | Encap::VxlanCrossSubnet => names.push(("vxlan", "Calico wraps packets in VXLAN")),
+            Encap::Ipip | Encap::IpipCrossSubnet => modules.push(("ipip", "Calico wraps packets in IPIP")),
+            Encap::Vxlan | Encap::VxlanCrossSubnet => {
+                modules.push(("vxlan", "Calico wraps packets in VXLAN"));
+            }
         }
         if cni.wireguard {
-            names.push(("wireguard", "Calico encrypts the traffic between nodes"));
+            modules.push(("wireguard", "Calico encrypts the traffic between nodes"));
         }
     }
-    names
+    modules
 }
 
-/// Whether a module will be there, now or once it is loaded.
-pub(crate) fn can_be_had(machine: &Machine, name: &str) -> Result<bool> {
-    Ok(matches!(state(machine, name)?.0, State::Works | State::BuiltIn | State::Loadable))
+/// Returns whether a module is active, built in or loadable.
+pub(crate) fn is_available(machine: &Machine, name: &str) -> Result<bool> {
+    Ok(matches!(
+        module_state(machine, name)?.0,
+        ModuleState::Active | ModuleState::BuiltIn | ModuleState::Loadable
+    ))
 }
 
-fn judge(machine: &Machine, name: &str, why: &str, report: &mut InspectionReport) -> Result<()> {
-    let (state, kernel) = state(machine, name)?;
+fn check_module(machine: &Machine, name: &str, reason: &str, report: &mut InspectionReport) -> Result<()> {
+    let (state, kernel) = module_state(machine, name)?;
     match state {
-        State::Works => report.pass("module", format!("{why}, and {name} works")).current(name),
-        State::BuiltIn => report.pass("module", format!("{why}, and {name} is built in")).current(name),
-        State::Loadable if !machine.is_running() => {
-            report.pass("module", format!("{why}, and kernel {kernel} has {name}")).current(name)
+        ModuleState::Active => report.pass("module", format!("{reason}, and {name} works")).current(name),
+        ModuleState::BuiltIn => report.pass("module", format!("{reason}, and {name} is built in")).current(name),
+        ModuleState::Loadable if !machine.is_running() => {
+            report.pass("module", format!("{reason}, and kernel {kernel} has {name}")).current(name)
         }
-        State::Loadable => {
+        ModuleState::Loadable => {
             report.desired.push(DesiredEntry::setting(format!("module {name}"), Some("loaded")));
-            report.fail_fixable("module", format!("{why}, but {name} is not loaded")).current(name)
+            report.fail_fixable("module", format!("{reason}, but {name} is not loaded")).current(name)
         }
-        State::Missing if machine.is_container() && !machine.kernel_has("/sys/module") => report
-            .unknown("module", format!("{why}, but a container cannot see the kernel's modules"))
+        ModuleState::Missing if machine.is_container() && !machine.exists_live("/sys/module") => report
+            .unknown("module", format!("{reason}, but a container cannot see the kernel's modules"))
             .current(name)
             .fix(format!("check that {name} is loaded on the container's host")),
-        State::Missing if machine.is_container() => report
-            .fail("module", format!("{why}, but kernel {kernel} does not show {name} here"))
+        ModuleState::Missing if machine.is_container() => report
+            .fail("module", format!("{reason}, but kernel {kernel} does not show {name} here"))
             .current(name)
             .fix(format!("`modprobe {name}` on the container's host")),
-        State::Missing => report
-            .fail("module", format!("{why}, but kernel {kernel} has no {name}"))
+        ModuleState::Missing => report
+            .fail("module", format!("{reason}, but kernel {kernel} has no {name}"))
             .current(name)
             .fix(format!(
                 "install linux-modules-extra-{kernel} (Ubuntu) or kernel-modules-extra (RHEL), or another kernel"
             )),
-        State::NoKernel => {
-            report.unknown("module", format!("{why}, but this tree has no kernel")).current(name)
+        ModuleState::NoKernel => {
+            report.unknown("module", format!("{reason}, but this tree has no kernel")).current(name)
         }
     };
     Ok(())
 }
 
-/// What becomes of a module, and with which kernel: the running one, or the
-/// one of the tree that has it least.
-fn state(machine: &Machine, name: &str) -> Result<(State, String)> {
-    if let Some(kernel) = machine.kernel() {
-        let state = if works(machine, name) { State::Works } else { stored(machine, &kernel, name)? };
+/// Returns a module's state and the kernel release that it applies to: the running kernel or, in a tree,
+/// preferably a kernel that lacks the module.
+fn module_state(machine: &Machine, name: &str) -> Result<(ModuleState, String)> {
+    if let Some(kernel) = machine.kernel_release() {
+        let state = if is_active(machine, name) {
+            ModuleState::Active
+        } else {
+            installed_state(machine, &kernel, name)?
+        };
         return Ok((state, kernel));
     }
-    let mut worst = (State::NoKernel, String::new());
+    let mut worst = (ModuleState::NoKernel, String::new());
     for kernel in machine.list("/lib/modules") {
-        let state = stored(machine, &kernel, name)?;
-        if worst.0 == State::NoKernel || state == State::Missing {
+        let state = installed_state(machine, &kernel, name)?;
+        if worst.0 == ModuleState::NoKernel || state == ModuleState::Missing {
             worst = (state, kernel);
         }
     }
     Ok(worst)
 }
 
-/// What /lib/modules says of a kernel.
-fn stored(machine: &Machine, kernel: &str, name: &str) -> Result<State> {
-    let names = |list: &str| -> Result<bool> {
-        let text = machine.text(&format!("/lib/modules/{kernel}/{list}"))?.unwrap_or_default();
-        let file = |word: &str| {
-            let stem = word.trim_end_matches(':').rsplit('/').next().unwrap_or_default();
+/// Looks up a module in the index files under /lib/modules.
+fn installed_state(machine: &Machine, kernel: &str, name: &str) -> Result<ModuleState> {
+    let is_listed_in = |index: &str| -> Result<bool> {
+        let text = machine.read_text(&format!("/lib/modules/{kernel}/{index}"))?.unwrap_or_default();
+        let is_module_file = |path: &str| {
+            let stem = path.trim_end_matches(':').rsplit('/').next().unwrap_or_default();
             stem.split_once(".ko").is_some_and(|(stem, _)| stem.replace('-', "_") == name)
         };
-        Ok(text.lines().filter_map(|line| line.split_whitespace().next()).any(file))
+        Ok(text.lines().filter_map(|line| line.split_whitespace().next()).any(is_module_file))
     };
-    Ok(if names("modules.builtin")? {
-        State::BuiltIn
-    } else if names("modules.dep")? {
-        State::Loadable
+    Ok(if is_listed_in("modules.builtin")? {
+        ModuleState::BuiltIn
+    } else if is_listed_in("modules.dep")? {
+        ModuleState::Loadable
     } else {
-        State::Missing
+        ModuleState::Missing
     })
 }
 
-/// Whether the running kernel does what the module is for.
-pub(crate) fn works(machine: &Machine, name: &str) -> bool {
-    let has = |path: &str| machine.kernel_has(path);
-    has(&format!("/sys/module/{name}"))
+/// Returns whether a module's function is available in the running kernel.
+pub(crate) fn is_active(machine: &Machine, name: &str) -> bool {
+    let exists = |path: &str| machine.exists_live(path);
+    exists(&format!("/sys/module/{name}"))
         || match name {
-            "overlay" => machine.kernel_text("/proc/filesystems").is_some_and(|text| {
+            "overlay" => machine.read_live("/proc/filesystems").is_some_and(|text| {
                 text.lines().any(|line| line.split_whitespace().next_back() == Some("overlay"))
             }),
-            "br_netfilter" => has("/proc/sys/net/bridge"),
-            "nf_conntrack" => has("/proc/sys/net/netfilter/nf_conntrack_max"),
-            "ipip" => has("/sys/class/net/tunl0"),
+            "br_netfilter" => exists("/proc/sys/net/bridge"),
+            "nf_conntrack" => exists("/proc/sys/net/netfilter/nf_conntrack_max"),
+            "ipip" => exists("/sys/class/net/tunl0"),
             _ => false,
         }
 }
 
-/// Lines that keep modules from being loaded: file, line, module. systemd-modules-load
-/// obeys `blacklist` (modules-load.d(5)); hardening guides write `install X /bin/true`.
-/// A file hides those of its name in later directories (modprobe.d(5)).
-fn forbidden(machine: &Machine) -> Result<Vec<(String, u32, String)>> {
-    let (mut found, mut seen) = (Vec::new(), Vec::new());
+/// Returns the lines that prevent modules from loading, as (file, line, module). systemd-modules-load obeys
+/// `blacklist` (modules-load.d(5)), and hardening guides recommend `install X /bin/true`. A file overrides
+/// those of the same name in later directories (modprobe.d(5)).
+fn blacklisted_modules(machine: &Machine) -> Result<Vec<(String, u32, String)>> {
+    let (mut entries, mut seen_files) = (Vec::new(), Vec::new());
     for directory in ["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"] {
         let directory = format!("{directory}/modprobe.d");
-        for name in machine.files(&directory, "conf") {
+        for name in machine.list_with_extension(&directory, "conf") {
             let path = format!("{directory}/{name}");
-            if seen.contains(&name) {
+            if seen_files.contains(&name) {
                 continue;
             }
-            seen.push(name);
-            let text = machine.text(&path)?.unwrap_or_default();
+            seen_files.push(name);
+            let text = machine.read_text(&path)?.unwrap_or_default();
             for (number, line) in (1..).zip(text.lines()) {
-                let words: Vec<_> = line.split_whitespace().collect();
-                let module = match words[..] {
+                let fields: Vec<_> = line.split_whitespace().collect();
+                let module = match fields[..] {
                     ["blacklist", module] => module,
                     ["install", module, program]
                         if program.ends_with("/true") || program.ends_with("/false") =>
@@ -229,11 +241,11 @@ fn forbidden(machine: &Machine) -> Result<Vec<(String, u32, String)>> {
                     }
                     _ => continue,
                 };
-                found.push((path.clone(), number, module.replace('-', "_")));
+                entries.push((path.clone(), number, module.replace('-', "_")));
             }
         }
     }
-    Ok(found)
+    Ok(entries)
 }
 
 #[cfg(test)]
@@ -242,13 +254,13 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn an_empty_file_of_modprobe_hides_the_package_s_own() {
+    fn empty_modprobe_file_overrides_the_packaged_one() {
         let dir = tempfile::tempdir().unwrap();
         for (directory, text) in [("usr/lib/modprobe.d", "blacklist ipip\n"), ("etc/modprobe.d", "")] {
             fs::create_dir_all(dir.path().join(directory)).unwrap();
             fs::write(dir.path().join(directory).join("net.conf"), text).unwrap();
-            let hidden = directory.starts_with("etc");
-            assert_eq!(forbidden(&Machine::tree(dir.path())).unwrap().is_empty(), hidden);
+            let is_overridden = directory.starts_with("etc");
+            assert_eq!(blacklisted_modules(&Machine::tree(dir.path())).unwrap().is_empty(), is_overridden);
         }
     }
 }

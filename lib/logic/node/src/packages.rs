@@ -1,29 +1,29 @@
-//! Programs the kubelet, kubeadm and kube-proxy start, and upgrades.
+//! Checks for the programs that the kubelet, kubeadm and kube-proxy run, and for pending reboots.
 //!
-//! What counts is that the program is there, not which package brought it.
+//! A program only has to exist; the package that installed it does not matter.
 
 use conf::os_release::Family;
 use platform::Role;
 
-use crate::{Machine, Result, Want};
+use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-/// Which upgrades are made.
+/// The package upgrades to install.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Upgrade {
-    /// None.
+    /// No upgrades.
     #[default]
     None,
-    /// Those that mend security.
+    /// Security upgrades only.
     Security,
-    /// All.
+    /// All upgrades.
     All,
 }
 
 /// A program, and its package on Debian and RHEL.
-type Needed = (&'static str, &'static str, &'static str);
+type RequiredProgram = (&'static str, &'static str, &'static str);
 
-const NODE: [Needed; 9] = [
+const NODE_PROGRAMS: [RequiredProgram; 9] = [
     ("conntrack", "conntrack", "conntrack-tools"),
     ("ethtool", "ethtool", "ethtool"),
     ("ip", "iproute2", "iproute"),
@@ -34,82 +34,95 @@ const NODE: [Needed; 9] = [
     ("mount", "mount", "util-linux"),
     ("socat", "socat", "socat"),
 ];
-const BALANCER: [Needed; 3] = [
+const BALANCER_PROGRAMS: [RequiredProgram; 3] = [
     ("haproxy", "haproxy", "haproxy"),
     ("keepalived", "keepalived", "keepalived"),
     ("ip", "iproute2", "iproute"),
 ];
-const PATH: [&str; 6] = ["/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin"];
+const SEARCH_PATH: [&str; 6] =
+    ["/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin"];
 
-/// The programs this host needs and does not have.
-pub fn missing_commands(machine: &Machine, want: &Want) -> Vec<&'static str> {
-    missing(machine, want).map(|(command, ..)| command).collect()
+/// Returns the required programs that are not installed.
+pub fn missing_commands(machine: &Machine, requirements: &Requirements) -> Vec<&'static str> {
+    missing_programs(machine, requirements).map(|(command, ..)| command).collect()
 }
 
-/// The packages that bring them, each once; none on a system that has neither apt nor dnf.
+/// Returns the packages that provide the missing programs, without duplicates; empty on a system with neither
+/// apt nor dnf.
 ///
 /// # Errors
 /// Fails if os-release cannot be read.
-pub fn missing_packages(machine: &Machine, want: &Want) -> Result<Vec<&'static str>> {
-    let family = machine.os()?.family();
-    let mut packages: Vec<_> = missing(machine, want).filter_map(|needed| package(&needed, family)).collect();
+pub fn missing_packages(machine: &Machine, requirements: &Requirements) -> Result<Vec<&'static str>> {
+    let family = machine.os_release()?.family();
+    let mut packages: Vec<_> = missing_programs(machine, requirements)
+        .filter_map(|program| package_name(&program, family))
+        .collect();
     packages.sort_unstable();
     packages.dedup();
     Ok(packages)
 }
 
-fn missing<'a>(machine: &'a Machine, want: &'a Want) -> impl Iterator<Item = Needed> + 'a {
-    let node = NODE.into_iter().filter(|_| want.is_node());
-    let balancer = BALANCER.into_iter().filter(|_| want.host.has_role(Role::Lb));
-    let has = |command: &str| PATH.iter().any(|directory| machine.exists(&format!("{directory}/{command}")));
-    node.chain(balancer).filter(move |(command, ..)| !has(command))
+fn missing_programs<'a>(
+    machine: &'a Machine,
+    requirements: &'a Requirements,
+) -> impl Iterator<Item = RequiredProgram> + 'a {
+    let node = NODE_PROGRAMS.into_iter().filter(|_| requirements.is_node());
+    let balancer = BALANCER_PROGRAMS.into_iter().filter(|_| requirements.host.has_role(Role::Lb));
+    let is_installed =
+        |command: &str| SEARCH_PATH.iter().any(|directory| machine.exists(&format!("{directory}/{command}")));
+    node.chain(balancer).filter(move |(command, ..)| !is_installed(command))
 }
 
-fn package(needed: &Needed, family: Family) -> Option<&'static str> {
+fn package_name(program: &RequiredProgram, family: Family) -> Option<&'static str> {
     match family {
-        Family::Debian => Some(needed.1),
-        Family::RedHat => Some(needed.2),
+        Family::Debian => Some(program.1),
+        Family::RedHat => Some(program.2),
         Family::Other => None,
     }
 }
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
-    let family = machine.os()?.family();
-    let mut all = true;
-    for needed in missing(machine, want) {
-        all = false;
-        let why = format!("{} is started by the software here", needed.0);
+pub(crate) fn check(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<()> {
+    let family = machine.os_release()?.family();
+    let mut has_all_programs = true;
+    for program in missing_programs(machine, requirements) {
+        has_all_programs = false;
+        let message = format!("{} is started by the software here", program.0);
         let finding = if machine.is_running() && family != Family::Other {
-            report.fail_fixable("package", why)
+            report.fail_fixable("package", message)
         } else {
-            report.fail("package", why)
+            report.fail("package", message)
         };
-        finding.want(needed.0);
-        finding.fix = package(&needed, family).map(|package| format!("install {package}"));
+        finding.want(program.0);
+        finding.fix = package_name(&program, family).map(|package| format!("install {package}"));
     }
-    if all {
+    if has_all_programs {
         report.pass("package", "every program that Kubernetes starts is installed");
     }
-    reboot(machine, family, report)?;
+    check_pending_reboot(machine, family, report)?;
     Ok(())
 }
 
-/// An upgrade may leave the old kernel or libraries running.
-fn reboot(machine: &Machine, family: Family, report: &mut InspectionReport) -> Result<()> {
-    const FILE: &str = "/run/reboot-required";
-    if machine.kernel_has(FILE) {
-        let packages = machine.text("/run/reboot-required.pkgs")?.unwrap_or_default();
+/// Warns if an upgrade has left an old kernel or old libraries running.
+fn check_pending_reboot(machine: &Machine, family: Family, report: &mut InspectionReport) -> Result<()> {
+    const REBOOT_REQUIRED_PATH: &str = "/run/reboot-required";
+    if machine.exists_live(REBOOT_REQUIRED_PATH) {
+        let packages = machine.read_text("/run/reboot-required.pkgs")?.unwrap_or_default();
         let packages: Vec<_> = packages.split_whitespace().collect();
         report
             .warn("reboot-required", "upgrades take effect after a reboot")
-            .file(FILE)
+            .file(REBOOT_REQUIRED_PATH)
             .current(packages.join(" "))
             .fix("drain the node, then reboot it");
         return Ok(());
     }
-    let newest = machine.list("/lib/modules").into_iter().max_by(|a, b| numbers(a).cmp(&numbers(b)));
-    if let (Family::RedHat, Some(running), Some(newest)) = (family, machine.kernel(), newest)
-        && numbers(&newest) > numbers(&running)
+    let newest =
+        machine.list("/lib/modules").into_iter().max_by(|a, b| release_numbers(a).cmp(&release_numbers(b)));
+    if let (Family::RedHat, Some(running), Some(newest)) = (family, machine.kernel_release(), newest)
+        && release_numbers(&newest) > release_numbers(&running)
     {
         report
             .warn("reboot-required", "a newer kernel is installed than the running one")
@@ -120,7 +133,7 @@ fn reboot(machine: &Machine, family: Family, report: &mut InspectionReport) -> R
     Ok(())
 }
 
-/// The numbers of a kernel release, for comparing.
-fn numbers(release: &str) -> Vec<u64> {
+/// Returns the numeric components of a kernel release, for ordering.
+fn release_numbers(release: &str) -> Vec<u64> {
     release.split(|c: char| !c.is_ascii_digit()).filter_map(|part| part.parse().ok()).collect()
 }

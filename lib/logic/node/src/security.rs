@@ -1,59 +1,68 @@
-//! `SELinux` and `AppArmor`.
+//! Checks that `SELinux` and `AppArmor` allow containers to run.
 
 use file_transaction::DesiredEntry;
 
-use crate::{Machine, Result, Want};
+use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-const CONFIG: &str = "/etc/selinux/config";
-const ENFORCE: &str = "/sys/fs/selinux/enforce";
+const SELINUX_CONFIG: &str = "/etc/selinux/config";
+const SELINUX_ENFORCE: &str = "/sys/fs/selinux/enforce";
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
-    selinux(machine, want, report)?;
-    apparmor(machine, report);
+pub(crate) fn check(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<()> {
+    check_selinux(machine, requirements, report)?;
+    check_apparmor(machine, report);
     Ok(())
 }
 
-fn selinux(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
-    let text = machine.text(CONFIG)?.unwrap_or_default();
+fn check_selinux(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<()> {
+    let text = machine.read_text(SELINUX_CONFIG)?.unwrap_or_default();
     let configured = (1..).zip(text.lines()).filter_map(|(number, line)| {
         Some((number, line.trim().strip_prefix("SELINUX=")?.trim().to_lowercase()))
     });
     let configured = configured.last();
-    let running = machine.kernel_text(ENFORCE);
-    let enforced = running.as_deref().map(str::trim) == Some("1");
+    let running = machine.read_live(SELINUX_ENFORCE);
+    let is_enforcing = running.as_deref().map(str::trim) == Some("1");
     let Some((line, mode)) = configured else {
-        if enforced {
-            report.warn("selinux", "it is enforced, although not configured").file(ENFORCE);
+        if is_enforcing {
+            report.warn("selinux", "it is enforced, although not configured").file(SELINUX_ENFORCE);
         } else {
             report.not_applicable("selinux", "it is not used here");
         }
         return Ok(());
     };
-    if want.options.selinux_permissive && (mode == "enforcing" || enforced) {
+    if requirements.options.selinux_permissive && (mode == "enforcing" || is_enforcing) {
         report
             .fail_fixable("selinux", "permissive by request")
-            .file(CONFIG)
+            .file(SELINUX_CONFIG)
             .line(line)
             .current(mode)
             .want("permissive");
-        report.desired.push(machine.edited(CONFIG, permissive(&text)));
-        if enforced {
-            report.desired.push(DesiredEntry::setting(ENFORCE, Some("0")));
+        report.desired.push(machine.with_content(SELINUX_CONFIG, set_permissive(&text)));
+        if is_enforcing {
+            report.desired.push(DesiredEntry::setting(SELINUX_ENFORCE, Some("0")));
         }
         return Ok(());
     }
-    // The policy package of containers; without it containerd's files get no label of theirs.
-    let labels = ["/usr/share/selinux/packages/container.pp.bz2", "/usr/share/selinux/packages/container.pp"]
-        .iter()
-        .any(|path| machine.exists(path))
-        || ["100", "200"].iter().any(|level| {
-            machine.exists(&format!("/var/lib/selinux/targeted/active/modules/{level}/container"))
-        });
-    if mode == "enforcing" && !labels {
+    // Without the container policy package, containerd's files do not get their labels.
+    let has_container_policy =
+        ["/usr/share/selinux/packages/container.pp.bz2", "/usr/share/selinux/packages/container.pp"]
+            .iter()
+            .any(|path| machine.exists(path))
+            || ["100", "200"].iter().any(|level| {
+                machine.exists(&format!("/var/lib/selinux/targeted/active/modules/{level}/container"))
+            });
+    if mode == "enforcing" && !has_container_policy {
         report
             .fail("selinux", "it is enforced, but the policy has no rules for containers")
-            .file(CONFIG)
+            .file(SELINUX_CONFIG)
             .line(line)
             .current(mode)
             .fix("install container-selinux, or `node-prep apply --selinux permissive`")
@@ -61,13 +70,13 @@ fn selinux(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Res
                 "https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/install-kubeadm/",
             );
     } else {
-        report.pass("selinux", "Kubernetes works with it").file(CONFIG).line(line).current(mode);
+        report.pass("selinux", "Kubernetes works with it").file(SELINUX_CONFIG).line(line).current(mode);
     }
     Ok(())
 }
 
-/// The configuration with SELINUX=permissive and nothing else changed.
-fn permissive(text: &str) -> String {
+/// Sets SELINUX=permissive in the configuration, and changes nothing else.
+fn set_permissive(text: &str) -> String {
     let lines = text.split_inclusive('\n').map(|line| {
         if line.trim_start().starts_with("SELINUX=") {
             let end = &line[line.trim_end().len()..];
@@ -79,12 +88,12 @@ fn permissive(text: &str) -> String {
     lines.collect()
 }
 
-fn apparmor(machine: &Machine, report: &mut InspectionReport) {
-    let enabled = machine.kernel_text("/sys/module/apparmor/parameters/enabled");
-    let parser =
+fn check_apparmor(machine: &Machine, report: &mut InspectionReport) {
+    let enabled = machine.read_live("/sys/module/apparmor/parameters/enabled");
+    let has_parser =
         ["/sbin/apparmor_parser", "/usr/sbin/apparmor_parser"].iter().any(|path| machine.exists(path));
     match enabled.as_deref().map(str::trim) {
-        Some("Y") if !parser => {
+        Some("Y") if !has_parser => {
             report
                 .fail("apparmor", "the kernel has it, but without its parser containerd starts no containers")
                 .fix("install apparmor");
@@ -103,8 +112,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_mode_changes() {
+    fn set_permissive_changes_only_the_mode() {
         let text = "# SELINUX= can be\r\nSELINUX=enforcing\r\nSELINUXTYPE=targeted\r\n";
-        assert_eq!(permissive(text), text.replace("=enforcing", "=permissive"));
+        assert_eq!(set_permissive(text), text.replace("=enforcing", "=permissive"));
     }
 }

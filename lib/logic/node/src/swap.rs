@@ -1,77 +1,93 @@
-//! Swap, wherever it comes from.
+//! Finds and disables every source of swap.
 //!
-//! It may be in fstab, in units, made by generators (zram, GPT partition
-//! types), by services (dphys-swapfile, zram-tools) or by cloud-init at the
-//! first boot. Each source is taken out of use where it lies, nothing is
-//! deleted, and swap.target is masked, through which systemd starts all of it.
+//! Swap can come from fstab, units, generators (zram, GPT partition types), services (dphys-swapfile,
+//! zram-tools), or cloud-init at the first boot. Each source is disabled where it is configured, and nothing
+//! is deleted. swap.target, through which systemd activates all swap, is masked.
 
 use conf::fstab::{Entry, Fstab};
 use file_transaction::DesiredEntry;
 use platform::Swap;
 
-use crate::machine::{UNIT_DIRECTORIES, UNITS, mask};
-use crate::{Machine, Result, Want, cgroup};
+use crate::machine::{ADMIN_UNIT_DIR, UNIT_DIRECTORIES, mask_unit};
+use crate::{Machine, Requirements, Result, cgroup};
 use file_transaction::InspectionReport;
 use records::Status;
 
-/// Goes before a line that is taken out of use.
-const MARK: &str = "#node-prep: no swap on Kubernetes nodes# ";
-/// Never true, so a unit with it is never started.
-const NEVER: &str = "# By node-prep: no swap on Kubernetes nodes.\n[Unit]\nConditionPathExists=!/\n";
-/// Services that make swap.
-const SERVICES: [&str; 5] = [
+/// Prefix that comments out a line.
+const DISABLED_LINE_PREFIX: &str = "#node-prep: no swap on Kubernetes nodes# ";
+/// A drop-in whose condition is never true, so that its unit never starts.
+const NEVER_START_DROP_IN: &str =
+    "# By node-prep: no swap on Kubernetes nodes.\n[Unit]\nConditionPathExists=!/\n";
+/// Services that create swap.
+const SWAP_SERVICES: [&str; 5] = [
     "dphys-swapfile.service",
     "zramswap.service",
     "zram-config.service",
     "systemd-swap.service",
     "swapspace.service",
 ];
-const TARGET: &str = "swap.target";
-const CLOUD_INIT: &str = "/etc/cloud/cloud.cfg.d/99-zz-node-prep.cfg";
-const ZRAM: &str = "/etc/systemd/zram-generator.conf";
-const KUBELET: &str = "https://kubernetes.io/docs/concepts/cluster-administration/swap-memory-management/";
+const SWAP_TARGET: &str = "swap.target";
+const CLOUD_INIT_OVERRIDE: &str = "/etc/cloud/cloud.cfg.d/99-zz-node-prep.cfg";
+const ZRAM_CONFIG: &str = "/etc/systemd/zram-generator.conf";
+const SWAP_DOCS_URL: &str =
+    "https://kubernetes.io/docs/concepts/cluster-administration/swap-memory-management/";
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
-    if !want.is_node() {
+pub(crate) fn check(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<()> {
+    if !requirements.is_node() {
         report.not_applicable("swap", "no kubelet runs here");
-        return still_disabled(machine, false, report);
+        return report_disabled_swap(machine, false, report);
     }
-    match want.platform.cluster.swap {
+    match requirements.platform.cluster.swap {
         Swap::Off => {}
         Swap::NoSwap => {
             report.pass("swap", "the platform allows swap, but pods do not use it");
-            return still_disabled(machine, false, report);
+            return report_disabled_swap(machine, false, report);
         }
         Swap::LimitedSwap => {
-            limited(machine, report);
-            return still_disabled(machine, true, report);
+            check_limited_swap(machine, report);
+            return report_disabled_swap(machine, true, report);
         }
     }
-    fstab(machine, report)?;
-    units(machine, report)?;
-    zram(machine, report)?;
-    services(machine, report);
-    cloud_init(machine, report)?;
-    target(machine, report);
-    active(machine, report);
+    check_fstab(machine, report)?;
+    check_units(machine, report)?;
+    check_zram(machine, report)?;
+    check_services(machine, report);
+    check_cloud_init(machine, report)?;
+    check_swap_target(machine, report);
+    check_active_swap(machine, report);
     if report.findings.is_empty() {
         report.pass("swap", "no swap, and swap.target is masked");
     }
     Ok(())
 }
 
-/// Reports what an earlier apply did against swap. It is not reverted: a kubelet that was set up without
-/// swap does not start with it.
-fn still_disabled(machine: &Machine, is_swap_needed: bool, report: &mut InspectionReport) -> Result<()> {
+/// Reports swap that an earlier apply disabled. It is not re-enabled, because a kubelet that was set up
+/// without swap does not start with it.
+fn report_disabled_swap(
+    machine: &Machine,
+    is_swap_needed: bool,
+    report: &mut InspectionReport,
+) -> Result<()> {
     const CHECK: &str = "swap-disabled";
-    const WHY: &str = "node-prep turned this swap off, which the platform no longer asks for";
-    let mut paths = vec!["/etc/fstab".to_owned(), CLOUD_INIT.to_owned(), ZRAM.to_owned()];
-    paths.extend(machine.list(&format!("{ZRAM}.d")).iter().map(|name| format!("{ZRAM}.d/{name}")));
-    paths.extend(machine.files(UNITS, "d").iter().map(|unit| format!("{UNITS}/{unit}/50-node-prep.conf")));
+    const MESSAGE: &str = "node-prep turned this swap off, which the platform no longer asks for";
+    let mut paths = vec!["/etc/fstab".to_owned(), CLOUD_INIT_OVERRIDE.to_owned(), ZRAM_CONFIG.to_owned()];
+    paths.extend(
+        machine.list(&format!("{ZRAM_CONFIG}.d")).iter().map(|name| format!("{ZRAM_CONFIG}.d/{name}")),
+    );
+    paths.extend(
+        machine
+            .list_with_extension(ADMIN_UNIT_DIR, "d")
+            .iter()
+            .map(|unit| format!("{ADMIN_UNIT_DIR}/{unit}/50-node-prep.conf")),
+    );
     let mut is_disabled = false;
     for path in paths {
-        for (line, text) in (1..).zip(machine.text(&path)?.unwrap_or_default().lines()) {
-            let fix = if text.starts_with(MARK) {
+        for (line, text) in (1..).zip(machine.read_text(&path)?.unwrap_or_default().lines()) {
+            let fix = if text.starts_with(DISABLED_LINE_PREFIX) {
                 "remove the comment mark, or the line"
             } else if text.starts_with("# By node-prep: no swap") {
                 "remove the file"
@@ -79,33 +95,33 @@ fn still_disabled(machine: &Machine, is_swap_needed: bool, report: &mut Inspecti
                 continue;
             };
             is_disabled = true;
-            report.fail(CHECK, WHY).file(&path).line(line).fix(fix);
+            report.fail(CHECK, MESSAGE).file(&path).line(line).fix(fix);
         }
     }
-    if (is_disabled || is_swap_needed) && machine.is_masked(TARGET) {
+    if (is_disabled || is_swap_needed) && machine.is_masked(SWAP_TARGET) {
         let finding = report.fail(CHECK, "no swap is activated at boot while swap.target is masked");
-        finding.file(format!("{UNITS}/{TARGET}"));
+        finding.file(format!("{ADMIN_UNIT_DIR}/{SWAP_TARGET}"));
         finding.fix("`systemctl unmask swap.target`, once the kubelet has failSwapOn: false");
     }
     Ok(())
 }
 
-fn limited(machine: &Machine, report: &mut InspectionReport) {
-    let why = "LimitedSwap needs cgroup version 2";
+fn check_limited_swap(machine: &Machine, report: &mut InspectionReport) {
+    let message = "LimitedSwap needs cgroup version 2";
     match cgroup::version(machine) {
         Some(2) => report.pass("swap", "pods may use some swap, with cgroup version 2"),
         Some(version) => report
-            .fail("swap", why)
+            .fail("swap", message)
             .current(format!("cgroup v{version}"))
             .want("cgroup v2")
-            .reference(KUBELET),
-        None => report.unknown("swap", why).want("cgroup v2").reference(KUBELET),
+            .reference(SWAP_DOCS_URL),
+        None => report.unknown("swap", message).want("cgroup v2").reference(SWAP_DOCS_URL),
     };
 }
 
-fn fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
+fn check_fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const PATH: &str = "/etc/fstab";
-    let Some(bytes) = machine.bytes(PATH)? else { return Ok(()) };
+    let Some(bytes) = machine.read_bytes(PATH)? else { return Ok(()) };
     let mut table = Fstab::new(bytes);
     let swaps: Vec<Entry> = table.entries().filter(Entry::is_swap).collect();
     for entry in &swaps {
@@ -117,49 +133,58 @@ fn fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             .current(source);
     }
     if !swaps.is_empty() {
-        table.comment_out(&swaps, MARK);
-        report.desired.push(machine.edited(PATH, table.as_bytes()));
+        table.comment_out(&swaps, DISABLED_LINE_PREFIX);
+        report.desired.push(machine.with_content(PATH, table.as_bytes()));
     }
     Ok(())
 }
 
-/// A unit of the administrator's gets a condition that never holds, one of a
-/// package is masked: neither is touched.
-fn units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
-    let mut seen = Vec::new();
+/// Disables swap units without editing them: an administrator's unit gets a drop-in whose condition is never
+/// true, and a package's unit is masked.
+fn check_units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
+    let mut seen_units = Vec::new();
     for directory in UNIT_DIRECTORIES {
-        for unit in machine.files(directory, "swap") {
-            if seen.contains(&unit) {
+        for unit in machine.list_with_extension(directory, "swap") {
+            if seen_units.contains(&unit) {
                 continue;
             }
-            seen.push(unit.clone());
-            let drop_in = format!("{UNITS}/{unit}.d/50-node-prep.conf");
-            if machine.is_masked(&unit) || machine.text(&drop_in)?.as_deref() == Some(NEVER) {
+            seen_units.push(unit.clone());
+            let drop_in = format!("{ADMIN_UNIT_DIR}/{unit}.d/50-node-prep.conf");
+            if machine.is_masked(&unit)
+                || machine.read_text(&drop_in)?.as_deref() == Some(NEVER_START_DROP_IN)
+            {
                 continue;
             }
             let path = format!("{directory}/{unit}");
             report.fail_fixable("swap-unit", "the unit creates swap").file(&path).current(unit.clone());
-            let own = directory == UNITS;
-            report.desired.push(if own { DesiredEntry::file(drop_in, NEVER, 0o644) } else { mask(&unit) });
+            let is_admin_unit = directory == ADMIN_UNIT_DIR;
+            report.desired.push(if is_admin_unit {
+                DesiredEntry::file(drop_in, NEVER_START_DROP_IN, 0o644)
+            } else {
+                mask_unit(&unit)
+            });
         }
     }
     Ok(())
 }
 
-/// zram-generator takes its configuration from the first place that has one,
-/// and every drop-in (zram-generator.conf(5)).
-fn zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
+/// Disables zram swap. zram-generator reads the first configuration file that it finds, and every drop-in
+/// (zram-generator.conf(5)).
+fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const NAME: &str = "zram-generator.conf";
-    const PLACES: [&str; 4] = ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd"];
+    const CONFIG_DIRS: [&str; 4] =
+        ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd"];
     let mut files = Vec::new();
-    files.extend(PLACES.iter().map(|place| format!("{place}/{NAME}")).find(|path| machine.exists(path)));
-    for place in PLACES {
-        let directory = format!("{place}/{NAME}.d");
+    files.extend(
+        CONFIG_DIRS.iter().map(|config_dir| format!("{config_dir}/{NAME}")).find(|path| machine.exists(path)),
+    );
+    for config_dir in CONFIG_DIRS {
+        let directory = format!("{config_dir}/{NAME}.d");
         files.extend(machine.list(&directory).iter().map(|name| format!("{directory}/{name}")));
     }
     for path in files {
-        let text = machine.text(&path)?.unwrap_or_default();
-        let (lines, without) = zram_devices(&text);
+        let text = machine.read_text(&path)?.unwrap_or_default();
+        let (lines, disabled) = comment_out_zram_swap(&text);
         for line in &lines {
             report
                 .fail_fixable("swap-zram", "zram-generator creates compressed swap at boot")
@@ -170,86 +195,89 @@ fn zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             continue;
         }
         if path.starts_with("/etc/") {
-            report.desired.push(machine.edited(&path, without));
+            report.desired.push(machine.with_content(&path, disabled));
         } else {
-            let name = path.find("/systemd/").map_or("", |at| &path[at..]);
-            let hides = "# By node-prep: no swap on Kubernetes nodes. Hides the one of the package.\n";
-            report.desired.push(DesiredEntry::file(format!("/etc{name}"), hides, 0o644));
+            let name = path.find("/systemd/").map_or("", |start| &path[start..]);
+            let override_text =
+                "# By node-prep: no swap on Kubernetes nodes. Hides the one of the package.\n";
+            report.desired.push(DesiredEntry::file(format!("/etc{name}"), override_text, 0o644));
         }
     }
     Ok(())
 }
 
-/// The lines of sections that make swap, and the text with them as comments.
-/// A section with a file system or a mount point is no swap.
-fn zram_devices(text: &str) -> (Vec<u32>, String) {
+/// Returns the line numbers of the sections that create swap, and the text with those sections commented out.
+/// A section with a file system or a mount point is not swap.
+fn comment_out_zram_swap(text: &str) -> (Vec<u32>, String) {
     let mut sections: Vec<(u32, bool, Vec<&str>)> = vec![(1, false, Vec::new())];
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
-        let bare = line.trim();
-        if bare.starts_with("[zram") {
+        let trimmed = line.trim();
+        if trimmed.starts_with("[zram") {
             sections.push((number, true, Vec::new()));
-        } else if let Some((key, value)) = bare.split_once('=')
-            && let Some((_, swap, _)) = sections.last_mut()
+        } else if let Some((key, value)) = trimmed.split_once('=')
+            && let Some((_, is_swap, _)) = sections.last_mut()
         {
             let (key, value) = (key.trim(), value.trim());
-            *swap &= !(key == "mount-point" || (key == "fs-type" && value != "swap"));
+            *is_swap &= !(key == "mount-point" || (key == "fs-type" && value != "swap"));
         }
         if let Some((_, _, lines)) = sections.last_mut() {
             lines.push(line);
         }
     }
-    let swap = sections.iter().filter(|(_, swap, _)| *swap).map(|(line, ..)| *line).collect();
-    let kept = sections.iter().flat_map(|(_, swap, lines)| {
+    let line_numbers = sections.iter().filter(|(_, is_swap, _)| *is_swap).map(|(line, ..)| *line).collect();
+    let edited = sections.iter().flat_map(|(_, is_swap, lines)| {
         lines.iter().map(move |line| {
-            let bare = line.trim();
-            let out = *swap && !bare.is_empty() && !bare.starts_with(['#', ';']);
-            if out { format!("{MARK}{line}") } else { (*line).to_owned() }
+            let trimmed = line.trim();
+            let should_disable = *is_swap && !trimmed.is_empty() && !trimmed.starts_with(['#', ';']);
+            if should_disable { format!("{DISABLED_LINE_PREFIX}{line}") } else { (*line).to_owned() }
         })
     });
-    (swap, kept.collect())
+    (line_numbers, edited.collect())
 }
 
-fn services(machine: &Machine, report: &mut InspectionReport) {
-    for service in SERVICES {
+fn check_services(machine: &Machine, report: &mut InspectionReport) {
+    for service in SWAP_SERVICES {
         let script = format!("/etc/init.d/{}", service.trim_end_matches(".service"));
-        let path = machine.unit(service).or_else(|| machine.exists(&script).then_some(script));
+        let path = machine.unit_path(service).or_else(|| machine.exists(&script).then_some(script));
         if let Some(path) = path.filter(|_| !machine.is_masked(service)) {
             report
                 .fail_fixable("swap-service", "the service creates swap at boot")
                 .file(&path)
                 .current(service);
-            report.desired.push(mask(service));
+            report.desired.push(mask_unit(service));
         }
     }
 }
 
-/// cloud-init makes a swap file at the first boot of an instance if its
-/// configuration has a `swap` section; a size of 0 makes none.
-fn cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
+/// Disables cloud-init's swap file, which it creates at an instance's first boot if its configuration has a
+/// `swap` section. A size of 0 creates none.
+fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const DIRECTORY: &str = "/etc/cloud/cloud.cfg.d";
-    const NONE: &str = "# By node-prep: no swap on Kubernetes nodes.\nswap: {size: 0}\n";
-    let section = |text: Option<String>| -> Option<u32> {
+    const NO_SWAP_CONFIG: &str = "# By node-prep: no swap on Kubernetes nodes.\nswap: {size: 0}\n";
+    let swap_section_line = |text: Option<String>| -> Option<u32> {
         let text = text.unwrap_or_default();
         (1..).zip(text.lines()).find(|(_, line)| line.starts_with("swap:")).map(|(number, _)| number)
     };
     let mut files = vec!["/etc/cloud/cloud.cfg".to_owned()];
-    files.extend(machine.files(DIRECTORY, "cfg").iter().map(|name| format!("{DIRECTORY}/{name}")));
-    let silenced = machine.text(CLOUD_INIT)?.as_deref() == Some(NONE);
-    for path in files.iter().filter(|path| *path != CLOUD_INIT) {
-        if let Some(line) = section(machine.text(path)?)
-            && !silenced
+    files.extend(
+        machine.list_with_extension(DIRECTORY, "cfg").iter().map(|name| format!("{DIRECTORY}/{name}")),
+    );
+    let is_overridden = machine.read_text(CLOUD_INIT_OVERRIDE)?.as_deref() == Some(NO_SWAP_CONFIG);
+    for path in files.iter().filter(|path| *path != CLOUD_INIT_OVERRIDE) {
+        if let Some(line) = swap_section_line(machine.read_text(path)?)
+            && !is_overridden
         {
             report
                 .fail_fixable("swap-cloud-init", "cloud-init creates swap at the first boot")
                 .file(path)
                 .line(line);
-            report.desired.retain(|wanted| wanted.path().to_str() != Some(CLOUD_INIT));
-            report.desired.push(DesiredEntry::file(CLOUD_INIT, NONE, 0o644));
+            report.desired.retain(|desired| desired.path().to_str() != Some(CLOUD_INIT_OVERRIDE));
+            report.desired.push(DesiredEntry::file(CLOUD_INIT_OVERRIDE, NO_SWAP_CONFIG, 0o644));
         }
     }
-    // What the cloud hands over is not ours to edit, and stronger than all files.
+    // User data comes from the cloud provider, so it cannot be edited here, and it overrides all files.
     let user_data = "/var/lib/cloud/instance/cloud-config.txt";
-    if let Some(line) = section(machine.text(user_data)?) {
+    if let Some(line) = swap_section_line(machine.read_text(user_data)?) {
         report
             .fail("swap-cloud-init", "the instance's user data creates swap")
             .file(user_data)
@@ -259,23 +287,30 @@ fn cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     Ok(())
 }
 
-fn target(machine: &Machine, report: &mut InspectionReport) {
-    if machine.is_masked(TARGET) {
+fn check_swap_target(machine: &Machine, report: &mut InspectionReport) {
+    if machine.is_masked(SWAP_TARGET) {
         return;
     }
-    // A partition of type swap is found by systemd-gpt-auto-generator, with no line anywhere.
-    let why = "systemd starts swap units and GPT swap partitions through swap.target";
-    let found = report.findings.iter().any(|judged| judged.finding.status == Status::Fail)
-        || !areas(&machine.kernel_text("/proc/swaps").unwrap_or_default()).is_empty();
-    let finding =
-        if found { report.fail_fixable("swap-target", why) } else { report.warn_fixable("swap-target", why) };
-    finding.file(format!("{UNITS}/{TARGET}")).want("masked").reference("systemd-gpt-auto-generator(8)");
-    report.desired.push(mask(TARGET));
+    // systemd-gpt-auto-generator activates partitions of type swap without any configuration.
+    let message = "systemd starts swap units and GPT swap partitions through swap.target";
+    let has_swap = report.findings.iter().any(|entry| entry.finding.status == Status::Fail)
+        || !parse_proc_swaps(&machine.read_live("/proc/swaps").unwrap_or_default()).is_empty();
+    let finding = if has_swap {
+        report.fail_fixable("swap-target", message)
+    } else {
+        report.warn_fixable("swap-target", message)
+    };
+    finding
+        .file(format!("{ADMIN_UNIT_DIR}/{SWAP_TARGET}"))
+        .want("masked")
+        .reference("systemd-gpt-auto-generator(8)");
+    report.desired.push(mask_unit(SWAP_TARGET));
 }
 
-fn active(machine: &Machine, report: &mut InspectionReport) {
+fn check_active_swap(machine: &Machine, report: &mut InspectionReport) {
     for unit in ["/run/systemd/generator.late", "/run/systemd/generator"].iter().flat_map(|directory| {
-        let names = if machine.is_running() { machine.files(directory, "swap") } else { Vec::new() };
+        let names =
+            if machine.is_running() { machine.list_with_extension(directory, "swap") } else { Vec::new() };
         names.into_iter().map(move |name| format!("{directory}/{name}"))
     }) {
         if machine.is_masked("swap.target") {
@@ -284,23 +319,23 @@ fn active(machine: &Machine, report: &mut InspectionReport) {
             report.fail_fixable("swap-generated", "generated unit; masking swap.target stops it").file(&unit);
         }
     }
-    for (path, _) in areas(&machine.kernel_text("/proc/swaps").unwrap_or_default()) {
+    for (path, _) in parse_proc_swaps(&machine.read_live("/proc/swaps").unwrap_or_default()) {
         report
             .fail_fixable("swap-active", "the kubelet refuses to start with swap")
             .current(&*path)
-            .reference(KUBELET);
+            .reference(SWAP_DOCS_URL);
         report.desired.push(DesiredEntry::setting(format!("swap {path}"), None));
     }
 }
 
-/// The active swap areas of /proc/swaps, with their priorities.
-pub(crate) fn areas(text: &str) -> Vec<(String, String)> {
+/// Parses /proc/swaps into pairs of path and priority.
+pub(crate) fn parse_proc_swaps(text: &str) -> Vec<(String, String)> {
     let rows = text.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
-    rows.filter(|row| row.len() == 5).map(|row| (unescaped(row[0]), row[4].to_owned())).collect()
+    rows.filter(|row| row.len() == 5).map(|row| (unescape_octal(row[0]), row[4].to_owned())).collect()
 }
 
-/// The kernel writes blanks and backslashes of a path as `\ooo`.
-fn unescaped(path: &str) -> String {
+/// Decodes the `\ooo` escapes that the kernel uses for whitespace and backslashes in a path.
+fn unescape_octal(path: &str) -> String {
     let mut bytes = Vec::new();
     let mut rest = path.as_bytes();
     while let [first, tail @ ..] = rest {
@@ -318,21 +353,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proc_swaps_is_read_with_its_escapes() {
+    fn parses_proc_swaps_with_escapes() {
         let text = "Filename\tType\tSize\tUsed\tPriority\n/dev/sda2 partition 1 0 -2\n/a\\040b file 1 0 5\n";
-        assert_eq!(areas(text), [("/dev/sda2".into(), "-2".into()), ("/a b".into(), "5".into())]);
-        assert!(areas("").is_empty());
+        assert_eq!(parse_proc_swaps(text), [("/dev/sda2".into(), "-2".into()), ("/a b".into(), "5".into())]);
+        assert!(parse_proc_swaps("").is_empty());
     }
 
     #[test]
-    fn only_zram_sections_that_make_swap_become_comments() {
+    fn comments_out_only_zram_sections_that_create_swap() {
         let text =
             "# top\n[zram0]\nzram-size = ram / 2\n\n[zram1]\nmount-point = /tmp\n[zram2]\nfs-type = swap\n";
-        let (lines, without) = zram_devices(text);
+        let (lines, disabled) = comment_out_zram_swap(text);
         assert_eq!(lines, [2, 7]);
-        let kept: Vec<_> = without.lines().filter(|line| !line.starts_with(MARK)).collect();
-        assert_eq!(kept, ["# top", "", "[zram1]", "mount-point = /tmp"]);
-        assert_eq!(without.replace(MARK, ""), text);
-        assert_eq!(zram_devices(&without).0, [0; 0]);
+        let remaining: Vec<_> =
+            disabled.lines().filter(|line| !line.starts_with(DISABLED_LINE_PREFIX)).collect();
+        assert_eq!(remaining, ["# top", "", "[zram1]", "mount-point = /tmp"]);
+        assert_eq!(disabled.replace(DISABLED_LINE_PREFIX, ""), text);
+        assert_eq!(comment_out_zram_swap(&disabled).0, [0; 0]);
     }
 }

@@ -499,7 +499,7 @@ pub(crate) fn of_nodes() -> Vec<Rule> {
     };
     let parameters = node::PARAMETERS.iter().map(|parameter| {
         let value = parameter.value.to_string();
-        let expected = match parameter.least {
+        let expected = match parameter.min {
             Some(least) => {
                 Expected { min: i64::try_from(least).ok(), set: Some(value), ..Expected::default() }
             }
@@ -507,7 +507,7 @@ pub(crate) fn of_nodes() -> Vec<Rule> {
         };
         let key = parameter.key.replace('/', ".");
         let id = format!("node-{}", key.replace(['.', '_'], "-"));
-        rule(id, parameter.why, Test::Sysctl { key, value: expected })
+        rule(id, parameter.reason, Test::Sysctl { key, value: expected })
     });
     let modules = node::MODULES.iter().map(|(name, why)| {
         let test = Test::Module { name: (*name).to_owned(), wanted: true };

@@ -55,7 +55,7 @@ impl Staged {
 
     /// Returns the path without links; the file need not exist.
     fn canonical(&self, path: &str) -> String {
-        let place = self.machine.place(path);
+        let place = self.machine.resolve(path);
         let inside = place.as_ref().and_then(|place| place.strip_prefix(&self.root).ok());
         inside.map_or_else(|| path.to_owned(), |inside| format!("/{}", inside.display()))
     }
@@ -66,7 +66,7 @@ impl Staged {
             return None;
         }
         self.stats.get(&path).copied().or_else(|| {
-            let found = fs::metadata(self.machine.place(&path)?).ok()?;
+            let found = fs::metadata(self.machine.resolve(&path)?).ok()?;
             Some(Stat {
                 mode: found.mode() & 0o7777,
                 user: found.uid(),
@@ -84,7 +84,7 @@ impl Staged {
     pub(crate) fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>> {
         match self.contents.get(&self.canonical(path)) {
             Some(content) => Ok(content.clone().map(String::into_bytes)),
-            None => Ok(self.machine.bytes(path)?),
+            None => Ok(self.machine.read_bytes(path)?),
         }
     }
 

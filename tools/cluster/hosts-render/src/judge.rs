@@ -36,11 +36,11 @@ fn nodes(platform: &Platform) -> impl Iterator<Item = HostsLine> {
 
 /// Judges the table of a machine.
 pub(crate) fn look(machine: &Machine, platform: &Platform, host: &Host) -> node::Result<InspectionReport> {
-    let bytes = machine.bytes(FILE)?.unwrap_or_default();
+    let bytes = machine.read_bytes(FILE)?.unwrap_or_default();
     let mut report = InspectionReport::new(TOOL, &host.name);
     cloud_init(machine, &mut report)?;
     if let Some(wanted) = judge(&Hosts::new(bytes), platform, host, &mut report) {
-        report.desired.push(machine.edited(FILE, wanted.as_bytes()));
+        report.desired.push(machine.with_content(FILE, wanted.as_bytes()));
     }
     Ok(report)
 }
@@ -51,10 +51,11 @@ fn cloud_init(machine: &Machine, report: &mut InspectionReport) -> node::Result<
     const OURS: &str = "/etc/cloud/cloud.cfg.d/99-zz-hosts-render.cfg";
     const LEFT_ALONE: &str =
         "# By hosts-render: the block in /etc/hosts has to stay.\nmanage_etc_hosts: false\n";
-    let parts = machine.files(DIRECTORY, "cfg").into_iter().map(|name| format!("{DIRECTORY}/{name}"));
+    let parts =
+        machine.list_with_extension(DIRECTORY, "cfg").into_iter().map(|name| format!("{DIRECTORY}/{name}"));
     let mut last = None;
     for path in ["/etc/cloud/cloud.cfg".to_owned()].into_iter().chain(parts) {
-        let text = machine.text(&path)?.unwrap_or_default();
+        let text = machine.read_text(&path)?.unwrap_or_default();
         if let Some((line, value)) = managed(&text) {
             last = Some((path, line, value.to_owned()));
         }
@@ -67,7 +68,7 @@ fn cloud_init(machine: &Machine, report: &mut InspectionReport) -> node::Result<
     }
     // What the cloud hands over is not ours to edit, and stronger than all files.
     let user_data = "/var/lib/cloud/instance/cloud-config.txt";
-    let text = machine.text(user_data)?.unwrap_or_default();
+    let text = machine.read_text(user_data)?.unwrap_or_default();
     if let Some((line, value)) = managed(&text).filter(|(_, value)| is_rewriting(value)) {
         let why = "set in the instance's user data: cloud-init rewrites the file at every boot";
         let finding = report.fail("hosts-cloud-init", why).file(user_data).line(line);

@@ -109,7 +109,7 @@ use std::rc::Rc;
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out};
 use file_transaction::{FileTree, InspectionReport};
-use node::{Area, Kernel, Machine, Options, Want};
+use node::{Area, Kernel, Machine, Options, Requirements};
 use plan_apply::{Keep, Place, Undo};
 use platform::Platform;
 use records::Status;
@@ -269,7 +269,7 @@ impl Job {
             disable_firewall: self.firewall == Firewall::Disable,
             selinux_permissive: self.selinux.is_some(),
         };
-        let want = Want { platform, host, options };
+        let want = Requirements { platform, host, options };
         let tree = tree(&self.place, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
@@ -282,7 +282,7 @@ impl Job {
             has_joined: machine.has_joined(),
         };
         for area in self.areas() {
-            looked.report.append(node::look(area, &machine, &want).context("looking at the machine")?);
+            looked.report.append(node::check(area, &machine, &want).context("looking at the machine")?);
         }
         if self.is_about_packages() {
             looked.packages = node::missing_packages(&machine, &want).context("looking at the machine")?;

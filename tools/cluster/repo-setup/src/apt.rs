@@ -31,7 +31,7 @@ impl Files {
         let parts = machine.list(PARTS).into_iter().map(|name| format!("{PARTS}/{name}"));
         let mut files = Vec::new();
         for path in [LIST.to_owned()].into_iter().chain(parts) {
-            if let (Some(form), Some(text)) = (Format::from_file_name(&path), machine.text(&path)?) {
+            if let (Some(form), Some(text)) = (Format::from_file_name(&path), machine.read_text(&path)?) {
                 files.push(File { path, before: text.clone(), sources: SourcesFile::new(form, text) });
             }
         }
@@ -88,7 +88,7 @@ impl Files {
                 finding.fix("convert it with iconv");
                 continue;
             }
-            report.desired.push(machine.edited(&file.path, file.sources.as_str()));
+            report.desired.push(machine.with_content(&file.path, file.sources.as_str()));
         }
     }
 
@@ -105,7 +105,7 @@ impl Files {
                 |uri: &String| want.repository.prefix(uri).is_none() && !is_dead(uri, &source.suites);
             source.option("signed-by") == Some(keyring) && source.uris.iter().any(is_foreign)
         };
-        let is_given = machine.bytes(keyring).ok().flatten().as_ref() == want.key.map(|key| &key.bytes);
+        let is_given = machine.read_bytes(keyring).ok().flatten().as_ref() == want.key.map(|key| &key.bytes);
         !is_given && (keyring == "/etc/apt/trusted.gpg" || !self.found(is_other).is_empty())
     }
 
@@ -294,7 +294,7 @@ fn keyring(
     }
     let places = named.map_or_else(|| usual.to_vec(), |named| vec![named]);
     for path in &places {
-        let Some(bytes) = machine.bytes(path)? else { continue };
+        let Some(bytes) = machine.read_bytes(path)? else { continue };
         let judged = key::judge(&bytes, path, want.repository, &want.trust, report);
         barred.by_key |= judged.is_none();
         if let Some(keyring) = judged {
@@ -310,7 +310,7 @@ fn keyring(
 
 /// Puts a key where it ought to be.
 fn put(path: &str, content: Vec<u8>, machine: &Machine, report: &mut InspectionReport) -> node::Result<()> {
-    let now = machine.bytes(path)?;
+    let now = machine.read_bytes(path)?;
     if now.as_ref() == Some(&content) {
         report.pass("key-file", "it is where apt looks for it").file(path);
         return Ok(());
@@ -322,6 +322,6 @@ fn put(path: &str, content: Vec<u8>, machine: &Machine, report: &mut InspectionR
     } else {
         report.fail_fixable("key-file", "apt checks its packages with it").file(path);
     }
-    report.desired.push(machine.edited(path, content));
+    report.desired.push(machine.with_content(path, content));
     Ok(())
 }

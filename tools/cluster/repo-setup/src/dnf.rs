@@ -30,8 +30,10 @@ type Found = (usize, usize, Repo);
 impl Files {
     pub(crate) fn load(machine: &Machine) -> node::Result<Self> {
         let mut files = Vec::new();
-        for path in machine.files(PARTS, "repo").into_iter().map(|name| format!("{PARTS}/{name}")) {
-            if let Some(text) = machine.text(&path)? {
+        for path in
+            machine.list_with_extension(PARTS, "repo").into_iter().map(|name| format!("{PARTS}/{name}"))
+        {
+            if let Some(text) = machine.read_text(&path)? {
                 files.push(File { path, before: text.clone(), repos: RepoFile::new(text) });
             }
         }
@@ -70,7 +72,7 @@ impl Files {
                 finding.fix("convert it with iconv");
                 continue;
             }
-            report.desired.push(machine.edited(&file.path, file.repos.as_str()));
+            report.desired.push(machine.with_content(&file.path, file.repos.as_str()));
         }
     }
 
@@ -242,7 +244,7 @@ fn gpgkey(
         .and_then(|now| now.strip_prefix("file://"))
         .filter(|path| path.starts_with('/') && !path.contains('\n'));
     let path = named.unwrap_or(&usual);
-    let there = machine.bytes(path)?;
+    let there = machine.read_bytes(path)?;
     let remote = now.filter(|now| now.contains("://") && !now.starts_with("file:"));
     let (bytes, from) = match (want.key, &there, remote) {
         (Some(given), ..) => (&given.bytes, given.path.as_str()),
@@ -273,10 +275,10 @@ fn gpgkey(
             report.pass("key-file", "it is where dnf looks for it").file(path);
         } else if want.key.is_none() {
             report.fail_fixable("key-form", "rpm only reads armoured keys").file(path);
-            report.desired.push(machine.edited(path, content));
+            report.desired.push(machine.with_content(path, content));
         } else {
             report.fail_fixable("key-file", "dnf checks its packages with it").file(path);
-            report.desired.push(machine.edited(path, content));
+            report.desired.push(machine.with_content(path, content));
         }
     }
     Ok(format!("file://{path}"))

@@ -266,9 +266,9 @@ impl Job {
     /// Whether somebody put the kubelet there without a package.
     fn has_programs_alone(&self) -> node::Result<bool> {
         let machine = Machine::tree(&self.place.root);
-        let status = machine.text("/var/lib/dpkg/status")?.unwrap_or_default();
+        let status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
         let packaged = conf::dpkg::parse_packages(&status).any(|package| package.name == "kubelet");
-        Ok(!packaged && machine.bytes(PROGRAM)?.is_some())
+        Ok(!packaged && machine.read_bytes(PROGRAM)?.is_some())
     }
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.

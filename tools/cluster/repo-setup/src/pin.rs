@@ -16,12 +16,12 @@ const SKEW: &str = "https://kubernetes.io/releases/version-skew-policy/";
 
 /// Keeps the installed packages at the platform's version.
 pub(crate) fn hold(machine: &Machine, want: &Want, report: &mut InspectionReport) -> node::Result<()> {
-    let status = machine.text("/var/lib/dpkg/status")?.unwrap_or_default();
+    let status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
     let held: Vec<_> = conf::dpkg::parse_packages(&status)
         .filter(|package| package.is_held)
         .map(|package| package.name)
         .collect();
-    let now = machine.text(PIN)?;
+    let now = machine.read_text(PIN)?;
     if now.is_none() && HELD.iter().all(|name| held.iter().any(|held| held == name)) {
         report.pass("hold", "dpkg holds them").file("/var/lib/dpkg/status").current(HELD.join(" "));
         return Ok(());
@@ -33,13 +33,13 @@ pub(crate) fn hold(machine: &Machine, want: &Want, report: &mut InspectionReport
         let why =
             "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
         report.fail_fixable("hold", why).file(PIN).want(&want.version).reference(SKEW);
-        report.desired.push(machine.edited(PIN, wanted.clone()));
+        report.desired.push(machine.with_content(PIN, wanted.clone()));
     }
     // apt ignores files with any other extension.
     let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "pref");
     let parts = machine.list(PARTS).into_iter().filter(is_read).map(|name| format!("{PARTS}/{name}"));
     for path in parts.filter(|path| path != PIN).chain(["/etc/apt/preferences".to_owned(), PIN.to_owned()]) {
-        let text = if path == PIN { wanted.clone() } else { machine.text(&path)?.unwrap_or_default() };
+        let text = if path == PIN { wanted.clone() } else { machine.read_text(&path)?.unwrap_or_default() };
         for pin in stanzas(&text).into_iter().filter_map(|range| rival(&text[range], &want.version)) {
             let finding =
                 report.fail("hold", "another pin takes precedence, so apt installs another version");

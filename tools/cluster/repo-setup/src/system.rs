@@ -15,7 +15,7 @@ pub(crate) struct System {
 impl System {
     /// What `--os` says, else the tree's os-release, else the platform.
     pub(crate) fn of(said: Option<&str>, machine: &Machine, host: &Host) -> cli::Result<Self> {
-        let found = machine.os().context("looking at the machine")?;
+        let found = machine.os_release().context("looking at the machine")?;
         let os = match (said, found.family(), &host.os) {
             (Some(said), ..) => named(said),
             (None, Family::Other, Some(planned)) => named(planned),

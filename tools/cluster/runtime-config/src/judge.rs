@@ -108,14 +108,14 @@ pub(crate) struct Judgement {
 
 /// Judges the configuration of a machine.
 pub(crate) fn look(machine: &Machine, host: &Host, want: &Want) -> node::Result<Judgement> {
-    let now = machine.text(FILE)?;
+    let now = machine.read_text(FILE)?;
     let mut judgement = judge(now.as_deref(), host, want);
     if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
         imports(machine, want, &mut judgement)?;
     }
     let changed = judgement.text.as_str() != now.as_deref().unwrap_or_default();
     if changed && judgement.refusals.is_empty() {
-        judgement.report.desired.push(machine.edited(FILE, judgement.text.as_str()));
+        judgement.report.desired.push(machine.with_content(FILE, judgement.text.as_str()));
     }
     Ok(judgement)
 }
@@ -582,7 +582,7 @@ fn matching(machine: &Machine, pattern: &str) -> node::Result<Vec<(String, Optio
     let base = Path::new(FILE).parent().unwrap_or(Path::new("/"));
     let path = base.join(pattern).to_string_lossy().into_owned();
     let Some((before, after)) = path.split_once('*') else {
-        let text = machine.text(&path)?;
+        let text = machine.read_text(&path)?;
         return Ok(vec![(path, text)]);
     };
     let (directory, start) = before.rsplit_once('/').unwrap_or(("/", before));
@@ -592,7 +592,7 @@ fn matching(machine: &Machine, pattern: &str) -> node::Result<Vec<(String, Optio
     let files = machine.list(directory).into_iter().filter(|name| fits(name));
     files
         .map(|name| format!("{directory}/{name}"))
-        .map(|file| Ok((file.clone(), machine.text(&file)?)))
+        .map(|file| Ok((file.clone(), machine.read_text(&file)?)))
         .collect()
 }
 

@@ -72,7 +72,7 @@ pub(crate) fn of(machine: &Machine, live: bool, platform: &Platform) -> cli::Res
     if live && let Some(release) = running()? {
         return Ok(release);
     }
-    let status = machine.text("/var/lib/dpkg/status").context("looking at the machine")?;
+    let status = machine.read_text("/var/lib/dpkg/status").context("looking at the machine")?;
     if let Some(release) = installed(&status.unwrap_or_default()) {
         return Ok(release);
     }

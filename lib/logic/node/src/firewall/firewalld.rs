@@ -1,4 +1,4 @@
-//! firewalld: elements of its zone files, which it reads again when told to.
+//! Opens ports in firewalld by editing its zone files, which take effect at a reload.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -6,47 +6,61 @@ use std::ops::Range;
 use cidr::{Cidr, Family};
 use file_transaction::DesiredEntry;
 
-use super::ports::{Proto, Rule};
-use crate::{Machine, Result, Want};
+use super::ports::{Protocol, Rule};
+use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-const CONF: &str = "/etc/firewalld/firewalld.conf";
-const EMPTY: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<zone>\n</zone>\n";
+const CONFIG_PATH: &str = "/etc/firewalld/firewalld.conf";
+const EMPTY_ZONE: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<zone>\n</zone>\n";
 /// firewalld drops comments when it rewrites a zone, so the elements that node-prep owns are listed here.
-const ADDED: &str = "/etc/bareplane/node.firewalld";
-const ADDED_HEADER: &str = "# By node-prep: its elements in firewalld's zones. It removes no others.\n";
+const MANAGED_ELEMENTS_PATH: &str = "/etc/bareplane/node.firewalld";
+const MANAGED_ELEMENTS_HEADER: &str =
+    "# By node-prep: its elements in firewalld's zones. It removes no others.\n";
 
 /// XML elements by zone.
-type Elements = BTreeMap<String, Vec<String>>;
+type ElementsByZone = BTreeMap<String, Vec<String>>;
 
-pub(super) fn look(
+pub(super) fn check(
     machine: &Machine,
-    want: &Want,
+    requirements: &Requirements,
     rules: &[Rule],
-    pods: &[Cidr],
+    pod_cidrs: &[Cidr],
     report: &mut InspectionReport,
 ) -> Result<()> {
-    let elements: Vec<String> = rules.iter().flat_map(elements).collect();
-    let zones = taking(machine, want, report)?;
-    let mut wanted: Elements = zones.iter().map(|zone| (zone.clone(), elements.clone())).collect();
-    // What pods send is let in, and on to other pods, as from a trusted network.
-    let sources = pods.iter().map(|cidr| format!("<source address=\"{cidr}\"/>"));
-    wanted.entry("trusted".to_owned()).or_default().extend(sources);
-    let mut added = read_added(machine)?;
-    for zone in added.keys() {
-        wanted.entry(zone.clone()).or_default();
+    let elements: Vec<String> = rules.iter().flat_map(rule_elements).collect();
+    let zones = inbound_zones(machine, requirements, report)?;
+    let mut desired: ElementsByZone = zones.iter().map(|zone| (zone.clone(), elements.clone())).collect();
+    // The trusted zone accepts traffic from pods, and forwards it to other pods.
+    let sources = pod_cidrs.iter().map(|cidr| format!("<source address=\"{cidr}\"/>"));
+    desired.entry("trusted".to_owned()).or_default().extend(sources);
+    let mut managed = read_managed_elements(machine)?;
+    for zone in managed.keys() {
+        desired.entry(zone.clone()).or_default();
     }
-    let mut done = true;
-    for (zone, elements) in &wanted {
-        done &= converge(machine, zone, elements, added.entry(zone.clone()).or_default(), report)?;
+    let mut is_up_to_date = true;
+    for (zone, elements) in &desired {
+        is_up_to_date &=
+            reconcile_zone(machine, zone, elements, managed.entry(zone.clone()).or_default(), report)?;
     }
-    let lines = added.iter().flat_map(|(zone, all)| all.iter().map(move |one| format!("{zone} {one}\n")));
+    let lines = managed
+        .iter()
+        .flat_map(|(zone, elements)| elements.iter().map(move |element| format!("{zone} {element}\n")));
     let lines: String = lines.collect();
-    if !lines.is_empty() || machine.exists(ADDED) {
-        report.desired.push(DesiredEntry::file(ADDED, format!("{ADDED_HEADER}{lines}"), 0o644));
+    if !lines.is_empty() || machine.exists(MANAGED_ELEMENTS_PATH) {
+        report.desired.push(DesiredEntry::file(
+            MANAGED_ELEMENTS_PATH,
+            format!("{MANAGED_ELEMENTS_HEADER}{lines}"),
+            0o644,
+        ));
     }
     let file = zones.last().map(|zone| zone_file(zone)).unwrap_or_default();
-    super::opened(report, done, &format!("firewalld, zone {}", zones.join(", ")), &file, rules);
+    super::report_open_ports(
+        report,
+        is_up_to_date,
+        &format!("firewalld, zone {}", zones.join(", ")),
+        &file,
+        rules,
+    );
     Ok(())
 }
 
@@ -54,79 +68,87 @@ fn zone_file(zone: &str) -> String {
     format!("/etc/firewalld/zones/{zone}.xml")
 }
 
-fn read_added(machine: &Machine) -> Result<Elements> {
-    let mut added = Elements::new();
-    let text = machine.text(ADDED)?.unwrap_or_default();
+fn read_managed_elements(machine: &Machine) -> Result<ElementsByZone> {
+    let mut managed = ElementsByZone::new();
+    let text = machine.read_text(MANAGED_ELEMENTS_PATH)?.unwrap_or_default();
     let lines = text.lines().filter_map(|line| line.split_once(' '));
     for (zone, element) in lines.filter(|(_, element)| element.starts_with('<')) {
-        added.entry(zone.to_owned()).or_default().push(element.to_owned());
+        managed.entry(zone.to_owned()).or_default().push(element.to_owned());
     }
-    Ok(added)
+    Ok(managed)
 }
 
-/// The zones that take what comes to this host: that of its interface, and those that have a
-/// network of the nodes as a source, which firewalld asks first.
-fn taking(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<Vec<String>> {
+/// Returns the zones that handle this host's inbound traffic: the zone of its interface, and those with a
+/// node network as a source, which firewalld matches first.
+fn inbound_zones(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<Vec<String>> {
     let mut zones = Vec::new();
-    for (name, text) in files(machine)? {
-        let own = without_rules(&bare(&text));
-        let sources = own.split("<source").skip(1).filter_map(|source| source.split('>').next());
-        let takes = |source: &str| {
+    for (name, text) in read_zone_files(machine)? {
+        let zone_xml = strip_rich_rules(&strip_whitespace(&text));
+        let sources = zone_xml.split("<source").skip(1).filter_map(|source| source.split('>').next());
+        let matches_nodes = |source: &str| {
             let address = source.split("address=\"").nth(1).and_then(|rest| rest.split('"').next());
             let address = address.and_then(|address| address.parse::<Cidr>().ok());
-            address.is_some_and(|of| want.platform.network.node_cidrs.iter().any(|nodes| of.overlaps(nodes)))
+            address.is_some_and(|cidr| {
+                requirements.platform.network.node_cidrs.iter().any(|nodes| cidr.overlaps(nodes))
+            })
         };
-        // Where everything is let in, nothing has to be opened.
-        if own.contains("target=\"ACCEPT\"") {
+        // A zone that accepts everything needs no open ports.
+        if zone_xml.contains("target=\"ACCEPT\"") {
             continue;
         }
-        if sources.clone().any(takes) {
+        if sources.clone().any(matches_nodes) {
             zones.push(name);
         } else if sources.clone().any(|source| source.contains("ipset=") || source.contains("mac=")) {
-            let why =
+            let message =
                 format!("zone {name} matches sources by ipset or hardware address; nodes may be among them");
-            report.warn("firewall-zone", why).fix("if so, open the same ports there");
+            report.warn("firewall-zone", message).fix("if so, open the same ports there");
         }
     }
-    let interface = of_interface(machine, want)?;
-    if !zones.contains(&interface) {
-        zones.push(interface);
+    let zone = interface_zone(machine, requirements)?;
+    if !zones.contains(&zone) {
+        zones.push(zone);
     }
     Ok(zones)
 }
 
-/// The administrator's zones, by name.
-fn files(machine: &Machine) -> Result<Vec<(String, String)>> {
-    let mut all = Vec::new();
+/// Reads the administrator's zone files, as pairs of zone name and XML.
+fn read_zone_files(machine: &Machine) -> Result<Vec<(String, String)>> {
+    let mut zones = Vec::new();
     for file in machine.list("/etc/firewalld/zones") {
         if let Some(name) = file.strip_suffix(".xml") {
-            let text = machine.text(&format!("/etc/firewalld/zones/{file}"))?.unwrap_or_default();
-            all.push((name.to_owned(), text));
+            let text = machine.read_text(&format!("/etc/firewalld/zones/{file}"))?.unwrap_or_default();
+            zones.push((name.to_owned(), text));
         }
     }
-    Ok(all)
+    Ok(zones)
 }
 
-/// The zone of the host's interface: NetworkManager's word goes first, then the zone that names
-/// it, then the default.
-fn of_interface(machine: &Machine, want: &Want) -> Result<String> {
-    if let Some(interface) = &want.host.interface {
-        if let Some(zone) = of_connection(machine, interface)? {
+/// Returns the zone of the host's interface. NetworkManager's setting takes precedence, then a zone that
+/// lists the interface, then the default zone.
+fn interface_zone(machine: &Machine, requirements: &Requirements) -> Result<String> {
+    if let Some(interface) = &requirements.host.interface {
+        if let Some(zone) = network_manager_zone(machine, interface)? {
             return Ok(zone);
         }
-        let element = bare(&format!("<interface name=\"{interface}\"/>"));
-        if let Some((name, _)) = files(machine)?.into_iter().find(|(_, text)| bare(text).contains(&element)) {
+        let element = strip_whitespace(&format!("<interface name=\"{interface}\"/>"));
+        if let Some((name, _)) =
+            read_zone_files(machine)?.into_iter().find(|(_, text)| strip_whitespace(text).contains(&element))
+        {
             return Ok(name);
         }
     }
-    let text = machine.text(CONF)?.unwrap_or_default();
+    let text = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
     let zone = text.lines().filter_map(|line| line.trim().strip_prefix("DefaultZone=")).next_back();
     Ok(zone.map_or("public", str::trim).to_owned())
 }
 
-/// The zone NetworkManager puts an interface into: in its connections, or in the older files of
-/// the RHEL family.
-fn of_connection(machine: &Machine, interface: &str) -> Result<Option<String>> {
+/// Returns the zone that NetworkManager assigns to an interface, from its connection profiles or the older
+/// ifcfg files of the RHEL family.
+fn network_manager_zone(machine: &Machine, interface: &str) -> Result<Option<String>> {
     const DIRECTORIES: [&str; 3] = [
         "/etc/NetworkManager/system-connections",
         "/run/NetworkManager/system-connections",
@@ -134,13 +156,14 @@ fn of_connection(machine: &Machine, interface: &str) -> Result<Option<String>> {
     ];
     let value = |text: &str, name: &str| {
         let lines = text.lines().filter_map(|line| line.trim().split_once('='));
-        let mut found =
-            lines.filter(|(key, _)| key.trim() == name).map(|(_, of)| of.trim().trim_matches('"').to_owned());
-        found.next().filter(|text| !text.is_empty())
+        let mut values = lines
+            .filter(|(key, _)| key.trim() == name)
+            .map(|(_, raw)| raw.trim().trim_matches('"').to_owned());
+        values.next().filter(|text| !text.is_empty())
     };
     for directory in DIRECTORIES {
         for file in machine.list(directory) {
-            let text = machine.text(&format!("{directory}/{file}"))?.unwrap_or_default();
+            let text = machine.read_text(&format!("{directory}/{file}"))?.unwrap_or_default();
             let names = ["interface-name", "id"].iter().find_map(|name| value(&text, name));
             if names.as_deref() == Some(interface)
                 && let Some(zone) = value(&text, "zone")
@@ -150,103 +173,109 @@ fn of_connection(machine: &Machine, interface: &str) -> Result<Option<String>> {
         }
     }
     let text =
-        machine.text(&format!("/etc/sysconfig/network-scripts/ifcfg-{interface}"))?.unwrap_or_default();
+        machine.read_text(&format!("/etc/sysconfig/network-scripts/ifcfg-{interface}"))?.unwrap_or_default();
     Ok(value(&text, "ZONE"))
 }
 
-/// Adds the missing elements to a zone, and removes those that node-prep added earlier and no longer
-/// needs. Updates `added`, and returns whether the zone needs no change.
-fn converge(
+/// Adds the missing elements to a zone, and removes those that node-prep added earlier and no longer needs.
+/// Updates `managed`, and returns whether the zone needs no change.
+fn reconcile_zone(
     machine: &Machine,
     zone: &str,
     elements: &[String],
-    added: &mut Vec<String>,
+    managed: &mut Vec<String>,
     report: &mut InspectionReport,
 ) -> Result<bool> {
-    let own = zone_file(zone);
-    let current = match machine.text(&own)? {
+    let path = zone_file(zone);
+    let current = match machine.read_text(&path)? {
         Some(text) => text,
-        None => {
-            machine.text(&format!("/usr/lib/firewalld/zones/{zone}.xml"))?.unwrap_or_else(|| EMPTY.to_owned())
-        }
+        None => machine
+            .read_text(&format!("/usr/lib/firewalld/zones/{zone}.xml"))?
+            .unwrap_or_else(|| EMPTY_ZONE.to_owned()),
     };
     let mut text = current.clone();
-    for element in added.iter().filter(|element| !elements.contains(element)) {
-        if let Some(found) = find(&text, element) {
-            let start = text[..found.start].trim_end().len();
-            text.replace_range(start..found.end, "");
+    for element in managed.iter().filter(|element| !elements.contains(element)) {
+        if let Some(range) = find_element(&text, element) {
+            let start = text[..range.start].trim_end().len();
+            text.replace_range(start..range.end, "");
         }
     }
-    added.retain(|element| elements.contains(element));
+    managed.retain(|element| elements.contains(element));
     for element in elements {
-        if has(&text, element) {
+        if has_element(&text, element) {
             continue;
         }
         let Some(end) = text.rfind("</zone>") else {
-            report.fail("firewall", "the zone's file does not end with </zone>").file(&own);
+            report.fail("firewall", "the zone's file does not end with </zone>").file(&path);
             return Ok(false);
         };
         text.insert_str(end, &format!("  {element}\n"));
-        if !added.contains(element) {
-            added.push(element.clone());
+        if !managed.contains(element) {
+            managed.push(element.clone());
         }
     }
     if text == current {
         return Ok(true);
     }
-    let wanted =
-        if machine.exists(&own) { machine.edited(&own, text) } else { DesiredEntry::file(&own, text, 0o600) };
-    report.desired.push(wanted);
+    let desired = if machine.exists(&path) {
+        machine.with_content(&path, text)
+    } else {
+        DesiredEntry::file(&path, text, 0o600)
+    };
+    report.desired.push(desired);
     Ok(false)
 }
 
-fn has(zone: &str, element: &str) -> bool {
-    find(zone, element).is_some()
+fn has_element(zone: &str, element: &str) -> bool {
+    find_element(zone, element).is_some()
 }
 
-/// Returns the bytes of an element, however it is indented. What is inside a rich rule holds for that
-/// rule alone, and a comment holds for nothing.
-fn find(zone: &str, element: &str) -> Option<Range<usize>> {
+/// Returns the byte range of an element, ignoring whitespace. Skips matches inside a rich rule, which apply
+/// only to that rule, and inside comments.
+fn find_element(zone: &str, element: &str) -> Option<Range<usize>> {
     let visible = zone.char_indices().filter(|(_, character)| !character.is_whitespace());
-    let offsets: Vec<usize> = visible.flat_map(|(at, character)| at..at + character.len_utf8()).collect();
-    let (zone, element) = (bare(zone), bare(element));
-    let is_inside = |at: usize, open: &str, close: &str| zone[..at].rfind(open) > zone[..at].rfind(close);
-    let mut found = zone.match_indices(&element).map(|(at, _)| at);
-    let start = found.find(|at| !is_inside(*at, "<rule", "</rule>") && !is_inside(*at, "<!--", "-->"))?;
+    let offsets: Vec<usize> =
+        visible.flat_map(|(offset, character)| offset..offset + character.len_utf8()).collect();
+    let (zone, element) = (strip_whitespace(zone), strip_whitespace(element));
+    let is_inside =
+        |offset: usize, open: &str, close: &str| zone[..offset].rfind(open) > zone[..offset].rfind(close);
+    let mut matches = zone.match_indices(&element).map(|(offset, _)| offset);
+    let start = matches
+        .find(|offset| !is_inside(*offset, "<rule", "</rule>") && !is_inside(*offset, "<!--", "-->"))?;
     Some(offsets[start]..offsets[start + element.len() - 1] + 1)
 }
 
-/// A zone (without blanks) without its rich rules.
-fn without_rules(zone: &str) -> String {
-    let own = zone.split("<rule").enumerate().map(|(number, part)| match part.split_once("</rule>") {
-        Some((_, behind)) if number > 0 => behind,
+/// Removes the rich rules from a zone whose whitespace has been stripped.
+fn strip_rich_rules(zone: &str) -> String {
+    let remaining = zone.split("<rule").enumerate().map(|(number, part)| match part.split_once("</rule>") {
+        Some((_, after_rule)) if number > 0 => after_rule,
         _ => part,
     });
-    own.collect()
+    remaining.collect()
 }
 
-/// XML without the blanks between and within its elements: firewalld writes its
-/// files anew whenever somebody uses `firewall-cmd --permanent`.
-fn bare(xml: &str) -> String {
+/// Removes all whitespace from XML, because firewalld reformats its files on every `firewall-cmd
+/// --permanent`.
+fn strip_whitespace(xml: &str) -> String {
     xml.split_whitespace().collect()
 }
 
-/// The elements of a rule: a plain port, or a rich rule for each source.
-fn elements(rule: &Rule) -> Vec<String> {
-    let what = match (rule.proto, rule.range("-")) {
-        (Proto::Other(_, name), _) => format!("<protocol value=\"{name}\"/>"),
+/// Returns the XML elements for a rule: a plain port, or a rich rule for each source.
+fn rule_elements(rule: &Rule) -> Vec<String> {
+    let element = match (rule.protocol, rule.port_range("-")) {
+        (Protocol::Other(_, name), _) => format!("<protocol value=\"{name}\"/>"),
         (proto, range) => {
             format!("<port port=\"{}\" protocol=\"{}\"/>", range.unwrap_or_default(), proto.name())
         }
     };
-    if rule.from.is_empty() {
-        return vec![what];
+    if rule.source_cidrs.is_empty() {
+        return vec![element];
     }
-    let rich = |cidr: &Cidr| {
+    let rich_rule = |cidr: &Cidr| {
         let family = if cidr.family() == Family::V4 { "ipv4" } else { "ipv6" };
-        format!("<rule family=\"{family}\"><source address=\"{cidr}\"/>{what}<accept/></rule>")
+        format!("<rule family=\"{family}\"><source address=\"{cidr}\"/>{element}<accept/></rule>")
     };
-    rule.from.iter().map(rich).collect()
+    rule.source_cidrs.iter().map(rich_rule).collect()
 }
 
 #[cfg(test)]
@@ -258,7 +287,7 @@ mod tests {
 
     const EXAMPLE: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
 
-    /// The zones that take what comes to w1 in a tree of these files.
+    /// Returns the inbound zones of w1 in a tree with these files.
     fn zones(files: &[(&str, &str)]) -> Vec<String> {
         let tree = tempfile::tempdir().unwrap();
         for (path, text) in files {
@@ -268,13 +297,17 @@ mod tests {
         }
         let text = EXAMPLE.replace("{name: w1,", "{name: w1, interface: ens3,");
         let platform = platform::parse(&text).unwrap();
-        let want =
-            Want { platform: &platform, host: platform.host("w1").unwrap(), options: Options::default() };
-        taking(&Machine::tree(tree.path()), &want, &mut InspectionReport::new("t", "w1")).unwrap()
+        let requirements = Requirements {
+            platform: &platform,
+            host: platform.host("w1").unwrap(),
+            options: Options::default(),
+        };
+        inbound_zones(&Machine::tree(tree.path()), &requirements, &mut InspectionReport::new("t", "w1"))
+            .unwrap()
     }
 
     #[test]
-    fn a_zone_takes_traffic_by_its_sources_and_by_the_interface() {
+    fn selects_zones_by_source_and_by_interface() {
         let home = |inside: &str| ("etc/firewalld/zones/home.xml", format!("<zone>\n{inside}\n</zone>"));
         let (path, source) = home("<source address=\"10.77.0.0/16\"/>");
         assert_eq!(zones(&[(path, &source)]), ["home", "public"]);
@@ -284,25 +317,29 @@ mod tests {
         assert_eq!(zones(&[(path, &interface)]), ["home"]);
         let connection = "[connection]\ninterface-name=ens3\nzone=work\n";
         let connection = ("etc/NetworkManager/system-connections/a.nmconnection", connection);
-        assert_eq!(zones(&[(path, &interface), connection]), ["work"], "NetworkManager's word goes first");
+        assert_eq!(zones(&[(path, &interface), connection]), ["work"], "NetworkManager takes precedence");
     }
 
     #[test]
-    fn a_port_that_is_open_to_some_is_not_open_to_all() {
+    fn port_in_a_rich_rule_is_not_open_to_all_sources() {
         let ssh = "<port port=\"22\" protocol=\"tcp\"/>";
-        let some = format!("<rule family=\"ipv4\">\n<source address=\"10.0.0.0/8\"/>{ssh}<accept/></rule>");
+        let rich_rule =
+            format!("<rule family=\"ipv4\">\n<source address=\"10.0.0.0/8\"/>{ssh}<accept/></rule>");
         let zone = |inside: &str| format!("<zone>\n  <short>Public</short>\n  {inside}\n</zone>\n");
-        assert!(!has(&zone(&some), ssh) && has(&zone(&some), &some));
-        assert!(has(&zone(&format!("{some}\n  {ssh}")), ssh) && has(&zone(&format!("{ssh}{some}")), ssh));
+        assert!(!has_element(&zone(&rich_rule), ssh) && has_element(&zone(&rich_rule), &rich_rule));
+        assert!(
+            has_element(&zone(&format!("{rich_rule}\n  {ssh}")), ssh)
+                && has_element(&zone(&format!("{ssh}{rich_rule}")), ssh)
+        );
     }
 
     #[test]
-    fn an_element_is_found_as_firewalld_indents_it_but_not_in_a_comment() {
+    fn finds_an_indented_element_but_not_a_commented_one() {
         let rule = "<rule family=\"ipv4\"><source address=\"10.0.0.0/8\"/><accept/></rule>";
         let indented =
             "<rule family=\"ipv4\">\n    <source address=\"10.0.0.0/8\"/>\n    <accept/>\n  </rule>";
         let zone = format!("<zone>\n  <short>Büro</short>\n  <!-- {rule} -->\n  {indented}\n</zone>\n");
-        assert_eq!(find(&zone, rule).map(|found| &zone[found]), Some(indented));
-        assert!(!has(&zone.replace(indented, ""), rule));
+        assert_eq!(find_element(&zone, rule).map(|range| &zone[range]), Some(indented));
+        assert!(!has_element(&zone.replace(indented, ""), rule));
     }
 }

@@ -1,9 +1,8 @@
-//! The firewall that runs here, opened for what the host's roles need.
+//! Opens the ports that the host's roles need in the active firewall.
 //!
-//! Calico and kube-proxy write rules of their own, so nothing that is there is
-//! flushed: each firewall gets additions in the place it keeps for them. In
-//! nftables an `accept` in a table of our own would not help against a `drop`
-//! in another, so the chains that can stop a packet jump to ours first.
+//! Calico and kube-proxy write their own rules, so existing rules are never flushed: each firewall is
+//! extended through its own mechanism for additions. In nftables an `accept` in a separate table would not
+//! override a `drop` in another, so every chain that can drop a packet first jumps to a managed chain.
 
 mod firewalld;
 pub(crate) mod nft;
@@ -12,35 +11,39 @@ pub(crate) mod ufw;
 
 use file_transaction::DesiredEntry;
 
-use crate::machine::mask;
-use crate::{Machine, Result, Want};
+use crate::machine::mask_unit;
+use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-/// Rules loaded by services that keep them as a dump of iptables.
-const IPTABLES: [&str; 3] =
+/// Services that load rules saved by iptables-save.
+const IPTABLES_SERVICES: [&str; 3] =
     ["netfilter-persistent.service", "iptables.service", "iptables-persistent.service"];
 
-enum Active {
+enum ActiveFirewall {
     Firewalld,
     Ufw,
     Nftables(nft::Ruleset),
     Iptables(&'static str),
-    Nothing,
+    Inactive,
 }
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
-    let active = active(machine, want)?;
-    if want.options.disable_firewall {
-        return disable(&active, machine, report);
+pub(crate) fn check(
+    machine: &Machine,
+    requirements: &Requirements,
+    report: &mut InspectionReport,
+) -> Result<()> {
+    let firewall = detect_firewall(machine, requirements)?;
+    if requirements.options.disable_firewall {
+        return disable(&firewall, machine, report);
     }
-    let rules = ports::rules(want);
-    let pods = if want.is_node() { ports::pods(want.platform) } else { Vec::new() };
-    match active {
-        Active::Firewalld => firewalld::look(machine, want, &rules, &pods, report),
-        Active::Ufw => ufw::look(machine, &rules, &pods, report),
-        Active::Nftables(ruleset) => nft::look(machine, &ruleset, &rules, &pods, report),
-        Active::Iptables(unit) => {
-            let needed: Vec<_> = rules.iter().map(said).collect();
+    let rules = ports::required_rules(requirements);
+    let pod_cidrs = if requirements.is_node() { ports::pod_cidrs(requirements.platform) } else { Vec::new() };
+    match firewall {
+        ActiveFirewall::Firewalld => firewalld::check(machine, requirements, &rules, &pod_cidrs, report),
+        ActiveFirewall::Ufw => ufw::check(machine, &rules, &pod_cidrs, report),
+        ActiveFirewall::Nftables(ruleset) => nft::check(machine, &ruleset, &rules, &pod_cidrs, report),
+        ActiveFirewall::Iptables(unit) => {
+            let needed: Vec<_> = rules.iter().map(describe_rule).collect();
             report
                 .unknown(
                     "firewall",
@@ -51,62 +54,63 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport
                 .fix("open these ports by hand, or disable the service");
             Ok(())
         }
-        Active::Nothing => {
+        ActiveFirewall::Inactive => {
             report.pass("firewall", "no firewall is active: nothing to open");
             Ok(())
         }
     }
 }
 
-/// The firewall that is really in charge.
-fn active(machine: &Machine, want: &Want) -> Result<Active> {
-    if machine.is_enabled("firewalld.service") || runs(machine, "firewalld.service") {
-        return Ok(Active::Firewalld);
+/// Detects the active firewall.
+fn detect_firewall(machine: &Machine, requirements: &Requirements) -> Result<ActiveFirewall> {
+    if machine.is_enabled("firewalld.service") || is_service_running(machine, "firewalld.service") {
+        return Ok(ActiveFirewall::Firewalld);
     }
-    if ufw::is_on(machine)? {
-        return Ok(Active::Ufw);
+    if ufw::is_enabled(machine)? {
+        return Ok(ActiveFirewall::Ufw);
     }
     if machine.is_enabled("nftables.service")
         && let Some(ruleset) = nft::Ruleset::read(machine)?
-        // An included file that jumps from chains that are gone keeps the whole ruleset from loading.
-        && (ruleset.stops() || (ruleset.includes_ours() && !want.options.disable_firewall))
+        // The managed file must be updated even then: if it names chains that were removed, the whole ruleset
+        // fails to load.
+        && (ruleset.can_drop_packets() || (ruleset.includes_managed_file() && !requirements.options.disable_firewall))
     {
-        return Ok(Active::Nftables(ruleset));
+        return Ok(ActiveFirewall::Nftables(ruleset));
     }
-    Ok(match IPTABLES.into_iter().find(|unit| machine.is_enabled(unit)) {
-        Some(unit) => Active::Iptables(unit),
-        None => Active::Nothing,
+    Ok(match IPTABLES_SERVICES.into_iter().find(|unit| machine.is_enabled(unit)) {
+        Some(unit) => ActiveFirewall::Iptables(unit),
+        None => ActiveFirewall::Inactive,
     })
 }
 
-/// Whether a service has processes, which its control group tells without a question to systemd.
-pub(crate) fn runs(machine: &Machine, unit: &str) -> bool {
+/// Returns whether a service has processes. Reads its cgroup instead of querying systemd.
+pub(crate) fn is_service_running(machine: &Machine, unit: &str) -> bool {
     ["/sys/fs/cgroup/system.slice", "/sys/fs/cgroup/systemd/system.slice"].iter().any(|slice| {
-        let processes = machine.kernel_text(&format!("{slice}/{unit}/cgroup.procs"));
+        let processes = machine.read_live(&format!("{slice}/{unit}/cgroup.procs"));
         processes.is_some_and(|text| !text.trim().is_empty())
     })
 }
 
-fn disable(active: &Active, machine: &Machine, report: &mut InspectionReport) -> Result<()> {
-    let unit = match active {
-        Active::Nothing => {
+fn disable(firewall: &ActiveFirewall, machine: &Machine, report: &mut InspectionReport) -> Result<()> {
+    let unit = match firewall {
+        ActiveFirewall::Inactive => {
             report.pass("firewall", "no firewall is active");
             return Ok(());
         }
-        Active::Ufw => {
+        ActiveFirewall::Ufw => {
             report.fail_fixable("firewall", "disabled by request").current("ufw").want("off");
-            report.desired.extend(ufw::off(machine)?);
+            report.desired.extend(ufw::disabled_config(machine)?);
             return Ok(());
         }
-        Active::Firewalld => "firewalld.service",
-        Active::Nftables(_) => "nftables.service",
-        Active::Iptables(unit) => unit,
+        ActiveFirewall::Firewalld => "firewalld.service",
+        ActiveFirewall::Nftables(_) => "nftables.service",
+        ActiveFirewall::Iptables(unit) => unit,
     };
     report.fail_fixable("firewall", "disabled by request").current(unit).want("masked");
-    report.desired.push(mask(unit));
-    // Stopping nftables.service would flush what kube-proxy and Calico have
-    // loaded: its own rules stay until the next boot.
-    if *active_name(active) == *"firewalld" && runs(machine, unit) {
+    report.desired.push(mask_unit(unit));
+    // Stopping nftables.service would flush the rules of kube-proxy and Calico, so its own rules stay until
+    // the next boot.
+    if *firewall_name(firewall) == *"firewalld" && is_service_running(machine, unit) {
         report.desired.push(DesiredEntry::setting(format!("service {unit}"), None));
     } else if machine.is_running() {
         report
@@ -117,29 +121,39 @@ fn disable(active: &Active, machine: &Machine, report: &mut InspectionReport) ->
     Ok(())
 }
 
-fn active_name(active: &Active) -> &'static str {
-    match active {
-        Active::Firewalld => "firewalld",
-        Active::Ufw => "ufw",
-        Active::Nftables(_) => "nftables",
-        Active::Iptables(_) => "iptables",
-        Active::Nothing => "none",
+fn firewall_name(firewall: &ActiveFirewall) -> &'static str {
+    match firewall {
+        ActiveFirewall::Firewalld => "firewalld",
+        ActiveFirewall::Ufw => "ufw",
+        ActiveFirewall::Nftables(_) => "nftables",
+        ActiveFirewall::Iptables(_) => "iptables",
+        ActiveFirewall::Inactive => "none",
     }
 }
 
-/// A rule for eyes: `kubelet tcp/10250`.
-fn said(rule: &ports::Rule) -> String {
-    match rule.range("-") {
-        Some(range) => format!("{} {}/{range}", rule.name, rule.proto.name()),
-        None => format!("{} protocol {}", rule.name, rule.proto.name()),
+/// Formats a rule for display, such as `kubelet tcp/10250`.
+fn describe_rule(rule: &ports::Rule) -> String {
+    match rule.port_range("-") {
+        Some(range) => format!("{} {}/{range}", rule.name, rule.protocol.name()),
+        None => format!("{} protocol {}", rule.name, rule.protocol.name()),
     }
 }
 
-/// The finding all firewalls share.
-fn opened(report: &mut InspectionReport, done: bool, firewall: &str, file: &str, rules: &[ports::Rule]) {
-    let list = rules.iter().map(said).collect::<Vec<_>>().join(", ");
-    let why = "the host's roles need these ports open";
-    let finding = if done { report.pass("firewall", why) } else { report.fail_fixable("firewall", why) };
+/// Reports whether the required ports are open. All firewalls use this finding.
+fn report_open_ports(
+    report: &mut InspectionReport,
+    is_up_to_date: bool,
+    firewall: &str,
+    file: &str,
+    rules: &[ports::Rule],
+) {
+    let list = rules.iter().map(describe_rule).collect::<Vec<_>>().join(", ");
+    let message = "the host's roles need these ports open";
+    let finding = if is_up_to_date {
+        report.pass("firewall", message)
+    } else {
+        report.fail_fixable("firewall", message)
+    };
     finding
         .file(file)
         .current(firewall)

@@ -1,22 +1,22 @@
-//! The ports a host's roles need, and who may use them.
+//! The ports that a host's roles need, and the sources that may connect to them.
 
 use std::net::IpAddr;
 
 use cidr::{Cidr, Family};
 use platform::{Encap, Host, Platform, Role};
 
-use crate::Want;
+use crate::Requirements;
 
-/// What a packet has to be to come in.
+/// The IP protocol that a rule matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Proto {
+pub(crate) enum Protocol {
     Tcp,
     Udp,
-    /// A protocol of its own, with its number and its name in firewalls.
+    /// Another IP protocol, with its number and its name in firewall rules.
     Other(u8, &'static str),
 }
 
-impl Proto {
+impl Protocol {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Tcp => "tcp",
@@ -26,104 +26,124 @@ impl Proto {
     }
 }
 
-/// One thing that has to come in.
+/// A kind of inbound traffic that the firewall must allow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rule {
-    /// What it is for.
+    /// The service that needs the traffic, such as `kubelet`.
     pub(crate) name: &'static str,
-    pub(crate) proto: Proto,
-    /// First and last port; none for protocols without ports.
+    pub(crate) protocol: Protocol,
+    /// First and last port; `None` for protocols without ports.
     pub(crate) ports: Option<(u16, u16)>,
-    /// From where; empty for everywhere.
-    pub(crate) from: Vec<Cidr>,
+    /// Allowed source networks; empty for any source.
+    pub(crate) source_cidrs: Vec<Cidr>,
 }
 
 impl Rule {
-    /// The sources of one family; `None` if nothing of this family may come in.
+    /// Returns the sources of one address family; `None` if the rule allows no source of that family.
     pub(crate) fn sources(&self, family: Family) -> Option<Vec<&Cidr>> {
-        let of_family: Vec<_> = self.from.iter().filter(|cidr| cidr.family() == family).collect();
-        (self.from.is_empty() || !of_family.is_empty()).then_some(of_family)
+        let sources: Vec<_> = self.source_cidrs.iter().filter(|cidr| cidr.family() == family).collect();
+        (self.source_cidrs.is_empty() || !sources.is_empty()).then_some(sources)
     }
 
-    /// `6443`, or `30000-32767` with another dash.
-    pub(crate) fn range(&self, dash: &str) -> Option<String> {
+    /// Formats the ports as `6443`, or as a range such as `30000-32767` with the given separator.
+    pub(crate) fn port_range(&self, separator: &str) -> Option<String> {
         let (first, last) = self.ports?;
-        Some(if first == last { first.to_string() } else { format!("{first}{dash}{last}") })
+        Some(if first == last { first.to_string() } else { format!("{first}{separator}{last}") })
     }
 }
 
-/// The networks of the pods.
-pub(crate) fn pods(platform: &Platform) -> Vec<Cidr> {
+/// Returns the pod networks.
+pub(crate) fn pod_cidrs(platform: &Platform) -> Vec<Cidr> {
     [platform.network.pod_cidr, platform.network.pod_cidr6].into_iter().flatten().collect()
 }
 
-/// Everything that has to come in (kubernetes.io, "Ports and Protocols"; docs.tigera.io,
-/// "Network requirements"); ssh always, or nobody could mend anything.
-pub(crate) fn rules(want: &Want) -> Vec<Rule> {
-    let Want { platform, host, .. } = want;
-    let everywhere = Vec::new;
+/// Returns all inbound traffic that the host needs (kubernetes.io, "Ports and Protocols"; docs.tigera.io,
+/// "Network requirements"). SSH is always allowed, so that administrators are not locked out.
+pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
+    let Requirements { platform, host, .. } = requirements;
+    let any_source = Vec::new;
     let nodes = || platform.network.node_cidrs.clone();
-    // Some pods ask nodes directly, with their own address where it is not masked.
-    let cluster = || [nodes(), pods(platform)].concat();
-    let one = |name, proto, port, from| Rule { name, proto, ports: Some((port, port)), from };
-    let mut rules = vec![one("ssh", Proto::Tcp, host.ssh.port, everywhere())];
+    // Some pods connect to nodes directly, with their own address unless it is masqueraded.
+    let cluster = || [nodes(), pod_cidrs(platform)].concat();
+    let single_port = |name, proto, port, from| Rule {
+        name,
+        protocol: proto,
+        ports: Some((port, port)),
+        source_cidrs: from,
+    };
+    let mut rules = vec![single_port("ssh", Protocol::Tcp, host.ssh.port, any_source())];
     if host.has_role(Role::ControlPlane) {
-        let balanced = platform.balancers().next().is_some();
-        let from = if balanced { cluster() } else { everywhere() };
-        rules.push(one("API server", Proto::Tcp, platform.network.api_port, from));
-        rules.push(one("controller manager", Proto::Tcp, 10257, cluster()));
-        rules.push(one("scheduler", Proto::Tcp, 10259, cluster()));
+        let has_balancers = platform.balancers().next().is_some();
+        let from = if has_balancers { cluster() } else { any_source() };
+        rules.push(single_port("API server", Protocol::Tcp, platform.network.api_port, from));
+        rules.push(single_port("controller manager", Protocol::Tcp, 10257, cluster()));
+        rules.push(single_port("scheduler", Protocol::Tcp, 10259, cluster()));
     }
     if host.has_role(Role::Etcd) {
-        let members = |host: &&Host| host.has_role(Role::Etcd) || host.has_role(Role::ControlPlane);
-        let from = alone(platform.hosts.iter().filter(members));
-        rules.push(Rule { name: "etcd", proto: Proto::Tcp, ports: Some((2379, 2380)), from });
+        let is_etcd_client_or_peer =
+            |host: &&Host| host.has_role(Role::Etcd) || host.has_role(Role::ControlPlane);
+        let from = host_cidrs(platform.hosts.iter().filter(is_etcd_client_or_peer));
+        rules.push(Rule {
+            name: "etcd",
+            protocol: Protocol::Tcp,
+            ports: Some((2379, 2380)),
+            source_cidrs: from,
+        });
     }
-    if want.is_node() {
-        rules.push(one("kubelet", Proto::Tcp, 10250, cluster()));
-        rules.push(one("kube-proxy", Proto::Tcp, 10256, cluster()));
+    if requirements.is_node() {
+        rules.push(single_port("kubelet", Protocol::Tcp, 10250, cluster()));
+        rules.push(single_port("kube-proxy", Protocol::Tcp, 10256, cluster()));
         let ports = Some((30000, 32767));
-        rules.push(Rule { name: "NodePort", proto: Proto::Tcp, ports, from: everywhere() });
-        rules.push(Rule { name: "NodePort", proto: Proto::Udp, ports, from: everywhere() });
-        rules.extend(calico(platform));
+        rules.push(Rule { name: "NodePort", protocol: Protocol::Tcp, ports, source_cidrs: any_source() });
+        rules.push(Rule { name: "NodePort", protocol: Protocol::Udp, ports, source_cidrs: any_source() });
+        rules.extend(calico_rules(platform));
     }
     if host.has_role(Role::Lb) {
-        rules.push(one("balanced API", Proto::Tcp, platform.balanced_port(), everywhere()));
-        let mut peers = alone(platform.balancers().filter(|peer| peer.name != host.name));
-        // VRRP over IPv6 speaks from link-local addresses (RFC 9568, section 5.1.2.1).
+        rules.push(single_port("balanced API", Protocol::Tcp, platform.balanced_port(), any_source()));
+        let mut peers = host_cidrs(platform.balancers().filter(|peer| peer.name != host.name));
+        // VRRP over IPv6 is sent from link-local addresses (RFC 9568, section 5.1.2.1).
         if peers.iter().any(|peer| peer.family() == Family::V6) {
             peers.retain(|peer| peer.family() == Family::V4);
             peers.extend("fe80::/10".parse::<Cidr>().ok());
         }
-        rules.push(Rule { name: "VRRP", proto: Proto::Other(112, "vrrp"), ports: None, from: peers });
+        rules.push(Rule {
+            name: "VRRP",
+            protocol: Protocol::Other(112, "vrrp"),
+            ports: None,
+            source_cidrs: peers,
+        });
     }
     rules
 }
 
-fn calico(platform: &Platform) -> Vec<Rule> {
+fn calico_rules(platform: &Platform) -> Vec<Rule> {
     let Some(cni) = &platform.cluster.cni else { return Vec::new() };
     let nodes = || platform.network.node_cidrs.clone();
-    let one = |name, proto, port| Rule { name, proto, ports: Some((port, port)), from: nodes() };
-    // Its manifest starts BIRD whatever wraps the packets, and a node is ready only when its
-    // sessions stand.
-    let mut rules = vec![one("Calico Typha", Proto::Tcp, 5473), one("Calico BGP", Proto::Tcp, 179)];
+    let single_port =
+        |name, proto, port| Rule { name, protocol: proto, ports: Some((port, port)), source_cidrs: nodes() };
+    // Calico's manifest starts BIRD with every encapsulation, and a node is ready only when its BGP sessions
+    // are established.
+    let mut rules =
+        vec![single_port("Calico Typha", Protocol::Tcp, 5473), single_port("Calico BGP", Protocol::Tcp, 179)];
     match cni.encap {
         Encap::None => {}
         Encap::Ipip | Encap::IpipCrossSubnet => {
-            let proto = Proto::Other(4, "ipencap");
-            rules.push(Rule { name: "Calico IPIP", proto, ports: None, from: nodes() });
+            let proto = Protocol::Other(4, "ipencap");
+            rules.push(Rule { name: "Calico IPIP", protocol: proto, ports: None, source_cidrs: nodes() });
         }
-        Encap::Vxlan | Encap::VxlanCrossSubnet => rules.push(one("Calico VXLAN", Proto::Udp, 4789)),
+        Encap::Vxlan | Encap::VxlanCrossSubnet => {
+            rules.push(single_port("Calico VXLAN", Protocol::Udp, 4789));
+        }
     }
     if cni.wireguard {
         let ports = Some((51820, 51821));
-        rules.push(Rule { name: "Calico WireGuard", proto: Proto::Udp, ports, from: nodes() });
+        rules.push(Rule { name: "Calico WireGuard", protocol: Protocol::Udp, ports, source_cidrs: nodes() });
     }
     rules
 }
 
-/// The addresses of hosts, each a network of its own.
-fn alone<'a>(hosts: impl Iterator<Item = &'a Host>) -> Vec<Cidr> {
+/// Returns the addresses of hosts as /32 or /128 networks.
+fn host_cidrs<'a>(hosts: impl Iterator<Item = &'a Host>) -> Vec<Cidr> {
     let addresses: Vec<IpAddr> = hosts.flat_map(Host::addresses).collect();
     addresses
         .into_iter()
@@ -138,35 +158,41 @@ mod tests {
 
     const EXAMPLE: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
 
-    /// Name, ports and number of sources.
-    type Seen = (&'static str, Option<(u16, u16)>, usize);
+    /// A rule's name, ports and number of sources.
+    type RuleSummary = (&'static str, Option<(u16, u16)>, usize);
 
-    fn of(host: &str, text: &str) -> Vec<Seen> {
+    fn rules_for(host: &str, text: &str) -> Vec<RuleSummary> {
         let platform = platform::parse(text).unwrap();
-        let want =
-            Want { platform: &platform, host: platform.host(host).unwrap(), options: Options::default() };
-        rules(&want).into_iter().map(|rule| (rule.name, rule.ports, rule.from.len())).collect()
+        let requirements = Requirements {
+            platform: &platform,
+            host: platform.host(host).unwrap(),
+            options: Options::default(),
+        };
+        required_rules(&requirements)
+            .into_iter()
+            .map(|rule| (rule.name, rule.ports, rule.source_cidrs.len()))
+            .collect()
     }
 
     #[test]
-    fn a_balancer_takes_the_api_from_everywhere_and_vrrp_from_its_peer() {
+    fn balancer_allows_the_api_from_any_source_and_vrrp_from_its_peer() {
         let expected =
             [("ssh", Some((22, 22)), 0), ("balanced API", Some((6443, 6443)), 0), ("VRRP", None, 1)];
-        assert_eq!(of("lb1", EXAMPLE), expected);
+        assert_eq!(rules_for("lb1", EXAMPLE), expected);
     }
 
     #[test]
-    fn etcd_is_for_its_members_alone() {
-        let rules = of("cp1", EXAMPLE);
+    fn allows_etcd_only_from_its_members() {
+        let rules = rules_for("cp1", EXAMPLE);
         assert!(rules.contains(&("etcd", Some((2379, 2380)), 3)), "{rules:?}");
-        assert!(!of("w1", EXAMPLE).iter().any(|(name, ..)| *name == "etcd" || *name == "API server"));
+        assert!(!rules_for("w1", EXAMPLE).iter().any(|(name, ..)| *name == "etcd" || *name == "API server"));
     }
 
     #[test]
-    fn calico_s_ports_follow_its_encapsulation() {
+    fn calico_ports_depend_on_the_encapsulation() {
         let calico = |encap: &str| {
             let text = EXAMPLE.replace("vxlan-cross-subnet", encap);
-            of("w1", &text)
+            rules_for("w1", &text)
                 .into_iter()
                 .filter_map(|(name, ..)| name.strip_prefix("Calico "))
                 .collect::<Vec<_>>()

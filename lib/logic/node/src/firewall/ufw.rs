@@ -1,7 +1,7 @@
-//! ufw: a block of ours in before.rules and before6.rules.
+//! Opens ports in ufw with a managed block in before.rules and before6.rules.
 //!
-//! Its own commands cannot say "protocol 4" or "protocol 112"; these two files
-//! are the administrator's, and ufw loads them before its own rules (ufw-framework(8)).
+//! ufw's commands cannot express protocol 4 or protocol 112. These two files are meant for the administrator,
+//! and ufw loads them before its own rules (ufw-framework(8)).
 
 use cidr::{Cidr, Family};
 use file_transaction::DesiredEntry;
@@ -10,98 +10,103 @@ use super::ports::Rule;
 use crate::{Machine, Result};
 use file_transaction::InspectionReport;
 
-const CONF: &str = "/etc/ufw/ufw.conf";
-const BEGIN: &str = "# node-prep: what Kubernetes needs to come in\n";
-const END: &str = "# node-prep: end\n";
+const CONFIG_PATH: &str = "/etc/ufw/ufw.conf";
+const BLOCK_START: &str = "# node-prep: what Kubernetes needs to come in\n";
+const BLOCK_END: &str = "# node-prep: end\n";
 
-/// Whether ufw filters.
-pub(super) fn is_on(machine: &Machine) -> Result<bool> {
-    let text = machine.text(CONF)?.unwrap_or_default();
-    let on = text.lines().filter_map(|line| line.trim().strip_prefix("ENABLED=")).next_back();
-    Ok(on.is_some_and(|on| on.trim_matches(['"', '\'', ' ']).eq_ignore_ascii_case("yes")))
+/// Returns whether ufw is enabled in its configuration.
+pub(super) fn is_enabled(machine: &Machine) -> Result<bool> {
+    let text = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
+    let enabled = text.lines().filter_map(|line| line.trim().strip_prefix("ENABLED=")).next_back();
+    Ok(enabled.is_some_and(|enabled| enabled.trim_matches(['"', '\'', ' ']).eq_ignore_ascii_case("yes")))
 }
 
-/// The file of kernel parameters that it sets whenever it starts; none if it is off.
-pub(crate) fn settings(machine: &Machine) -> Result<Option<String>> {
-    if !is_on(machine)? {
+/// Returns the sysctl file that ufw applies whenever it starts; `None` if ufw is disabled or has none.
+pub(crate) fn sysctl_file(machine: &Machine) -> Result<Option<String>> {
+    if !is_enabled(machine)? {
         return Ok(None);
     }
-    let text = machine.text("/etc/default/ufw")?.unwrap_or_default();
+    let text = machine.read_text("/etc/default/ufw")?.unwrap_or_default();
     let file = text.lines().filter_map(|line| line.trim().strip_prefix("IPT_SYSCTL=")).next_back();
     let file = file.map(|file| file.trim_matches(['"', '\'', ' ']).to_owned());
     Ok(file.filter(|file| file.starts_with('/')))
 }
 
-/// Its configuration, turned off.
-pub(super) fn off(machine: &Machine) -> Result<Option<DesiredEntry>> {
-    let Some(text) = machine.text(CONF)? else { return Ok(None) };
+/// Returns ufw's configuration file, edited to disable ufw.
+pub(super) fn disabled_config(machine: &Machine) -> Result<Option<DesiredEntry>> {
+    let Some(text) = machine.read_text(CONFIG_PATH)? else { return Ok(None) };
     let lines = text
         .split_inclusive('\n')
         .map(|line| if line.trim_start().starts_with("ENABLED=") { "ENABLED=no\n" } else { line });
-    Ok(Some(machine.edited(CONF, lines.collect::<String>())))
+    Ok(Some(machine.with_content(CONFIG_PATH, lines.collect::<String>())))
 }
 
-pub(super) fn look(
+pub(super) fn check(
     machine: &Machine,
     rules: &[Rule],
-    pods: &[Cidr],
+    pod_cidrs: &[Cidr],
     report: &mut InspectionReport,
 ) -> Result<()> {
-    let mut done = true;
+    let mut is_up_to_date = true;
     for (file, chain, family) in [
         ("/etc/ufw/before.rules", "ufw-before", Family::V4),
         ("/etc/ufw/before6.rules", "ufw6-before", Family::V6),
     ] {
-        let Some(text) = machine.text(file)? else { continue };
-        let Some(edited) = with_block(&text, &block(rules, pods, chain, family)) else {
+        let Some(text) = machine.read_text(file)? else { continue };
+        let Some(edited) = with_block(&text, &render_block(rules, pod_cidrs, chain, family)) else {
             report.fail("firewall", format!("{file} has no *filter table that ends with COMMIT"));
             return Ok(());
         };
-        done &= edited == text;
-        report.desired.push(machine.edited(file, edited));
+        is_up_to_date &= edited == text;
+        report.desired.push(machine.with_content(file, edited));
     }
-    super::opened(report, done, "ufw", "/etc/ufw/before.rules", rules);
+    super::report_open_ports(report, is_up_to_date, "ufw", "/etc/ufw/before.rules", rules);
     Ok(())
 }
 
-fn block(rules: &[Rule], pods: &[Cidr], chain: &str, family: Family) -> String {
-    let mut text = BEGIN.to_owned();
+fn render_block(rules: &[Rule], pod_cidrs: &[Cidr], chain: &str, family: Family) -> String {
+    let mut text = BLOCK_START.to_owned();
     for rule in rules {
         let Some(sources) = rule.sources(family) else { continue };
-        let port = rule.range(":").map(|range| format!(" --dport {range}")).unwrap_or_default();
-        let proto = match rule.proto {
-            super::ports::Proto::Other(number, _) => number.to_string(),
+        let port = rule.port_range(":").map(|range| format!(" --dport {range}")).unwrap_or_default();
+        let proto = match rule.protocol {
+            super::ports::Protocol::Other(number, _) => number.to_string(),
             proto => proto.name().to_owned(),
         };
-        let mut line = |from: String| {
+        let mut push_rule = |from: String| {
             text += &format!("-A {chain}-input{from} -p {proto}{port} -j ACCEPT\n");
         };
-        if rule.from.is_empty() {
-            line(String::new());
+        if rule.source_cidrs.is_empty() {
+            push_rule(String::new());
         }
-        sources.iter().for_each(|source| line(format!(" -s {source}")));
+        sources.iter().for_each(|source| push_rule(format!(" -s {source}")));
     }
-    for cidr in pods.iter().filter(|cidr| cidr.family() == family) {
+    for cidr in pod_cidrs.iter().filter(|cidr| cidr.family() == family) {
         text += &format!("-A {chain}-forward -s {cidr} -j ACCEPT\n-A {chain}-forward -d {cidr} -j ACCEPT\n");
     }
-    text + END
+    text + BLOCK_END
 }
 
-/// The file with this block, which replaces the one it has; `None` if there is no place for it.
+/// Inserts the managed block before the filter table's COMMIT, replacing an existing block. Returns `None` if
+/// there is no such COMMIT.
 fn with_block(text: &str, block: &str) -> Option<String> {
-    let bare = match (text.find(BEGIN), text.find(END)) {
-        (Some(begin), Some(end)) if begin < end => format!("{}{}", &text[..begin], &text[end + END.len()..]),
+    let without_block = match (text.find(BLOCK_START), text.find(BLOCK_END)) {
+        (Some(start), Some(end)) if start < end => {
+            format!("{}{}", &text[..start], &text[end + BLOCK_END.len()..])
+        }
         _ => text.to_owned(),
     };
-    let mut at = 0;
-    let mut filter = false;
-    for line in bare.split_inclusive('\n') {
+    let mut offset = 0;
+    let mut is_in_filter = false;
+    for line in without_block.split_inclusive('\n') {
         match line.trim() {
-            "*filter" => filter = true,
-            "COMMIT" if filter => return Some(format!("{}{block}{}", &bare[..at], &bare[at..])),
+            "*filter" => is_in_filter = true,
+            "COMMIT" if is_in_filter => {
+                return Some(format!("{}{block}{}", &without_block[..offset], &without_block[offset..]));
+            }
             _ => {}
         }
-        at += line.len();
+        offset += line.len();
     }
     None
 }
@@ -111,15 +116,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_stands_before_the_commit_of_the_filter_and_is_replaced_there() {
+    fn inserts_and_replaces_the_block_before_the_filter_commit() {
         let text = "*nat\nCOMMIT\n*filter\n:ufw-before-input - [0:0]\nCOMMIT\n";
-        let once = with_block(text, &format!("{BEGIN}a\n{END}")).unwrap();
+        let once = with_block(text, &format!("{BLOCK_START}a\n{BLOCK_END}")).unwrap();
         assert_eq!(
             once,
-            format!("*nat\nCOMMIT\n*filter\n:ufw-before-input - [0:0]\n{BEGIN}a\n{END}COMMIT\n")
+            format!("*nat\nCOMMIT\n*filter\n:ufw-before-input - [0:0]\n{BLOCK_START}a\n{BLOCK_END}COMMIT\n")
         );
-        assert_eq!(with_block(&once, &format!("{BEGIN}a\n{END}")).unwrap(), once);
-        assert!(with_block(&once, &format!("{BEGIN}b\n{END}")).unwrap().contains("\nb\n"));
+        assert_eq!(with_block(&once, &format!("{BLOCK_START}a\n{BLOCK_END}")).unwrap(), once);
+        assert!(with_block(&once, &format!("{BLOCK_START}b\n{BLOCK_END}")).unwrap().contains("\nb\n"));
         assert_eq!(with_block("*nat\nCOMMIT\n", "x"), None);
     }
 }
