@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use aws::{ApiError, ErrorClass};
-use aws_options::Site;
+use aws_options::ServiceClient;
 use cli::{Context, Result};
 use plan_apply::Refused;
 use serde_json::{Value, json};
@@ -93,7 +93,7 @@ pub fn optional_tags(reply: std::result::Result<Value, ApiError>, name: &str) ->
 ///
 /// # Errors
 /// As [`optional_tags`].
-pub fn ssm_tags(site: &mut Site, kind: &str, id: &str) -> Result<Option<Tags>> {
+pub fn ssm_tags(site: &mut ServiceClient, kind: &str, id: &str) -> Result<Option<Tags>> {
     let reply = site.call("ListTagsForResource", &json!({"ResourceType": kind, "ResourceId": id}));
     Ok(optional_tags(reply, id)?.map(|reply| parse_tags(&reply["TagList"])))
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use aws_options::Site;
+use aws_options::ServiceClient;
 use plan_apply::Target;
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ const MAX_PAUSE: Duration = Duration::from_mins(1);
 
 /// The region, the endpoint and the account. Without STS a long-term access key stands in for the
 /// account, so apply records both, and undo compares the key only if it cannot learn the account.
-pub fn target(site: &Site, is_undo: bool) -> Target {
+pub fn target(site: &ServiceClient, is_undo: bool) -> Target {
     let options = site.options();
     let endpoint = site.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
     let mut target = Target::new("region", &options.region).with("endpoint", endpoint);

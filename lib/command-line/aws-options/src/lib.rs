@@ -1,17 +1,18 @@
-//! The options of commands that speak with Amazon's services, or what speaks like them.
+//! Command-line options for AWS and AWS-compatible services.
 //!
-//! Who keeps rows there flattens [`Aws`] and does the asking itself. Who looks after an account's
-//! things flattens [`Account`] and asks a [`Site`], which is patient:
+//! A command that stores rows in a service flattens [`AwsArgs`] and sends its requests itself. A command that
+//! manages an account's resources flattens [`AccountArgs`] and calls a [`ServiceClient`], which retries
+//! transient errors:
 //!
 //! ```no_run
-//! # fn look(account: &aws_options::Account, look: &cli::RunContext) -> Result<(), Box<dyn std::error::Error>> {
-//! let mut ssm = account.site(aws::SSM, look)?;
-//! let all = ssm.pages("ListDocuments", &serde_json::json!({}), "DocumentIdentifiers")?;
+//! # fn example(account: &aws_options::AccountArgs, ctx: &cli::RunContext) -> Result<(), Box<dyn std::error::Error>> {
+//! let mut ssm = account.client(aws::SSM, ctx)?;
+//! let documents = ssm.call_paginated("ListDocuments", &serde_json::json!({}), "DocumentIdentifiers")?;
 //! # Ok(())
 //! # }
 //! ```
 
-mod site;
+mod client;
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -20,15 +21,15 @@ use aws::Credentials;
 use http_client::Trust;
 
 use cli::{Context, Duration, Error, Result};
-pub use site::{Account, Site};
+pub use client::{AccountArgs, ServiceClient};
 
-/// Far above any file of credentials.
-const FILE_BYTES: u64 = 1 << 20;
+/// The maximum size of a credentials file, far above any real one.
+const MAX_CREDENTIALS_BYTES: u64 = 1 << 20;
 
-/// How one of Amazon's services is reached.
+/// The options for connecting to an AWS service.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "AWS options")]
-pub struct Aws {
+pub struct AwsArgs {
     /// URL of an AWS-compatible server [default: $`AWS_ENDPOINT_URL`, or AWS]
     #[arg(long, alias = "endpoint-url", value_name = "URL")]
     endpoint: Option<String>,
@@ -49,66 +50,75 @@ pub struct Aws {
     tries: u32,
 }
 
-/// What a service wants of us.
+/// The resolved connection settings of an AWS service.
 #[derive(Clone, Debug)]
-pub struct Access {
-    /// Who we are.
+pub struct AwsConnection {
+    /// The credentials that sign requests.
     pub credentials: Credentials,
-    /// The region.
+    /// The AWS region.
     pub region: String,
-    /// The server, if it is not Amazon's.
+    /// The URL of a custom endpoint; `None` for the default endpoint of AWS.
     pub endpoint: Option<String>,
-    /// Whose certificates are believed.
+    /// The trusted CA certificates.
     pub trust: Trust,
-    /// How long a request may take.
-    pub attempt: std::time::Duration,
-    /// How often a request is tried.
-    pub tries: u32,
+    /// The timeout for one request.
+    pub request_timeout: std::time::Duration,
+    /// The maximum number of attempts for each request.
+    pub max_attempts: u32,
 }
 
-impl Aws {
-    /// How a service is reached; `name` is what its variables end with, such as `S3`.
+impl AwsArgs {
+    /// Resolves the connection settings from the options and the environment. `service` is the suffix of
+    /// `AWS_ENDPOINT_URL_…`, such as `S3`.
     ///
     /// # Errors
-    /// Fails if there are no credentials, or a file cannot be read.
-    pub fn access(&self, name: &str) -> Result<Access> {
-        let region = self.region.clone().or_else(|| set("AWS_REGION")).or_else(|| set("AWS_DEFAULT_REGION"));
-        let endpoint = self.endpoint.clone().or_else(|| set(&format!("AWS_ENDPOINT_URL_{name}")));
+    /// Fails if no credentials are found, or a file cannot be read.
+    pub fn connection(&self, service: &str) -> Result<AwsConnection> {
+        let region = self
+            .region
+            .clone()
+            .or_else(|| non_empty_env("AWS_REGION"))
+            .or_else(|| non_empty_env("AWS_DEFAULT_REGION"));
+        let endpoint =
+            self.endpoint.clone().or_else(|| non_empty_env(&format!("AWS_ENDPOINT_URL_{service}")));
         let trust = self.trust()?;
-        Ok(Access {
-            credentials: self.credentials(set)?,
+        Ok(AwsConnection {
+            credentials: self.credentials(non_empty_env)?,
             region: region.unwrap_or_else(|| "us-east-1".to_owned()),
-            endpoint: endpoint.or_else(|| set("AWS_ENDPOINT_URL")),
+            endpoint: endpoint.or_else(|| non_empty_env("AWS_ENDPOINT_URL")),
             trust,
-            attempt: self.request_timeout.into(),
-            tries: self.tries,
+            request_timeout: self.request_timeout.into(),
+            max_attempts: self.tries,
         })
     }
 
     fn trust(&self) -> Result<Trust> {
-        match self.ca_file.clone().or_else(|| set("AWS_CA_BUNDLE").map(PathBuf::from)) {
+        match self.ca_file.clone().or_else(|| non_empty_env("AWS_CA_BUNDLE").map(PathBuf::from)) {
             Some(path) => Trust::ca_file(&path).context("reading the certificates of --ca-file"),
             None => Ok(Trust::System),
         }
     }
 
-    /// Those of `--credentials-file`, of the environment, or of the file the AWS tools share.
-    fn credentials(&self, set: impl Fn(&str) -> Option<String>) -> Result<Credentials> {
-        let profile = set("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
+    /// Loads the credentials from `--credentials-file`, the environment, or the shared credentials file, in
+    /// that order.
+    fn credentials(&self, env_var: impl Fn(&str) -> Option<String>) -> Result<Credentials> {
+        let profile = env_var("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
         if let Some(path) = &self.credentials_file {
-            return of_file(path, &profile);
+            return read_credentials_file(path, &profile);
         }
-        if let (Some(key_id), Some(secret)) = (set("AWS_ACCESS_KEY_ID"), set("AWS_SECRET_ACCESS_KEY")) {
+        if let (Some(key_id), Some(secret)) = (env_var("AWS_ACCESS_KEY_ID"), env_var("AWS_SECRET_ACCESS_KEY"))
+        {
             return Ok(Credentials {
                 access_key_id: key_id,
                 secret_access_key: secret,
-                session_token: set("AWS_SESSION_TOKEN"),
+                session_token: env_var("AWS_SESSION_TOKEN"),
             });
         }
-        let shared = set("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
-        let shared = shared.or_else(|| set("HOME").map(|home| Path::new(&home).join(".aws/credentials")));
-        match shared.filter(|path| path.exists()) {
-            Some(path) => of_file(&path, &profile),
+        let shared_file = env_var("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
+        let shared_file =
+            shared_file.or_else(|| env_var("HOME").map(|home| Path::new(&home).join(".aws/credentials")));
+        match shared_file.filter(|path| path.exists()) {
+            Some(path) => read_credentials_file(&path, &profile),
             None => Err(Error::invalid("looking for credentials", "none found").hint(
                 "--credentials-file FILE, AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials",
             )),
@@ -116,14 +126,14 @@ impl Aws {
     }
 }
 
-/// A variable that says something.
-fn set(name: &str) -> Option<String> {
+/// Returns the value of an environment variable, unless it is unset or empty.
+fn non_empty_env(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn of_file(path: &Path, profile: &str) -> Result<Credentials> {
-    let doing = format!("reading {}", path.display());
-    let text = files::read(path, FILE_BYTES).context(&doing)?;
+fn read_credentials_file(path: &Path, profile: &str) -> Result<Credentials> {
+    let context = format!("reading {}", path.display());
+    let text = files::read(path, MAX_CREDENTIALS_BYTES).context(&context)?;
     Credentials::parse(&String::from_utf8_lossy(&text), profile)
-        .ok_or_else(|| Error::invalid(doing, format!("no key and secret of [{profile}] in it")))
+        .ok_or_else(|| Error::invalid(context, format!("no key and secret of [{profile}] in it")))
 }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use aws_options::{Account, Site};
+use aws_options::{AccountArgs, ServiceClient};
 use cli::{Error, RunContext};
 use plan_apply::{Objects, Refused, Target, Wanted};
 use serde_json::{Value, json};
@@ -18,8 +18,8 @@ const SSM_PARAMETER_PREFIX: &str = "resolve:ssm:";
 
 /// The EC2 and Auto Scaling clients, and the templates and groups that were read through them.
 pub(crate) struct Fleet {
-    pub(crate) ec2: Site,
-    pub(crate) autoscaling: Site,
+    pub(crate) ec2: ServiceClient,
+    pub(crate) autoscaling: ServiceClient,
     /// An undo restores recorded versions, and cancels a running instance refresh.
     pub(crate) is_undo: bool,
     /// The versions of each template that was read, by `template/NAME`.
@@ -29,8 +29,8 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    pub(crate) fn new(account: &Account, look: &RunContext, is_undo: bool) -> cli::Result<Self> {
-        let (ec2, autoscaling) = (account.site(aws::EC2, look)?, account.site(aws::AUTOSCALING, look)?);
+    pub(crate) fn new(account: &AccountArgs, look: &RunContext, is_undo: bool) -> cli::Result<Self> {
+        let (ec2, autoscaling) = (account.client(aws::EC2, look)?, account.client(aws::AUTOSCALING, look)?);
         Ok(Self { ec2, autoscaling, is_undo, templates: BTreeMap::new(), group_templates: BTreeMap::new() })
     }
 

@@ -214,7 +214,7 @@ impl Fleet {
         let doing = format!("looking for the machines of {name}");
         let items = self
             .ec2
-            .pages(OPERATION, &json!({"InstanceId": instance_ids}), "reservationSet")
+            .call_paginated(OPERATION, &json!({"InstanceId": instance_ids}), "reservationSet")
             .context(&doing)?;
         let reservations: Vec<Reservation> = aws::parse_response(OPERATION, items).context(&doing)?;
         for instance in reservations.into_iter().flat_map(|reservation| reservation.instances) {

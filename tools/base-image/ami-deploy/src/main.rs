@@ -48,7 +48,7 @@ mod template;
 use std::process::ExitCode;
 
 use aws_change::Adopt;
-use aws_options::Account;
+use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Out, RunContext};
 use plan_apply::objects::{self, Journal};
@@ -109,7 +109,7 @@ struct Job {
 #[derive(Group)]
 struct Site {
     #[command(flatten)]
-    account: Account,
+    account: AccountArgs,
     /// Time limit for the whole run
     #[arg(long, value_name = "TIME", default_value = "1h")]
     timeout: Duration,

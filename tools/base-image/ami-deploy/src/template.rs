@@ -121,7 +121,8 @@ impl Fleet {
         };
         let doing = format!("looking for the launch template {key}");
         let request = json!({field: key, "LaunchTemplateVersion": [version]});
-        let items = self.ec2.pages(OPERATION, &request, "launchTemplateVersionSet").context(&doing)?;
+        let items =
+            self.ec2.call_paginated(OPERATION, &request, "launchTemplateVersionSet").context(&doing)?;
         let versions: Vec<LaunchTemplateVersion> = aws::parse_response(OPERATION, items).context(&doing)?;
         versions.into_iter().next().ok_or_else(|| Error::invalid(doing, "none found"))
     }

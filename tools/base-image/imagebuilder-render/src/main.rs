@@ -82,7 +82,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use aws_change::Adopt;
-use aws_options::Account;
+use aws_options::AccountArgs;
 use clap::Parser;
 use cli::{Answer, Input, Out, RunContext};
 use plan_apply::{Verb, Wanted};
@@ -105,7 +105,7 @@ struct Options {
     #[command(flatten)]
     ownership: Adopt,
     #[command(flatten)]
-    account: Account,
+    account: AccountArgs,
 }
 
 fn main() -> ExitCode {
@@ -122,7 +122,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = RefCell::new(None::<(Vec<Wanted>, AccountRegion)>);
     let open = |options: &Options, look: &RunContext| {
         let (wanted, place) = document.take().unzip();
-        let mut store = Store::new(options.account.site(aws::IMAGEBUILDER, look)?, place);
+        let mut store = Store::new(options.account.client(aws::IMAGEBUILDER, look)?, place);
         store.check_location()?;
         if !options.ownership.adopt {
             store.find_owner(&wanted.unwrap_or_default())?;

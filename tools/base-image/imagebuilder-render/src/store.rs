@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_change::{WriteTimes, parse_tags, refuse_owned};
-use aws_options::Site;
+use aws_options::ServiceClient;
 use cli::{Context, Error};
 use plan_apply::{Objects, Refused, Target};
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ use crate::settings::{dropped_tags, merged, same_settings, same_tags, settings};
 
 /// The Image Builder client, and a cache of the resources that were looked up.
 pub(crate) struct Store {
-    site: Site,
+    site: ServiceClient,
     /// The account and region of the document; `None` for an undo, which has no document.
     location: Option<AccountRegion>,
     /// The versions of immutable resources, by `KIND/NAME`.
@@ -34,7 +34,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub(crate) fn new(site: Site, location: Option<AccountRegion>) -> Self {
+    pub(crate) fn new(site: ServiceClient, location: Option<AccountRegion>) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         Self {
             site,

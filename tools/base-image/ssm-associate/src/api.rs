@@ -1,7 +1,7 @@
 //! Typed calls that read SSM documents, associations and their executions.
 
 use aws::ApiError;
-use aws_options::Site;
+use aws_options::ServiceClient;
 use serde::{Deserialize, Deserializer, de};
 use serde_json::{Map, Value, json};
 
@@ -51,38 +51,41 @@ fn number_from_string<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64,
     String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
 }
 
-pub(crate) fn list_associations(site: &mut Site, request: &Value) -> Result<Vec<Association>, ApiError> {
+pub(crate) fn list_associations(
+    site: &mut ServiceClient,
+    request: &Value,
+) -> Result<Vec<Association>, ApiError> {
     const OPERATION: &str = "ListAssociations";
-    aws::parse_response(OPERATION, site.pages(OPERATION, request, "Associations")?)
+    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Associations")?)
 }
 
 /// Returns the `AssociationDescription` untyped, because an update has to repeat its settings.
-pub(crate) fn describe_association(site: &mut Site, id: &str) -> Result<Value, ApiError> {
+pub(crate) fn describe_association(site: &mut ServiceClient, id: &str) -> Result<Value, ApiError> {
     const OPERATION: &str = "DescribeAssociation";
     let response = site.call(OPERATION, &json!({"AssociationId": id}))?;
     aws::parse_field::<Map<_, _>>(OPERATION, response, "AssociationDescription").map(Value::Object)
 }
 
-pub(crate) fn get_document(site: &mut Site, request: &Value) -> Result<GetDocumentResult, ApiError> {
+pub(crate) fn get_document(site: &mut ServiceClient, request: &Value) -> Result<GetDocumentResult, ApiError> {
     const OPERATION: &str = "GetDocument";
     aws::parse_response(OPERATION, site.call(OPERATION, request)?)
 }
 
 pub(crate) fn describe_executions(
-    site: &mut Site,
+    site: &mut ServiceClient,
     request: &Value,
 ) -> Result<Vec<AssociationExecution>, ApiError> {
     const OPERATION: &str = "DescribeAssociationExecutions";
-    aws::parse_response(OPERATION, site.pages(OPERATION, request, "AssociationExecutions")?)
+    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "AssociationExecutions")?)
 }
 
 pub(crate) fn describe_execution_targets(
-    site: &mut Site,
+    site: &mut ServiceClient,
     execution: &AssociationExecution,
 ) -> Result<Vec<AssociationExecutionTarget>, ApiError> {
     const OPERATION: &str = "DescribeAssociationExecutionTargets";
     let request = json!({"AssociationId": execution.association_id, "ExecutionId": execution.execution_id});
-    aws::parse_response(OPERATION, site.pages(OPERATION, &request, "AssociationExecutionTargets")?)
+    aws::parse_response(OPERATION, site.call_paginated(OPERATION, &request, "AssociationExecutionTargets")?)
 }
 
 #[cfg(test)]

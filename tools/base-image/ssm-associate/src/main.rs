@@ -72,7 +72,7 @@ use std::cell::RefCell;
 use std::process::ExitCode;
 
 use aws_change::Adopt;
-use aws_options::Account;
+use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Input, Out, RunContext};
 use plan_apply::{Document, Verb, Wanted};
@@ -100,7 +100,7 @@ enum Job {
         #[command(flatten)]
         document: Document,
         #[command(flatten)]
-        account: Account,
+        account: AccountArgs,
         /// Time limit for the whole run
         #[arg(long, value_name = "TIME", default_value = "10m")]
         timeout: Duration,
@@ -125,7 +125,7 @@ struct Place {
     #[command(flatten)]
     ownership: Adopt,
     #[command(flatten)]
-    account: Account,
+    account: AccountArgs,
 }
 
 fn main() -> ExitCode {
@@ -141,7 +141,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Job::Status { document, account, timeout } => {
             let spec = document.file.parse_document(document::parse)?;
-            let site = account.site(aws::SSM, &RunContext::with_timeout(**timeout)?)?;
+            let site = account.client(aws::SSM, &RunContext::with_timeout(**timeout)?)?;
             status::follow(&mut Store::new(site), &spec.name, out)
         }
         Job::Keep(verb) => keep(verb, out),
@@ -157,7 +157,7 @@ fn keep(verb: &Verb<Place>, out: &mut Out) -> cli::Result {
     // The document is read before the service is reached, and says which version of it is wanted there.
     let read = RefCell::new(None::<(String, serde_json::Value)>);
     let open = |place: &Place, look: &RunContext| {
-        let mut store = Store::new(place.account.site(aws::SSM, look)?);
+        let mut store = Store::new(place.account.client(aws::SSM, look)?);
         if let Some((name, content)) = read.take() {
             (store.tells, store.content) = (tells, Some(content));
             store.find_conflict(&name, place.ownership.adopt)?;

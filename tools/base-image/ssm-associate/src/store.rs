@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use aws::ErrorClass;
 use aws_change::{WriteTimes, epoch_time, foreign_owner, refuse_owned, ssm_tags};
-use aws_options::Site;
+use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
 use plan_apply::{Objects, Refused, Target, Wanted};
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ const LOOKS: u32 = 6;
 /// An account's documents and associations, by `document/NAME` and `association/NAME`.
 #[derive(Debug)]
 pub(crate) struct Store {
-    pub(crate) site: Site,
+    pub(crate) site: ServiceClient,
     /// Whether it is told where the script will run.
     pub(crate) tells: bool,
     /// The SSM document that is wanted; none if the last apply is taken back.
@@ -59,7 +59,7 @@ pub(crate) fn twice(ids: &[String]) -> String {
 }
 
 impl Store {
-    pub(crate) fn new(site: Site) -> Self {
+    pub(crate) fn new(site: ServiceClient) -> Self {
         let (runs_version, runs) = (String::new(), RefCell::new(None));
         let (conflict, restored, modified_at, write_times) = (None, None, None, WriteTimes::default());
         Self {
@@ -253,8 +253,10 @@ impl Store {
             }
         }
         let question = json!({"Filters": filters, "MaxResults": 50});
-        let found =
-            self.site.pages("DescribeInstanceInformation", &question, "InstanceInformationList").ok()?;
+        let found = self
+            .site
+            .call_paginated("DescribeInstanceInformation", &question, "InstanceInformationList")
+            .ok()?;
         let connected = found.iter().filter(|machine| machine["PingStatus"] == "Online").count();
         Some((found.len(), connected))
     }

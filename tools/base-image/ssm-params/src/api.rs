@@ -1,7 +1,7 @@
 //! Typed calls that read from Parameter Store.
 
 use aws::ApiError;
-use aws_options::Site;
+use aws_options::ServiceClient;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -47,24 +47,27 @@ pub(crate) struct Parameter {
 }
 
 pub(crate) fn describe_parameters(
-    site: &mut Site,
+    site: &mut ServiceClient,
     request: &Value,
 ) -> Result<Vec<ParameterMetadata>, ApiError> {
     const OPERATION: &str = "DescribeParameters";
-    aws::parse_response(OPERATION, site.pages(OPERATION, request, "Parameters")?)
+    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameters_by_path(site: &mut Site, request: &Value) -> Result<Vec<Parameter>, ApiError> {
+pub(crate) fn get_parameters_by_path(
+    site: &mut ServiceClient,
+    request: &Value,
+) -> Result<Vec<Parameter>, ApiError> {
     const OPERATION: &str = "GetParametersByPath";
-    aws::parse_response(OPERATION, site.pages(OPERATION, request, "Parameters")?)
+    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameters(site: &mut Site, request: &Value) -> Result<Vec<Parameter>, ApiError> {
+pub(crate) fn get_parameters(site: &mut ServiceClient, request: &Value) -> Result<Vec<Parameter>, ApiError> {
     const OPERATION: &str = "GetParameters";
-    aws::parse_response(OPERATION, site.pages(OPERATION, request, "Parameters")?)
+    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameter(site: &mut Site, request: &Value) -> Result<Parameter, ApiError> {
+pub(crate) fn get_parameter(site: &mut ServiceClient, request: &Value) -> Result<Parameter, ApiError> {
     const OPERATION: &str = "GetParameter";
     aws::parse_field(OPERATION, site.call(OPERATION, request)?, "Parameter")
 }

@@ -86,7 +86,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use aws_change::Adopt;
-use aws_options::Account;
+use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Out, RunContext};
 use plan_apply::{Verb, Wanted};
@@ -121,7 +121,7 @@ struct Place {
     #[arg(long, value_name = "PATH")]
     prefix: Prefix,
     #[command(flatten)]
-    account: Account,
+    account: AccountArgs,
 }
 
 /// The tree, and what may be removed there.
@@ -192,6 +192,6 @@ fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
 
 impl Place {
     fn store(&self, look: &RunContext, options: Options) -> cli::Result<Store> {
-        Store::open(self.account.site(aws::SSM, look)?, self.prefix.clone(), options)
+        Store::open(self.account.client(aws::SSM, look)?, self.prefix.clone(), options)
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use aws::{ApiError, ErrorClass};
 use aws_change::{WriteTimes, epoch_time, parse_tags, refuse_owned, ssm_tags};
-use aws_options::Site;
+use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
 use plan_apply::{Objects, Refused, Target, Wanted};
 use records::{Finding, Rule, Severity, Status};
@@ -54,7 +54,7 @@ pub(crate) struct Options {
 
 /// A tree of parameters, in the service's words. A `SecureString` has its version in the place of its value.
 pub(crate) struct Store {
-    site: Site,
+    site: ServiceClient,
     prefix: Prefix,
     options: Options,
     there: BTreeMap<String, Value>,
@@ -80,7 +80,7 @@ impl fmt::Debug for Store {
 
 impl Store {
     /// Reads the tree, without its secrets.
-    pub(crate) fn open(site: Site, prefix: Prefix, options: Options) -> Result<Self> {
+    pub(crate) fn open(site: ServiceClient, prefix: Prefix, options: Options) -> Result<Self> {
         let mut store = Self {
             site,
             prefix,

@@ -2,7 +2,7 @@
 
 use aws::{ApiError, ErrorClass};
 use aws_change::{Tags, foreign_owner, parse_tags};
-use aws_options::Site;
+use aws_options::ServiceClient;
 use serde_json::{Value, json};
 
 /// Holds the `--prefix` of the owning document.
@@ -69,7 +69,7 @@ pub(crate) fn for_creation(object: &Value) -> Vec<Value> {
 }
 
 /// Changes our two tags, and no others. A login that may not tag gets a warning.
-pub(crate) fn update(site: &mut Site, name: &str, old: &Tags, new: &Tags) -> Result<(), ApiError> {
+pub(crate) fn update(site: &mut ServiceClient, name: &str, old: &Tags, new: &Tags) -> Result<(), ApiError> {
     let changed = [OWNER_TAG, CLAIMS_TAG].into_iter().filter(|key| old.get(*key) != new.get(*key));
     let (set, removed): (Vec<_>, Vec<_>) = changed.partition(|key| new.contains_key(*key));
     let set = set.into_iter().map(|key| json!({"Key": key, "Value": new.get(key)})).collect();

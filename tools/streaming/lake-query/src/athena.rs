@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use aws::SignableRequest;
-use aws_options::Access;
+use aws_options::AwsConnection;
 use cli::{Context, Error};
 use fault::FaultKind;
 use http_client::{Client, Request};
@@ -45,7 +45,7 @@ const ANSWER_BYTES: u64 = 256 << 20;
 /// A client of the service.
 pub(crate) struct Service<'a> {
     client: Client,
-    access: Access,
+    access: AwsConnection,
     server: String,
     host: String,
     stop: &'a Arc<StopSignal>,
@@ -62,7 +62,7 @@ struct No {
 const ASKING: &str = "asking Athena";
 
 impl<'a> Service<'a> {
-    pub(crate) fn open(access: Access, stop: &'a Arc<StopSignal>) -> cli::Result<Self> {
+    pub(crate) fn open(access: AwsConnection, stop: &'a Arc<StopSignal>) -> cli::Result<Self> {
         let server = access
             .endpoint
             .clone()
@@ -194,13 +194,13 @@ impl<'a> Service<'a> {
             if self.stop.is_requested() {
                 break;
             }
-            let No { error, asked } = match self.once(client, what, body, self.access.attempt) {
+            let No { error, asked } = match self.once(client, what, body, self.access.request_timeout) {
                 Ok(answer) => return Ok(answer),
                 Err(no) => no,
             };
             let wait = asked.unwrap_or(pause);
             if error.kind() == FaultKind::Invalid
-                || tried >= self.access.tries
+                || tried >= self.access.max_attempts
                 || wait > Duration::from_mins(1)
             {
                 return Err(error);
@@ -378,7 +378,7 @@ mod tests {
     fn nobody_is_asked_or_waited_for_when_the_time_is_over() {
         // It takes the call, and never says a word.
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let access = Access {
+        let access = AwsConnection {
             credentials: aws::Credentials {
                 access_key_id: "k".into(),
                 secret_access_key: "s".into(),
@@ -387,8 +387,8 @@ mod tests {
             region: "eu-west-1".into(),
             endpoint: Some(format!("http://{}", silent.local_addr().unwrap())),
             trust: http_client::Trust::System,
-            attempt: Duration::from_hours(1),
-            tries: 1,
+            request_timeout: Duration::from_hours(1),
+            max_attempts: 1,
         };
         let begun = Instant::now();
         let stop = Arc::new(

@@ -214,7 +214,7 @@ fn ask(asked: &Ask, format: Format, stop: &Arc<StopSignal>, out: &mut Out) -> cl
     fits(&question, &parameters)?;
     let mut printed = Printed::new(format, asked.plot, asked.title.clone(), out)?;
     if asked.athena.athena {
-        let service = athena::Service::open(asked.place.aws.access("ATHENA")?, stop)?;
+        let service = athena::Service::open(asked.place.aws.connection("ATHENA")?, stop)?;
         let (text, names) = question.by_position();
         let values: Vec<_> = names.iter().map(|name| athena::literal(&parameters[*name])).collect();
         service.ask(&asked.athena, &text, &values, &mut printed)?;

@@ -3,7 +3,7 @@
 use std::env;
 use std::sync::Arc;
 
-use aws_options::Access;
+use aws_options::AwsConnection;
 use cli::{Context, Error};
 use lake::{Lake, S3Options, Store, Topic};
 use pipeline::Sink;
@@ -22,7 +22,7 @@ pub(crate) struct Place {
     #[arg(long, value_name = "NAME", requires = "pipeline")]
     step: Option<String>,
     #[command(flatten)]
-    pub(crate) aws: aws_options::Aws,
+    pub(crate) aws: aws_options::AwsArgs,
 }
 
 impl Place {
@@ -39,7 +39,7 @@ impl Place {
     /// The lake and what is in it.
     pub(crate) fn open(&self, url: &str, stop: &Arc<StopSignal>) -> cli::Result<(Lake, Vec<Topic>)> {
         let doing = format!("opening the lake {url}");
-        let access = url.starts_with("s3://").then(|| self.aws.access("S3")).transpose()?;
+        let access = url.starts_with("s3://").then(|| self.aws.connection("S3")).transpose()?;
         let store = Store::of(url, access.map(|access| options(access, stop)));
         let lake = Lake::open(store.context(&doing)?).context(&doing)?;
         let topics = lake.topics().context(&doing)?;
@@ -50,10 +50,19 @@ impl Place {
     }
 }
 
-fn options(access: Access, stop: &Arc<StopSignal>) -> S3Options {
-    let Access { credentials, region, endpoint, trust, attempt, tries } = access;
+fn options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
+    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
     let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
-    S3Options { credentials, region, endpoint, trust, spool, attempt, tries, stop }
+    S3Options {
+        credentials,
+        region,
+        endpoint,
+        trust,
+        spool,
+        attempt: request_timeout,
+        tries: max_attempts,
+        stop,
+    }
 }
 
 fn of_document(file: &cli::Input, step: &str) -> cli::Result<String> {

@@ -166,7 +166,7 @@ struct Args {
 #[command(next_help_heading = "Storage options")]
 struct Place {
     #[command(flatten)]
-    aws: aws_options::Aws,
+    aws: aws_options::AwsArgs,
     /// Folder for temporary files [default: $TMPDIR, or /tmp]
     #[arg(long, value_name = "DIR")]
     spool: Option<PathBuf>,

@@ -3,7 +3,7 @@
 use std::env;
 use std::sync::Arc;
 
-use aws_options::Access;
+use aws_options::AwsConnection;
 use cli::Context;
 use lake::{Lake, S3Options, Store};
 use process::StopSignal;
@@ -13,13 +13,22 @@ use crate::Place;
 /// Opens the lake of a URL; a damaged one only to look at it.
 pub(crate) fn open(url: &str, place: &Place, stop: &Arc<StopSignal>, damaged: bool) -> cli::Result<Lake> {
     let doing = format!("opening the lake {url}");
-    let access = url.starts_with("s3://").then(|| place.aws.access("S3")).transpose()?;
+    let access = url.starts_with("s3://").then(|| place.aws.connection("S3")).transpose()?;
     let store = Store::of(url, access.map(|access| options(access, place, stop))).context(&doing)?;
     if damaged { Lake::open_damaged(store) } else { Lake::open(store) }.context(doing)
 }
 
-fn options(access: Access, place: &Place, stop: &Arc<StopSignal>) -> S3Options {
-    let Access { credentials, region, endpoint, trust, attempt, tries } = access;
+fn options(access: AwsConnection, place: &Place, stop: &Arc<StopSignal>) -> S3Options {
+    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
     let spool = place.spool.clone().unwrap_or_else(env::temp_dir);
-    S3Options { credentials, region, endpoint, trust, spool, attempt, tries, stop: Arc::clone(stop) }
+    S3Options {
+        credentials,
+        region,
+        endpoint,
+        trust,
+        spool,
+        attempt: request_timeout,
+        tries: max_attempts,
+        stop: Arc::clone(stop),
+    }
 }

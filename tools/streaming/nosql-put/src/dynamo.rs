@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use aws::{ApiError, DYNAMODB, Options, Service};
-use aws_options::Access;
+use aws_options::AwsConnection;
 use cli::{Backoff, Error};
 use process::StopSignal;
 use records::RowError;
@@ -78,16 +78,14 @@ enum No {
 }
 
 impl Dynamo {
-    pub(crate) fn open(job: &Job, access: Access, stop: &Arc<StopSignal>) -> cli::Result<Self> {
+    pub(crate) fn open(job: &Job, access: AwsConnection, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let doing = format!("writing to DynamoDB's {}", job.table);
-        let Access { credentials, region, endpoint, trust, attempt, tries } = access;
+        let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
         let endpoint = job.url.clone().or(endpoint);
-        let service = Service::new(
-            DYNAMODB,
-            Options { credentials, region, endpoint, trust, request_timeout: attempt },
-        )
-        .map_err(|why| Error::invalid(&doing, why))?;
-        let backoff = Backoff::new(stop).with_max_retries(tries);
+        let service =
+            Service::new(DYNAMODB, Options { credentials, region, endpoint, trust, request_timeout })
+                .map_err(|why| Error::invalid(&doing, why))?;
+        let backoff = Backoff::new(stop).with_max_retries(max_attempts);
         let (table, hash) = (job.table.clone(), Part::default());
         let mut dynamo = Self { doing, service, table, hash, range: None, width: WIDTH, backoff };
         let table = dynamo.describe()?;

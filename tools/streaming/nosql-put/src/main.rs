@@ -146,7 +146,7 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
     #[command(flatten)]
-    aws: aws_options::Aws,
+    aws: aws_options::AwsArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
@@ -200,7 +200,7 @@ fn open(job: &Job, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn S
         job.url.as_deref().ok_or_else(missing)
     };
     match job.kind {
-        Kind::Dynamodb => Ok(Box::new(Dynamo::open(job, args.aws.access("DYNAMODB")?, stop)?)),
+        Kind::Dynamodb => Ok(Box::new(Dynamo::open(job, args.aws.connection("DYNAMODB")?, stop)?)),
         Kind::Mongo => {
             let place = url("MongoDB", "mongodb://127.0.0.1/shop")?.parse();
             let place = place.map_err(|why: String| Error::invalid(doing, why))?;

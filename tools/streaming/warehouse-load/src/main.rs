@@ -171,7 +171,7 @@ struct Asked {
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
     #[command(flatten)]
-    aws: aws_options::Aws,
+    aws: aws_options::AwsArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }

@@ -3,24 +3,33 @@
 use std::env;
 use std::sync::Arc;
 
-use aws_options::{Access, Aws};
+use aws_options::{AwsArgs, AwsConnection};
 use cli::{Context, Error};
 use lake::{Commit, Lake, S3Options, Store};
 use process::StopSignal;
 use streaming_records::Load;
 
 /// Opens the lake of a URL.
-pub(crate) fn open(url: &str, aws: &Aws, stop: &Arc<StopSignal>) -> cli::Result<Lake> {
+pub(crate) fn open(url: &str, aws: &AwsArgs, stop: &Arc<StopSignal>) -> cli::Result<Lake> {
     let doing = format!("opening the lake {url}");
-    let access = url.starts_with("s3://").then(|| aws.access("S3")).transpose()?;
+    let access = url.starts_with("s3://").then(|| aws.connection("S3")).transpose()?;
     let store = Store::of(url, access.map(|access| options(access, stop)));
     Lake::open(store.context(&doing)?).context(doing)
 }
 
-fn options(access: Access, stop: &Arc<StopSignal>) -> S3Options {
-    let Access { credentials, region, endpoint, trust, attempt, tries } = access;
+fn options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
+    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
     let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
-    S3Options { credentials, region, endpoint, trust, spool, attempt, tries, stop }
+    S3Options {
+        credentials,
+        region,
+        endpoint,
+        trust,
+        spool,
+        attempt: request_timeout,
+        tries: max_attempts,
+        stop,
+    }
 }
 
 /// The topic that was asked for, or the only one there is.

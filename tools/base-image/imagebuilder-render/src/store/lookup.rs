@@ -26,7 +26,10 @@ impl Store {
         field: &str,
     ) -> Result<Vec<ResourceSummary>, aws::ApiError> {
         let operation = format!("List{}s", kind.api_name);
-        aws::parse_response(&operation, self.site.pages(&format!("POST /{operation}"), request, field)?)
+        aws::parse_response(
+            &operation,
+            self.site.call_paginated(&format!("POST /{operation}"), request, field)?,
+        )
     }
 
     /// Returns the ARN of a mutable resource; `None` if it does not exist.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use aws::{Options, REDSHIFT_DATA, Service};
-use aws_options::Access;
+use aws_options::AwsConnection;
 use cli::{Backoff, Error};
 use process::StopSignal;
 use serde_json::{Value, json};
@@ -53,17 +53,15 @@ pub(crate) struct Failure {
 }
 
 impl Api {
-    pub(crate) fn new(place: &Place, access: Access, stop: &Arc<StopSignal>) -> Result<Self, String> {
-        let Access { credentials, region, endpoint, trust, attempt, tries } = access;
-        let service = Service::new(
-            REDSHIFT_DATA,
-            Options { credentials, region, endpoint, trust, request_timeout: attempt },
-        )?;
+    pub(crate) fn new(place: &Place, access: AwsConnection, stop: &Arc<StopSignal>) -> Result<Self, String> {
+        let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
+        let service =
+            Service::new(REDSHIFT_DATA, Options { credentials, region, endpoint, trust, request_timeout })?;
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         Ok(Self {
             service,
             at: place.asked(),
-            backoff: Backoff::new(stop).with_max_retries(tries),
+            backoff: Backoff::new(stop).with_max_retries(max_attempts),
             stop: Arc::clone(stop),
             run: format!("{} {}", std::process::id(), since.as_nanos()),
             asked: 0,

@@ -48,7 +48,7 @@ pub(crate) fn load(
         return Err(wrong("--reject: a load into Redshift is all or nothing"));
     }
     let doing = format!("reading {} in {place}", job.table);
-    let access = asked.aws.access("REDSHIFT_DATA")?;
+    let access = asked.aws.connection("REDSHIFT_DATA")?;
     let mut api = Api::new(place, access, stop).map_err(|why| Error::invalid(&doing, why))?;
     let (schema, table) = job.table.split_once('.').unwrap_or(("public", &job.table));
     let mut sql = Sql {
