@@ -1,4 +1,4 @@
-//! The reports a gate reads.
+//! Finds and reads the input reports of a gate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -6,100 +6,101 @@ use std::path::{Path, PathBuf};
 use cli::{Answer, Context, Error, Input, Result};
 use fault::Fault;
 
-/// No report is longer: 256 MiB.
-const REPORT_BYTES: u64 = 256 << 20;
+/// The maximum size of a report: 256 MiB.
+const MAX_REPORT_BYTES: u64 = 256 << 20;
 
-/// Reports by name or pattern.
+/// The arguments that name reports by file, directory or glob pattern.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Reports {
+pub struct ReportArgs {
     /// Reports to read: files, folders, or patterns such as '**/target/*.xml'; `-` is standard input
     #[arg(id = "reports", value_name = "REPORT", required = true)]
     patterns: Vec<String>,
 }
 
-/// A report that was read.
+/// A successfully parsed report.
 #[derive(Clone, Debug)]
-pub struct Read<T> {
-    /// Its name for people.
+pub struct ParsedReport<T> {
+    /// The name of the input, for messages.
     pub name: String,
-    /// Its file; none for standard input.
+    /// The path of the file; `None` for standard input.
     pub file: Option<PathBuf>,
-    /// What it says.
+    /// The parsed content.
     pub report: T,
 }
 
-/// What was not read.
+/// The inputs that yielded no report.
 #[derive(Debug, Default)]
-pub struct Unread {
-    /// Files that are no reports, or could not be read.
+pub struct UnreadReports {
+    /// The files that have another format or could not be read.
     pub files: Vec<String>,
-    /// Names and patterns that led to no report.
+    /// The names and patterns that matched no report.
     pub unmatched: Vec<String>,
-    broken: Vec<Error>,
+    errors: Vec<Error>,
 }
 
-impl Reports {
-    /// Reads one report after the other: those of a folder that have one of these endings. What is
-    /// something else is told and passed over.
+impl ReportArgs {
+    /// Parses each report and passes it to `on_report`. In a directory, only files with one of the
+    /// `extensions` are read. Files for whose error `is_other_format` is true are skipped with a warning.
     ///
     /// # Errors
-    /// Fails if a pattern makes no sense. What cannot be read does not stop the others.
+    /// Fails if a pattern is invalid. An unreadable report does not stop the others from being read.
     pub fn read<T, E: Fault>(
         &self,
-        endings: &[&str],
+        extensions: &[&str],
         parse: impl Fn(&str) -> std::result::Result<T, E>,
-        is_foreign: impl Fn(&E) -> bool,
-        mut take: impl FnMut(Read<T>),
-    ) -> Result<Unread> {
-        let mut unread = Unread::default();
-        let mut used = BTreeSet::new();
-        let mut foreign = Vec::new();
-        for (path, by) in self.find(endings)? {
+        is_other_format: impl Fn(&E) -> bool,
+        mut on_report: impl FnMut(ParsedReport<T>),
+    ) -> Result<UnreadReports> {
+        let mut unread = UnreadReports::default();
+        let mut matched_patterns = BTreeSet::new();
+        let mut skipped = Vec::new();
+        for (path, pattern_indexes) in self.find(extensions)? {
             let file = Some(path).filter(|path| path != Path::new("-"));
             let input = file.clone().map_or(Input::Stdin, Input::File);
             let name = input.to_string();
-            let doing = format!("reading {name}");
-            let parsed = match input.read_text(REPORT_BYTES) {
-                Ok(text) if text.trim().is_empty() => Err(Error::invalid(&doing, "it is empty")),
+            let context = format!("reading {name}");
+            let parsed = match input.read_text(MAX_REPORT_BYTES) {
+                Ok(text) if text.trim().is_empty() => Err(Error::invalid(&context, "it is empty")),
                 Ok(text) => match parse(&text) {
-                    Err(error) if is_foreign(&error) => {
-                        foreign.push(format!("{name}: {error}"));
+                    Err(error) if is_other_format(&error) => {
+                        skipped.push(format!("{name}: {error}"));
                         unread.files.push(name);
                         continue;
                     }
-                    parsed => parsed.context(&doing),
+                    parsed => parsed.context(&context),
                 },
                 Err(error) => Err(error),
             };
-            used.extend(by);
+            matched_patterns.extend(pattern_indexes);
             match parsed {
-                Ok(report) => take(Read { name, file, report }),
+                Ok(report) => on_report(ParsedReport { name, file, report }),
                 Err(error) => {
                     unread.files.push(name);
-                    unread.broken.push(error);
+                    unread.errors.push(error);
                 }
             }
         }
-        match &foreign[..] {
+        match &skipped[..] {
             [] => {}
-            [one] => cli::warn(format!("skipping {one}")),
+            [only] => cli::warn(format!("skipping {only}")),
             [first, others @ ..] => cli::warn(format!("skipping {first} and {} more", others.len())),
         }
-        let unmatched = self.patterns.iter().enumerate().filter(|(at, _)| !used.contains(at));
+        let unmatched =
+            self.patterns.iter().enumerate().filter(|(index, _)| !matched_patterns.contains(index));
         unread.unmatched.extend(unmatched.map(|(_, pattern)| pattern.clone()));
         Ok(unread)
     }
 
-    /// The files, and which of the patterns lead to each.
-    fn find(&self, endings: &[&str]) -> Result<BTreeMap<PathBuf, BTreeSet<usize>>> {
+    /// Returns the matching files, each with the indexes of the patterns that match it.
+    fn find(&self, extensions: &[&str]) -> Result<BTreeMap<PathBuf, BTreeSet<usize>>> {
         let mut found = BTreeMap::<_, BTreeSet<_>>::new();
-        for (at, pattern) in self.patterns.iter().enumerate() {
-            // What is there under this very name is no pattern.
+        for (index, pattern) in self.patterns.iter().enumerate() {
+            // An existing path is taken literally, even if it contains glob characters.
             let is_name = pattern == "-" || Path::new(pattern).exists();
-            for file in if is_name { vec![pattern.into()] } else { matching(pattern)? } {
-                let inside = if file.is_dir() { inside(&file, endings)? } else { vec![file] };
-                inside.into_iter().for_each(|file| {
-                    found.entry(file).or_default().insert(at);
+            for file in if is_name { vec![pattern.into()] } else { expand_glob(pattern)? } {
+                let files = if file.is_dir() { files_below(&file, extensions)? } else { vec![file] };
+                files.into_iter().for_each(|file| {
+                    found.entry(file).or_default().insert(index);
                 });
             }
         }
@@ -107,11 +108,11 @@ impl Reports {
     }
 }
 
-impl Unread {
-    /// Whether all may go on, by what speaks against it; none while a report could not be read: what
-    /// there is may still be enough for a no.
-    pub fn verdict(&self, why: &[String]) -> Option<bool> {
-        match (why.is_empty(), self.is_whole()) {
+impl UnreadReports {
+    /// Returns whether the gate passes, given its `reasons` for failing. Returns `None` if there are none but
+    /// a report was unreadable: partial input can prove a failure, but not a pass.
+    pub fn verdict(&self, reasons: &[String]) -> Option<bool> {
+        match (reasons.is_empty(), self.is_complete()) {
             (false, _) => Some(false),
             (true, true) => Some(true),
             (true, false) => None,
@@ -119,34 +120,38 @@ impl Unread {
     }
 
     /// Whether every report could be read.
-    pub fn is_whole(&self) -> bool {
-        self.broken.is_empty()
+    pub fn is_complete(&self) -> bool {
+        self.errors.is_empty()
     }
 
-    /// The answer of a verdict. Says why reports could not be read.
+    /// Converts a verdict into the command's answer, and logs why reports could not be read.
     ///
     /// # Errors
-    /// That of the last report, if there is no verdict without it.
+    /// Returns the error of the last unreadable report if there is no verdict.
     pub fn answer(mut self, verdict: Option<bool>) -> Result {
-        let last = if verdict.is_none() { self.broken.pop() } else { None };
-        self.broken.iter().for_each(|error| cli::warn(error.to_string()));
+        let last = if verdict.is_none() { self.errors.pop() } else { None };
+        self.errors.iter().for_each(|error| cli::warn(error.to_string()));
         last.map_or_else(|| Ok(Answer::from(verdict == Some(true))), Err)
     }
 }
 
-fn matching(pattern: &str) -> Result<Vec<PathBuf>> {
-    let wrong = |error: glob::PatternError| Error::invalid(format!("reading the pattern {pattern}"), error);
-    // What may not be read is as if it were not there: nothing matches, which is told.
-    Ok(glob::glob(pattern).map_err(wrong)?.flatten().collect())
+fn expand_glob(pattern: &str) -> Result<Vec<PathBuf>> {
+    let invalid_pattern =
+        |error: glob::PatternError| Error::invalid(format!("reading the pattern {pattern}"), error);
+    // Unreadable paths count as absent; a pattern without matches is reported later.
+    Ok(glob::glob(pattern).map_err(invalid_pattern)?.flatten().collect())
 }
 
-fn inside(folder: &Path, endings: &[&str]) -> Result<Vec<PathBuf>> {
-    let folder = glob::Pattern::escape(&folder.to_string_lossy());
-    let mut all = matching(&format!("{folder}/**/*"))?;
-    all.retain(|file| {
-        file.is_file() && file.extension().is_some_and(|ending| endings.iter().any(|one| ending == *one))
+fn files_below(directory: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
+    let directory = glob::Pattern::escape(&directory.to_string_lossy());
+    let mut files = expand_glob(&format!("{directory}/**/*"))?;
+    files.retain(|file| {
+        file.is_file()
+            && file
+                .extension()
+                .is_some_and(|extension| extensions.iter().any(|allowed| extension == *allowed))
     });
-    Ok(all)
+    Ok(files)
 }
 
 #[cfg(test)]
@@ -154,18 +159,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_a_pattern_and_a_name_with_brackets_are_found_each_file_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
+    fn finds_each_file_once_by_directory_pattern_or_literal_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name).to_string_lossy().into_owned();
         std::fs::create_dir_all(path("a/b")).unwrap();
         for name in ["a/b/1.xml", "a/2.xml", "a/3.txt", "x[1].xml"] {
             std::fs::write(path(name), "").unwrap();
         }
         let find = |patterns: &[&str]| {
-            let reports = Reports { patterns: patterns.iter().map(|pattern| path(pattern)).collect() };
-            let name = |file: &Path| file.strip_prefix(folder.path()).unwrap().to_string_lossy().into_owned();
+            let reports = ReportArgs { patterns: patterns.iter().map(|pattern| path(pattern)).collect() };
+            let name =
+                |file: &Path| file.strip_prefix(directory.path()).unwrap().to_string_lossy().into_owned();
             let found = reports.find(&["xml"]).unwrap();
-            found.iter().map(|(file, by)| format!("{} {by:?}", name(file))).collect::<Vec<_>>()
+            found
+                .iter()
+                .map(|(file, pattern_indexes)| format!("{} {pattern_indexes:?}", name(file)))
+                .collect::<Vec<_>>()
         };
         assert_eq!(find(&["a/**/*.xml", "a"]), ["a/2.xml {0, 1}", "a/b/1.xml {0, 1}"]);
         assert_eq!(find(&["a"]), ["a/2.xml {0}", "a/b/1.xml {0}"]);
@@ -173,24 +182,24 @@ mod tests {
     }
 
     #[test]
-    fn a_report_nobody_can_read_keeps_a_yes_back_but_no_no() {
-        let folder = tempfile::tempdir().unwrap();
-        let put = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
-        put("a.xml", "<testsuite/>");
-        put("b.xml", "<testsuite>");
-        put("c.xml", "<pmd/>");
-        let patterns = vec![folder.path().to_string_lossy().into_owned(), "no/*.xml".to_owned()];
-        let is_foreign = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
+    fn unreadable_report_prevents_a_pass_but_not_a_failure() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
+        write("a.xml", "<testsuite/>");
+        write("b.xml", "<testsuite>");
+        write("c.xml", "<pmd/>");
+        let patterns = vec![directory.path().to_string_lossy().into_owned(), "no/*.xml".to_owned()];
+        let is_other_format = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
         let read = || {
             let mut count = 0;
-            let reports = Reports { patterns: patterns.clone() };
-            let unread = reports.read(&["xml"], junit::parse, is_foreign, |_| count += 1).unwrap();
+            let reports = ReportArgs { patterns: patterns.clone() };
+            let unread = reports.read(&["xml"], junit::parse, is_other_format, |_| count += 1).unwrap();
             assert_eq!((count, unread.files.len(), &unread.unmatched[..]), (1, 2, &patterns[1..]));
             unread
         };
-        let (open, no) = (read().verdict(&[]), read().verdict(&["bad".to_owned()]));
-        assert_eq!((open, no), (None, Some(false)));
-        assert_eq!(read().answer(open).unwrap_err().status(), 2);
-        assert_eq!(read().answer(no).unwrap(), Answer::No);
+        let (undecided, failed) = (read().verdict(&[]), read().verdict(&["bad".to_owned()]));
+        assert_eq!((undecided, failed), (None, Some(false)));
+        assert_eq!(read().answer(undecided).unwrap_err().status(), 2);
+        assert_eq!(read().answer(failed).unwrap(), Answer::No);
     }
 }

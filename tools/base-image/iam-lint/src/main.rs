@@ -69,7 +69,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Input, Out};
-use gate_options::{Junit, Reports, TestCase, Unread};
+use gate_options::{JunitArgs, ReportArgs, TestCase, UnreadReports};
 use iam::{Policy, PolicyFile, PolicyKind};
 use records::{Finding, Severity, Status};
 
@@ -84,7 +84,7 @@ use crate::trail::Trail;
 )))]
 struct Args {
     #[command(flatten)]
-    policies: Reports,
+    policies: ReportArgs,
     /// Treat all policies as those of one role
     #[arg(long)]
     one_role: bool,
@@ -110,7 +110,7 @@ struct Args {
     #[arg(long, value_name = "CHECK", value_parser = rules::CHECKS)]
     skip: Vec<String>,
     #[command(flatten)]
-    junit: Junit,
+    junit: JunitArgs,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -155,7 +155,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     if let Some(action) = &args.who_can {
         let access: Vec<_> = holders.iter().flat_map(|holder| holder.access(action)).collect();
         access.iter().try_for_each(|one| out.emit(one))?;
-        let is_unsure = access.is_empty() && !unread.is_whole();
+        let is_unsure = access.is_empty() && !unread.is_complete();
         return unread.answer((!is_unsure).then_some(!access.is_empty()));
     }
     let mut findings: Vec<_> =
@@ -172,7 +172,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             smaller.into_iter().try_for_each(|policy| out.emit(&policy))?;
         }
     }
-    let verdict = if answer == Answer::Yes { unread.is_whole().then_some(true) } else { Some(false) };
+    let verdict = if answer == Answer::Yes { unread.is_complete().then_some(true) } else { Some(false) };
     unread.answer(verdict)
 }
 
@@ -263,7 +263,7 @@ fn of_source(Source { name, found }: &Source, trail: Option<&Trail>, catalogue: 
 }
 
 /// Names that lead to no policy.
-fn unmatched(unread: &Unread) -> impl Iterator<Item = Finding> {
+fn unmatched(unread: &UnreadReports) -> impl Iterator<Item = Finding> {
     let rule = records::Rule::new("iam-lint", "missing", Severity::Unknown, "");
     unread.unmatched.iter().map(move |name| rule.unknown(name, "it matches no policy"))
 }

@@ -84,7 +84,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out, Result};
-use gate_options::Junit;
+use gate_options::JunitArgs;
 use manifest_options::{Edited, Files, Text};
 use manifests::{ResolvedDocument, first_template_line, objects};
 use records::Finding;
@@ -106,7 +106,7 @@ enum Verb {
         #[command(flatten)]
         scope: Scope,
         #[command(flatten)]
-        junit: Junit,
+        junit: JunitArgs,
     },
     /// Show what would change
     Plan(Job),

@@ -96,7 +96,7 @@ use std::process::ExitCode;
 use base_image_records::{Audit, AuditFinding};
 use clap::Parser;
 use cli::{Answer, ClockArgs, Context, Error, Input, Out};
-use gate_options::{Junit, TestCase};
+use gate_options::{JunitArgs, TestCase};
 use hardening::Files;
 use oci::ImageLocation;
 use records::Status;
@@ -128,7 +128,7 @@ struct Args {
     #[command(flatten)]
     moment: ClockArgs,
     #[command(flatten)]
-    junit: Junit,
+    junit: JunitArgs,
 }
 
 fn main() -> ExitCode {

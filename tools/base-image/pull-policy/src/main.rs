@@ -87,7 +87,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Out};
-use gate_options::Junit;
+use gate_options::JunitArgs;
 use manifest_options::{Files, Text};
 use records::Finding;
 
@@ -117,7 +117,7 @@ enum Verb {
         #[command(flatten)]
         rules: Rules,
         #[command(flatten)]
-        junit: Junit,
+        junit: JunitArgs,
         #[command(flatten)]
         files: Files,
     },

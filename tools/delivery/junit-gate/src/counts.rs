@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use delivery_records::{CounterMismatch, TestCounts, TestFailure, TestOutcome};
-use gate_options::{Cause, Outcome, TestCase, Unread};
+use gate_options::{Cause, Outcome, TestCase, UnreadReports};
 use junit::Report;
 
 /// Tests that failed before, by class and name.
@@ -73,7 +73,7 @@ impl Seen {
     pub(crate) fn judged(
         mut self,
         limits: &Limits,
-        unread: &Unread,
+        unread: &UnreadReports,
     ) -> (TestCounts, Vec<(TestFailure, TestCase)>) {
         let TestCounts { tests, failed, errors, skipped, flaky, known, .. } = self.counts;
         let why = &mut self.counts.why;
@@ -91,7 +91,7 @@ impl Seen {
             why.extend(unread.unmatched.iter().map(|pattern| format!("{pattern} matches no test report")));
         }
         // What could not be read may have them.
-        if tests < limits.tests && unread.is_whole() {
+        if tests < limits.tests && unread.is_complete() {
             why.push(format!("{tests} tests, --min-tests is {}", limits.tests));
         }
         self.counts.pass = unread.verdict(why);
@@ -145,7 +145,7 @@ mod tests {
             false,
             &known,
         );
-        seen.judged(limits, &Unread::default()).0
+        seen.judged(limits, &UnreadReports::default()).0
     }
 
     #[test]
@@ -188,6 +188,9 @@ mod tests {
         let mut seen = Seen::default();
         let report = junit::parse("<testsuite errors='1'><testcase name='a'/></testsuite>").unwrap();
         seen.add("a.xml", report, false, &Known::new());
-        assert_eq!(seen.judged(&LIMITS, &Unread::default()).0.why, ["a.xml claims 1 errors, but contains 0"]);
+        assert_eq!(
+            seen.judged(&LIMITS, &UnreadReports::default()).0.why,
+            ["a.xml claims 1 errors, but contains 0"]
+        );
     }
 }

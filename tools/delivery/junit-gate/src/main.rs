@@ -49,7 +49,7 @@ use std::time::SystemTime;
 
 use clap::{Parser, ValueEnum};
 use cli::{Context, Error, Input, Out};
-use gate_options::{Junit, Reports, TestCase};
+use gate_options::{JunitArgs, ReportArgs, TestCase};
 use serde_json::Value;
 
 use counts::{Known, Limits, Seen};
@@ -57,7 +57,7 @@ use counts::{Known, Limits, Seen};
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
-    reports: Reports,
+    reports: ReportArgs,
     /// Number of tests that may fail
     #[arg(long, value_name = "N", default_value = "0")]
     max_failures: u64,
@@ -77,7 +77,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     baseline: Option<Input>,
     #[command(flatten)]
-    junit: Junit,
+    junit: JunitArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -118,7 +118,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     hiding.for_each(|wrong| cli::warn(counts::told(wrong)));
     failures.iter().try_for_each(|(failure, _)| out.emit(failure))?;
     out.emit(&counts)?;
-    cases.extend(gate_options::refusal("junit-gate", &counts.why));
+    cases.extend(gate_options::failed_verdict("junit-gate", &counts.why));
     cases.extend(failures.into_iter().map(|(_, case)| case));
     unread.answer(counts.pass)
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use cli::{Error, Input};
 use delivery_records::{LintCounts, LintFinding, LintLevel};
-use gate_options::Unread;
+use gate_options::UnreadReports;
 use lint::{Diagnostic, Report};
 use records::{Finding, Severity, Status};
 use serde_json::Value;
@@ -121,7 +121,7 @@ impl Seen {
         mut self,
         least: LintLevel,
         max: u64,
-        unread: &Unread,
+        unread: &UnreadReports,
     ) -> (LintCounts, Vec<LintFinding>) {
         let counts = &mut self.counts;
         for one in &mut self.findings {
@@ -182,7 +182,7 @@ mod tests {
         let mut seen = Seen::new(Sources::new(folder.path()), baseline);
         let report = format!("<checkstyle><file name='/w/a.c'>{errors}</file></checkstyle>");
         seen.add("r.xml", lint::parse(&report).unwrap());
-        seen.judged(LintLevel::Warning, max, &Unread::default())
+        seen.judged(LintLevel::Warning, max, &UnreadReports::default())
     }
 
     #[test]

@@ -59,7 +59,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use cli::{Input, Out};
 use delivery_records::LintLevel;
-use gate_options::{Junit, Reports, TestCase};
+use gate_options::{JunitArgs, ReportArgs, TestCase};
 
 use judge::{Baseline, Seen};
 use source::Sources;
@@ -67,7 +67,7 @@ use source::Sources;
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
-    reports: Reports,
+    reports: ReportArgs,
     /// Count findings of this level or worse
     #[arg(long, value_name = "LEVEL", default_value = "warning")]
     fail_on: Level,
@@ -84,7 +84,7 @@ struct Args {
     #[arg(long, value_name = "FORM")]
     to: Option<Form>,
     #[command(flatten)]
-    junit: Junit,
+    junit: JunitArgs,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -143,7 +143,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             counts.why.iter().for_each(cli::info);
         }
     }
-    cases.extend(gate_options::refusal("lint-gate", &counts.why));
+    cases.extend(gate_options::failed_verdict("lint-gate", &counts.why));
     cases.extend(findings.iter().map(|finding| TestCase::from(&finding.finding)));
     unread.answer(counts.pass)
 }

@@ -42,7 +42,7 @@ use std::time::{Duration, Instant};
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Error, Input, Out, RunContext};
 use delivery_records::{GateCondition, QualityGate};
-use gate_options::{Cause, Junit, Outcome, TestCase};
+use gate_options::{Cause, JunitArgs, Outcome, TestCase};
 use http_options::{Server, Site, percent_encode};
 
 use server::{ProjectStatus, Status, Submitted, Task, TaskAnswer};
@@ -69,7 +69,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: cli::Duration,
     #[command(flatten)]
-    junit: Junit,
+    junit: JunitArgs,
     #[command(flatten)]
     server: Server,
 }

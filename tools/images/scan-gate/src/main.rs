@@ -72,7 +72,7 @@ use std::time::SystemTime;
 use clap::Parser;
 use cli::{Answer, Error, Input, Out};
 use fault::FaultKind;
-use gate_options::{Junit, TestCase};
+use gate_options::{JunitArgs, TestCase};
 use image_records::{Coverage, Verdict, Vulnerability};
 use serde::Deserialize;
 
@@ -87,7 +87,7 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     at: Option<cli::Timestamp>,
     #[command(flatten)]
-    junit: Junit,
+    junit: JunitArgs,
 }
 
 /// What a scan consists of.
