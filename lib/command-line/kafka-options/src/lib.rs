@@ -1,4 +1,5 @@
-//! The options of commands that speak with Kafka.
+//! Command-line options for connecting to Kafka. [`BrokerArgs`] combines them with the pipeline document into
+//! a client configuration.
 
 use std::time::Instant;
 
@@ -7,9 +8,10 @@ use pipeline::{Kafka, SecretRef};
 
 use cli::{Context, Duration, HostPort, Result, read_secret};
 
-/// Where the brokers are. What is not given here is taken from the pipeline document, if there is one.
+/// The Kafka connection options. Anything not given here is taken from the pipeline document, if there is
+/// one.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Brokers {
+pub struct BrokerArgs {
     /// Brokers to connect to first
     #[arg(long = "brokers", value_name = "HOST:PORT", value_delimiter = ',')]
     first: Vec<HostPort>,
@@ -24,44 +26,44 @@ pub struct Brokers {
     timeout: Option<Duration>,
 }
 
-/// How long one question to the brokers may take.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+/// The maximum timeout for one request to the brokers.
+const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
-impl Brokers {
-    /// When the whole run has to be over.
+impl BrokerArgs {
+    /// Returns the deadline of the whole run, counted from this call; `None` without `--timeout`.
     pub fn deadline(&self) -> Option<Instant> {
         self.timeout.map(|timeout| Instant::now() + *timeout)
     }
 
-    /// The connection they describe; what was not given comes from the document.
+    /// Builds the connection settings from the options, falling back to the pipeline document.
     ///
     /// # Errors
-    /// Fails if nobody names a broker, or a setting makes no sense.
+    /// Fails if no broker is given, or a setting is invalid.
     pub fn connection(&self, document: Option<&Kafka>) -> Result<Connection> {
-        let given: Vec<_> = self.first.iter().map(ToString::to_string).collect();
+        let from_args: Vec<_> = self.first.iter().map(ToString::to_string).collect();
         let brokers = match document {
-            Some(document) if given.is_empty() => &document.brokers,
-            _ => &given,
+            Some(document) if from_args.is_empty() => &document.brokers,
+            _ => &from_args,
         };
         if brokers.is_empty() {
             let error = cli::Error::invalid("reading arguments", "no broker given");
             return Err(error.hint("use --brokers HOST:PORT, or kafka.brokers in the document"));
         }
-        let mut connection =
-            Connection::new(brokers).timeout(self.timeout.map_or(PATIENCE, |timeout| PATIENCE.min(*timeout)));
+        let mut connection = Connection::new(brokers)
+            .timeout(self.timeout.map_or(REQUEST_TIMEOUT, |timeout| REQUEST_TIMEOUT.min(*timeout)));
         for (name, value) in document.iter().flat_map(|document| &document.config) {
             connection = connection.set(name, value).context(format!("reading kafka.config.{name}"))?;
         }
         for text in &self.config {
-            let doing = "reading --kafka-config";
+            let context = "reading --kafka-config";
             let (name, value) =
-                text.split_once('=').ok_or_else(|| cli::Error::invalid(doing, "not NAME=VALUE"))?;
-            connection = connection.set(name, value).context(doing)?;
+                text.split_once('=').ok_or_else(|| cli::Error::invalid(context, "not NAME=VALUE"))?;
+            connection = connection.set(name, value).context(context)?;
         }
         match self.security.as_ref().or_else(|| document.and_then(|document| document.security.as_ref())) {
-            Some(place) => {
-                let text = read_secret(place)?;
-                connection.secrets(&text).context(format!("reading the settings of {place}"))
+            Some(reference) => {
+                let text = read_secret(reference)?;
+                connection.secrets(&text).context(format!("reading the settings of {reference}"))
             }
             None => Ok(connection),
         }

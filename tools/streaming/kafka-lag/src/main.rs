@@ -63,7 +63,7 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kafka::Connection;
-use kafka_options::Brokers;
+use kafka_options::BrokerArgs;
 use pipeline::{Engine, Pipeline};
 use process::StopSignal;
 
@@ -104,7 +104,7 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     watch: Option<cli::Duration>,
     #[command(flatten)]
-    brokers: Brokers,
+    brokers: BrokerArgs,
 }
 
 fn main() -> ExitCode {

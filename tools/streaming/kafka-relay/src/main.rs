@@ -121,7 +121,7 @@ struct Args {
     #[arg(long, value_name = "WHERE", default_value = "-")]
     to: job::Place,
     #[command(flatten)]
-    brokers: kafka_options::Brokers,
+    brokers: kafka_options::BrokerArgs,
     /// Take brokers and settings from this pipeline document
     #[arg(long, value_name = "FILE")]
     pipeline: Option<cli::Input>,

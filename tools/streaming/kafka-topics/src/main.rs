@@ -85,7 +85,7 @@ use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Input, Out};
-use kafka_options::Brokers;
+use kafka_options::BrokerArgs;
 
 use crate::plan::Allowed;
 use crate::site::Site;
@@ -124,7 +124,7 @@ struct Job {
     #[arg(long, value_name = "FILE")]
     pipeline: Input,
     #[command(flatten)]
-    brokers: Brokers,
+    brokers: BrokerArgs,
 }
 
 fn main() -> ExitCode {

@@ -154,7 +154,7 @@ struct Args {
     #[arg(long, visible_alias = "stall", value_name = "TIME", default_value = "60s")]
     stall_timeout: Span,
     #[command(flatten)]
-    brokers: kafka_options::Brokers,
+    brokers: kafka_options::BrokerArgs,
     #[command(flatten)]
     place: Place,
     #[command(flatten)]

@@ -214,7 +214,7 @@ struct Args {
     #[arg(long, requires = "pipeline", group = "topics")]
     kafka: bool,
     #[command(flatten)]
-    brokers: kafka_options::Brokers,
+    brokers: kafka_options::BrokerArgs,
     /// Consumer group; its members share the partitions
     #[arg(long, value_name = "NAME", requires = "topics")]
     group: Option<String>,
