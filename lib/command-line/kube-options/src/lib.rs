@@ -1,7 +1,8 @@
-//! The options of commands that ask the API server of a cluster.
+//! Command-line options for connecting to a Kubernetes API server. [`ClusterArgs`] builds a client from a
+//! kubeconfig, or from the pod's service account.
 //!
 //! ```no_run
-//! # fn look(cluster: &kube_options::Cluster) -> cli::Result<()> {
+//! # fn example(cluster: &kube_options::ClusterArgs) -> cli::Result<()> {
 //! let client = cluster.client()?;
 //! println!("{}", client.server());
 //! # Ok(())
@@ -15,38 +16,38 @@ use cli::{Context, Error, Result};
 use kubernetes::{Client, Config};
 use serde_json::json;
 
-/// Where a pod finds what it is.
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The directory in which Kubernetes mounts a pod's service account token and CA certificate.
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// The cluster that is asked.
+/// The option that selects the Kubernetes cluster.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct Cluster {
+pub struct ClusterArgs {
     /// The kubeconfig [default: the pod's service account]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
 }
 
-impl Cluster {
-    /// A client of its API server.
+impl ClusterArgs {
+    /// Creates a client for the cluster's API server.
     ///
     /// # Errors
-    /// Fails if the kubeconfig is wrong, or there is none and this is no pod.
+    /// Fails if the kubeconfig is invalid, or if there is none and the command does not run in a pod.
     pub fn client(&self) -> Result<Client> {
         let config = match &self.kubeconfig {
             Some(path) => Config::load(path).context("reading the kubeconfig")?,
-            None => of_a_pod()?,
+            None => in_cluster_config()?,
         };
         Client::new(&config).context("reading the kubeconfig")
     }
 }
 
-/// The API server as every pod finds it.
-fn of_a_pod() -> Result<Config> {
-    let doing = "looking for the API server";
+/// Builds the in-cluster configuration from the pod's environment and service account.
+fn in_cluster_config() -> Result<Config> {
+    let context = "looking for the API server";
     let variable = |name: &str| env::var(name).ok().filter(|text| !text.is_empty());
     let (Some(host), Some(port)) = (variable("KUBERNETES_SERVICE_HOST"), variable("KUBERNETES_SERVICE_PORT"))
     else {
-        return Err(Error::invalid(doing, "not in a pod").hint("give its address with --kubeconfig"));
+        return Err(Error::invalid(context, "not in a pod").hint("give its address with --kubeconfig"));
     };
     let host = if host.contains(':') { format!("[{host}]") } else { host };
     let config = json!({
@@ -55,5 +56,5 @@ fn of_a_pod() -> Result<Config> {
         "clusters": [{"name": "pod", "cluster": {"server": format!("https://{host}:{port}"), "certificate-authority": "ca.crt"}}],
         "users": [{"name": "pod", "user": {"tokenFile": "token"}}],
     });
-    Config::parse(&config.to_string(), Path::new(ACCOUNT)).context(doing)
+    Config::parse(&config.to_string(), Path::new(SERVICE_ACCOUNT_DIR)).context(context)
 }

@@ -88,7 +88,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out, RunContext};
-use kube_options::Cluster;
+use kube_options::ClusterArgs;
 use plan_apply::{Verb, Wanted};
 use serde_json::Value;
 
@@ -106,7 +106,7 @@ enum Job {
     /// Print the manifest of an application
     Render(Box<Application>),
     #[command(flatten)]
-    Keep(Verb<Cluster>),
+    Keep(Verb<ClusterArgs>),
 }
 
 fn main() -> ExitCode {
@@ -124,7 +124,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Job::Keep(verb) => {
             // The documents are read before the cluster is reached, which judges them.
             let (read, file) = (RefCell::new(Vec::new()), RefCell::new(None));
-            let open = |cluster: &Cluster, look: &RunContext| {
+            let open = |cluster: &ClusterArgs, look: &RunContext| {
                 let store = Store::new(cluster.client()?.stopped_by(&look.stop), look.deadline, file.take());
                 store.judge(&read.take())?;
                 Ok(store)

@@ -66,7 +66,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli::{Duration, Error, Out, RunContext};
 use http_options::{Access, Url};
-use kube_options::Cluster;
+use kube_options::ClusterArgs;
 
 use crate::clone::Clone;
 use crate::judge::{Wanted, is_commit};
@@ -93,7 +93,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: Duration,
     #[command(flatten)]
-    cluster: Cluster,
+    cluster: ClusterArgs,
     /// URL of Argo CD's server, such as <https://argocd.lan>
     #[arg(long, value_name = "URL", conflicts_with = "kubeconfig")]
     url: Option<Url>,

@@ -64,7 +64,7 @@ use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out};
 use delivery_records::{Rollout, RunningImage};
 use fault::FaultKind;
-use kube_options::Cluster;
+use kube_options::ClusterArgs;
 use kubernetes::Client;
 use oci::{Digest, Reference};
 use process::StopSignal;
@@ -81,7 +81,7 @@ struct Args {
     #[arg(value_name = "FILE")]
     records: Vec<Input>,
     #[command(flatten)]
-    cluster: Cluster,
+    cluster: ClusterArgs,
     /// Namespace of the workload
     #[arg(long, value_name = "NAME", default_value = "default")]
     namespace: String,

@@ -38,7 +38,7 @@ use std::sync::Arc;
 
 use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out, StateArgs};
-use kube_options::Cluster;
+use kube_options::ClusterArgs;
 use ndjson::{Line, LineReader};
 use process::StopSignal;
 
@@ -50,7 +50,7 @@ struct Args {
     #[arg(value_name = "FILE", default_value = "-")]
     events: Input,
     #[command(flatten)]
-    cluster: Cluster,
+    cluster: ClusterArgs,
     /// Only get the pods of this node
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
