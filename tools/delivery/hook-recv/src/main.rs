@@ -123,7 +123,7 @@ struct Args {
     #[command(flatten)]
     start: Start,
     #[command(flatten)]
-    tls: listen_options::Tls,
+    tls: listen_options::ServerTlsArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }

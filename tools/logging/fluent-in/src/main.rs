@@ -95,7 +95,7 @@ struct DoorArgs {
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
     #[command(flatten)]
-    tls: listen_options::Tls,
+    tls: listen_options::ServerTlsArgs,
 }
 
 /// A name, and where its password is.
