@@ -1,4 +1,8 @@
-//! Files of manifests and Helm values: named one by one or found in folders, judged, edited in place.
+//! Reads the manifest and Helm values files that a command checks or edits in place.
+//!
+//! [`ManifestArgs`] reads files and directories into [`ManifestFile`] values. A command turns those into
+//! [`FileEdit`] values and passes them to [`plan`] or [`apply`]. Each file is replaced atomically, and not at
+//! all if another program has changed it since it was read.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,97 +10,97 @@ use std::path::{Path, PathBuf};
 use cli::{Answer, Context, Error, Input, Out, Result};
 use records::Finding;
 
-const LIMIT_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
+const MAX_FILE_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
 
-/// The files a command is about.
+/// The arguments that name manifest files or directories.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Files {
+pub struct ManifestArgs {
     /// Files, or folders with *.yaml, *.yml and *.json files; standard input if `-`
     #[arg(id = "files", value_name = "FILE", required = true)]
     files: Vec<Input>,
 }
 
-/// A file that was read.
+/// The name and content of a manifest or Helm values file.
 #[derive(Debug)]
-pub struct Text {
-    /// What people call it.
+pub struct ManifestFile {
+    /// The name of the input, for messages and records.
     pub name: String,
     file: Option<PathBuf>,
     content: String,
 }
 
-impl Files {
-    /// Reads all of them, however they were saved.
+impl ManifestArgs {
+    /// Reads all files, converting them to UTF-8 if necessary.
     ///
     /// # Errors
-    /// Fails if one cannot be read, or a folder holds none.
-    pub fn read(&self) -> Result<Vec<Text>> {
-        self.texts(|file| file.read_text(LIMIT_BYTES))
+    /// Fails if a file cannot be read, or a directory has no manifests.
+    pub fn read(&self) -> Result<Vec<ManifestFile>> {
+        self.read_with(|file| file.read_text(MAX_FILE_BYTES))
     }
 
-    /// Reads all of them byte for byte, to edit them.
+    /// Reads all files byte for byte, so that they can be edited in place.
     ///
     /// # Errors
-    /// Fails as [`Files::read`] does, and if one is not written in UTF-8.
-    pub fn read_to_edit(&self) -> Result<Vec<Text>> {
-        self.texts(|file| {
-            let text = String::from_utf8(file.read(LIMIT_BYTES)?).invalid(format!("reading {file}"));
+    /// As [`ManifestArgs::read`]; also fails if a file is not UTF-8.
+    pub fn read_to_edit(&self) -> Result<Vec<ManifestFile>> {
+        self.read_with(|file| {
+            let text = String::from_utf8(file.read(MAX_FILE_BYTES)?).invalid(format!("reading {file}"));
             text.map_err(|error| error.hint("only UTF-8 is edited in place: iconv -f UTF-16 -t UTF-8 FILE"))
         })
     }
 
-    fn texts(&self, read: impl Fn(&Input) -> Result<String>) -> Result<Vec<Text>> {
-        let mut texts: Vec<Text> = Vec::new();
+    fn read_with(&self, read: impl Fn(&Input) -> Result<String>) -> Result<Vec<ManifestFile>> {
+        let mut loaded: Vec<ManifestFile> = Vec::new();
         for input in &self.files {
             let inputs = match input {
-                Input::File(path) if path.is_dir() => inside(path)?,
+                Input::File(path) if path.is_dir() => manifests_below(path)?,
                 _ => vec![input.clone()],
             };
             for input in inputs {
                 let name = input.to_string();
                 // A file that is named twice is edited once.
-                if texts.iter().all(|known| known.name != name) {
+                if loaded.iter().all(|existing| existing.name != name) {
                     let content = read(&input)?;
                     let file = if let Input::File(path) = input { Some(path) } else { None };
-                    texts.push(Text { name, file, content });
+                    loaded.push(ManifestFile { name, file, content });
                 }
             }
         }
-        Ok(texts)
+        Ok(loaded)
     }
 }
 
-/// The manifests below a folder, in the order of their names.
-fn inside(folder: &Path) -> Result<Vec<Input>> {
-    let doing = format!("reading {}", folder.display());
-    let (mut found, mut waiting) = (Vec::new(), vec![folder.to_owned()]);
-    while let Some(folder) = waiting.pop() {
-        for entry in fs::read_dir(&folder).context(&doing)? {
-            let entry = entry.context(&doing)?;
+/// Lists the YAML and JSON files below a directory, sorted by path.
+fn manifests_below(directory: &Path) -> Result<Vec<Input>> {
+    let context = format!("reading {}", directory.display());
+    let (mut found, mut pending) = (Vec::new(), vec![directory.to_owned()]);
+    while let Some(directory) = pending.pop() {
+        for entry in fs::read_dir(&directory).context(&context)? {
+            let entry = entry.context(&context)?;
             let path = entry.path();
-            let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
-            // A link to a folder may lead back.
-            if entry.file_type().context(&doing)?.is_dir() {
-                waiting.push(path);
-            } else if ["yaml", "yml", "json"].contains(&ending) && path.is_file() {
+            let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
+            // Do not follow symbolic links to directories: they may form a loop.
+            if entry.file_type().context(&context)?.is_dir() {
+                pending.push(path);
+            } else if ["yaml", "yml", "json"].contains(&extension) && path.is_file() {
                 found.push(path);
             }
         }
     }
     if found.is_empty() {
-        return Err(Error::invalid(doing, "no *.yaml, *.yml or *.json in it"));
+        return Err(Error::invalid(context, "no *.yaml, *.yml or *.json in it"));
     }
     found.sort();
     Ok(found.into_iter().map(Input::File).collect())
 }
 
-impl Text {
-    /// What it says, without a byte order mark.
+impl ManifestFile {
+    /// Returns the content without a byte order mark.
     pub fn body(&self) -> &str {
         self.content.strip_prefix('\u{feff}').unwrap_or(&self.content)
     }
 
-    /// The file; none for standard input.
+    /// Returns the path of the file; `None` for standard input.
     pub fn path(&self) -> Option<&Path> {
         self.file.as_deref()
     }
@@ -111,60 +115,59 @@ impl Text {
             })
         };
         manifests::edit_protection(self.body()).or_else(|| {
-            let why = "an edit would invalidate the signature file next to it";
+            let reason = "an edit would invalidate the signature file next to it";
             self.path()
                 .is_some_and(has_signature)
-                .then_some((why, "remove the signature, edit, and sign again"))
+                .then_some((reason, "remove the signature, edit, and sign again"))
         })
     }
 
-    /// The same file with another text; none if it is the same.
-    pub fn edited(&self, body: &str) -> Option<Edited<'_>> {
-        let mark = &self.content[..self.content.len() - self.body().len()];
-        (body != self.body()).then(|| Edited { text: self, after: format!("{mark}{body}") })
+    /// Returns an edit that replaces the body and keeps any byte order mark; `None` if the body is unchanged.
+    pub fn edit(&self, body: &str) -> Option<FileEdit<'_>> {
+        let bom = &self.content[..self.content.len() - self.body().len()];
+        (body != self.body()).then(|| FileEdit { original: self, after: format!("{bom}{body}") })
     }
 }
 
-/// A file that changes.
+/// A pending change to the content of one file.
 #[derive(Debug)]
-pub struct Edited<'t> {
-    text: &'t Text,
+pub struct FileEdit<'t> {
+    original: &'t ManifestFile,
     after: String,
 }
 
-/// Prints what would change: no if anything would.
+/// Prints the changes that apply would make; the answer is no if there are any.
 ///
 /// # Errors
-/// Fails if standard output does.
-pub fn plan(edited: &[Edited], out: &mut Out) -> Result {
-    edited.iter().try_for_each(|file| file.tell(out))?;
-    Ok(Answer::from(edited.is_empty()))
+/// Fails if standard output cannot be written.
+pub fn plan(edits: &[FileEdit], out: &mut Out) -> Result {
+    edits.iter().try_for_each(|edit| edit.emit_change(out))?;
+    Ok(Answer::from(edits.is_empty()))
 }
 
-/// Writes the files one after the other, and prints what changed. A run that was killed in between
-/// is completed by the next.
+/// Writes the files one by one and prints each change. If the run is killed, the next one completes it.
 ///
 /// # Errors
 /// Fails if a file cannot be written.
-pub fn apply(edited: &[Edited], out: &mut Out) -> Result {
-    for file in edited {
-        file.write()?;
-        file.tell(out)?;
+pub fn apply(edits: &[FileEdit], out: &mut Out) -> Result {
+    for edit in edits {
+        edit.write()?;
+        edit.emit_change(out)?;
     }
     Ok(Answer::Yes)
 }
 
-/// Prints the changes that were refused, as findings and as messages: no if there are any.
+/// Prints refused changes as findings and as warnings; the answer is no if there are any.
 ///
 /// # Errors
-/// Fails if standard output does.
+/// Fails if standard output cannot be written.
 pub fn report_refused(refused: &[Finding], out: &mut Out) -> Result {
-    refused.iter().for_each(warn_of);
+    refused.iter().for_each(warn_finding);
     out.emit_findings(refused)
 }
 
-/// Says what a finding says, for who would not see its record.
-pub fn warn_of(finding: &Finding) {
+/// Logs a finding as a warning with its file and line, for users who do not see the records.
+pub fn warn_finding(finding: &Finding) {
     let file = finding.file.as_deref().unwrap_or(&finding.target);
     let line = finding.line.map(|line| format!(" line {line}")).unwrap_or_default();
     let message = format!("{file}{line}: {}", finding.why);
@@ -174,23 +177,23 @@ pub fn warn_of(finding: &Finding) {
     }
 }
 
-impl Edited<'_> {
-    fn tell(&self, out: &mut Out) -> Result<()> {
-        out.emit(&file_transaction::text_change(&self.text.name, &self.text.content, &self.after))
+impl FileEdit<'_> {
+    fn emit_change(&self, out: &mut Out) -> Result<()> {
+        out.emit(&file_transaction::text_change(&self.original.name, &self.original.content, &self.after))
     }
 
     fn write(&self) -> Result<()> {
-        let doing = format!("writing {}", self.text.name);
-        let Some(file) = &self.text.file else {
-            return Err(Error::invalid(doing, "standard input cannot be changed: give a file"));
+        let context = format!("writing {}", self.original.name);
+        let Some(file) = &self.original.file else {
+            return Err(Error::invalid(context, "standard input cannot be changed: give a file"));
         };
-        // Behind a link the file itself is written.
-        let path = fs::canonicalize(file).context(&doing)?;
-        if files::read(&path, LIMIT_BYTES).context(&doing)? != self.text.content.as_bytes() {
-            return Err(Error::unavailable(doing, "another program has changed it since it was read"));
+        // Replace the target of a symbolic link, not the link.
+        let path = fs::canonicalize(file).context(&context)?;
+        if files::read(&path, MAX_FILE_BYTES).context(&context)? != self.original.content.as_bytes() {
+            return Err(Error::unavailable(context, "another program has changed it since it was read"));
         }
-        let attributes = files::Attributes::from_path(&path).context(&doing)?;
-        files::replace(&path, self.after.as_bytes(), &attributes).context(doing)
+        let attributes = files::Attributes::from_path(&path).context(&context)?;
+        files::replace(&path, self.after.as_bytes(), &attributes).context(context)
     }
 }
 
@@ -199,28 +202,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_stands_for_its_manifests_and_a_file_is_read_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+    fn expands_a_directory_and_reads_each_file_once() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         fs::create_dir(path("b")).unwrap();
         for name in ["b/z.yml", "a.yaml", "notes.txt"] {
             fs::write(path(name), "\u{feff}a: 1\n").unwrap();
         }
-        let files = Files { files: vec![Input::File(path("a.yaml")), Input::File(folder.path().into())] };
-        let texts = files.read_to_edit().unwrap();
-        assert_eq!(texts.len(), 2);
-        assert!(texts[0].edited("a: 1\n").is_none());
-        apply(&[texts[0].edited("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json)).unwrap();
+        let files =
+            ManifestArgs { files: vec![Input::File(path("a.yaml")), Input::File(directory.path().into())] };
+        let loaded = files.read_to_edit().unwrap();
+        assert_eq!(loaded.len(), 2);
+        assert!(loaded[0].edit("a: 1\n").is_none());
+        apply(&[loaded[0].edit("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json)).unwrap();
         assert_eq!(fs::read_to_string(path("a.yaml")).unwrap(), "\u{feff}a: 2\n");
     }
 
     #[test]
-    fn a_file_that_changed_after_it_was_read_is_not_overwritten() {
+    fn does_not_overwrite_a_file_that_changed_after_reading() {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(file.path(), "a: 1\n").unwrap();
-        let texts = Files { files: vec![Input::File(file.path().into())] }.read_to_edit().unwrap();
+        let loaded = ManifestArgs { files: vec![Input::File(file.path().into())] }.read_to_edit().unwrap();
         fs::write(file.path(), "a: 1\nb: 1\n").unwrap();
-        let applied = apply(&[texts[0].edited("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json));
+        let applied = apply(&[loaded[0].edit("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json));
         assert_eq!(applied.unwrap_err().status(), 3);
         assert_eq!(fs::read_to_string(file.path()).unwrap(), "a: 1\nb: 1\n");
     }

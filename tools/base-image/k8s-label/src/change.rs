@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::{Context, Result};
-use manifest_options::Text;
+use manifest_options::ManifestFile;
 use manifests::{Editor, Object, ResolvedDocument, first_template_line, objects};
 use records::Finding;
 use yaml_edit::{Node, Stream};
@@ -30,7 +30,7 @@ pub(crate) struct Relabelled {
 
 /// Sets labels and annotations of every object in a file.
 pub(crate) fn relabel(
-    text: &Text,
+    text: &ManifestFile,
     wanted: &Wanted,
     with_template: bool,
     selectors: &Selectors,

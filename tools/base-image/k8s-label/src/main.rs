@@ -85,7 +85,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out, Result};
 use gate_options::JunitArgs;
-use manifest_options::{Edited, Files, Text};
+use manifest_options::{FileEdit, ManifestArgs, ManifestFile};
 use manifests::{ResolvedDocument, first_template_line, objects};
 use records::Finding;
 use yaml_edit::Stream;
@@ -123,7 +123,7 @@ struct Scope {
     #[arg(long)]
     template: bool,
     #[command(flatten)]
-    files: Files,
+    files: ManifestArgs,
 }
 
 #[derive(clap::Args)]
@@ -226,7 +226,7 @@ fn judged(findings: &[Finding]) -> Result<()> {
 }
 
 impl Job {
-    fn run(&self, out: &mut Out, hand_over: fn(&[Edited], &mut Out) -> Result) -> Result {
+    fn run(&self, out: &mut Out, hand_over: fn(&[FileEdit], &mut Out) -> Result) -> Result {
         let Scope { require, template, files } = &self.scope;
         let texts = files.read_to_edit()?;
         let sights = texts.iter().map(|text| Sight::of(&text.name, text.body(), &[], *template));
@@ -249,7 +249,7 @@ impl Job {
             missing |= self.misses(text, &made.body, require)?;
             refused.extend(made.refused);
             restarted.extend(made.restarted);
-            edited.extend(text.edited(&made.body));
+            edited.extend(text.edit(&made.body));
         }
         if missing {
             manifest_options::report_refused(&refused, out)?;
@@ -263,10 +263,10 @@ impl Job {
     }
 
     /// Whether anything that is required would be missing, or what is there is wrong; tells it.
-    fn misses(&self, text: &Text, body: &str, require: &[String]) -> Result<bool> {
+    fn misses(&self, text: &ManifestFile, body: &str, require: &[String]) -> Result<bool> {
         let findings = Sight::of(&text.name, body, require, self.scope.template)?.findings;
         let bad: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).collect();
-        bad.iter().for_each(|finding| manifest_options::warn_of(finding));
+        bad.iter().for_each(|finding| manifest_options::warn_finding(finding));
         Ok(!require.is_empty() && bad.iter().any(|finding| finding.check == judge::MISSING))
     }
 }

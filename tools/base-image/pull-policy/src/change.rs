@@ -1,7 +1,7 @@
 //! What plan shows and apply makes.
 
 use cli::{Answer, Context, Error, Out, Result};
-use manifest_options::{Edited, Files, Text};
+use manifest_options::{FileEdit, ManifestArgs, ManifestFile};
 use manifests::{Editor, ResolvedDocument, is_placeholder};
 use oci::Digest;
 use records::{Finding, Status};
@@ -23,14 +23,14 @@ pub(crate) struct Job {
     #[arg(long)]
     pin: bool,
     #[command(flatten)]
-    files: Files,
+    files: ManifestArgs,
     #[command(flatten)]
     registries: registry_options::Registries,
 }
 
 impl Job {
     /// Edits all files, hands them over, and tells what is still not as it should be.
-    pub(crate) fn run(&self, out: &mut Out, hand_over: fn(&[Edited], &mut Out) -> Result) -> Result {
+    pub(crate) fn run(&self, out: &mut Out, hand_over: fn(&[FileEdit], &mut Out) -> Result) -> Result {
         if self.rules.policy.is_none() && !self.pin {
             return Err(Error::invalid("reading arguments", "nothing to change: use --policy or --pin"));
         }
@@ -45,7 +45,7 @@ impl Job {
         for text in &texts {
             let body = self.edit(text, &mut pins, &mut refused)?;
             well &= tell_rest(&text.name, &Sight::of(&text.name, &body, &self.rules)?.findings);
-            edited.extend(text.edited(&body));
+            edited.extend(text.edit(&body));
         }
         let answer = hand_over(&edited, out)?;
         well &= manifest_options::report_refused(&refused, out)? == Answer::Yes;
@@ -53,7 +53,12 @@ impl Job {
     }
 
     /// Returns the text of a file as it should be, and adds the changes that it leaves out to `refused`.
-    fn edit(&self, text: &Text, pins: &mut Option<Pins>, refused: &mut Vec<Finding>) -> Result<String> {
+    fn edit(
+        &self,
+        text: &ManifestFile,
+        pins: &mut Option<Pins>,
+        refused: &mut Vec<Finding>,
+    ) -> Result<String> {
         let doing = format!("editing {}", text.name);
         let Ok(stream) = Stream::parse(text.body()) else {
             let line = (1..).zip(text.body().lines()).find(|(_, line)| line.contains("image:"));
@@ -127,7 +132,7 @@ fn tell_rest(file: &str, findings: &[Finding]) -> bool {
     let is_open = |finding: &&Finding| finding.status == Status::Unknown && finding.check == "policy";
     let (open, bad): (Vec<_>, Vec<_>) =
         findings.iter().filter(|finding| finding.is_failing()).partition(is_open);
-    bad.iter().for_each(|finding| manifest_options::warn_of(finding));
+    bad.iter().for_each(|finding| manifest_options::warn_finding(finding));
     // Charts have dozens of these.
     if !open.is_empty() {
         let lines: Vec<_> =

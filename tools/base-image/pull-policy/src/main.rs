@@ -88,7 +88,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Out};
 use gate_options::JunitArgs;
-use manifest_options::{Files, Text};
+use manifest_options::{ManifestArgs, ManifestFile};
 use records::Finding;
 
 use crate::change::Job;
@@ -110,7 +110,7 @@ enum Verb {
         #[arg(long = "path", value_name = "KIND=PLACE")]
         places: Vec<Place>,
         #[command(flatten)]
-        files: Files,
+        files: ManifestArgs,
     },
     /// Check images and policies
     Check {
@@ -119,7 +119,7 @@ enum Verb {
         #[command(flatten)]
         junit: JunitArgs,
         #[command(flatten)]
-        files: Files,
+        files: ManifestArgs,
     },
     /// Show what would change
     Plan(Job),
@@ -143,7 +143,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                     .findings
                     .iter()
                     .filter(|finding| finding.check == "read")
-                    .for_each(manifest_options::warn_of);
+                    .for_each(manifest_options::warn_finding);
             }
             Ok(Answer::from(sights.iter().all(|sight| !sight.is_partial())))
         }
@@ -160,8 +160,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// Looks at every file. Where there is nothing to judge, nothing is well.
-fn look(texts: &[Text], rules: &Rules) -> cli::Result<Vec<Sight>> {
-    let sight = |text: &Text| match Sight::of(&text.name, text.body(), rules) {
+fn look(texts: &[ManifestFile], rules: &Rules) -> cli::Result<Vec<Sight>> {
+    let sight = |text: &ManifestFile| match Sight::of(&text.name, text.body(), rules) {
         // One broken file does not keep the others from being judged.
         Err(error) if texts.len() > 1 => Ok(Sight::broken(&text.name, &error)),
         sight => sight,
