@@ -1,14 +1,15 @@
-//! What a machine may be asked for.
+//! Parses the names of the metric groups that a command can collect.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-/// Takes one of these words for what it stands for.
+/// Returns a clap parser that maps each of the names in `choices` to its value.
 ///
 /// # Panics
-/// Never: the parser lets no other words through.
-pub fn one_of<T: Copy + Send + Sync + 'static>(
-    all: &'static [(&'static str, T)],
+/// Never: clap rejects all other names first.
+pub fn choice_parser<T: Copy + Send + Sync + 'static>(
+    choices: &'static [(&'static str, T)],
 ) -> impl TypedValueParser<Value = T> {
-    PossibleValuesParser::new(all.iter().map(|(word, _)| *word))
-        .map(|word| all.iter().find(|(known, _)| *known == word).expect("it is one of them").1)
+    PossibleValuesParser::new(choices.iter().map(|(name, _)| *name)).map(|name| {
+        choices.iter().find(|(candidate, _)| *candidate == name).expect("clap accepts only these names").1
+    })
 }

@@ -1,30 +1,30 @@
-//! What commands share that measure machines: whom to ask, many at once, and
-//! the form the answers take.
+//! Shared code of the commands that scrape metrics from hosts and BMCs: target selection, concurrent
+//! scraping, and output formats.
 //!
-//! A command flattens [`Targets`] and [`Shown`] into its arguments, and reads
-//! one target at a time:
+//! A command flattens [`ScrapeTargetArgs`] and [`MetricOutputArgs`] into its arguments, and passes
+//! [`scrape_all`] a function that reads one target:
 //!
 //! ```no_run
-//! # use metric_options::{Job, Reading, Shown, Targets, measure};
+//! # use metric_options::{ScrapeJob, Reading, MetricOutputArgs, ScrapeTargetArgs, scrape_all};
 //! # use monitoring_records::Metric;
-//! # fn look(targets: &Targets, shown: &Shown, look: &cli::RunContext, out: &mut cli::Out) -> cli::Result {
-//! let machines = targets.all(|host| host.ip.map(|ip| ip.to_string()))?;
-//! let job = Job { source: "snmp", help: &[("uptime_seconds", "Time since the machine started.")] };
-//! measure(&job, &machines, targets.jobs, shown, look, out, |machine| {
-//!     let uptime = Metric::of("uptime_seconds", Some(17.0), "s", [("id", machine.address.clone())]);
+//! # fn example(targets: &ScrapeTargetArgs, output: &MetricOutputArgs, ctx: &cli::RunContext, out: &mut cli::Out) -> cli::Result {
+//! let hosts = targets.resolve(|host| host.ip.map(|ip| ip.to_string()))?;
+//! let job = ScrapeJob { source: "snmp", help: &[("uptime_seconds", "Time since the machine started.")] };
+//! scrape_all(&job, &hosts, targets.jobs, output, ctx, out, |host| {
+//!     let uptime = Metric::of("uptime_seconds", Some(17.0), "s", [("id", host.address.clone())]);
 //!     Reading { metrics: vec![uptime], requests: 1, ..Reading::default() }
 //! })
 //! # }
 //! ```
 
 mod group;
-mod measure;
+mod output;
 mod reading;
-mod shown;
+mod scrape;
 mod targets;
 
-pub use group::one_of;
-pub use measure::{Job, measure};
+pub use group::choice_parser;
+pub use output::MetricOutputArgs;
 pub use reading::Reading;
-pub use shown::Shown;
-pub use targets::{Target, Targets};
+pub use scrape::{ScrapeJob, scrape_all};
+pub use targets::{ScrapeTarget, ScrapeTargetArgs};

@@ -1,28 +1,28 @@
-//! What one machine told.
+//! The result of scraping one target.
 
 use std::fmt::Display;
 
 use fault::FailureReason;
 use monitoring_records::{HardwareEvent, Metric, MissedItem};
 
-/// What one machine told, and what it did not.
+/// The metrics and events that one target returned, and the items that could not be read.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
-    /// Its numbers. Target and time are filled in later, where they are empty.
+    /// The metrics. The target, and the time if it is empty, are filled in later.
     pub metrics: Vec<Metric>,
-    /// Entries of its logs. Their target is filled in later.
+    /// The log entries. Their target is filled in later.
     pub events: Vec<HardwareEvent>,
-    /// What it has, but did not tell.
+    /// The items that exist on the target but could not be read.
     pub missed: Vec<MissedItem>,
-    /// Questions asked.
+    /// The number of requests sent.
     pub requests: u64,
-    /// Why the reading ended early; `None` if it did not.
+    /// The reason that the scrape ended early; `None` if it did not.
     pub failure: Option<FailureReason>,
 }
 
 impl Reading {
-    /// Notes something the machine has, but did not tell.
-    pub fn missed(&mut self, id: impl Display, error: &str, why: impl Display) {
-        self.missed.push(MissedItem { id: id.to_string(), error: error.to_owned(), why: why.to_string() });
+    /// Records an item that exists on the target but could not be read.
+    pub fn record_missed(&mut self, id: impl Display, code: &str, reason: impl Display) {
+        self.missed.push(MissedItem { id: id.to_string(), error: code.to_owned(), why: reason.to_string() });
     }
 }

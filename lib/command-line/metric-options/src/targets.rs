@@ -1,4 +1,4 @@
-//! Whom to ask.
+//! Selects the targets to scrape.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -7,13 +7,13 @@ use cli::{Error, Input, Result};
 use host_records::HostEntry;
 use serde_json::Value;
 
-/// The options that name the machines.
+/// The options that name the targets to scrape.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Target options")]
-pub struct Targets {
+pub struct ScrapeTargetArgs {
     /// Machine to read; NAME is its name in the records [default: its address]
     #[arg(id = "target", long, value_name = "[NAME=]ADDRESS")]
-    named: Vec<Target>,
+    named: Vec<ScrapeTarget>,
     /// Read the machines from FILE: output of `inventory nodes`, or lines with `name` and `address`
     #[arg(id = "targets_from", long = "targets-from", value_name = "FILE")]
     from: Option<Input>,
@@ -22,16 +22,16 @@ pub struct Targets {
     pub jobs: u16,
 }
 
-/// A machine, and where it is asked.
+/// The name and address of a host or BMC to scrape.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
-    /// What records call it.
+pub struct ScrapeTarget {
+    /// The target's name in records.
     pub name: String,
-    /// Where it is asked: a host, perhaps with a port, or what else the command takes.
+    /// The address: a host, optionally with a port, or another form that the command accepts.
     pub address: String,
 }
 
-impl FromStr for Target {
+impl FromStr for ScrapeTarget {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
@@ -43,49 +43,52 @@ impl FromStr for Target {
     }
 }
 
-impl Targets {
-    /// All machines that are named. `address` finds that of a host; hosts without one are told.
+impl ScrapeTargetArgs {
+    /// Returns all targets from the options. `address_for` gives the address of an inventory host; hosts
+    /// without one are skipped with a warning.
     ///
     /// # Errors
-    /// Fails if there are none, two have one name, or the records cannot be read.
-    pub fn all(&self, address: impl Fn(&HostEntry) -> Option<String>) -> Result<Vec<Target>> {
-        let mut all = self.named.clone();
-        let mut without = Vec::new();
+    /// Fails if there are no targets, two have the same name, or the records cannot be read.
+    pub fn resolve(&self, address_for: impl Fn(&HostEntry) -> Option<String>) -> Result<Vec<ScrapeTarget>> {
+        let mut targets = self.named.clone();
+        let mut without_address = Vec::new();
         if let Some(input) = &self.from {
             for (number, row) in (1..).zip(input.records::<Value>()?) {
                 let row = row?;
                 let host =
                     (row["record"] == "host").then(|| serde_json::from_value::<HostEntry>(row.clone()));
                 match (host, row["name"].as_str(), row["address"].as_str()) {
-                    (Some(Ok(host)), ..) => match address(&host) {
-                        Some(address) => all.push(Target { name: host.name, address }),
-                        None => without.push(host.name),
+                    (Some(Ok(host)), ..) => match address_for(&host) {
+                        Some(address) => targets.push(ScrapeTarget { name: host.name, address }),
+                        None => without_address.push(host.name),
                     },
                     (_, Some(name), Some(address)) => {
-                        all.push(Target { name: name.to_owned(), address: address.to_owned() });
+                        targets.push(ScrapeTarget { name: name.to_owned(), address: address.to_owned() });
                     }
                     _ => {
-                        let why = format!("record {number} is not a host: it has no `name` and `address`");
-                        return Err(Error::invalid(format!("reading {input}"), why));
+                        let reason = format!("record {number} is not a host: it has no `name` and `address`");
+                        return Err(Error::invalid(format!("reading {input}"), reason));
                     }
                 }
             }
         }
-        if !without.is_empty() {
-            cli::warn(format!("not asked, since they have no address for it: {}", without.join(", ")));
+        if !without_address.is_empty() {
+            cli::warn(format!(
+                "not asked, since they have no address for it: {}",
+                without_address.join(", ")
+            ));
         }
         let mut names = BTreeSet::new();
-        if let Some(twice) = all.iter().find(|target| !names.insert(&target.name)) {
-            let why = format!("two machines are named {}", twice.name);
-            return Err(
-                Error::invalid("reading the targets", why).hint("give them names with --target NAME=ADDRESS")
-            );
+        if let Some(duplicate) = targets.iter().find(|target| !names.insert(&target.name)) {
+            let reason = format!("two machines are named {}", duplicate.name);
+            return Err(Error::invalid("reading the targets", reason)
+                .hint("give them names with --target NAME=ADDRESS"));
         }
-        if all.is_empty() {
+        if targets.is_empty() {
             let hint = "use --target ADDRESS, or inventory nodes platform.yaml | … --targets-from -";
             return Err(Error::invalid("reading the targets", "no machine given").hint(hint));
         }
-        Ok(all)
+        Ok(targets)
     }
 }
 
@@ -94,8 +97,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_may_have_a_name_of_its_own() {
-        let target = |text: &str| text.parse::<Target>().map(|target| (target.name, target.address));
+    fn parses_a_target_with_an_optional_name() {
+        let target = |text: &str| text.parse::<ScrapeTarget>().map(|target| (target.name, target.address));
         assert_eq!(target("10.0.0.1:8443").unwrap().0, "10.0.0.1:8443");
         assert_eq!(target("cp1=10.0.0.1").unwrap(), ("cp1".into(), "10.0.0.1".into()));
         for bad in ["", "=10.0.0.1", "cp1=", "a b"] {

@@ -57,7 +57,9 @@ use std::sync::{Mutex, PoisonError};
 use clap::Parser;
 use cli::{Out, StateArgs, WatchArgs};
 use ipmi::{Bmc, Group, ReadOptions, SdrCache, SelCursor, SessionOptions};
-use metric_options::{Job, Reading, Shown, Target, Targets, measure, one_of};
+use metric_options::{
+    MetricOutputArgs, Reading, ScrapeJob, ScrapeTarget, ScrapeTargetArgs, choice_parser, scrape_all,
+};
 use serde::{Deserialize, Serialize};
 
 #[derive(Parser)]
@@ -65,14 +67,14 @@ struct Args {
     #[command(flatten)]
     watch: WatchArgs,
     /// Groups to read [default: all but logs]
-    #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = one_of(&Group::ALL))]
+    #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = choice_parser(&Group::ALL))]
     groups: Vec<Group>,
     #[command(flatten)]
-    shown: Shown,
+    shown: MetricOutputArgs,
     #[command(flatten)]
     state: StateArgs,
     #[command(flatten)]
-    targets: Targets,
+    targets: ScrapeTargetArgs,
     #[command(flatten)]
     access: access::Options,
 }
@@ -104,14 +106,14 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let machines = args.targets.all(|host| host.bmc.as_ref().map(|bmc| bmc.address.to_string()))?;
+    let machines = args.targets.resolve(|host| host.bmc.as_ref().map(|bmc| bmc.address.to_string()))?;
     let mut learnt: Learnt = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let groups = groups(args);
     args.watch.run(out, |look, out| {
         let access = args.access.of(look)?;
         let now = Mutex::new(learnt.clone());
-        let job = Job { source: "ipmi", help: HELP };
-        let answer = measure(&job, &machines, args.targets.jobs, &args.shown, look, out, |target| {
+        let job = ScrapeJob { source: "ipmi", help: HELP };
+        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.shown, look, out, |target| {
             let mut machine = learnt.machines.get(&target.name).cloned().unwrap_or_default();
             let reading = one(&groups, target, &access, &mut machine);
             let mut now = now.lock().unwrap_or_else(PoisonError::into_inner);
@@ -127,7 +129,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// What one machine tells; what it taught us is kept in `machine`.
-fn one(groups: &BTreeSet<Group>, target: &Target, access: &SessionOptions, machine: &mut Machine) -> Reading {
+fn one(
+    groups: &BTreeSet<Group>,
+    target: &ScrapeTarget,
+    access: &SessionOptions,
+    machine: &mut Machine,
+) -> Reading {
     let mut bmc = match Bmc::open(&target.address, access, machine.sensors.cipher()) {
         Ok(bmc) => bmc,
         Err(error) => {

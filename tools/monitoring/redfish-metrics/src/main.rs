@@ -54,7 +54,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::{Parser, ValueEnum};
 use cli::{Context, Out, RunContext, StateArgs, WatchArgs};
-use metric_options::{Job, Reading, Shown, Target, Targets, measure, one_of};
+use metric_options::{
+    MetricOutputArgs, Reading, ScrapeJob, ScrapeTarget, ScrapeTargetArgs, choice_parser, scrape_all,
+};
 use redfish::{
     Auth, Bmc, CollectOptions, ConnectOptions, Group, RecordingSource, SavedTree, SeenEntries, Source,
 };
@@ -65,14 +67,14 @@ struct Args {
     #[command(flatten)]
     watch: WatchArgs,
     /// Groups to read [default: all but logs and telemetry]
-    #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = one_of(&Group::ALL))]
+    #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = choice_parser(&Group::ALL))]
     groups: Vec<Group>,
     #[command(flatten)]
-    shown: Shown,
+    shown: MetricOutputArgs,
     #[command(flatten)]
     state: StateArgs,
     #[command(flatten)]
-    targets: Targets,
+    targets: ScrapeTargetArgs,
     #[command(flatten)]
     server: http_options::Access,
     /// Authentication method
@@ -126,9 +128,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let machines = match &args.replay {
         Some(folder) => {
             let name = folder.file_name().unwrap_or(folder.as_os_str());
-            vec![Target { name: name.to_string_lossy().into_owned(), address: String::new() }]
+            vec![ScrapeTarget { name: name.to_string_lossy().into_owned(), address: String::new() }]
         }
-        None => args.targets.all(|host| {
+        None => args.targets.resolve(|host| {
             let bmc = host.bmc.as_ref().filter(|bmc| bmc.kind == "redfish");
             bmc.map(|bmc| bmc.address.to_string())
         })?,
@@ -141,8 +143,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.watch.run(out, |look, out| {
         let access = access(args, look)?;
         let now = Mutex::new(known.clone());
-        let job = Job { source: "redfish", help: HELP };
-        let answer = measure(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
+        let job = ScrapeJob { source: "redfish", help: HELP };
+        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
             let logs = known.logs.get(&machine.name).cloned().unwrap_or_default();
             let (reading, seen) =
                 one(args, machine, &access, CollectOptions { seen_entries: logs, ..wanted.clone() });
@@ -195,7 +197,7 @@ fn wanted(args: &Args) -> CollectOptions {
 /// What one machine tells, and the entries its logs have.
 fn one(
     args: &Args,
-    machine: &Target,
+    machine: &ScrapeTarget,
     access: &ConnectOptions,
     wanted: CollectOptions,
 ) -> (Reading, BTreeMap<String, SeenEntries>) {

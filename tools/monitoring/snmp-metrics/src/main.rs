@@ -68,7 +68,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Error, Out, WatchArgs};
-use metric_options::{Job, Reading, Shown, Targets, measure};
+use metric_options::{MetricOutputArgs, Reading, ScrapeJob, ScrapeTargetArgs, scrape_all};
 use profile::Profile;
 use snmp::Oid;
 use snmp_agent::Agent;
@@ -81,7 +81,7 @@ struct Args {
     #[arg(long = "profile", value_name = "NAME|FILE")]
     profiles: Vec<String>,
     #[command(flatten)]
-    shown: Shown,
+    shown: MetricOutputArgs,
     /// Print all values below OID, one machine after the other
     #[arg(long, value_name = "OID", conflicts_with_all = ["profiles", "out"])]
     walk: Option<Oid>,
@@ -89,7 +89,7 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     show_profile: Option<String>,
     #[command(flatten)]
-    targets: Targets,
+    targets: ScrapeTargetArgs,
     /// Read the management controllers of the hosts, not the hosts themselves
     #[arg(long, help_heading = "Target options")]
     bmc: bool,
@@ -113,12 +113,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Ok(cli::Answer::Yes);
     }
     let profiles = args.profiles.iter().map(|name| Profile::open(name)).collect::<cli::Result<Vec<_>>>()?;
-    let machines = args.targets.all(|host| {
+    let machines = args.targets.resolve(|host| {
         let controller = || host.bmc.as_ref().map(|bmc| bmc.address);
         let itself = || host.ip.map(IpAddr::from).or(host.ip6.map(IpAddr::from));
         if args.bmc { controller() } else { itself() }.map(|address| address.to_string())
     })?;
-    if args.walk.is_some() && args.shown.is_page() {
+    if args.walk.is_some() && args.shown.is_exposition() {
         return Err(Error::invalid("reading arguments", "--walk also prints values that are not numbers"));
     }
     let bundled = if profiles.is_empty() { bundled::all()? } else { Vec::new() };
@@ -128,8 +128,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if let Some(below) = &args.walk {
             return raw::walk(&machines, below, &access, out);
         }
-        let job = Job { source: "snmp", help: HELP };
-        measure(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
+        let job = ScrapeJob { source: "snmp", help: HELP };
+        scrape_all(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
             let mut reading = Reading::default();
             let read = Agent::open(&machine.address, &access).and_then(|mut agent| {
                 let read = read::read(&mut agent, &profiles, &bundled, &mut reading);

@@ -4,13 +4,18 @@ use std::ops::ControlFlow;
 use std::time::{Instant, SystemTime};
 
 use cli::{Answer, Context, Out};
-use metric_options::Target;
+use metric_options::ScrapeTarget;
 use monitoring_records::{Scrape, SnmpValue};
 use snmp::{Oid, VarBind};
 use snmp_agent::{Agent, AgentConfig, Result};
 
 /// Walks one machine after the other, and prints values as they come. Yes if all were read to the end.
-pub(crate) fn walk(machines: &[Target], below: &Oid, access: &AgentConfig, out: &mut Out) -> cli::Result {
+pub(crate) fn walk(
+    machines: &[ScrapeTarget],
+    below: &Oid,
+    access: &AgentConfig,
+    out: &mut Out,
+) -> cli::Result {
     let mut well = true;
     for machine in machines {
         let began = Instant::now();

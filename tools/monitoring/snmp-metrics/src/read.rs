@@ -29,7 +29,7 @@ pub(crate) fn read(
         let found = of_it(agent, others)?;
         if found.is_empty() {
             let why = "no bundled profile fits this machine; --walk 1.3.6.1 shows its values";
-            reading.missed("profiles", "absent", why);
+            reading.record_missed("profiles", "absent", why);
         }
         for profile in found {
             one(agent, profile, reading)?;
@@ -72,7 +72,7 @@ fn one(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> Result<()
         let mut odd = Vec::new();
         reading.metrics.extend(told(profile, group, &rows, &mut odd));
         failed.extend(odd.into_iter().map(|(name, why)| (name, "unknown", why)));
-        failed.iter().for_each(|(name, word, why)| reading.missed(name, word, why));
+        failed.iter().for_each(|(name, word, why)| reading.record_missed(name, word, why));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The form the answers take.
+//! Output formats for scraped metrics: records, Prometheus or `OpenMetrics`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -8,19 +8,19 @@ use cli::{Context, Out, Result};
 use exposition::MetricsPage;
 use monitoring_records::{Metric, Scrape};
 
-/// The options of the form.
+/// The options that choose the output format and file.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Shown {
+pub struct MetricOutputArgs {
     /// Output format
     #[arg(id = "format", long, value_name = "FORM", default_value = "json")]
-    form: Form,
+    form: OutputFormat,
     /// Write Prometheus metrics to FILE instead of standard output; each run replaces it
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Form {
+enum OutputFormat {
     /// One JSON object per line
     Json,
     /// A table for people; scripts must not parse it
@@ -31,37 +31,39 @@ enum Form {
     Openmetrics,
 }
 
-/// What is known of one name.
+/// The samples of each metric name, as labels and value.
 type Families<'a> = BTreeMap<&'a str, Vec<(Vec<(&'a str, &'a str)>, f64)>>;
 
-impl Shown {
-    /// Whether the answers go on a page of numbers, which has no place for anything else.
-    pub fn is_page(&self) -> bool {
-        self.page().is_some()
+impl MetricOutputArgs {
+    /// Whether the output is a Prometheus or `OpenMetrics` page, which can hold only metrics.
+    pub fn is_exposition(&self) -> bool {
+        self.exposition_format().is_some()
     }
 
-    /// Removes the group of log entries if the output is a page of metrics, and says so. A page cannot
+    /// Removes the group of log entries, with a warning, if the output is a page of metrics. A page cannot
     /// hold them, so they must stay unread for a run that prints records.
     pub fn skip_logs_on_page<G: Ord>(&self, groups: &mut BTreeSet<G>, logs: &G) {
-        if self.is_page() && groups.remove(logs) {
+        if self.is_exposition() && groups.remove(logs) {
             let hint = "read them in another run, with --groups logs --format json and without --out";
             cli::warn_with_hint("log entries are not read: a page of metrics cannot hold them", hint);
         }
     }
 
-    /// The form of a page, where the answers go on one.
-    pub(crate) fn page(&self) -> Option<exposition::Format> {
+    /// Returns the exposition format of the output; `None` if the output is records.
+    pub(crate) fn exposition_format(&self) -> Option<exposition::Format> {
         match self.form {
-            Form::Openmetrics => Some(exposition::Format::OpenMetrics),
-            Form::Prometheus => Some(exposition::Format::Prometheus),
-            Form::Json | Form::Text => self.out.is_some().then_some(exposition::Format::Prometheus),
+            OutputFormat::Openmetrics => Some(exposition::Format::OpenMetrics),
+            OutputFormat::Prometheus => Some(exposition::Format::Prometheus),
+            OutputFormat::Json | OutputFormat::Text => {
+                self.out.is_some().then_some(exposition::Format::Prometheus)
+            }
         }
     }
 
-    /// Prints all numbers as one page. What is not known is left out: a missing series says so.
-    pub(crate) fn print(
+    /// Writes all metrics as one exposition page. A metric without a value is omitted.
+    pub(crate) fn write_exposition(
         &self,
-        form: exposition::Format,
+        format: exposition::Format,
         help: &[(&str, &str)],
         metrics: &[Metric],
         scrapes: &[Scrape],
@@ -70,25 +72,27 @@ impl Shown {
         let mut families = Families::new();
         for metric in metrics {
             let Some(value) = metric.value else { continue };
-            let labels = metric.labels.iter().map(|(label, of)| (label.as_str(), of.as_str()));
+            let labels = metric.labels.iter().map(|(label, value)| (label.as_str(), value.as_str()));
             let labels = [("target", metric.target.as_str())].into_iter().chain(labels).collect();
             families.entry(&metric.name).or_default().push((labels, value));
         }
-        let mut page = MetricsPage::new(form);
+        let mut page = MetricsPage::new(format);
         for (name, series) in families {
-            let known = help.iter().find(|(of, _)| *of == name);
-            let about = known.map_or("What the machine itself measures.", |(_, text)| text);
-            page.add_family(&format!("bareplane_{name}"), about, series);
+            let entry = help.iter().find(|(metric_name, _)| *metric_name == name);
+            let help_text = entry.map_or("What the machine itself measures.", |(_, text)| text);
+            page.add_family(&format!("bareplane_{name}"), help_text, series);
         }
-        let each = |value: fn(&Scrape) -> f64| {
+        let samples = |value: fn(&Scrape) -> f64| {
             let value = move |scrape| value(scrape);
-            scrapes.iter().map(move |one| ([("target", &one.target), ("source", &one.source)], value(one)))
+            scrapes
+                .iter()
+                .map(move |scrape| ([("target", &scrape.target), ("source", &scrape.source)], value(scrape)))
         };
-        let complete = each(|scrape| f64::from(u8::from(scrape.complete)));
+        let complete = samples(|scrape| f64::from(u8::from(scrape.complete)));
         page.add_family("bareplane_scrape_complete", "1 if everything was read, else 0.", complete);
-        #[expect(clippy::cast_precision_loss, reason = "nobody waits for 2^53 milliseconds")]
-        let took = each(|scrape| scrape.elapsed_ms as f64 / 1000.0);
-        page.add_family("bareplane_scrape_seconds", "How long the reading took.", took);
+        #[expect(clippy::cast_precision_loss, reason = "no scrape lasts 2^53 milliseconds")]
+        let durations = samples(|scrape| scrape.elapsed_ms as f64 / 1000.0);
+        page.add_family("bareplane_scrape_seconds", "How long the reading took.", durations);
         let text = page.finish();
         match &self.out {
             Some(file) => files::replace(file, text.as_bytes(), &files::Attributes::mode(0o644))
