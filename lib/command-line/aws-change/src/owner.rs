@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use aws::{ApiError, ErrorClass};
 use aws_options::ServiceClient;
 use cli::{Context, Result};
-use plan_apply::Refused;
+use plan_apply::RefusedChange;
 use serde_json::{Value, json};
 
 /// The tags of a resource, by key.
@@ -69,9 +69,9 @@ pub fn foreign_owner(tags: &Tags) -> Option<String> {
 }
 
 /// The refusal to change another owner's resource.
-pub fn refuse_owned(name: &str, owner: &str) -> Refused {
+pub fn refuse_owned(name: &str, owner: &str) -> RefusedChange {
     let fix = Some("change it there, or take it over with --adopt".to_owned());
-    Refused { name: name.to_owned(), by: format!("it belongs to {owner}"), fix }
+    RefusedChange { name: name.to_owned(), reason: format!("it belongs to {owner}"), fix }
 }
 
 /// The reply to a request for tags; `None` if the login may not read them, or the server has none.

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use aws_options::ServiceClient;
-use plan_apply::Target;
+use plan_apply::ServerIdentity;
 use serde_json::Value;
 
 /// How far the clock of AWS may be ahead of this machine's.
@@ -13,10 +13,10 @@ const MAX_PAUSE: Duration = Duration::from_mins(1);
 
 /// The region, the endpoint and the account. Without STS a long-term access key stands in for the
 /// account, so apply records both, and undo compares the key only if it cannot learn the account.
-pub fn target(site: &ServiceClient, is_undo: bool) -> Target {
+pub fn target(site: &ServiceClient, is_undo: bool) -> ServerIdentity {
     let options = site.options();
     let endpoint = site.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
-    let mut target = Target::new("region", &options.region).with("endpoint", endpoint);
+    let mut target = ServerIdentity::new("region", &options.region).with("endpoint", endpoint);
     let account = site.account_id();
     if options.credentials.session_token.is_none() && !(is_undo && account.is_some()) {
         let hash = files::sha256_hex(options.credentials.access_key_id.as_bytes());

@@ -1,30 +1,30 @@
-//! check, plan, apply and undo of files, as every command says them.
+//! The `check`, `plan`, `apply` and `undo` subcommands for files.
 
 use file_transaction::{
-    DesiredEntry, Error as Refusal, FileTree, InspectionReport, RevertedChange, TreeWriter,
+    DesiredEntry, Error as TransactionError, FileTree, InspectionReport, RevertedChange, TreeWriter,
 };
 
 use cli::{Answer, Context, Out, Result, StepReporter};
 use records::{Finding, Rule, Severity};
 
-/// Prints every finding: no if one fails or cannot be told.
+/// Prints all findings of a report; the answer is no if one has the status fail or unknown.
 ///
 /// # Errors
-/// Fails if standard output does.
+/// Fails if the journals cannot be read or standard output cannot be written.
 pub fn check(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Result {
-    let words: Vec<_> = std::env::args().skip(1).collect();
-    let findings = report.findings.iter().map(|judged| {
-        let mut finding = judged.finding.clone();
+    let args: Vec<_> = std::env::args().skip(1).collect();
+    let findings = report.findings.iter().map(|reported| {
+        let mut finding = reported.finding.clone();
         if finding.fix.as_deref() == Some(&format!("`{} apply`", finding.tool)) {
-            finding.fix = Some(format!("`{}`", applied(&finding.tool, &words)));
+            finding.fix = Some(format!("`{}`", apply_command_line(&finding.tool, &args)));
         }
         finding
     });
-    out.emit_findings(findings.chain(unfinished(tree)?))
+    out.emit_findings(findings.chain(unfinished_change_finding(tree)?))
 }
 
 /// Returns a finding if an interrupted run left a change half done.
-fn unfinished(tree: &FileTree) -> Result<Option<Finding>> {
+fn unfinished_change_finding(tree: &FileTree) -> Result<Option<Finding>> {
     let rule = Rule::new("", "unfinished-change", Severity::High, "an apply or undo was interrupted")
         .fix("apply rolls it back and starts again");
     let id = tree.unfinished().context("reading the journals")?;
@@ -32,26 +32,26 @@ fn unfinished(tree: &FileTree) -> Result<Option<Finding>> {
     Ok(finding.map(|finding| Finding { tool: tree.tool().to_owned(), ..finding }))
 }
 
-/// The command that makes what was checked right: of the same tree, host and document.
-fn applied(tool: &str, words: &[String]) -> String {
+/// Builds the `apply` command line that matches this `check` invocation: same tree, host and document.
+fn apply_command_line(tool: &str, args: &[String]) -> String {
     let mut command = tool.to_owned();
-    let mut verb = Some("apply");
-    for word in words {
-        let word = if word == "check" { verb.take().unwrap_or(word) } else { word };
+    let mut replacement = Some("apply");
+    for arg in args {
+        let arg = if arg == "check" { replacement.take().unwrap_or(arg) } else { arg };
         command.push(' ');
-        command.push_str(&quoting::shell_word(word));
+        command.push_str(&quoting::shell_word(arg));
     }
-    if verb.is_some() { format!("{tool} apply") } else { command }
+    if replacement.is_some() { format!("{tool} apply") } else { command }
 }
 
-/// Prints what would change: status 1 if anything would.
+/// Prints the changes that apply would make; the answer is no if there are any.
 ///
 /// # Errors
 /// Fails if a file cannot be compared.
-pub fn plan(tree: &FileTree, wanted: &[DesiredEntry], out: &mut Out) -> Result {
-    let plan = tree.plan(wanted).context("comparing")?;
+pub fn plan(tree: &FileTree, desired: &[DesiredEntry], out: &mut Out) -> Result {
+    let plan = tree.plan(desired).context("comparing")?;
     plan.changes().try_for_each(|change| out.emit(change))?;
-    let answer = out.emit_findings(unfinished(tree)?)?;
+    let answer = out.emit_findings(unfinished_change_finding(tree)?)?;
     Ok(if plan.is_empty() { answer } else { Answer::No })
 }
 
@@ -65,82 +65,81 @@ pub fn plan_report(tree: &FileTree, report: &InspectionReport, out: &mut Out) ->
     Ok(if out.emit_findings(report.unfixable_failures())? == Answer::Yes { planned } else { Answer::No })
 }
 
-/// Takes back what a killed run left unfinished, before the files are looked
-/// at: whoever edits files rather than renders them would take a half-made
-/// change for what somebody wanted.
+/// Rolls back a change that a killed run left unfinished. A command that edits files, rather than rendering
+/// them, calls this before reading them, or it would mistake a half-applied change for the user's content.
 ///
 /// # Errors
-/// Fails if somebody else is at it, or a file cannot be written.
+/// Fails if another process holds the lock, or a file cannot be written.
 pub fn recover(tree: &FileTree, out: &mut Out) -> Result<()> {
-    if tree.has_journals().context("comparing")? { take_back(&mut open(tree)?, out) } else { Ok(()) }
+    if tree.has_journals().context("comparing")? {
+        roll_back_unfinished(&mut open_writer(tree)?, out)
+    } else {
+        Ok(())
+    }
 }
 
-/// Makes the files so, and prints each change made. What a killed run left
-/// unfinished is taken back first. Where nothing has to change, nothing is
-/// written.
+/// Brings the files into the desired state and prints each change, after rolling back any unfinished change.
+/// Writes nothing if nothing differs.
 ///
 /// # Errors
-/// Fails if somebody else is at it, or a file cannot be written: then all
-/// are as they were.
-pub fn apply(tree: &FileTree, wanted: &[DesiredEntry], keep: usize, out: &mut Out) -> Result {
-    if !tree.has_journals().context("comparing")? && tree.plan(wanted).context("comparing")?.is_empty() {
+/// Fails if another process holds the lock, or a file cannot be written; all files are then unchanged.
+pub fn apply(tree: &FileTree, desired: &[DesiredEntry], max_journals: usize, out: &mut Out) -> Result {
+    if !tree.has_journals().context("comparing")? && tree.plan(desired).context("comparing")?.is_empty() {
         return Ok(Answer::Yes);
     }
-    let mut writer = open(tree)?;
-    take_back(&mut writer, out)?;
-    let plan = tree.plan(wanted).context("comparing")?;
-    writer.apply(&plan, keep).context("writing")?;
+    let mut writer = open_writer(tree)?;
+    roll_back_unfinished(&mut writer, out)?;
+    let plan = tree.plan(desired).context("comparing")?;
+    writer.apply(&plan, max_journals).context("writing")?;
     plan.changes().try_for_each(|change| out.emit(change))?;
     Ok(Answer::Yes)
 }
 
-/// Puts back what the last apply, or the one of this number, replaced.
-/// Refused (status 1, a step record) if a file was edited since (`changed-since`) or the journal was
-/// written on another host (`other-target`).
+/// Reverts the last apply, or the one with journal number `id`. Refuses (status 1, with a step record) if a
+/// file was edited since (`changed-since`) or the journal was written on another host (`other-target`).
 ///
 /// # Errors
-/// Fails if there is nothing to undo, somebody else is at it, or a file
-/// cannot be written.
+/// Fails if there is nothing to undo, another process holds the lock, or a file cannot be written.
 pub fn undo(tree: &FileTree, id: Option<u64>, out: &mut Out) -> Result {
-    let mut writer = open(tree)?;
-    take_back(&mut writer, out)?;
+    let mut writer = open_writer(tree)?;
+    roll_back_unfinished(&mut writer, out)?;
     match writer.undo(id) {
-        Err(refusal @ Refusal::ChangedSince(_)) => {
-            cli::warn(format!("undoing: {refusal}"));
+        Err(error @ TransactionError::ChangedSince(_)) => {
+            cli::warn(format!("undoing: {error}"));
             StepReporter::new(out).failed("undo", "changed-since")?;
             Ok(Answer::No)
         }
-        Err(Refusal::OtherHost(host)) => {
+        Err(TransactionError::OtherHost(host)) => {
             let hint = format!("if this is the same host, add --host {}", quoting::shell_word(&host));
-            cli::warn_with_hint(format!("undoing: {}", Refusal::OtherHost(host)), hint);
+            cli::warn_with_hint(format!("undoing: {}", TransactionError::OtherHost(host)), hint);
             StepReporter::new(out).failed("undo", "other-target")?;
             Ok(Answer::No)
         }
-        taken => {
-            tell(taken.context("undoing")?.as_ref(), out)?;
+        reverted => {
+            report_reverted(reverted.context("undoing")?.as_ref(), out)?;
             Ok(Answer::Yes)
         }
     }
 }
 
-fn open(tree: &FileTree) -> Result<TreeWriter> {
+fn open_writer(tree: &FileTree) -> Result<TreeWriter> {
     tree.open().context("taking the lock")
 }
 
-fn take_back(writer: &mut TreeWriter, out: &mut Out) -> Result<()> {
-    for taken in writer.recover().context("undoing an unfinished change")? {
-        cli::warn(format!("change {} was left unfinished: undone", taken.id));
-        tell(Some(&taken), out)?;
+fn roll_back_unfinished(writer: &mut TreeWriter, out: &mut Out) -> Result<()> {
+    for reverted in writer.recover().context("undoing an unfinished change")? {
+        cli::warn(format!("change {} was left unfinished: undone", reverted.id));
+        report_reverted(Some(&reverted), out)?;
     }
     Ok(())
 }
 
-fn tell(taken: Option<&RevertedChange>, out: &mut Out) -> Result<()> {
-    let Some(taken) = taken else { return Ok(()) };
-    for path in &taken.conflicts {
+fn report_reverted(reverted: Option<&RevertedChange>, out: &mut Out) -> Result<()> {
+    let Some(reverted) = reverted else { return Ok(()) };
+    for path in &reverted.conflicts {
         cli::warn(format!("{} was changed by another program: left alone", path.display()));
     }
-    taken.changes.iter().try_for_each(|change| out.emit(change))
+    reverted.changes.iter().try_for_each(|change| out.emit(change))
 }
 
 #[cfg(test)]
@@ -150,25 +149,25 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_fix_is_for_what_was_checked() {
-        let words = ["check", "--root", "a b", "check", "p.yaml"].map(str::to_owned);
-        assert_eq!(applied("node-prep", &words), "node-prep apply --root 'a b' check p.yaml");
-        assert_eq!(applied("node-prep", &[]), "node-prep apply");
+    fn suggested_apply_repeats_the_check_arguments() {
+        let args = ["check", "--root", "a b", "check", "p.yaml"].map(str::to_owned);
+        assert_eq!(apply_command_line("node-prep", &args), "node-prep apply --root 'a b' check p.yaml");
+        assert_eq!(apply_command_line("node-prep", &[]), "node-prep apply");
     }
 
     #[test]
-    fn where_nothing_has_to_change_nothing_is_written_not_even_a_lock() {
+    fn apply_without_changes_writes_nothing_not_even_a_lock() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("f"), "a\n").unwrap();
         let tree = FileTree::new(dir.path(), "t", "cp1");
-        let wanted = [DesiredEntry::file("/f", "a\n", 0o644)];
-        let answer = apply(&tree, &wanted, 5, &mut Out::new(Format::Json)).unwrap();
+        let desired = [DesiredEntry::file("/f", "a\n", 0o644)];
+        let answer = apply(&tree, &desired, 5, &mut Out::new(Format::Json)).unwrap();
         assert_eq!(answer, Answer::Yes);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 
     #[test]
-    fn an_undo_refuses_what_somebody_edited_since_and_touches_nothing() {
+    fn undo_refuses_after_an_external_edit_and_changes_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let tree = FileTree::new(dir.path(), "t", "cp1");
         let out = &mut Out::new(Format::Json);

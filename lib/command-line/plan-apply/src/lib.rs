@@ -1,18 +1,22 @@
-//! check, plan, apply and undo, as every command says them.
+//! The `check`, `plan`, `apply` and `undo` subcommands, shared so that all commands behave alike.
 //!
-//! A command that changes files flattens [`Place`] into its arguments, makes the
-//! [`file_transaction::FileTree`] of it, and hands over what it wants there. One that changes what
-//! a server keeps by name takes its verbs from [`Verb`] and says how one object is
-//! read and written ([`Objects`]).
+//! A command that changes files flattens [`RootArgs`] into its arguments, builds a
+//! [`file_transaction::FileTree`] from it, and passes the desired entries to [`plan`] or [`apply`].
+//!
+//! A command that changes named objects on a server takes its subcommands from [`ObjectCommand`] and
+//! implements [`ObjectServer`] to read and write one object.
+//!
+//! In both cases `check` and `plan` write nothing, and `apply` writes a journal for `undo` before its first
+//! change.
 
 mod change_files;
 pub mod objects;
-mod place;
 mod remaining;
-mod verb;
+mod root_args;
+mod subcommand;
 
 pub use change_files::{apply, check, plan, plan_report, recover, undo};
-pub use objects::{Journal, Objects, Refused, Target, Wanted, contains};
-pub use place::{Keep, Place, Undo};
+pub use objects::{DesiredObject, JournalArgs, ObjectServer, RefusedChange, ServerIdentity, is_superset};
 pub use remaining::{report_remaining, verify};
-pub use verb::{Document, Verb};
+pub use root_args::{FileUndoArgs, KeepArgs, RootArgs};
+pub use subcommand::{DocumentArg, ObjectCommand};

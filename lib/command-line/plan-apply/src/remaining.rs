@@ -1,13 +1,13 @@
-//! Reports what an apply has left for the user.
+//! Reports the problems that remain for the user after an apply.
 
 use cli::{Out, Result};
 use file_transaction::InspectionReport;
 use records::{Finding, Status};
 
-/// Prints the findings that remain after `fixed` changes. If one fails, prints both counts and answers no.
+/// Prints the findings that remain after `fixed` changes. If one fails, logs both counts and answers no.
 ///
 /// # Errors
-/// Fails if standard output does.
+/// Fails if standard output cannot be written.
 pub fn report_remaining(fixed: usize, remaining: &[Finding], out: &mut Out) -> Result {
     let answer = out.emit_findings(remaining)?;
     match remaining.iter().filter(|finding| finding.is_failing()).count() {
@@ -21,10 +21,10 @@ pub fn report_remaining(fixed: usize, remaining: &[Finding], out: &mut Out) -> R
 /// Compares the inspections before and after an apply, and prints the checks that still fail.
 ///
 /// # Errors
-/// Fails if standard output does.
+/// Fails if standard output cannot be written.
 pub fn verify(before: &InspectionReport, after: &InspectionReport, out: &mut Out) -> Result {
     let failures = |report: &InspectionReport| -> Vec<Finding> {
-        let findings = report.findings.iter().map(|judged| &judged.finding);
+        let findings = report.findings.iter().map(|reported| &reported.finding);
         findings.filter(|finding| finding.status == Status::Fail).cloned().collect()
     };
     let remaining = failures(after);

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use aws_options::{AccountArgs, ServiceClient};
 use cli::{Error, RunContext};
-use plan_apply::{Objects, Refused, Target, Wanted};
+use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use serde_json::{Value, json};
 
 use crate::group::is_version_number;
@@ -61,9 +61,16 @@ fn instances_object(running_images: Value, launch_image: &str) -> Value {
 }
 
 /// Returns the desired state: templates first, then groups, then their instances.
-pub(crate) fn wanted(image: &str, templates: &[String], groups: &[String], refresh: bool) -> Vec<Wanted> {
-    let entry =
-        |kind: &str, name: &String, object| Wanted { name: format!("{kind}/{name}"), object: Some(object) };
+pub(crate) fn wanted(
+    image: &str,
+    templates: &[String],
+    groups: &[String],
+    refresh: bool,
+) -> Vec<DesiredObject> {
+    let entry = |kind: &str, name: &String, object| DesiredObject {
+        name: format!("{kind}/{name}"),
+        object: Some(object),
+    };
     let templates = templates.iter().collect::<BTreeSet<_>>().into_iter();
     let groups: BTreeSet<_> = groups.iter().collect();
     let mut entries: Vec<_> =
@@ -75,8 +82,8 @@ pub(crate) fn wanted(image: &str, templates: &[String], groups: &[String], refre
     entries
 }
 
-impl Objects for Fleet {
-    fn target(&mut self) -> cli::Result<Target> {
+impl ObjectServer for Fleet {
+    fn target(&mut self) -> cli::Result<ServerIdentity> {
         Ok(aws_change::target(&self.ec2, self.is_undo))
     }
 
@@ -108,7 +115,7 @@ impl Objects for Fleet {
         Ok(Some(object))
     }
 
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
         if wanted["images"].is_array() {
             // A group without machines has none that runs another image.
             let is_empty = live["images"].as_array().is_some_and(Vec::is_empty);
@@ -122,7 +129,7 @@ impl Objects for Fleet {
         live["image"] == wanted["image"] && !is_later && (self.is_undo || live["override_images"].is_null())
     }
 
-    fn merged(&self, name: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, Refused> {
+    fn merge(&self, name: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, RefusedChange> {
         let Some((image, live)) = wanted["image"].as_str().zip(live) else { return Ok(wanted.clone()) };
         let version = live["version"].as_str().unwrap_or_default();
         let template = self.templates.get(name).map(|versions| &versions.default.template_id);
@@ -136,11 +143,11 @@ impl Objects for Fleet {
         Ok(self.templates.get(reference).is_none_or(|versions| versions.default.is_created_by_ami_deploy()))
     }
 
-    fn spared(&self, name: &str, live: &Value) -> Option<Refused> {
+    fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
         let parameter = live["image"].as_str()?.strip_prefix(SSM_PARAMETER_PREFIX)?;
-        Some(Refused {
+        Some(RefusedChange {
             name: name.to_owned(),
-            by: format!("its image comes from the parameter {parameter}"),
+            reason: format!("its image comes from the parameter {parameter}"),
             fix: Some("change the parameter with ssm-params".to_owned()),
         })
     }
@@ -153,12 +160,12 @@ impl Objects for Fleet {
         Ok(())
     }
 
-    fn at_once(&self) -> usize {
+    fn batch_size(&self) -> usize {
         usize::MAX
     }
 
     /// Changes templates, then groups, then instances, also for an undo: instances launch from templates.
-    fn make(&mut self, changes: &[Wanted]) -> cli::Result<Vec<Refused>> {
+    fn apply_batch(&mut self, changes: &[DesiredObject]) -> cli::Result<Vec<RefusedChange>> {
         let mut refused = Vec::new();
         let is_refresh_only = changes.iter().all(|change| change.name.starts_with("machines/"));
         for prefix in ["template/", "group/", "machines/"] {
@@ -172,9 +179,10 @@ impl Objects for Fleet {
                     "template/" => self.update_template(name, image?, restored_version)?,
                     "group/" => self.update_group(name, image?, restored_version)?,
                     _ if self.is_undo && is_refresh_only && !self.launches(name, &object["images"])? => {
-                        refused.push(Refused {
+                        refused.push(RefusedChange {
                             name: change.name.clone(),
-                            by: "the last apply only replaced machines; the group keeps its image".to_owned(),
+                            reason: "the last apply only replaced machines; the group keeps its image"
+                                .to_owned(),
                             fix: Some("apply the previous image with --refresh".to_owned()),
                         });
                     }

@@ -51,7 +51,7 @@ use aws_change::Adopt;
 use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Out, RunContext};
-use plan_apply::objects::{self, Journal};
+use plan_apply::objects::{self, JournalArgs};
 use records::{Finding, Rule, Severity};
 
 use crate::fleet::{Fleet, wanted};
@@ -73,14 +73,14 @@ enum Verb {
         #[command(flatten)]
         job: Job,
         #[command(flatten)]
-        journal: Journal,
+        journal: JournalArgs,
     },
     /// Take the last apply back
     Undo {
         #[command(flatten)]
         site: Site,
         #[command(flatten)]
-        journal: Journal,
+        journal: JournalArgs,
     },
     /// Show the progress
     Status(Job),
@@ -144,7 +144,7 @@ impl Site {
 }
 
 impl Job {
-    fn wanted(&self) -> Vec<plan_apply::Wanted> {
+    fn wanted(&self) -> Vec<plan_apply::DesiredObject> {
         wanted(&self.image, &self.template, &self.group, self.refresh)
     }
 

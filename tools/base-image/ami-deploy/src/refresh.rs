@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli::{Context, Error};
-use plan_apply::Refused;
+use plan_apply::RefusedChange;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -29,10 +29,10 @@ pub(crate) struct InstanceRefresh {
 
 impl InstanceRefresh {
     /// Why an ended refresh of this group has not done its work.
-    fn failure(&self, group: &str) -> Option<Refused> {
-        (self.status != "Successful").then(|| Refused {
+    fn failure(&self, group: &str) -> Option<RefusedChange> {
+        (self.status != "Successful").then(|| RefusedChange {
             name: format!("machines/{group}"),
-            by: self.to_string(),
+            reason: self.to_string(),
             fix: Some("see why machines do not become healthy, then apply again, or undo".to_owned()),
         })
     }
@@ -89,7 +89,7 @@ impl Fleet {
     }
 
     /// Replaces the machines that run another image; tells why it did not work.
-    pub(crate) fn refresh(&mut self, name: &str, object: &Value) -> cli::Result<Option<Refused>> {
+    pub(crate) fn refresh(&mut self, name: &str, object: &Value) -> cli::Result<Option<RefusedChange>> {
         let doing = format!("refreshing {name}");
         let asked = json!({"AutoScalingGroupName": name});
         if self.newest_refresh(name)?.is_some_and(|refresh| refresh.runs()) {

@@ -85,7 +85,7 @@ use aws_change::Adopt;
 use aws_options::AccountArgs;
 use clap::Parser;
 use cli::{Answer, Input, Out, RunContext};
-use plan_apply::{Verb, Wanted};
+use plan_apply::{DesiredObject, ObjectCommand};
 
 use crate::request::AccountRegion;
 use crate::store::Store;
@@ -94,7 +94,7 @@ use crate::store::Store;
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<Verb<Options>>,
+    verb: Option<ObjectCommand<Options>>,
     /// Document to read; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-")]
     file: Input,
@@ -119,7 +119,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Ok(Answer::Yes);
     };
     // The document says where its things have to be, and is read first.
-    let document = RefCell::new(None::<(Vec<Wanted>, AccountRegion)>);
+    let document = RefCell::new(None::<(Vec<DesiredObject>, AccountRegion)>);
     let open = |options: &Options, look: &RunContext| {
         let (wanted, place) = document.take().unzip();
         let mut store = Store::new(options.account.client(aws::IMAGEBUILDER, look)?, place);
@@ -136,7 +136,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     })
 }
 
-fn read(input: &Input) -> cli::Result<(Vec<Wanted>, AccountRegion)> {
+fn read(input: &Input) -> cli::Result<(Vec<DesiredObject>, AccountRegion)> {
     let image = input.parse_document(document::parse)?;
     let folder = match input {
         Input::File(path) => path.parent().unwrap_or(Path::new("")),

@@ -2,7 +2,7 @@
 
 use base_image_records::ImageBuilderRequest;
 use cli::Error;
-use plan_apply::Wanted;
+use plan_apply::DesiredObject;
 use serde_json::Value;
 
 use crate::kind::{Kind, parse_reference};
@@ -75,7 +75,10 @@ pub(crate) fn references(value: &Value) -> Vec<String> {
 }
 
 /// Returns the requests that create all resources in an empty account.
-pub(crate) fn create_requests(wanted: &[Wanted], location: &AccountRegion) -> Vec<ImageBuilderRequest> {
+pub(crate) fn create_requests(
+    wanted: &[DesiredObject],
+    location: &AccountRegion,
+) -> Vec<ImageBuilderRequest> {
     const FIRST_VERSION: &str = "1.0.0";
     let find_arn = |reference: &str| {
         let (kind, name, hash) = parse_reference(reference)?;
@@ -87,7 +90,7 @@ pub(crate) fn create_requests(wanted: &[Wanted], location: &AccountRegion) -> Ve
         };
         Some(location.arn(kind, &path))
     };
-    let create_request = |resource: &Wanted| {
+    let create_request = |resource: &DesiredObject| {
         let (kind, _, hash) = parse_reference(&resource.name)?;
         Some(ImageBuilderRequest {
             name: resource.name.clone(),

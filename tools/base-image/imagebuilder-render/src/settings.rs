@@ -1,7 +1,7 @@
 //! Compares a pipeline or configuration with the document, and works out what to write.
 
 use aws_change::{Tags, parse_tags};
-use plan_apply::contains;
+use plan_apply::is_superset;
 use serde_json::{Value, json};
 
 /// Managed fields, which are removed when the document omits them. Other fields are kept.
@@ -48,7 +48,7 @@ pub(crate) fn settings(object: &Value) -> Value {
 
 /// Whether the settings are as wanted.
 pub(crate) fn same_settings(live: &Value, wanted: &Value) -> bool {
-    contains(live, &settings(wanted))
+    is_superset(live, &settings(wanted))
         && accounts(live) == accounts(wanted)
         && OURS.iter().all(|field| is_unset(&live[*field]) || !is_unset(&wanted[*field]))
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use aws_change::{WriteTimes, parse_tags, refuse_owned};
 use aws_options::ServiceClient;
 use cli::{Context, Error};
-use plan_apply::{Objects, Refused, Target};
+use plan_apply::{ObjectServer, RefusedChange, ServerIdentity};
 use serde_json::{Value, json};
 
 use crate::kind::{HASH_TAG, Kind, parse_reference};
@@ -122,8 +122,8 @@ impl Store {
     }
 }
 
-impl Objects for Store {
-    fn target(&mut self) -> cli::Result<Target> {
+impl ObjectServer for Store {
+    fn target(&mut self) -> cli::Result<ServerIdentity> {
         Ok(aws_change::target(&self.site, self.location.is_none()))
     }
 
@@ -141,7 +141,7 @@ impl Objects for Store {
         Ok(self.write_times.accept(reference, modified_at, applied_at))
     }
 
-    fn merged(&self, reference: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, Refused> {
+    fn merge(&self, reference: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, RefusedChange> {
         match &self.owner {
             Some(owner) => Err(refuse_owned(reference, owner)),
             None => Ok(live.map_or_else(|| wanted.clone(), |live| merged(live, wanted))),
@@ -168,7 +168,7 @@ impl Objects for Store {
     }
 
     /// What cannot be changed is as wanted if it is there.
-    fn same(&self, there: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, there: &Value, wanted: &Value) -> bool {
         wanted["tags"][HASH_TAG].is_string() || (same_settings(there, wanted) && same_tags(there, wanted))
     }
 

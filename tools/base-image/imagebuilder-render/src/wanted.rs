@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use cli::{Context, Error};
-use plan_apply::Wanted;
+use plan_apply::DesiredObject;
 use serde_json::{Map, Value, json};
 
 use crate::component::{self, CHARACTERS};
@@ -17,7 +17,7 @@ use crate::settings::claim_tags;
 const SCRIPT_BYTES: u64 = 1 << 20;
 
 /// All of them; files are looked for in `folder`.
-pub(crate) fn wanted(image: &Image, folder: &Path) -> cli::Result<Vec<Wanted>> {
+pub(crate) fn wanted(image: &Image, folder: &Path) -> cli::Result<Vec<DesiredObject>> {
     let mut all = Vec::new();
     let mut components = Vec::new();
     for one in &image.components {
@@ -43,7 +43,7 @@ pub(crate) fn wanted(image: &Image, folder: &Path) -> cli::Result<Vec<Wanted>> {
         claim_tags(&mut body);
         body["name"] = image.name.clone().into();
         let name = format!("{kind}/{}", image.name);
-        all.push(Wanted { name: name.clone(), object: Some(body) });
+        all.push(DesiredObject { name: name.clone(), object: Some(body) });
         name
     };
     let infrastructure = named("infrastructure", infrastructure(image));
@@ -62,11 +62,11 @@ pub(crate) fn wanted(image: &Image, folder: &Path) -> cli::Result<Vec<Wanted>> {
 }
 
 /// Adds what cannot be changed, under the hash of its content.
-fn add(all: &mut Vec<Wanted>, kind: &str, name: &str, mut body: Value) -> String {
+fn add(all: &mut Vec<DesiredObject>, kind: &str, name: &str, mut body: Value) -> String {
     let hash = files::sha256_hex(body.to_string().as_bytes());
     let reference = format!("{kind}/{name}@{}", &hash[..12]);
     body["tags"]["bareplane-sha256"] = hash[..12].into();
-    all.push(Wanted { name: reference.clone(), object: Some(body) });
+    all.push(DesiredObject { name: reference.clone(), object: Some(body) });
     reference
 }
 

@@ -8,7 +8,7 @@ use base_image_records::{AcceptedValues, Audit, AuditFinding, AuditTargetKind, R
 use cli::{Context, Input};
 use conf::os_release::OsRelease;
 use hardening::Files;
-use plan_apply::Place;
+use plan_apply::RootArgs;
 use records::Finding;
 use serde::Deserialize;
 
@@ -74,15 +74,15 @@ impl Findings {
     }
 
     /// Fails unless the audit was of the system that would change.
-    pub(crate) fn check_origin(&self, place: &Place) -> cli::Result<()> {
+    pub(crate) fn check_origin(&self, place: &RootArgs) -> cli::Result<()> {
         let refusal =
             |why: String| cli::Error::invalid("comparing what was judged with what would change", why);
         let Audit { target, root, distro, machine_id_sha256, .. } = &self.audit;
         match (self.audit.place, place.is_live()) {
-            (AuditTargetKind::Machine, true) if *target != place.host()? => {
+            (AuditTargetKind::Machine, true) if *target != place.host_name()? => {
                 return Err(refusal(format!(
                     "these are findings of {target}, but this is {}",
-                    place.host()?
+                    place.host_name()?
                 )));
             }
             (AuditTargetKind::Machine, false) => {

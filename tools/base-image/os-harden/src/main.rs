@@ -100,7 +100,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out, StepReporter};
 use file_transaction::FileTree;
 use nix::sys::stat::{Mode, umask};
-use plan_apply::{Keep, Place, Undo};
+use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use records::{Change, Finding, Rule, Severity};
 
 use crate::access::Access;
@@ -137,16 +137,16 @@ enum Verb {
         #[command(flatten)]
         job: Job,
         #[command(flatten)]
-        keep: Keep,
+        keep: KeepArgs,
     },
     /// Revert an apply
-    Undo(Undo),
+    Undo(FileUndoArgs),
 }
 
 #[derive(clap::Args)]
 struct Job {
     #[command(flatten)]
-    place: Place,
+    place: RootArgs,
     /// Output of os-audit; standard input if `-`
     #[arg(default_value = "-")]
     file: Input,
@@ -168,8 +168,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Plan { job, form } => plan(job, *form, out),
         Verb::Apply { job, keep } => apply(job, keep.keep, out),
-        Verb::Undo(Undo { place, id }) => {
-            let name = place.host().unwrap_or_else(|_| place.root.display().to_string());
+        Verb::Undo(FileUndoArgs { root_args: place, id }) => {
+            let name = place.host_name().unwrap_or_else(|_| place.root.display().to_string());
             plan_apply::undo(&tree(place, &name)?, *id, out)
         }
     }
@@ -298,7 +298,7 @@ impl Job {
     }
 }
 
-fn tree(place: &Place, name: &str) -> cli::Result<FileTree> {
+fn tree(place: &RootArgs, name: &str) -> cli::Result<FileTree> {
     let root: PathBuf = place.root.canonicalize().context(format!("opening {}", place.root.display()))?;
     Ok(place.tree(TOOL, name)?.with_live_settings(Rc::new(Access::new(root, place.is_live()))))
 }

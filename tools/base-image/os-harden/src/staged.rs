@@ -10,7 +10,7 @@ use conf::sysctl;
 use file_transaction::{DesiredEntry, LiveSettings};
 use hardening::Files;
 use node::{Kernel, Machine};
-use plan_apply::Place;
+use plan_apply::RootArgs;
 
 use crate::access;
 use crate::error::{Error, Result};
@@ -42,7 +42,7 @@ pub(crate) struct Staged {
 }
 
 impl Staged {
-    pub(crate) fn open(place: &Place) -> cli::Result<Self> {
+    pub(crate) fn open(place: &RootArgs) -> cli::Result<Self> {
         let root = place.root.canonicalize().context(format!("opening {}", place.root.display()))?;
         let machine = if place.is_live() { Machine::running() } else { Machine::tree(&root) };
         let (contents, stats, masks, parameters) = Default::default();

@@ -75,7 +75,7 @@ use aws_change::Adopt;
 use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Input, Out, RunContext};
-use plan_apply::{Document, Verb, Wanted};
+use plan_apply::{DesiredObject, DocumentArg, ObjectCommand};
 
 use crate::document::Spec;
 use crate::store::Store;
@@ -91,14 +91,14 @@ enum Job {
     /// Print the SSM document that holds the script
     Render {
         #[command(flatten)]
-        document: Document,
+        document: DocumentArg,
         #[command(flatten)]
         script: Script,
     },
     /// Follow the last run to its end, and show the result of each machine
     Status {
         #[command(flatten)]
-        document: Document,
+        document: DocumentArg,
         #[command(flatten)]
         account: AccountArgs,
         /// Time limit for the whole run
@@ -106,7 +106,7 @@ enum Job {
         timeout: Duration,
     },
     #[command(flatten)]
-    Keep(Verb<Place>),
+    Keep(ObjectCommand<Place>),
 }
 
 /// Where the script is.
@@ -148,12 +148,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-fn keep(verb: &Verb<Place>, out: &mut Out) -> cli::Result {
+fn keep(verb: &ObjectCommand<Place>, out: &mut Out) -> cli::Result {
     let script = match verb {
-        Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => Some(&job.options().script),
-        Verb::Undo { .. } => None,
+        ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
+            Some(&job.options().script)
+        }
+        ObjectCommand::Undo { .. } => None,
     };
-    let tells = matches!(verb, Verb::Plan(_) | Verb::Apply { .. });
+    let tells = matches!(verb, ObjectCommand::Plan(_) | ObjectCommand::Apply { .. });
     // The document is read before the service is reached, and says which version of it is wanted there.
     let read = RefCell::new(None::<(String, serde_json::Value)>);
     let open = |place: &Place, look: &RunContext| {
@@ -170,8 +172,8 @@ fn keep(verb: &Verb<Place>, out: &mut Out) -> cli::Result {
         let content = spec.content()?;
         read.replace(Some((spec.name.clone(), content.clone())));
         Ok(vec![
-            Wanted { name: format!("document/{}", spec.name), object: Some(content) },
-            Wanted { name: format!("association/{}", spec.name), object: Some(spec.association()) },
+            DesiredObject { name: format!("document/{}", spec.name), object: Some(content) },
+            DesiredObject { name: format!("association/{}", spec.name), object: Some(spec.association()) },
         ])
     })
 }

@@ -1,6 +1,6 @@
 //! Compares an association with the document, and works out what to write.
 
-use plan_apply::contains;
+use plan_apply::is_superset;
 use serde_json::{Map, Value, json};
 
 use crate::store::twice;
@@ -64,7 +64,7 @@ pub(crate) fn same(there: &Value, wanted: &Value) -> bool {
     let folder = |of: &Value| {
         of["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"].as_str().unwrap_or_default().to_owned()
     };
-    contains(&there, &wanted)
+    is_superset(&there, &wanted)
         && folder(&there) == folder(&wanted)
         && OPTIONAL.iter().all(|field| there[*field].is_null() == wanted[*field].is_null())
 }

@@ -7,7 +7,7 @@ use aws::ErrorClass;
 use aws_change::{WriteTimes, epoch_time, foreign_owner, refuse_owned, ssm_tags};
 use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
-use plan_apply::{Objects, Refused, Target, Wanted};
+use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use serde_json::{Value, json};
 
 use crate::api;
@@ -30,7 +30,7 @@ pub(crate) struct Store {
     /// The association that changes, and so runs.
     runs: RefCell<Option<Value>>,
     /// Why neither the document nor the association may be changed.
-    conflict: Option<Refused>,
+    conflict: Option<RefusedChange>,
     /// The content that undo has restored. Versions stay, so it need not be the newest one.
     restored: Option<Value>,
     /// When the document or association that was read last was modified.
@@ -91,8 +91,11 @@ impl Store {
             resources.push(("Association", id));
         }
         let unusable = pairs.iter().find_map(|(live, wanted)| merged(Some(live), wanted, "").err());
-        self.conflict =
-            unusable.map(|(by, fix)| Refused { name: name.to_owned(), by, fix: Some(fix.to_owned()) });
+        self.conflict = unusable.map(|(by, fix)| RefusedChange {
+            name: name.to_owned(),
+            reason: by,
+            fix: Some(fix.to_owned()),
+        });
         for (kind, id) in resources {
             if self.conflict.is_none() && !adopt {
                 let owner = ssm_tags(&mut self.site, kind, &id)?.as_ref().and_then(foreign_owner);
@@ -291,8 +294,8 @@ fn sorted(value: &Value) -> Value {
     }
 }
 
-impl Objects for Store {
-    fn target(&mut self) -> Result<Target> {
+impl ObjectServer for Store {
+    fn target(&mut self) -> Result<ServerIdentity> {
         Ok(aws_change::target(&self.site, self.content.is_none()))
     }
 
@@ -336,7 +339,7 @@ impl Objects for Store {
         }
     }
 
-    fn same(&self, there: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, there: &Value, wanted: &Value) -> bool {
         // A script is the same as a whole; an association may have more than the document names.
         if wanted["schemaVersion"].is_string() {
             return there == wanted;
@@ -344,18 +347,18 @@ impl Objects for Store {
         same(there, wanted) && (self.content.is_none() || there["DocumentVersion"] == *self.runs_version)
     }
 
-    fn merged(
+    fn merge(
         &self,
         name: &str,
         there: Option<&Value>,
         wanted: &Value,
-    ) -> std::result::Result<Value, Refused> {
+    ) -> std::result::Result<Value, RefusedChange> {
         if let Some(conflict) = &self.conflict {
-            return Err(Refused { name: name.to_owned(), ..conflict.clone() });
+            return Err(RefusedChange { name: name.to_owned(), ..conflict.clone() });
         }
-        let merged = merged(there, wanted, &self.runs_version).map_err(|(by, fix)| Refused {
+        let merged = merged(there, wanted, &self.runs_version).map_err(|(by, fix)| RefusedChange {
             name: name.to_owned(),
-            by,
+            reason: by,
             fix: Some(fix.to_owned()),
         })?;
         if merged["AssociationName"].is_string() && merged["ApplyOnlyAtCronInterval"] != true {
@@ -364,7 +367,7 @@ impl Objects for Store {
         Ok(merged)
     }
 
-    fn left_over(&mut self, _: &[Wanted]) -> Result<Vec<String>> {
+    fn list_orphans(&mut self, _: &[DesiredObject]) -> Result<Vec<String>> {
         if let Some(association) = self.runs.take().filter(|_| self.tells) {
             self.tell(&association);
         }

@@ -89,7 +89,7 @@ use aws_change::Adopt;
 use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Out, RunContext};
-use plan_apply::{Verb, Wanted};
+use plan_apply::{DesiredObject, ObjectCommand};
 
 use crate::name::Prefix;
 use crate::store::{Mode, Options, Store};
@@ -111,7 +111,7 @@ enum Job {
         timeout: Duration,
     },
     #[command(flatten)]
-    Keep(Verb<Tree>),
+    Keep(ObjectCommand<Tree>),
 }
 
 /// A tree of an account.
@@ -160,15 +160,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
+fn keep(verb: &ObjectCommand<Tree>, out: &mut Out) -> cli::Result {
     let prefix = match verb {
-        Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => Some(&job.options().place.prefix),
-        Verb::Undo { .. } => None,
+        ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
+            Some(&job.options().place.prefix)
+        }
+        ObjectCommand::Undo { .. } => None,
     };
     let mode = match verb {
-        Verb::Check(_) | Verb::Plan(_) => Mode::Inspect,
-        Verb::Apply { .. } => Mode::Apply,
-        Verb::Undo { .. } => Mode::Undo,
+        ObjectCommand::Check(_) | ObjectCommand::Plan(_) => Mode::Inspect,
+        ObjectCommand::Apply { .. } => Mode::Apply,
+        ObjectCommand::Undo { .. } => Mode::Undo,
     };
     // The document is read before the service is reached, and says which secrets are compared there.
     let read = RefCell::new((BTreeMap::new(), BTreeMap::new()));
@@ -182,7 +184,8 @@ fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
     verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
         let Some(prefix) = prefix else { return Ok(Vec::new()) };
         let wanted = input.parse_document_with_limit(DOCUMENT_BYTES, |text| document::parse(text, prefix))?;
-        let objects = wanted.iter().map(|it| Wanted { name: it.name.clone(), object: Some(it.object()) });
+        let objects =
+            wanted.iter().map(|it| DesiredObject { name: it.name.clone(), object: Some(it.object()) });
         let objects = objects.collect();
         let by_name = wanted.iter().map(|it| (it.name.clone(), it.object())).collect();
         read.replace((by_name, document::secrets(&wanted)?));

@@ -8,7 +8,7 @@ use aws::{ApiError, ErrorClass};
 use aws_change::{WriteTimes, epoch_time, parse_tags, refuse_owned, ssm_tags};
 use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
-use plan_apply::{Objects, Refused, Target, Wanted};
+use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Map, Value, json};
 
@@ -185,7 +185,7 @@ impl Store {
     }
 
     /// Writes a parameter and its tags.
-    fn put_tagged(&mut self, name: &str, object: &Value) -> Result<Option<Refused>> {
+    fn put_tagged(&mut self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
         let Some(live) =
             self.there.get(name).filter(|live| live["Tags"].is_object() && object["Tags"].is_object())
         else {
@@ -202,7 +202,7 @@ impl Store {
 
     /// Writes one. An answer that is lost leaves the question whether it was written: that is looked up,
     /// since each write makes a version.
-    fn put(&mut self, name: &str, object: &Value) -> Result<Option<Refused>> {
+    fn put(&mut self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
         let doing = format!("writing {name}");
         let is_secret = object["Type"] == SECURE;
         let value = match self.secrets.get(name) {
@@ -281,13 +281,13 @@ impl Store {
     }
 
     /// The parameters that the document does not name.
-    fn unnamed(&self, wanted: &[Wanted]) -> Vec<String> {
+    fn unnamed(&self, wanted: &[DesiredObject]) -> Vec<String> {
         let named: BTreeSet<_> = wanted.iter().map(|one| &one.name).collect();
         self.there.keys().filter(|name| !named.contains(name)).cloned().collect()
     }
 
     /// Whether an image's name was taken: the service says yes before it has looked for the image.
-    fn seen(&mut self, name: &str, value: &str) -> Result<Option<Refused>> {
+    fn seen(&mut self, name: &str, value: &str) -> Result<Option<RefusedChange>> {
         for number in 1..=LOOKS {
             match api::get_parameter(&mut self.site, &json!({"Name": name})) {
                 Ok(now) if now.value == value => return Ok(None),
@@ -303,22 +303,22 @@ impl Store {
         let by = format!("{value} was not taken: no such image, or none of this account");
         // Without this right the service drops the value in the same way: boto/boto3#3588.
         let fix = Some("check the image, and that the credentials allow ec2:DescribeImages".to_owned());
-        Ok(Some(Refused { name: name.to_owned(), by, fix }))
+        Ok(Some(RefusedChange { name: name.to_owned(), reason: by, fix }))
     }
 }
 
 /// What the service says of a secret may quote it: only the name of the refusal is told.
-fn refused(name: &str, refusal: &ApiError, is_secret: bool) -> Refused {
+fn refused(name: &str, refusal: &ApiError, is_secret: bool) -> RefusedChange {
     let by = if is_secret { refusal.code.clone() } else { refusal.to_string() };
     let fix = match &*refusal.code {
         "ParameterMaxVersionLimitExceeded" => Some("move the label away from its oldest version".to_owned()),
         _ => None,
     };
-    Refused { name: name.to_owned(), by, fix }
+    RefusedChange { name: name.to_owned(), reason: by, fix }
 }
 
-impl Objects for Store {
-    fn target(&mut self) -> Result<Target> {
+impl ObjectServer for Store {
+    fn target(&mut self) -> Result<ServerIdentity> {
         let is_undo = self.options.mode == Mode::Undo;
         let target = aws_change::target(&self.site, is_undo);
         // Any prefix above the parameters can undo, but only the same one resumes an apply.
@@ -352,7 +352,7 @@ impl Objects for Store {
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
         match self.put_tagged(name, object)? {
             None => Ok(()),
-            Some(refused) => Err(Error::invalid(format!("writing {name}"), refused.by)),
+            Some(refused) => Err(Error::invalid(format!("writing {name}"), refused.reason)),
         }
     }
 
@@ -366,9 +366,9 @@ impl Objects for Store {
         }
     }
 
-    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
+    fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
         let mut left = Vec::new();
-        for Wanted { name, object } in changes {
+        for DesiredObject { name, object } in changes {
             let Some(object) = object else {
                 self.remove(name)?;
                 continue;
@@ -384,7 +384,7 @@ impl Objects for Store {
         Ok(left)
     }
 
-    fn same(&self, there: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, there: &Value, wanted: &Value) -> bool {
         // undo has no document, and knows secrets by their versions alone.
         let is_undo = self.options.mode == Mode::Undo;
         same(there, wanted)
@@ -392,20 +392,22 @@ impl Objects for Store {
     }
 
     /// Settings that no document made stay; of a secret the next version is wanted.
-    fn merged(
+    fn merge(
         &self,
         name: &str,
         there: Option<&Value>,
         wanted: &Value,
-    ) -> std::result::Result<Value, Refused> {
+    ) -> std::result::Result<Value, RefusedChange> {
         let secret = self.secrets.get(name);
         match merged(there, wanted, secret.map(|secret| &*secret.value)) {
             Ok(merged) => Ok(marked(merged, there, wanted, &self.prefix.to_string())),
-            Err((by, fix)) => Err(Refused { name: name.to_owned(), by, fix: fix.map(str::to_owned) }),
+            Err((by, fix)) => {
+                Err(RefusedChange { name: name.to_owned(), reason: by, fix: fix.map(str::to_owned) })
+            }
         }
     }
 
-    fn left_over(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
+    fn list_orphans(&mut self, wanted: &[DesiredObject]) -> Result<Vec<String>> {
         let others = self.unnamed(wanted);
         if self.options.prune {
             let mut pruned = Vec::new();
@@ -428,21 +430,21 @@ impl Objects for Store {
         Ok(Vec::new())
     }
 
-    fn spared(&self, name: &str, there: &Value) -> Option<Refused> {
+    fn skip_reason(&self, name: &str, there: &Value) -> Option<RefusedChange> {
         if self.wanted.contains_key(name) {
             let owner = other_owner(there, &self.prefix.to_string()).filter(|_| !self.options.adopt)?;
             return Some(refuse_owned(name, &owner));
         }
-        (there["Type"] == SECURE && !self.options.prune_secrets).then(|| Refused {
+        (there["Type"] == SECURE && !self.options.prune_secrets).then(|| RefusedChange {
             name: name.to_owned(),
-            by: "a secret that the document does not name, and undo could not bring back".to_owned(),
+            reason: "a secret that the document does not name, and undo could not bring back".to_owned(),
             fix: Some("--prune-secrets removes it".to_owned()),
         })
     }
 
-    fn unresolved(&mut self, wanted: &[Wanted]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
-        for Wanted { name, object } in wanted {
+        for DesiredObject { name, object } in wanted {
             let is_advanced = self.there.get(name).is_some_and(|live| live["Tier"] == ADVANCED);
             if is_advanced
                 && let (Some(live), Some(object)) = (self.read(name)?, object)

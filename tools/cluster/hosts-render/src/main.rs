@@ -82,7 +82,7 @@ use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use file_transaction::{FileTree, InspectionReport};
 use node::Machine;
-use plan_apply::{Keep, Place, Undo};
+use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::Platform;
 
 #[derive(Parser)]
@@ -108,16 +108,16 @@ enum Verb {
         #[command(flatten)]
         job: Job,
         #[command(flatten)]
-        keep: Keep,
+        keep: KeepArgs,
     },
     /// Undo an apply
-    Undo(Undo),
+    Undo(FileUndoArgs),
 }
 
 #[derive(Group)]
 struct Job {
     #[command(flatten)]
-    place: Place,
+    place: RootArgs,
     /// The platform document; standard input if `-`
     #[arg(default_value = "-")]
     file: Input,
@@ -167,7 +167,7 @@ impl Job {
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
     fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.host_of(platform)?;
+        let host = self.place.find_host(platform)?;
         let tree = self.place.tree(judge::TOOL, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;

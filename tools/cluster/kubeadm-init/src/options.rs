@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
 use kubeadm::{Access, Api, Call, Credentials, Desired, Etcd, Extra, Init, Judge, Site, Stage, Verb};
-use plan_apply::Place;
+use plan_apply::RootArgs;
 use platform::{Host, Platform};
 
 /// What every verb wants to know.
@@ -95,8 +95,8 @@ pub(crate) struct Looked {
 impl Job {
     pub(crate) fn look(&self) -> cli::Result<Looked> {
         let platform = self.file.parse_document(platform::parse)?;
-        let place = Place { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let name = place.host_of(&platform)?.name.clone();
+        let place = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
+        let name = place.find_host(&platform)?.name.clone();
         let at = platform.hosts.iter().position(|host| host.name == name).unwrap_or_default();
         let mut words = self.words.clone();
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;

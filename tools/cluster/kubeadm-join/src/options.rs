@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use cli::{Context, Error, Input};
 use kubeadm::{Access, Api, Call, Credentials, Desired, Extra, Init, Join, Judge, Site, Stage, Verb};
-use plan_apply::Place;
+use plan_apply::RootArgs;
 use platform::{Host, Platform, Role};
 
 /// What joining wants to know.
@@ -93,8 +93,8 @@ pub(crate) struct Looked {
 impl Job {
     pub(crate) fn look(&self) -> cli::Result<Looked> {
         let platform = self.file.parse_document(platform::parse)?;
-        let place = Place { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let host = place.host_of(&platform)?;
+        let place = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
+        let host = place.find_host(&platform)?;
         let control_plane = match self.role {
             Some(role) => role == As::ControlPlane,
             None => host.has_role(Role::ControlPlane),

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kubeadm::{Call, CertificateKey, Credentials, Init, Site, Stage, Token};
-use plan_apply::Place;
+use plan_apply::RootArgs;
 
 use crate::options::Version;
 
@@ -51,8 +51,8 @@ impl Renew {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let token_hours = kubeadm::hours(*self.token_ttl).context("reading arguments: --token-ttl")?;
         let platform = self.file.parse_document(platform::parse)?;
-        let place = Place { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let host = place.host_of(&platform)?;
+        let place = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
+        let host = place.find_host(&platform)?;
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let site = Site::new(&root);
         if site.stage().context("looking at /etc/kubernetes")? != Stage::ControlPlane {

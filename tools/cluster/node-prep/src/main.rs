@@ -110,7 +110,7 @@ use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out};
 use file_transaction::{FileTree, InspectionReport};
 use node::{Area, Kernel, Machine, Options, Requirements};
-use plan_apply::{Keep, Place, Undo};
+use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::Platform;
 use records::Status;
 
@@ -131,16 +131,16 @@ enum Verb {
         #[command(flatten)]
         job: Job,
         #[command(flatten)]
-        keep: Keep,
+        keep: KeepArgs,
     },
     /// Undo an apply
-    Undo(Undo),
+    Undo(FileUndoArgs),
 }
 
 #[derive(Group)]
 struct Job {
     #[command(flatten)]
-    place: Place,
+    place: RootArgs,
     /// Only these areas
     #[arg(long, value_name = "AREA", value_delimiter = ',')]
     only: Vec<Part>,
@@ -222,13 +222,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             warn_of_unreachable(&mut after, &job.place);
             Ok(both(packages, plan_apply::verify(&looked.report, &after, out)?))
         }
-        Verb::Undo(Undo { place, id }) => plan_apply::undo(&tree(place, &place.host()?)?, *id, out),
+        Verb::Undo(FileUndoArgs { root_args: place, id }) => {
+            plan_apply::undo(&tree(place, &place.host_name()?)?, *id, out)
+        }
     }
 }
 
 /// Turns into warnings what plan and apply can do nothing about: checks that cannot be made here, and in
 /// a container the kernel of its host.
-fn warn_of_unreachable(report: &mut InspectionReport, place: &Place) {
+fn warn_of_unreachable(report: &mut InspectionReport, place: &RootArgs) {
     let is_container = machine(place).is_container();
     for judged in
         report.findings.iter_mut().filter(|judged| !judged.is_fixable && judged.finding.is_failing())
@@ -263,7 +265,7 @@ impl Job {
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
     fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.host_of(platform)?;
+        let host = self.place.find_host(platform)?;
         let machine = machine(&self.place);
         let options = Options {
             disable_firewall: self.firewall == Firewall::Disable,
@@ -313,11 +315,11 @@ impl Job {
     }
 }
 
-fn machine(place: &Place) -> Machine {
+fn machine(place: &RootArgs) -> Machine {
     if place.is_live() { Machine::running() } else { Machine::tree(&place.root) }
 }
 
-fn tree(place: &Place, host: &str) -> cli::Result<FileTree> {
+fn tree(place: &RootArgs, host: &str) -> cli::Result<FileTree> {
     let tree = place.tree("node-prep", host)?;
     Ok(if place.is_live() { tree.with_live_settings(Rc::new(Kernel)) } else { tree })
 }

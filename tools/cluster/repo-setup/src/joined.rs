@@ -3,7 +3,7 @@
 use cli::Context;
 use file_transaction::InspectionReport;
 use kubeadm::{Site, Stage};
-use plan_apply::Place;
+use plan_apply::RootArgs;
 use records::Severity;
 
 use crate::want::Want;
@@ -13,7 +13,7 @@ pub(crate) const CHECK: &str = "kubernetes-version";
 /// Adds a failure, and returns true, if the node has joined with another version than the wanted one.
 /// The next package upgrade would replace its kubelet, without `kubeadm upgrade` and without a drain.
 pub(crate) fn is_other_version(
-    place: &Place,
+    place: &RootArgs,
     want: &Want,
     cluster_version: &str,
     configured_minor: Option<u32>,

@@ -105,7 +105,7 @@ use cli::{Answer, Context, Error, Input, Out};
 use conf::os_release::Family;
 use file_transaction::{FileTree, InspectionReport};
 use node::Machine;
-use plan_apply::{Keep, Place, Undo};
+use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::{Host, Platform, Role};
 use records::Status;
 
@@ -133,16 +133,16 @@ enum Verb {
         #[command(flatten)]
         job: Job,
         #[command(flatten)]
-        keep: Keep,
+        keep: KeepArgs,
     },
     /// Undo an apply
-    Undo(Undo),
+    Undo(FileUndoArgs),
 }
 
 #[derive(Group)]
 struct Job {
     #[command(flatten)]
-    place: Place,
+    place: RootArgs,
     /// Repositories to set up
     #[arg(
         long,
@@ -273,7 +273,7 @@ impl Job {
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
     fn look(&self, inputs: &Inputs, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.host_of(&inputs.platform)?;
+        let host = self.place.find_host(&inputs.platform)?;
         let tree = self.place.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;

@@ -93,7 +93,7 @@ use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use file_transaction::FileTree;
 use node::Machine;
-use plan_apply::{Keep, Place, Undo};
+use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::{Platform, Role};
 
 use crate::judge::{Judgement, TOOL, Want};
@@ -119,16 +119,16 @@ enum Verb {
         #[arg(long)]
         restart: bool,
         #[command(flatten)]
-        keep: Keep,
+        keep: KeepArgs,
     },
     /// Undo an apply
-    Undo(Undo),
+    Undo(FileUndoArgs),
 }
 
 #[derive(Group)]
 struct Job {
     #[command(flatten)]
-    place: Place,
+    place: RootArgs,
     /// Version of containerd [default: the installed one]
     #[arg(long, value_name = "VERSION")]
     containerd_version: Option<Release>,
@@ -159,7 +159,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Apply { job, restart, keep } => apply(job, *restart, keep.keep, out),
         Verb::Undo(undo) => {
             let answer = undo.run(TOOL, out)?;
-            if answer == Answer::Yes && undo.place.is_live() && service::is_running() {
+            if answer == Answer::Yes && undo.root_args.is_live() && service::is_running() {
                 cli::warn_with_hint(service::OUTDATED, "`systemctl restart containerd`");
             }
             Ok(answer)
@@ -210,7 +210,7 @@ impl Job {
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
     fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.host_of(platform)?;
+        let host = self.place.find_host(platform)?;
         let tree = self.place.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;

@@ -89,7 +89,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out, RunContext};
 use kube_options::ClusterArgs;
-use plan_apply::{Verb, Wanted};
+use plan_apply::{DesiredObject, ObjectCommand};
 use serde_json::Value;
 
 use crate::render::Application;
@@ -106,7 +106,7 @@ enum Job {
     /// Print the manifest of an application
     Render(Box<Application>),
     #[command(flatten)]
-    Keep(Verb<ClusterArgs>),
+    Keep(ObjectCommand<ClusterArgs>),
 }
 
 fn main() -> ExitCode {
@@ -131,7 +131,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             };
             verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
                 let documents = documents(input)?;
-                let wanted = |it: &Value| Wanted { name: document::name(it), object: Some(it.clone()) };
+                let wanted =
+                    |it: &Value| DesiredObject { name: document::name(it), object: Some(it.clone()) };
                 let wanted = documents.iter().map(wanted).collect();
                 read.replace(documents);
                 file.replace(file_name(input));

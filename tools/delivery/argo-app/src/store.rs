@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Context, Error, Result};
 use http_client::percent_encode;
 use kubernetes::Client;
-use plan_apply::{Objects, Refused, Target, Wanted};
+use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -106,16 +106,17 @@ fn path(name: &str) -> String {
     format!("{}/{}", folder(name), percent_encode(name.rsplit('/').next().unwrap_or_default(), ""))
 }
 
-impl Objects for Store {
+impl ObjectServer for Store {
     /// Names include their namespace. The UID of kube-system is the usual ID of a cluster.
-    fn target(&mut self) -> Result<Target> {
+    fn target(&mut self) -> Result<ServerIdentity> {
         let uid = match self.client.get::<Value>("/api/v1/namespaces/kube-system", self.soon()) {
             Err(error) if error.is_not_found() || error.is_denied() => Value::Null,
             namespace => namespace.context(self.asking())?["metadata"]["uid"].clone(),
         };
-        Ok(uid
-            .as_str()
-            .map_or_else(|| Target::new("server", self.client.server()), |uid| Target::new("cluster", uid)))
+        Ok(uid.as_str().map_or_else(
+            || ServerIdentity::new("server", self.client.server()),
+            |uid| ServerIdentity::new("cluster", uid),
+        ))
     }
 
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
@@ -161,23 +162,24 @@ impl Objects for Store {
         }
     }
 
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
         said(&live["spec"]) == said(&wanted["spec"]) && metadata::same(live, wanted) && !is_terminating(live)
     }
 
-    fn merged(
+    fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
         wanted: &Value,
-    ) -> std::result::Result<Value, Refused> {
+    ) -> std::result::Result<Value, RefusedChange> {
         let mut marked = metadata::marked(wanted);
         if let Some(file) = &self.file {
             marked["metadata"]["annotations"][metadata::FILE] = file.as_str().into();
         }
         let Some(live) = live else { return Ok(marked) };
-        let refuse =
-            |by: String, fix: &str| Err(Refused { name: name.to_owned(), by, fix: Some(fix.to_owned()) });
+        let refuse = |by: String, fix: &str| {
+            Err(RefusedChange { name: name.to_owned(), reason: by, fix: Some(fix.to_owned()) })
+        };
         if is_terminating(live) {
             return refuse("it is being deleted".to_owned(), "apply again when it is gone");
         }
@@ -193,7 +195,7 @@ impl Objects for Store {
     }
 
     /// Reports the applications of the file's owners that it no longer has.
-    fn unresolved(&mut self, wanted: &[Wanted]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
         let why = "it has the owner label of this file, which no longer names it";
         let rule = Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Medium, why)
             .fix("delete the application, or remove its label");

@@ -103,7 +103,7 @@ use std::process::ExitCode;
 use clap::{Args as Group, Parser};
 use cli::{Error, Input, Out, RunContext};
 use http_options::Server;
-use plan_apply::Verb;
+use plan_apply::ObjectCommand;
 
 use crate::cluster::Cluster;
 use crate::document::Document;
@@ -113,7 +113,7 @@ use crate::store::Store;
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb<Elastic>,
+    verb: ObjectCommand<Elastic>,
 }
 
 /// The server, and which one it is.
@@ -132,8 +132,10 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let kind = match &args.verb {
-        Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => job.options().kind,
-        Verb::Undo { .. } => Kind::default(),
+        ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
+            job.options().kind
+        }
+        ObjectCommand::Undo { .. } => Kind::default(),
     };
     let (document, rejection) = (RefCell::new(Document::default()), RefCell::new(None));
     let read = |input: &Input| {

@@ -1,7 +1,7 @@
 //! Templates and lifecycles, as each of the two servers wants them and tells of them.
 
-use plan_apply::Wanted;
 use clap::ValueEnum;
+use plan_apply::DesiredObject;
 use serde_json::{Value, json};
 
 use crate::document::{Document, Stream};
@@ -40,9 +40,9 @@ pub(crate) const DELETED: &str = "deleted";
 const WORD_CHARACTERS: u32 = 1024;
 
 /// What has to stand on the server, in the order in which one needs the other.
-pub(crate) fn wanted(document: &Document, kind: Kind) -> Vec<Wanted> {
+pub(crate) fn wanted(document: &Document, kind: Kind) -> Vec<DesiredObject> {
     let mut wanted =
-        vec![Wanted { name: format!("_component_template/{COMMON}"), object: Some(common(kind)) }];
+        vec![DesiredObject { name: format!("_component_template/{COMMON}"), object: Some(common(kind)) }];
     let owner = document.name.as_deref();
     for (name, stream) in &document.streams {
         let own = format!("{PREFIX}{name}");
@@ -51,10 +51,13 @@ pub(crate) fn wanted(document: &Document, kind: Kind) -> Vec<Wanted> {
                 Kind::Elasticsearch => ilm(stream, owner),
                 Kind::Opensearch => ism(stream, owner),
             };
-            wanted.push(Wanted { name: format!("{}{own}", kind.policy_path()), object: Some(lifecycle) });
+            wanted.push(DesiredObject {
+                name: format!("{}{own}", kind.policy_path()),
+                object: Some(lifecycle),
+            });
         }
         let template = stream.as_ref().map(|stream| marked(template(&own, stream, kind), owner));
-        wanted.push(Wanted { name: format!("{TEMPLATE}{own}"), object: template });
+        wanted.push(DesiredObject { name: format!("{TEMPLATE}{own}"), object: template });
     }
     wanted
 }

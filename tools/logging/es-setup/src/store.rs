@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Error, Result};
+use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::Finding;
 use serde_json::{Value, json};
 
@@ -87,9 +87,9 @@ impl<'a> Store<'a> {
         }
     }
 
-    fn refusal(&self, name: &str) -> Option<Refused> {
+    fn refusal(&self, name: &str) -> Option<RefusedChange> {
         let Conflict { reason, fix } = self.conflicts.get(stream_of(name)?)?.as_ref()?;
-        Some(Refused { name: name.to_owned(), by: reason.clone(), fix: Some(fix.clone()) })
+        Some(RefusedChange { name: name.to_owned(), reason: reason.clone(), fix: Some(fix.clone()) })
     }
 
     fn set_ism_template(&self, path: &str, ism_template: &Value) -> Result<()> {
@@ -105,11 +105,11 @@ fn stream_of(name: &str) -> Option<&str> {
     name.rsplit_once('/').filter(|(path, _)| *path != "_component_template")?.1.strip_prefix(PREFIX)
 }
 
-impl Objects for Store<'_> {
-    fn target(&mut self) -> Result<Target> {
+impl ObjectServer for Store<'_> {
+    fn target(&mut self) -> Result<ServerIdentity> {
         Ok(match self.cluster.uuid()? {
-            Some(uuid) => Target::new("cluster", uuid),
-            None => Target::new("url", self.cluster.0.at("")),
+            Some(uuid) => ServerIdentity::new("cluster", uuid),
+            None => ServerIdentity::new("url", self.cluster.0.at("")),
         })
     }
 
@@ -149,41 +149,41 @@ impl Objects for Store<'_> {
     }
 
     /// The policy of a removed stream stays for its indexes, but ISM must not attach it to new ones.
-    fn left_over(&mut self, _wanted: &[Wanted]) -> Result<Vec<String>> {
+    fn list_orphans(&mut self, _wanted: &[DesiredObject]) -> Result<Vec<String>> {
         let removed =
             self.document.streams.iter().filter(|(_, it)| it.is_none() && self.kind == Kind::Opensearch);
         Ok(removed.map(|(stream, _)| format!("{ISM}{PREFIX}{stream}{ISM_TEMPLATE}")).collect())
     }
 
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
         merge::is_same(live, wanted)
     }
 
-    fn merged(
+    fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
         wanted: &Value,
-    ) -> std::result::Result<Value, Refused> {
+    ) -> std::result::Result<Value, RefusedChange> {
         if let Some(refused) = self.refusal(name) {
             return Err(refused);
         }
         let Some(live) = live else { return Ok(wanted.clone()) };
         match foreign_state(live) {
             None => Ok(merge::merge(live, wanted)),
-            Some(state) => Err(Refused {
+            Some(state) => Err(RefusedChange {
                 name: name.to_owned(),
-                by: format!("it has the state `{state}`, which es-setup did not write"),
+                reason: format!("it has the state `{state}`, which es-setup did not write"),
                 fix: Some("remove the state from the policy".to_owned()),
             }),
         }
     }
 
-    fn spared(&self, name: &str, _live: &Value) -> Option<Refused> {
+    fn skip_reason(&self, name: &str, _live: &Value) -> Option<RefusedChange> {
         self.refusal(name)
     }
 
-    fn unresolved(&mut self, _wanted: &[Wanted]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, _wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
         effective::findings(&self.cluster, &self.document, self.kind)
     }
 
@@ -193,18 +193,18 @@ impl Objects for Store<'_> {
         Ok(true)
     }
 
-    fn at_once(&self) -> usize {
+    fn batch_size(&self) -> usize {
         usize::MAX
     }
 
     /// Repeats rejected changes while others succeed: a template can take over a pattern only after
     /// another has given it up.
-    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
+    fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
         let mut pending: Vec<_> = changes.iter().collect();
         loop {
-            let mut rejected: Vec<(&Wanted, Error)> = Vec::new();
+            let mut rejected: Vec<(&DesiredObject, Error)> = Vec::new();
             for &change in &pending {
-                let is_template_left = |(other, _): &(&Wanted, Error)| {
+                let is_template_left = |(other, _): &(&DesiredObject, Error)| {
                     other.name.starts_with(TEMPLATE) && stream_of(&other.name) == stream_of(&change.name)
                 };
                 let result = match &change.object {
@@ -222,8 +222,9 @@ impl Objects for Store<'_> {
                 }
             }
             if rejected.is_empty() || rejected.len() == pending.len() {
-                let refuse = |(change, error): (&Wanted, Error)| {
-                    let refused = Refused { name: change.name.clone(), by: error.to_string(), fix: None };
+                let refuse = |(change, error): (&DesiredObject, Error)| {
+                    let refused =
+                        RefusedChange { name: change.name.clone(), reason: error.to_string(), fix: None };
                     self.rejection.borrow_mut().get_or_insert(error);
                     refused
                 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use plan_apply::contains;
+use plan_apply::is_superset;
 use serde_json::Value;
 
 use crate::export::still;
@@ -15,7 +15,7 @@ const CUSTOM_FIELDS: [&str; 4] = ["fields", "fieldAttrs", "fieldFormatMap", "run
 /// Whether `live` has all that `wanted` has, and nothing that an earlier version of `wanted` left.
 pub(crate) fn is_same(live: &Value, wanted: &Value) -> bool {
     let (live_content, wanted_content) = (meaning(live), meaning(wanted));
-    if !contains(&live_content, &wanted_content) {
+    if !is_superset(&live_content, &wanted_content) {
         return false;
     }
     if text(wanted, "type") == VIEW {

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use plan_apply::Refused;
 use cli::Result;
+use plan_apply::RefusedChange;
 use serde_json::Value;
 
 use crate::client::Client;
@@ -22,7 +22,7 @@ pub(crate) fn read_all(client: &Client, objects: &[&Value]) -> Result<Live> {
 }
 
 /// Refuses the new objects whose import would replace a copy, and all that refer to them.
-pub(crate) fn refuse_copied(client: &Client, objects: &[&Value], live: &Live) -> Result<Vec<Refused>> {
+pub(crate) fn refuse_copied(client: &Client, objects: &[&Value], live: &Live) -> Result<Vec<RefusedChange>> {
     let new: Vec<_> = objects.iter().filter(|it| live.get(&name(it)).is_none_or(Option::is_none)).collect();
     let mut refused = Vec::new();
     for kind in new.iter().map(|it| text(it, "type")).collect::<BTreeSet<_>>() {
@@ -31,9 +31,9 @@ pub(crate) fn refuse_copied(client: &Client, objects: &[&Value], live: &Live) ->
             let origin = object["originId"].as_str().unwrap_or(text(object, "id"));
             if let Some(copy) = existing.iter().find(|it| it["id"] == origin || it["originId"] == origin) {
                 let title = text(&copy["attributes"], "title");
-                refused.push(Refused {
+                refused.push(RefusedChange {
                     name: name(object),
-                    by: format!(
+                    reason: format!(
                         "an import would replace {} ({title}), which has the same origin",
                         name(copy)
                     ),
@@ -47,13 +47,13 @@ pub(crate) fn refuse_copied(client: &Client, objects: &[&Value], live: &Live) ->
 }
 
 /// Adds the objects that refer to a refused one, directly or not.
-fn refuse_dependents(objects: &[&Value], refused: &mut Vec<Refused>) {
+fn refuse_dependents(objects: &[&Value], refused: &mut Vec<RefusedChange>) {
     let mut next = 0;
     while let Some(missing) = refused.get(next).map(|it| it.name.clone()) {
         for object in objects.iter().filter(|object| references(object).any(|it| it == missing)) {
             if refused.iter().all(|it| it.name != name(object)) {
                 let by = format!("it refers to {missing}, which is not written");
-                refused.push(Refused { name: name(object), by, fix: None });
+                refused.push(RefusedChange { name: name(object), reason: by, fix: None });
             }
         }
         next += 1;
@@ -61,10 +61,11 @@ fn refuse_dependents(objects: &[&Value], refused: &mut Vec<Refused>) {
 }
 
 /// Imports objects, and returns those that are not written.
-pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<Refused>> {
+pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<RefusedChange>> {
     let before = read_all(client, objects)?;
     let mut refused = refuse_copied(client, objects, &before)?;
-    let is_refused = |refused: &[Refused], object: &Value| refused.iter().any(|it| it.name == name(object));
+    let is_refused =
+        |refused: &[RefusedChange], object: &Value| refused.iter().any(|it| it.name == name(object));
     let objects: Vec<_> = objects.iter().copied().filter(|it| !is_refused(&refused, it)).collect();
     if objects.is_empty() {
         return Ok(refused);
@@ -82,7 +83,7 @@ pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<Refused>> {
             && !client.find(&name(object))?.is_some_and(|it| is_same(&it, object))
         {
             let by = "not written, since others are refused".to_owned();
-            refused.push(Refused { name: name(object), by, fix: None });
+            refused.push(RefusedChange { name: name(object), reason: by, fix: None });
         }
     }
     Ok(refused)
@@ -95,7 +96,7 @@ fn revert_redirected(
     report: &Value,
     objects: &[&Value],
     before: &Live,
-) -> Result<Vec<Refused>> {
+) -> Result<Vec<RefusedChange>> {
     let mut refused = Vec::new();
     let mut created = Vec::new();
     for result in list(&report["successResults"]).filter(|it| it["destinationId"].is_string()) {
@@ -107,7 +108,7 @@ fn revert_redirected(
             let fix = "import it on another server, or write your own document".to_owned();
             ("another space has an object with this identifier".to_owned(), Some(fix))
         };
-        refused.push(Refused { name: name(result), by, fix });
+        refused.push(RefusedChange { name: name(result), reason: by, fix });
     }
     let redirected = refused.len();
     refuse_dependents(objects, &mut refused);
@@ -126,7 +127,7 @@ fn revert_redirected(
 }
 
 /// What the server says of an object that it does not take.
-fn refusal(error: &Value) -> Refused {
+fn refusal(error: &Value) -> RefusedChange {
     let why = &error["error"];
     let missing: Vec<_> = list(&why["references"]).map(name).collect();
     let more = if missing.is_empty() { text(why, "message").to_owned() } else { missing.join(", ") };
@@ -137,5 +138,5 @@ fn refusal(error: &Value) -> Refused {
         "unsupported_type" => Some("this server has no such objects: take it out of the file"),
         _ => None,
     };
-    Refused { name: name(error), by, fix: fix.map(str::to_owned) }
+    RefusedChange { name: name(error), reason: by, fix: fix.map(str::to_owned) }
 }

@@ -109,7 +109,7 @@ use std::process::ExitCode;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Input, Out, RunContext};
 use http_options::Server;
-use plan_apply::{Document, Verb, Wanted};
+use plan_apply::{DesiredObject, DocumentArg, ObjectCommand};
 use serde_json::Value;
 
 use crate::client::Client;
@@ -127,7 +127,7 @@ enum Job {
     /// Print the saved objects for a document
     Render {
         #[command(flatten)]
-        document: Document,
+        document: DocumentArg,
         /// Kibana space of the objects [default: the default space]
         #[arg(long, value_name = "NAME")]
         space: Option<String>,
@@ -144,7 +144,7 @@ enum Job {
         timeout: Duration,
     },
     #[command(flatten)]
-    Keep(Verb<Kibana>),
+    Keep(ObjectCommand<Kibana>),
 }
 
 /// A server, and a space of it.
@@ -202,10 +202,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-fn keep(verb: &Verb<Kibana>, out: &mut Out) -> cli::Result {
+fn keep(verb: &ObjectCommand<Kibana>, out: &mut Out) -> cli::Result {
     let space = match verb {
-        Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => job.options().place.space.as_deref(),
-        Verb::Undo { .. } => None,
+        ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
+            job.options().place.space.as_deref()
+        }
+        ObjectCommand::Undo { .. } => None,
     };
     // The document is read before the server is reached, and says how its objects are found there.
     let read = RefCell::new(Kept::default());
@@ -220,7 +222,7 @@ fn keep(verb: &Verb<Kibana>, out: &mut Out) -> cli::Result {
         let wanted = kept
             .objects
             .iter()
-            .map(|it| Wanted { name: object::name(it), object: Some(it.clone()) })
+            .map(|it| DesiredObject { name: object::name(it), object: Some(it.clone()) })
             .collect();
         read.replace(kept);
         Ok(wanted)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use cli::{Error, Result};
-use plan_apply::{Objects, Refused, Target, Wanted};
+use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
@@ -52,7 +52,7 @@ pub(crate) struct Store {
     prune: bool,
     cache: Live,
     /// The objects that cannot be imported because of a copy.
-    copied: Vec<Refused>,
+    copied: Vec<RefusedChange>,
     /// The objects that stay without `prune`.
     unpruned: Vec<String>,
     /// The live data views that undo replaces by a journal of an early release.
@@ -83,7 +83,7 @@ impl Store {
     }
 
     /// Deletes objects, except those that a remaining object refers to.
-    fn delete_unused(&self, names: &[&str]) -> Result<Vec<Refused>> {
+    fn delete_unused(&self, names: &[&str]) -> Result<Vec<RefusedChange>> {
         let mut referring = Vec::new();
         for kind in REFERRING_TYPES {
             referring.extend(self.client.list(kind)?);
@@ -97,9 +97,9 @@ impl Store {
         {
             unused.remove(&used);
             let by = format!("{} ({}) refers to it", name(user), text(&user["attributes"], "title"));
-            refused.push(Refused {
+            refused.push(RefusedChange {
                 name: used,
-                by,
+                reason: by,
                 fix: Some("change or delete that object first".to_owned()),
             });
         }
@@ -108,16 +108,17 @@ impl Store {
     }
 }
 
-fn needs_overwrite(name: &str, reason: &str) -> Refused {
+fn needs_overwrite(name: &str, reason: &str) -> RefusedChange {
     let fix = Some("save it with `export`, or replace it with --overwrite".to_owned());
-    Refused { name: name.to_owned(), by: reason.to_owned(), fix }
+    RefusedChange { name: name.to_owned(), reason: reason.to_owned(), fix }
 }
 
-impl Objects for Store {
+impl ObjectServer for Store {
     /// The UUID in Kibana's status belongs to one process of a deployment, so the URL has to do.
-    fn target(&mut self) -> Result<Target> {
+    fn target(&mut self) -> Result<ServerIdentity> {
         let Client { site, space, tenant } = &self.client;
-        let target = Target::new("url", site.at("")).with("space", space.as_deref().unwrap_or("default"));
+        let target =
+            ServerIdentity::new("url", site.at("")).with("space", space.as_deref().unwrap_or("default"));
         Ok(target.with("tenant", tenant.as_deref().unwrap_or("default")))
     }
 
@@ -137,7 +138,7 @@ impl Objects for Store {
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
         match import::run(&self.client, &[object])?.pop() {
             None => Ok(()),
-            Some(refused) => Err(Error::invalid(format!("writing {name}"), refused.by)),
+            Some(refused) => Err(Error::invalid(format!("writing {name}"), refused.reason)),
         }
     }
 
@@ -145,23 +146,23 @@ impl Objects for Store {
         self.client.delete(name)
     }
 
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
         compare::is_same(live, wanted)
     }
 
-    fn merged(
+    fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
         wanted: &Value,
-    ) -> std::result::Result<Value, Refused> {
+    ) -> std::result::Result<Value, RefusedChange> {
         match self.copied.iter().find(|it| it.name == name) {
             Some(refused) => Err(refused.clone()),
             None => Ok(live.map_or_else(|| wanted.clone(), |live| compare::merge(live, wanted))),
         }
     }
 
-    fn spared(&self, name: &str, live: &Value) -> Option<Refused> {
+    fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
         let reason = match Mark::of(live) {
             _ if self.overwrite => return None,
             Some(mark) if !mark.fits(live) => "it was changed since kibana-objects wrote it",
@@ -185,12 +186,12 @@ impl Objects for Store {
         Ok(true)
     }
 
-    fn at_once(&self) -> usize {
+    fn batch_size(&self) -> usize {
         usize::MAX
     }
 
-    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
-        let to_write = |one: &Wanted| {
+    fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
+        let to_write = |one: &DesiredObject| {
             let object = one.object.as_ref()?;
             Some(
                 self.legacy_views
@@ -205,9 +206,9 @@ impl Objects for Store {
         if !refused.is_empty() {
             // What was refused may still show them.
             let by = "not removed, since others are refused";
-            refused.extend(removed.iter().map(|it| Refused {
+            refused.extend(removed.iter().map(|it| RefusedChange {
                 name: (*it).to_owned(),
-                by: by.to_owned(),
+                reason: by.to_owned(),
                 fix: None,
             }));
         } else if !removed.is_empty() {
@@ -216,7 +217,7 @@ impl Objects for Store {
         Ok(refused)
     }
 
-    fn left_over(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
+    fn list_orphans(&mut self, wanted: &[DesiredObject]) -> Result<Vec<String>> {
         let Some(owner) = &self.owner else { return Ok(Vec::new()) };
         let question =
             json!({"type": [DASHBOARD, SEARCH, CHART], "search": owner.token, "excludeExportDetails": true});
@@ -236,7 +237,7 @@ impl Objects for Store {
         Ok(names)
     }
 
-    fn unresolved(&mut self, _wanted: &[Wanted]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, _wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
         Ok(self.unpruned.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)).collect())
     }
 }

@@ -76,7 +76,7 @@ use cli::{Error, Input, Out, read_secret};
 use fault::SecretRef;
 use host_records::HostEntry;
 use http_options::{Access, Url};
-use plan_apply::{Verb, Wanted};
+use plan_apply::{DesiredObject, ObjectCommand};
 use zabbix::Template;
 
 use crate::document::Interface;
@@ -87,7 +87,7 @@ use crate::store::Store;
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb<Zabbix>,
+    verb: ObjectCommand<Zabbix>,
 }
 
 /// Zabbix, and what hosts have there.
@@ -159,8 +159,10 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let site = match &args.verb {
-        Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => Some(job.options()),
-        Verb::Undo { .. } => None,
+        ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
+            Some(job.options())
+        }
+        ObjectCommand::Undo { .. } => None,
     };
     let is_undoing = site.is_none();
     let open = |options: &Zabbix, look: &cli::RunContext| open(options, look, is_undoing);
@@ -184,7 +186,7 @@ fn open(site: &Zabbix, look: &cli::RunContext, is_undoing: bool) -> cli::Result<
     Ok(Store { server, secrets, is_renewing, is_pruning, is_undoing, cache: BTreeMap::new() })
 }
 
-fn wanted(input: &Input, site: Option<&Zabbix>) -> cli::Result<Vec<Wanted>> {
+fn wanted(input: &Input, site: Option<&Zabbix>) -> cli::Result<Vec<DesiredObject>> {
     let Some(site) = site else { return Ok(Vec::new()) };
     let records = input.records::<HostEntry>()?.collect::<cli::Result<Vec<_>>>()?;
     if records.is_empty() {
@@ -204,5 +206,5 @@ fn wanted(input: &Input, site: Option<&Zabbix>) -> cli::Result<Vec<Wanted>> {
             ));
         }
     }
-    Ok(hosts.into_iter().map(|(name, object)| Wanted { name, object: Some(object) }).collect())
+    Ok(hosts.into_iter().map(|(name, object)| DesiredObject { name, object: Some(object) }).collect())
 }

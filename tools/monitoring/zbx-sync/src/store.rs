@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use cli::{Error, Result};
-use plan_apply::{Objects, Refused, Target, Wanted};
+use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
@@ -47,7 +47,7 @@ impl Store {
     }
 
     /// Creates or updates a host; returns what could not be done.
-    fn put(&self, name: &str, object: &Value) -> Result<Option<Refused>> {
+    fn put(&self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
         let mut host = Host::from_value(object);
         if let Some(entry) = host.orphaned_entry() {
             return Ok(Some(refused(name, format!("{entry} was edited since"), "remove it in Zabbix")));
@@ -81,7 +81,7 @@ impl Store {
     }
 
     /// Deletes a host; returns the reason if it stays.
-    fn delete(&self, name: &str) -> Result<Option<Refused>> {
+    fn delete(&self, name: &str) -> Result<Option<RefusedChange>> {
         let Some(live) = self.server.host(name)? else { return Ok(None) };
         if self.is_undoing {
             let mut manual = live.host.manual_parts();
@@ -96,7 +96,7 @@ impl Store {
     }
 
     /// Returns the hosts that zbx-sync created for the clusters of the records, and that these do not name.
-    fn unnamed_hosts(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
+    fn unnamed_hosts(&mut self, wanted: &[DesiredObject]) -> Result<Vec<String>> {
         let mut clusters = BTreeSet::new();
         for object in wanted.iter().filter_map(|one| one.object.as_ref()) {
             clusters.extend(Host::from_value(object).clusters().into_iter().map(str::to_owned));
@@ -130,10 +130,10 @@ impl Store {
     }
 }
 
-impl Objects for Store {
+impl ObjectServer for Store {
     /// The API reveals no ID of the server.
-    fn target(&mut self) -> Result<Target> {
-        Ok(Target::new("url", &self.server.url))
+    fn target(&mut self) -> Result<ServerIdentity> {
+        Ok(ServerIdentity::new("url", &self.server.url))
     }
 
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
@@ -157,10 +157,10 @@ impl Objects for Store {
         as_error(self.delete(name)?)
     }
 
-    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
+    fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
         self.is_renewing = false;
         let mut rejected = Vec::new();
-        for Wanted { name, object } in changes {
+        for DesiredObject { name, object } in changes {
             rejected.extend(match object {
                 Some(object) => self.put(name, object)?,
                 None => self.delete(name)?,
@@ -169,18 +169,18 @@ impl Objects for Store {
         Ok(rejected)
     }
 
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
         let wanted = Host::from_value(wanted);
         let renews = wanted.section(Section::Macros).any(|(_, entry)| entry.contains_key("renew"));
         Host::from_value(live).satisfies(&wanted) && !(self.is_renewing && renews)
     }
 
-    fn merged(
+    fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
         wanted: &Value,
-    ) -> std::result::Result<Value, Refused> {
+    ) -> std::result::Result<Value, RefusedChange> {
         let (live, wanted) = (live.map(Host::from_value).unwrap_or_default(), Host::from_value(wanted));
         let mut owners = live.clusters();
         owners.remove("");
@@ -192,13 +192,13 @@ impl Objects for Store {
         Ok(live.merged(name, &wanted).to_value())
     }
 
-    fn left_over(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
+    fn list_orphans(&mut self, wanted: &[DesiredObject]) -> Result<Vec<String>> {
         if self.is_pruning { self.unnamed_hosts(wanted) } else { Ok(Vec::new()) }
     }
 
-    fn unresolved(&mut self, wanted: &[Wanted]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
-        for Wanted { name, .. } in wanted {
+        for DesiredObject { name, .. } in wanted {
             let Some(host) = self.cached(name)?.cloned() else { continue };
             if text(&host.settings, "status") == "1" {
                 findings
@@ -222,13 +222,14 @@ impl Objects for Store {
     }
 }
 
-fn refused(name: &str, by: String, fix: &str) -> Refused {
-    Refused { name: name.to_owned(), by, fix: Some(fix.to_owned()) }
+fn refused(name: &str, by: String, fix: &str) -> RefusedChange {
+    RefusedChange { name: name.to_owned(), reason: by, fix: Some(fix.to_owned()) }
 }
 
-fn as_error(refused: Option<Refused>) -> Result<()> {
-    refused
-        .map_or(Ok(()), |refused| Err(Error::invalid(format!("changing host {}", refused.name), refused.by)))
+fn as_error(refused: Option<RefusedChange>) -> Result<()> {
+    refused.map_or(Ok(()), |refused| {
+        Err(Error::invalid(format!("changing host {}", refused.name), refused.reason))
+    })
 }
 
 /// Joins the first names of a list.

@@ -9,10 +9,10 @@ use records::{Finding, Rule, Severity};
 
 use super::diff::{Diff, refusal_findings};
 use super::journal::{Operation, Transaction, suspended_path};
-use super::{Journal, Objects, Refused, Target, Wanted, in_sync};
+use super::{DesiredObject, JournalArgs, ObjectServer, RefusedChange, ServerIdentity, is_in_sync};
 
-/// Pauses before a write that is not visible is read again: some servers are eventually consistent.
-const READ_BACK_PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(1500)];
+/// The delays before re-reading a write that is not visible yet: some servers are eventually consistent.
+const READ_BACK_DELAYS: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(1500)];
 
 /// Applies the document and prints each change. Writes nothing if nothing differs. A change that is
 /// refused or not in effect afterwards is a finding, and makes the answer no.
@@ -21,16 +21,16 @@ const READ_BACK_PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::f
 /// Fails if a request fails or the journal cannot be written; the next apply resumes.
 pub fn apply(
     tool: &'static str,
-    objects: &mut impl Objects,
-    wanted: &[Wanted],
-    journal: &Journal,
+    server: &mut impl ObjectServer,
+    desired: &[DesiredObject],
+    journal: &JournalArgs,
     out: &mut Out,
 ) -> Result {
-    let Diff { operations, mut refused } = Diff::compute(objects, wanted)?;
+    let Diff { operations, mut refused } = Diff::compute(server, desired)?;
     let path = journal.path(tool);
-    let target = objects.target()?;
+    let target = server.target()?;
     let last = Transaction::load(&path)?;
-    let resumed = unfinished(last.as_ref(), &path, &target)?;
+    let resumed = find_unfinished(last.as_ref(), &path, &target)?;
     let mut ineffective = Vec::new();
     let mut fixed = 0;
     if !operations.is_empty() || resumed.is_some() {
@@ -38,17 +38,17 @@ pub fn apply(
         let suspended = suspended_path(&path, &target);
         let mut transaction = Transaction::start(target, merge(resumed, &operations));
         transaction.store(&path)?;
-        remove(&suspended)?;
+        remove_if_exists(&suspended)?;
 
-        let rejected = execute(&operations, objects, out)?;
+        let rejected = execute(&operations, server, out)?;
         let rejected_names: HashSet<_> = rejected.iter().map(|rejected| rejected.name.as_str()).collect();
         let accepted =
             operations.iter().filter(|operation| !rejected_names.contains(operation.name.as_str()));
         fixed = accepted.clone().count();
-        ineffective = await_effect(accepted.collect(), objects)?;
+        ineffective = await_effect(accepted.collect(), server)?;
         refused.extend(rejected);
 
-        finish(&mut transaction, objects)?;
+        finish(&mut transaction, server)?;
         match last {
             // An apply that changed nothing must not take away the undo of the one before.
             Some(last) if transaction.operations.is_empty() && last.is_finished => last.store(&path)?,
@@ -56,13 +56,18 @@ pub fn apply(
         }
     }
     let findings = refusal_findings(tool, &refused).chain(ineffective_findings(tool, &ineffective));
-    let findings: Vec<_> = findings.chain(objects.unresolved(wanted)?).collect();
+    let findings: Vec<_> = findings.chain(server.unresolved_findings(desired)?).collect();
     crate::report_remaining(fixed - ineffective.len(), &findings, out)
 }
 
 /// Returns the transaction that a killed or failed apply left for this target.
-fn unfinished(last: Option<&Transaction>, path: &Path, target: &Target) -> Result<Option<Transaction>> {
-    let is_for_target = |last: &Transaction| last.target.as_ref().is_none_or(|known| known.matches(target));
+fn find_unfinished(
+    last: Option<&Transaction>,
+    path: &Path,
+    target: &ServerIdentity,
+) -> Result<Option<Transaction>> {
+    let is_for_target =
+        |last: &Transaction| last.target.as_ref().is_none_or(|recorded| recorded.matches(target));
     match last {
         Some(last) if !last.is_finished && is_for_target(last) => Ok(Some(last.clone())),
         _ => Transaction::load(&suspended_path(path, target)),
@@ -70,7 +75,7 @@ fn unfinished(last: Option<&Transaction>, path: &Path, target: &Target) -> Resul
 }
 
 /// Keeps another target's unfinished transaction for its next apply.
-fn suspend(last: Option<&Transaction>, path: &Path, target: &Target) -> Result<()> {
+fn suspend(last: Option<&Transaction>, path: &Path, target: &ServerIdentity) -> Result<()> {
     match last {
         Some(last @ Transaction { is_finished: false, target: Some(other), .. })
             if !other.matches(target) =>
@@ -85,10 +90,10 @@ fn suspend(last: Option<&Transaction>, path: &Path, target: &Target) -> Result<(
 fn merge(resumed: Option<Transaction>, operations: &[Operation]) -> Vec<Operation> {
     let mut merged = resumed.map(|resumed| resumed.operations).unwrap_or_default();
     let positions: HashMap<_, _> =
-        merged.iter().enumerate().map(|(at, one)| (one.name.clone(), at)).collect();
+        merged.iter().enumerate().map(|(index, operation)| (operation.name.clone(), index)).collect();
     for operation in operations {
         match positions.get(&operation.name) {
-            Some(&at) => merged[at].after.clone_from(&operation.after),
+            Some(&index) => merged[index].after.clone_from(&operation.after),
             None => merged.push(operation.clone()),
         }
     }
@@ -98,16 +103,20 @@ fn merge(resumed: Option<Transaction>, operations: &[Operation]) -> Vec<Operatio
 /// Sends operations, prints those that the server accepts, and returns the others.
 pub(super) fn execute(
     operations: &[Operation],
-    objects: &mut impl Objects,
+    server: &mut impl ObjectServer,
     out: &mut Out,
-) -> Result<Vec<Refused>> {
+) -> Result<Vec<RefusedChange>> {
     let mut all_rejected = Vec::new();
-    for batch in operations.chunks(objects.at_once()) {
-        let changes: Vec<_> =
-            batch.iter().map(|one| Wanted { name: one.name.clone(), object: one.after.clone() }).collect();
-        let rejected = objects.make(&changes)?;
-        let mut accepted = batch.iter().filter(|one| rejected.iter().all(|it| it.name != one.name));
-        accepted.try_for_each(|operation| out.emit(&operation.record()))?;
+    for batch in operations.chunks(server.batch_size()) {
+        let changes: Vec<_> = batch
+            .iter()
+            .map(|operation| DesiredObject { name: operation.name.clone(), object: operation.after.clone() })
+            .collect();
+        let rejected = server.apply_batch(&changes)?;
+        let mut accepted = batch
+            .iter()
+            .filter(|operation| rejected.iter().all(|rejection| rejection.name != operation.name));
+        accepted.try_for_each(|operation| out.emit(&operation.to_change_record()))?;
         out.flush()?;
         all_rejected.extend(rejected);
     }
@@ -115,39 +124,42 @@ pub(super) fn execute(
 }
 
 /// Reads accepted operations back, and returns the names of those that are not in effect.
-pub(super) fn await_effect(mut pending: Vec<&Operation>, objects: &mut impl Objects) -> Result<Vec<String>> {
-    let mut pauses = READ_BACK_PAUSES.into_iter();
+pub(super) fn await_effect(
+    mut pending: Vec<&Operation>,
+    server: &mut impl ObjectServer,
+) -> Result<Vec<String>> {
+    let mut delays = READ_BACK_DELAYS.into_iter();
     loop {
-        objects.invalidate_cache();
+        server.invalidate_cache();
         for operation in std::mem::take(&mut pending) {
-            let live = objects.read(&operation.name)?;
-            if !in_sync(objects, live.as_ref(), operation.after.as_ref()) {
+            let live = server.read(&operation.name)?;
+            if !is_in_sync(server, live.as_ref(), operation.after.as_ref()) {
                 pending.push(operation);
             }
         }
-        match pauses.next() {
-            Some(pause) if !pending.is_empty() => std::thread::sleep(pause),
+        match delays.next() {
+            Some(delay) if !pending.is_empty() => std::thread::sleep(delay),
             _ => return Ok(pending.into_iter().map(|operation| operation.name.clone()).collect()),
         }
     }
 }
 
 pub(super) fn ineffective_findings(tool: &'static str, names: &[String]) -> impl Iterator<Item = Finding> {
-    let why = "the server accepted the change, but it is not in effect";
-    let rule = Rule::new(tool, "in-effect", Severity::High, why).fix("plan shows the difference");
+    let message = "the server accepted the change, but it is not in effect";
+    let rule = Rule::new(tool, "in-effect", Severity::High, message).fix("plan shows the difference");
     names.iter().map(move |name| rule.pass_if(name, false))
 }
 
 /// Records what the server stored, and drops the operations that changed nothing.
-fn finish(transaction: &mut Transaction, objects: &mut impl Objects) -> Result<()> {
+fn finish(transaction: &mut Transaction, server: &mut impl ObjectServer) -> Result<()> {
     for operation in &mut transaction.operations {
-        operation.read_back = objects.read(&operation.name)?;
+        operation.read_back = server.read(&operation.name)?;
     }
     transaction.operations.retain(|operation| operation.read_back != operation.before);
     transaction.is_finished = true;
     Ok(())
 }
 
-pub(super) fn remove(path: &Path) -> Result<()> {
+pub(super) fn remove_if_exists(path: &Path) -> Result<()> {
     if path.exists() { files::remove(path).context(format!("removing {}", path.display())) } else { Ok(()) }
 }

@@ -14,13 +14,13 @@ const MAX_JOURNAL_BYTES: u64 = 256 << 20;
 
 /// The `--journal` option.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Journal {
+pub struct JournalArgs {
     /// Save the previous state in FILE, for undo [default: in /var/lib/bareplane/undo]
     #[arg(id = "journal", long, value_name = "FILE")]
     pub(super) file: Option<PathBuf>,
 }
 
-impl Journal {
+impl JournalArgs {
     pub(super) fn path(&self, tool: &str) -> PathBuf {
         let default = || Path::new("/var/lib/bareplane/undo").join(tool).join("objects.json");
         self.file.clone().unwrap_or_else(default)
@@ -29,9 +29,9 @@ impl Journal {
 
 /// Identifies a server by named attributes, such as account and region. None of them may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target(BTreeMap<String, String>);
+pub struct ServerIdentity(BTreeMap<String, String>);
 
-impl Target {
+impl ServerIdentity {
     /// Creates a target with one attribute.
     pub fn new(attribute: &str, value: impl Into<String>) -> Self {
         Self(BTreeMap::new()).with(attribute, value)
@@ -53,7 +53,7 @@ impl Target {
     }
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for ServerIdentity {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let attributes: Vec<_> = self.0.iter().map(|(name, value)| format!("{name} {value}")).collect();
         formatter.write_str(&attributes.join(", "))
@@ -66,7 +66,7 @@ pub(super) struct Transaction {
     version: u32,
     /// Absent in the journals of early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) target: Option<Target>,
+    pub(super) target: Option<ServerIdentity>,
     #[serde(rename = "done")]
     pub(super) is_finished: bool,
     #[serde(rename = "moves")]
@@ -89,7 +89,7 @@ impl Operation {
         Self { name: name.to_owned(), before, after, read_back: None }
     }
 
-    pub(super) fn record(&self) -> Change {
+    pub(super) fn to_change_record(&self) -> Change {
         let text = |value: &Option<Value>| value.as_ref().map(|value| format!("{value:#}"));
         let (before, after) = (text(&self.before), text(&self.after));
         let change =
@@ -99,7 +99,7 @@ impl Operation {
 }
 
 impl Transaction {
-    pub(super) fn start(target: Target, operations: Vec<Operation>) -> Self {
+    pub(super) fn start(target: ServerIdentity, operations: Vec<Operation>) -> Self {
         Self { version: VERSION, target: Some(target), is_finished: false, operations }
     }
 
@@ -127,8 +127,8 @@ impl Transaction {
     }
 }
 
-/// Where the unfinished transaction of `target` waits while another target uses the journal.
-pub(super) fn suspended_path(journal: &Path, target: &Target) -> PathBuf {
+/// Returns the path that holds the unfinished transaction of `target` while another target uses the journal.
+pub(super) fn suspended_path(journal: &Path, target: &ServerIdentity) -> PathBuf {
     let hash = files::sha256_hex(target.to_string().as_bytes());
     let mut path = journal.as_os_str().to_owned();
     path.push(format!(".{hash:.12}"));

@@ -1,11 +1,12 @@
-//! check, plan, apply and undo for objects that a server stores by name: templates, dashboards, parameters.
+//! The `check`, `plan`, `apply` and `undo` subcommands for objects that a server stores by name: templates,
+//! dashboards, parameters.
 //!
-//! A command implements [`Objects`] for its server and lists the desired state as [`Wanted`]. This
-//! module guarantees the rest:
+//! A command implements [`ObjectServer`] for its server and lists the desired state as [`DesiredObject`]
+//! values. This module guarantees the rest:
 //!
 //! - The journal is written before the first object, so the next apply resumes a killed one.
 //! - apply reads every change back, and reports one that is not in effect.
-//! - The journal records its [`Target`], and undo refuses any other.
+//! - The journal records the [`ServerIdentity`], and undo refuses any other server.
 //! - undo reverts only the fields that apply changed.
 
 mod apply;
@@ -22,17 +23,17 @@ use records::Finding;
 use serde_json::Value;
 
 pub use apply::apply;
-pub use diff::{check, contains, plan};
-pub use journal::{Journal, Target};
+pub use diff::{check, is_superset, plan};
+pub use journal::{JournalArgs, ServerIdentity};
 pub use undo::undo;
 
 /// A server that stores objects by name.
-pub trait Objects {
+pub trait ObjectServer {
     /// Identifies the server: by its own ID where it has one, else by URL, account or region.
     ///
     /// # Errors
     /// Fails if the request fails.
-    fn target(&mut self) -> Result<Target>;
+    fn target(&mut self) -> Result<ServerIdentity>;
 
     /// Reads an object; `None` if it does not exist.
     ///
@@ -40,7 +41,7 @@ pub trait Objects {
     /// Fails if the request fails.
     fn read(&mut self, name: &str) -> Result<Option<Value>>;
 
-    /// Drops cached responses, so that the next [`Objects::read`] sees the server's current state.
+    /// Drops cached responses, so that the next [`ObjectServer::read`] sees the server's current state.
     fn invalidate_cache(&mut self) {}
 
     /// Creates or replaces an object.
@@ -59,30 +60,30 @@ pub trait Objects {
     ///
     /// # Errors
     /// Fails if the request fails.
-    fn left_over(&mut self, _wanted: &[Wanted]) -> Result<Vec<String>> {
+    fn list_orphans(&mut self, _desired: &[DesiredObject]) -> Result<Vec<String>> {
         Ok(Vec::new())
     }
 
     /// Whether the live object equals the desired one in all managed fields. A managed field that the
-    /// document omits must be absent or at its default, which [`contains`] alone does not check.
-    fn same(&self, live: &Value, wanted: &Value) -> bool;
+    /// document omits must be absent or at its default, which [`is_superset`] alone does not check.
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool;
 
     /// Builds the object to write, which keeps the live object's unmanaged fields. The plan shows this
-    /// value, so [`Objects::write`] must send nothing else.
+    /// value, so [`ObjectServer::write`] must send nothing else.
     ///
     /// # Errors
     /// Returns the reason if the live object cannot be changed in this way.
-    fn merged(
+    fn merge(
         &self,
         _name: &str,
         _live: Option<&Value>,
-        wanted: &Value,
-    ) -> std::result::Result<Value, Refused> {
-        Ok(wanted.clone())
+        desired: &Value,
+    ) -> std::result::Result<Value, RefusedChange> {
+        Ok(desired.clone())
     }
 
     /// Returns a reason to leave a live object alone, such as another owner.
-    fn spared(&self, _name: &str, _live: &Value) -> Option<Refused> {
+    fn skip_reason(&self, _name: &str, _live: &Value) -> Option<RefusedChange> {
         None
     }
 
@@ -91,7 +92,7 @@ pub trait Objects {
     ///
     /// # Errors
     /// Fails if a request fails.
-    fn unresolved(&mut self, _wanted: &[Wanted]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, _desired: &[DesiredObject]) -> Result<Vec<Finding>> {
         Ok(Vec::new())
     }
 
@@ -110,8 +111,8 @@ pub trait Objects {
         Ok(true)
     }
 
-    /// The number of changes that [`Objects::make`] gets in one call.
-    fn at_once(&self) -> usize {
+    /// Returns the number of changes that [`ObjectServer::apply_batch`] gets in one call.
+    fn batch_size(&self) -> usize {
         1
     }
 
@@ -119,11 +120,11 @@ pub trait Objects {
     ///
     /// # Errors
     /// Fails if the server is unavailable; the next apply resumes.
-    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
-        for one in changes {
-            match &one.object {
-                Some(object) => self.write(&one.name, object)?,
-                None => self.remove(&one.name)?,
+    fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
+        for change in changes {
+            match &change.object {
+                Some(object) => self.write(&change.name, object)?,
+                None => self.remove(&change.name)?,
             }
         }
         Ok(Vec::new())
@@ -132,28 +133,28 @@ pub trait Objects {
 
 /// A change that is needed and cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct RefusedChange {
     /// The object's name.
     pub name: String,
     /// The reason, in a few words.
-    pub by: String,
-    /// What the user can do, if known.
+    pub reason: String,
+    /// The action that the user can take, if known.
     pub fix: Option<String>,
 }
 
 /// The desired state of one object.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Wanted {
+pub struct DesiredObject {
     /// The object's name.
     pub name: String,
-    /// Its content; `None` if it should not exist.
+    /// The object's content; `None` if it should not exist.
     pub object: Option<Value>,
 }
 
-/// [`Objects::same`] for objects that may be absent.
-fn in_sync(objects: &impl Objects, live: Option<&Value>, wanted: Option<&Value>) -> bool {
-    match (live, wanted) {
-        (Some(live), Some(wanted)) => objects.same(live, wanted),
-        (live, wanted) => live.is_none() && wanted.is_none(),
+/// Like [`ObjectServer::is_up_to_date`], but for objects that may be absent.
+fn is_in_sync(server: &impl ObjectServer, live: Option<&Value>, desired: Option<&Value>) -> bool {
+    match (live, desired) {
+        (Some(live), Some(desired)) => server.is_up_to_date(live, desired),
+        (live, desired) => live.is_none() && desired.is_none(),
     }
 }

@@ -1,3 +1,4 @@
+//! Tests of apply and undo against an in-memory server.
 use std::collections::BTreeMap;
 
 use cli::{Answer, Error, Format, Out};
@@ -7,21 +8,21 @@ use super::*;
 
 /// An in-memory server that adds the field `uid`. The only managed field is `n`.
 #[derive(Clone)]
-struct Server {
+struct FakeServer {
     region: &'static str,
     objects: BTreeMap<String, Value>,
     /// The server becomes unavailable after this many writes.
     writes_left: u32,
     /// Writes to this name are rejected.
-    rejected: &'static str,
+    rejected_name: &'static str,
     /// Writes to this name are acknowledged and dropped.
-    ignored: &'static str,
+    ignored_name: &'static str,
     is_original: bool,
 }
 
-impl Objects for Server {
-    fn target(&mut self) -> Result<Target> {
-        Ok(Target::new("region", self.region))
+impl ObjectServer for FakeServer {
+    fn target(&mut self) -> Result<ServerIdentity> {
+        Ok(ServerIdentity::new("region", self.region))
     }
 
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
@@ -30,7 +31,7 @@ impl Objects for Server {
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
         self.writes_left = self.writes_left.checked_sub(1).ok_or(Error::unavailable("writing", "gone"))?;
-        if name != self.ignored {
+        if name != self.ignored_name {
             self.objects.entry(name.into()).insert_entry(object.clone()).get_mut()["uid"] = name.into();
         }
         Ok(())
@@ -41,29 +42,38 @@ impl Objects for Server {
         Ok(())
     }
 
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
-        live["n"] == wanted["n"]
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
+        live["n"] == desired["n"]
     }
 
-    fn merged(&self, _: &str, live: Option<&Value>, wanted: &Value) -> std::result::Result<Value, Refused> {
-        let mut merged = live.unwrap_or(wanted).clone();
-        merged["n"] = wanted["n"].clone();
+    fn merge(
+        &self,
+        _: &str,
+        live: Option<&Value>,
+        desired: &Value,
+    ) -> std::result::Result<Value, RefusedChange> {
+        let mut merged = live.unwrap_or(desired).clone();
+        merged["n"] = desired["n"].clone();
         Ok(merged)
     }
 
-    fn spared(&self, name: &str, live: &Value) -> Option<Refused> {
-        live.get("owner").map(|owner| Refused { name: name.into(), by: owner.to_string(), fix: None })
+    fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
+        live.get("owner").map(|owner| RefusedChange {
+            name: name.into(),
+            reason: owner.to_string(),
+            fix: None,
+        })
     }
 
     fn is_original(&mut self, _: &str, _: &Value, _: SystemTime) -> Result<bool> {
         Ok(self.is_original)
     }
 
-    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
-        let Wanted { name, object } = &changes[0];
+    fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
+        let DesiredObject { name, object } = &changes[0];
         match object {
-            _ if name == self.rejected => {
-                return Ok(vec![Refused { name: name.clone(), by: "conflict".into(), fix: None }]);
+            _ if name == self.rejected_name => {
+                return Ok(vec![RefusedChange { name: name.clone(), reason: "conflict".into(), fix: None }]);
             }
             Some(object) => self.write(name, object)?,
             None => self.remove(name)?,
@@ -73,35 +83,35 @@ impl Objects for Server {
 }
 
 struct Fixture {
-    server: Server,
-    journal: Journal,
+    server: FakeServer,
+    journal: JournalArgs,
     out: Out,
     _directory: tempfile::TempDir,
 }
 
-fn initial() -> BTreeMap<String, Value> {
+fn initial_objects() -> BTreeMap<String, Value> {
     let objects =
         [("a", json!({"n": 0, "note": "keep", "uid": "a"})), ("old", json!({"n": 5, "uid": "old"}))];
     objects.map(|(name, object)| (name.to_owned(), object)).into()
 }
 
-fn document() -> Vec<Wanted> {
-    let one = |name: &str, object| Wanted { name: name.into(), object };
-    vec![one("a", Some(json!({"n": 1}))), one("b", Some(json!({"n": [1, 2]}))), one("old", None)]
+fn document() -> Vec<DesiredObject> {
+    let desired = |name: &str, object| DesiredObject { name: name.into(), object };
+    vec![desired("a", Some(json!({"n": 1}))), desired("b", Some(json!({"n": [1, 2]}))), desired("old", None)]
 }
 
 impl Fixture {
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let server = Server {
+        let server = FakeServer {
             region: "north",
-            objects: initial(),
+            objects: initial_objects(),
             writes_left: 99,
-            rejected: "",
-            ignored: "",
+            rejected_name: "",
+            ignored_name: "",
             is_original: true,
         };
-        let journal = Journal { file: Some(directory.path().join("undo/objects.json")) };
+        let journal = JournalArgs { file: Some(directory.path().join("undo/objects.json")) };
         Self { server, journal, out: Out::new(Format::Json), _directory: directory }
     }
 
@@ -125,114 +135,114 @@ impl Fixture {
 }
 
 #[test]
-fn an_interrupted_apply_is_resumed_and_undone_as_one() {
-    let mut it = Fixture::new();
-    it.server.writes_left = 1;
-    assert!(it.apply().is_err());
-    it.server.writes_left = 99;
-    assert_eq!(it.apply().unwrap(), Answer::Yes);
-    assert_eq!(plan("t", &mut it.server, &document(), &mut it.out).unwrap(), Answer::Yes);
-    assert_eq!(it.undo(), Answer::Yes);
-    assert_eq!(it.server.objects, initial());
+fn interrupted_apply_is_resumed_and_undone_as_one() {
+    let mut fixture = Fixture::new();
+    fixture.server.writes_left = 1;
+    assert!(fixture.apply().is_err());
+    fixture.server.writes_left = 99;
+    assert_eq!(fixture.apply().unwrap(), Answer::Yes);
+    assert_eq!(plan("t", &mut fixture.server, &document(), &mut fixture.out).unwrap(), Answer::Yes);
+    assert_eq!(fixture.undo(), Answer::Yes);
+    assert_eq!(fixture.server.objects, initial_objects());
 }
 
 #[test]
-fn an_interrupted_apply_survives_an_apply_to_another_target() {
-    let mut it = Fixture::new();
-    let south = Server { region: "south", objects: BTreeMap::new(), ..it.server.clone() };
-    it.server.writes_left = 1;
-    assert!(it.apply().is_err());
-    let north = std::mem::replace(&mut it.server, south);
-    it.apply().unwrap();
-    assert_eq!(it.undo(), Answer::Yes);
-    assert!(it.server.objects.is_empty(), "nothing of the other target is restored here");
-    it.server = Server { writes_left: 99, ..north };
-    it.apply().unwrap();
-    assert_eq!(it.undo(), Answer::Yes);
-    assert_eq!(it.server.objects, initial());
+fn interrupted_apply_survives_an_apply_to_another_target() {
+    let mut fixture = Fixture::new();
+    let south = FakeServer { region: "south", objects: BTreeMap::new(), ..fixture.server.clone() };
+    fixture.server.writes_left = 1;
+    assert!(fixture.apply().is_err());
+    let north = std::mem::replace(&mut fixture.server, south);
+    fixture.apply().unwrap();
+    assert_eq!(fixture.undo(), Answer::Yes);
+    assert!(fixture.server.objects.is_empty(), "nothing of the other target is restored here");
+    fixture.server = FakeServer { writes_left: 99, ..north };
+    fixture.apply().unwrap();
+    assert_eq!(fixture.undo(), Answer::Yes);
+    assert_eq!(fixture.server.objects, initial_objects());
 }
 
 #[test]
 fn foreign_and_rejected_objects_stay_and_the_answer_is_no() {
-    let mut it = Fixture::new();
-    it.edit("a", "owner", json!("another team"));
-    it.server.rejected = "b";
-    assert_eq!(it.apply().unwrap(), Answer::No);
-    assert_eq!(it.server.objects.keys().collect::<Vec<_>>(), ["a"]);
-    assert_eq!(it.server.objects["a"]["n"], 0);
-    assert_eq!(plan("t", &mut it.server, &document(), &mut it.out).unwrap(), Answer::No);
-    assert_eq!(check("t", &mut it.server, &document(), &mut it.out).unwrap(), Answer::No);
+    let mut fixture = Fixture::new();
+    fixture.edit("a", "owner", json!("another team"));
+    fixture.server.rejected_name = "b";
+    assert_eq!(fixture.apply().unwrap(), Answer::No);
+    assert_eq!(fixture.server.objects.keys().collect::<Vec<_>>(), ["a"]);
+    assert_eq!(fixture.server.objects["a"]["n"], 0);
+    assert_eq!(plan("t", &mut fixture.server, &document(), &mut fixture.out).unwrap(), Answer::No);
+    assert_eq!(check("t", &mut fixture.server, &document(), &mut fixture.out).unwrap(), Answer::No);
 }
 
 #[test]
-fn an_apply_that_changes_nothing_keeps_the_previous_journal() {
-    let mut it = Fixture::new();
-    it.server.rejected = "b";
+fn apply_without_changes_keeps_the_previous_journal() {
+    let mut fixture = Fixture::new();
+    fixture.server.rejected_name = "b";
     for _ in 0..2 {
-        assert_eq!(it.apply().unwrap(), Answer::No);
+        assert_eq!(fixture.apply().unwrap(), Answer::No);
     }
-    assert_eq!(it.undo(), Answer::Yes);
-    assert_eq!(it.server.objects, initial());
+    assert_eq!(fixture.undo(), Answer::Yes);
+    assert_eq!(fixture.server.objects, initial_objects());
 }
 
 #[test]
-fn a_write_that_is_acknowledged_and_dropped_is_not_a_success() {
-    let mut it = Fixture::new();
-    it.server.ignored = "a";
-    assert_eq!(it.apply().unwrap(), Answer::No);
+fn acknowledged_but_dropped_write_is_not_a_success() {
+    let mut fixture = Fixture::new();
+    fixture.server.ignored_name = "a";
+    assert_eq!(fixture.apply().unwrap(), Answer::No);
 }
 
 #[test]
 fn undo_refuses_after_an_edit_of_a_managed_field() {
-    let mut it = Fixture::new();
-    it.apply().unwrap();
-    it.edit("a", "n", json!(7));
-    it.assert_undo_refuses();
+    let mut fixture = Fixture::new();
+    fixture.apply().unwrap();
+    fixture.edit("a", "n", json!(7));
+    fixture.assert_undo_refuses();
 }
 
 #[test]
 fn undo_keeps_fields_that_were_added_since() {
-    let mut it = Fixture::new();
-    it.apply().unwrap();
-    it.edit("a", "note", json!({"by": "hand"}));
-    assert_eq!(it.undo(), Answer::Yes);
-    assert_eq!(it.server.objects["a"], json!({"n": 0, "note": {"by": "hand"}, "uid": "a"}));
+    let mut fixture = Fixture::new();
+    fixture.apply().unwrap();
+    fixture.edit("a", "note", json!({"by": "hand"}));
+    assert_eq!(fixture.undo(), Answer::Yes);
+    assert_eq!(fixture.server.objects["a"], json!({"n": 0, "note": {"by": "hand"}, "uid": "a"}));
 }
 
 #[test]
 fn undo_does_not_delete_an_object_that_has_gained_foreign_fields() {
-    let mut it = Fixture::new();
-    it.apply().unwrap();
-    it.edit("b", "note", json!("by hand"));
-    it.assert_undo_refuses();
+    let mut fixture = Fixture::new();
+    fixture.apply().unwrap();
+    fixture.edit("b", "note", json!("by hand"));
+    fixture.assert_undo_refuses();
 }
 
 #[test]
 fn undo_refuses_an_identical_copy_on_another_target() {
-    let mut it = Fixture::new();
-    it.apply().unwrap();
-    it.server.region = "south";
-    it.assert_undo_refuses();
+    let mut fixture = Fixture::new();
+    fixture.apply().unwrap();
+    fixture.server.region = "south";
+    fixture.assert_undo_refuses();
 }
 
 #[test]
-fn a_journal_without_a_target_is_undone_only_on_the_original_objects() {
-    let mut it = Fixture::new();
-    it.apply().unwrap();
+fn journal_without_a_target_is_undone_only_on_the_original_objects() {
+    let mut fixture = Fixture::new();
+    fixture.apply().unwrap();
     let moves = json!([{"name": "b", "before": null, "after": {"n": [1, 2]}}]);
     let journal = json!({"version": 1, "done": true, "moves": moves});
-    std::fs::write(it.journal.path("t"), journal.to_string()).unwrap();
-    it.server.is_original = false;
-    it.assert_undo_refuses();
-    it.server.is_original = true;
-    assert_eq!(it.undo(), Answer::Yes);
-    assert!(!it.server.objects.contains_key("b"));
+    std::fs::write(fixture.journal.path("t"), journal.to_string()).unwrap();
+    fixture.server.is_original = false;
+    fixture.assert_undo_refuses();
+    fixture.server.is_original = true;
+    assert_eq!(fixture.undo(), Answer::Yes);
+    assert!(!fixture.server.objects.contains_key("b"));
 }
 
 #[test]
 fn targets_match_on_the_attributes_that_both_have() {
-    let full = Target::new("account", "1").with("region", "north");
-    assert!(full.matches(&Target::new("region", "north")));
-    assert!(!full.matches(&Target::new("account", "2").with("region", "north")));
-    assert!(!full.matches(&Target::new("url", "https://a")));
+    let full = ServerIdentity::new("account", "1").with("region", "north");
+    assert!(full.matches(&ServerIdentity::new("region", "north")));
+    assert!(!full.matches(&ServerIdentity::new("account", "2").with("region", "north")));
+    assert!(!full.matches(&ServerIdentity::new("url", "https://a")));
 }

@@ -3,25 +3,30 @@
 use cli::{Answer, Context, Error, Out, Result, StepReporter};
 use serde_json::Value;
 
-use super::apply::{await_effect, execute, ineffective_findings, remove};
+use super::apply::{await_effect, execute, ineffective_findings, remove_if_exists};
 use super::diff::refusal_findings;
 use super::journal::{Operation, Transaction};
-use super::{Journal, Objects, in_sync};
+use super::{JournalArgs, ObjectServer, is_in_sync};
 
 /// Restores what the last apply replaced. Changes nothing and answers no, with a step record, if the
 /// journal belongs to another target (`other-target`) or an object was edited since (`changed-since`).
 ///
 /// # Errors
 /// Fails if there is nothing to undo, a request fails, or the journal cannot be read.
-pub fn undo(tool: &'static str, objects: &mut impl Objects, journal: &Journal, out: &mut Out) -> Result {
+pub fn undo(
+    tool: &'static str,
+    server: &mut impl ObjectServer,
+    journal: &JournalArgs,
+    out: &mut Out,
+) -> Result {
     let path = journal.path(tool);
     let Some(transaction) = Transaction::load(&path)?.filter(|last| !last.operations.is_empty()) else {
         return Err(Error::invalid("undoing", format!("nothing to undo in {}", path.display())));
     };
-    let target = objects.target()?;
+    let target = server.target()?;
     if let Some(recorded) = transaction.target.as_ref().filter(|recorded| !recorded.matches(&target)) {
-        let why = format!("the last apply changed {recorded}, not {target}");
-        return refuse(&why, "give undo the same connection options as apply", "other-target", out);
+        let reason = format!("the last apply changed {recorded}, not {target}");
+        return refuse(&reason, "give undo the same connection options as apply", "other-target", out);
     }
     let applied_at = path.metadata().and_then(|file| file.modified());
     let applied_at = applied_at.context(format!("reading {}", path.display()))?;
@@ -29,40 +34,41 @@ pub fn undo(tool: &'static str, objects: &mut impl Objects, journal: &Journal, o
     let mut reverts = Vec::new();
     for operation in transaction.operations.iter().rev() {
         let name = &operation.name;
-        let live = objects.read(name)?;
-        match inverse(objects, operation, live.as_ref()) {
-            Inverse::AlreadyReverted => continue,
-            Inverse::Conflict => {
-                let why = format!("{name} was changed since by another program");
-                return refuse(&why, "plan shows how it differs from the document", "changed-since", out);
+        let live = server.read(name)?;
+        match undo_action(server, operation, live.as_ref()) {
+            UndoAction::AlreadyReverted => continue,
+            UndoAction::Conflict => {
+                let reason = format!("{name} was changed since by another program");
+                return refuse(&reason, "plan shows how it differs from the document", "changed-since", out);
             }
-            Inverse::Write(object) => reverts.push(Operation::new(name, live.clone(), object)),
+            UndoAction::Write(object) => reverts.push(Operation::new(name, live.clone(), object)),
         }
         if let (None, Some(live)) = (&transaction.target, &live)
-            && !objects.is_original(name, live, applied_at)?
+            && !server.is_original(name, live, applied_at)?
         {
-            let why =
+            let reason =
                 format!("the journal names no target, and cannot prove that it wrote {name} on {target}");
-            return refuse(&why, "give undo the same connection options as apply", "other-target", out);
+            return refuse(&reason, "give undo the same connection options as apply", "other-target", out);
         }
     }
-    let rejected = execute(&reverts, objects, out)?;
-    let accepted = reverts.iter().filter(|revert| rejected.iter().all(|it| it.name != revert.name));
-    let ineffective = await_effect(accepted.collect(), objects)?;
+    let rejected = execute(&reverts, server, out)?;
+    let accepted =
+        reverts.iter().filter(|revert| rejected.iter().all(|rejection| rejection.name != revert.name));
+    let ineffective = await_effect(accepted.collect(), server)?;
     if rejected.is_empty() && ineffective.is_empty() {
-        remove(&path)?;
+        remove_if_exists(&path)?;
     }
     out.emit_findings(refusal_findings(tool, &rejected).chain(ineffective_findings(tool, &ineffective)))
 }
 
-fn refuse(why: &str, hint: &str, error: &str, out: &mut Out) -> Result {
-    cli::warn_with_hint(format!("undoing: {why}"), hint);
-    StepReporter::new(out).failed("undo", error)?;
+fn refuse(reason: &str, hint: &str, code: &str, out: &mut Out) -> Result {
+    cli::warn_with_hint(format!("undoing: {reason}"), hint);
+    StepReporter::new(out).failed("undo", code)?;
     Ok(Answer::No)
 }
 
-/// What undo has to do for one operation.
-enum Inverse {
+/// The action that undo takes for one operation.
+enum UndoAction {
     AlreadyReverted,
     /// Reverting would destroy a later edit.
     Conflict,
@@ -70,20 +76,20 @@ enum Inverse {
     Write(Option<Value>),
 }
 
-fn inverse(objects: &impl Objects, operation: &Operation, live: Option<&Value>) -> Inverse {
-    // The server may have stored something else than was sent.
+fn undo_action(server: &impl ObjectServer, operation: &Operation, live: Option<&Value>) -> UndoAction {
+    // The server may have stored something other than what was sent.
     let written = operation.read_back.as_ref().or(operation.after.as_ref());
     // `after` is tested first, because `before` may be a subset of it.
-    if !in_sync(objects, live, operation.after.as_ref()) && live != written {
-        let is_reverted = in_sync(objects, live, operation.before.as_ref());
-        return if is_reverted { Inverse::AlreadyReverted } else { Inverse::Conflict };
+    if !is_in_sync(server, live, operation.after.as_ref()) && live != written {
+        let is_reverted = is_in_sync(server, live, operation.before.as_ref());
+        return if is_reverted { UndoAction::AlreadyReverted } else { UndoAction::Conflict };
     }
     match (live, &operation.read_back) {
-        (Some(live), Some(read_back)) if objects.is_edited(live, read_back) => match &operation.before {
-            Some(before) => Inverse::Write(revert_fields(Some(before), Some(read_back), Some(live))),
-            None => Inverse::Conflict,
+        (Some(live), Some(read_back)) if server.is_edited(live, read_back) => match &operation.before {
+            Some(before) => UndoAction::Write(revert_fields(Some(before), Some(read_back), Some(live))),
+            None => UndoAction::Conflict,
         },
-        _ => Inverse::Write(operation.before.clone()),
+        _ => UndoAction::Write(operation.before.clone()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Checks that the account, the region and the existing resources belong to the document.
 
 use aws_change::{Tags, foreign_owner, parse_tags};
-use plan_apply::Wanted;
+use plan_apply::DesiredObject;
 
 use super::Store;
 use crate::kind::{HASH_TAG, parse_reference};
@@ -30,7 +30,7 @@ impl Store {
     }
 
     /// Looks for another owner of any name. The resources refer to each other, so one conflict blocks all.
-    pub(crate) fn find_owner(&mut self, wanted: &[Wanted]) -> cli::Result<()> {
+    pub(crate) fn find_owner(&mut self, wanted: &[DesiredObject]) -> cli::Result<()> {
         // The recipe is created before the pipeline and its configurations, and deleted after them.
         let mut has_recipe = false;
         for resource in wanted {

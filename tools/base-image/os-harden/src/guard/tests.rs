@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use plan_apply::Place;
+use plan_apply::RootArgs;
 
 use super::*;
 
@@ -33,7 +33,7 @@ fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
             fs::set_permissions(part, fs::Permissions::from_mode(0o755)).unwrap();
         }
     }
-    let before = Staged::open(&Place { root: root.path().to_owned(), journal: None, host: None }).unwrap();
+    let before = Staged::open(&RootArgs { root: root.path().to_owned(), journal: None, host: None }).unwrap();
     let mut after = before.clone();
     after.edit("/etc/ssh/sshd_config", 0o600, |text| format!("{change}{text}")).unwrap();
     check(&before, &after, SystemTime::now())

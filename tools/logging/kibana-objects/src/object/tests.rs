@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use plan_apply::contains;
+use plan_apply::is_superset;
 
 use super::*;
 use crate::{document, render};
@@ -47,7 +47,7 @@ fn an_object_comes_back_from_its_form_for_servers_as_it_was() {
 #[test]
 fn what_a_server_adds_and_names_anew_makes_no_other_object() {
     let (ours, theirs) = (dashboard(), taken(&dashboard()));
-    assert!(contains(&meaning(&theirs), &meaning(&ours)));
+    assert!(is_superset(&meaning(&theirs), &meaning(&ours)));
     assert!(Mark::of(&theirs).unwrap().fits(&theirs));
 }
 
@@ -59,7 +59,7 @@ fn a_search_in_a_tab_is_the_same_search() {
     let head = json!({"title": attributes.shift_remove("title"), "description": attributes.shift_remove("description")});
     theirs["attributes"] = head;
     theirs["attributes"]["tabs"] = json!([{"id": "1", "label": "Untitled", "attributes": attributes}]);
-    assert!(contains(&meaning(&theirs), &meaning(&search)));
+    assert!(is_superset(&meaning(&theirs), &meaning(&search)));
     assert!(Mark::of(&theirs).unwrap().fits(&theirs));
     theirs["attributes"]["tabs"].as_array_mut().unwrap().push(json!({"id": "2", "attributes": {}}));
     assert!(!Mark::of(&theirs).unwrap().fits(&theirs), "somebody added a tab");
@@ -78,7 +78,7 @@ fn what_somebody_changes_is_noticed() {
         let mut theirs = taken(&dashboard());
         change(&mut theirs["attributes"]);
         assert!(!Mark::of(&theirs).unwrap().fits(&theirs), "change {n}");
-        assert!(!contains(&meaning(&theirs), &meaning(&dashboard())), "change {n}");
+        assert!(!is_superset(&meaning(&theirs), &meaning(&dashboard())), "change {n}");
     }
 }
 
@@ -87,7 +87,7 @@ fn in_what_people_made_anything_may_say_something() {
     let lens = json!({"type": "lens", "id": "l", "attributes": {"title": "L", "state": {"layers": [{"color": "red"}]}}});
     let mut marked = lens.clone();
     Mark::put_of_file(&mut marked);
-    assert!(contains(&meaning(&marked), &meaning(&lens)) && Mark::of(&marked).unwrap().fits(&marked));
+    assert!(is_superset(&meaning(&marked), &meaning(&lens)) && Mark::of(&marked).unwrap().fits(&marked));
     let mut again = marked.clone();
     Mark::put_of_file(&mut again);
     assert_eq!(again, marked);

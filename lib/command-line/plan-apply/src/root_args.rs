@@ -1,4 +1,4 @@
-//! Which machine's files a command is about.
+//! The options that select the host or image whose files a command changes.
 
 use std::path::{Path, PathBuf};
 
@@ -7,9 +7,9 @@ use platform::{Host, Platform};
 
 use cli::{Context, Error, Out, Result};
 
-/// The machine whose files a command reads or changes: this one, or an image tree.
+/// The options that select the file tree to read or change: this host, or an image.
 #[derive(clap::Args, Clone, Debug)]
-pub struct Place {
+pub struct RootArgs {
     /// Use DIR as the root directory, such as a mounted image
     #[arg(long, value_name = "DIR", default_value = "/")]
     pub root: PathBuf,
@@ -21,54 +21,54 @@ pub struct Place {
     pub host: Option<String>,
 }
 
-/// How far back an apply can be undone.
+/// The `--keep` option, which limits how many applies can be undone.
 #[derive(clap::Args, Clone, Copy, Debug)]
-pub struct Keep {
+pub struct KeepArgs {
     /// Keep the undo journals of the last N changes
     #[arg(long, value_name = "N", default_value_t = 10)]
     pub keep: usize,
 }
 
-/// Which apply is undone, and where.
+/// The arguments of `undo`: the file tree and the journal number.
 #[derive(clap::Args, Clone, Debug)]
-pub struct Undo {
-    /// The machine.
+pub struct FileUndoArgs {
+    /// The options that select the file tree.
     #[command(flatten)]
-    pub place: Place,
+    pub root_args: RootArgs,
     /// Number of the journal to undo [default: the newest]
-    #[arg(value_parser = journal)]
+    #[arg(value_parser = parse_journal_id)]
     pub id: Option<u64>,
 }
 
-fn journal(text: &str) -> std::result::Result<u64, &'static str> {
+fn parse_journal_id(text: &str) -> std::result::Result<u64, &'static str> {
     text.parse().map_err(|_| "undo takes the number of a journal, not a document")
 }
 
-impl Undo {
-    /// Puts back what an apply of `tool` replaced.
+impl FileUndoArgs {
+    /// Reverts an apply of the command `tool`.
     ///
     /// # Errors
     /// As [`undo`](crate::undo).
     pub fn run(&self, tool: &str, out: &mut Out) -> Result {
-        crate::undo(&self.place.tree(tool, &self.place.host()?)?, self.id, out)
+        crate::undo(&self.root_args.tree(tool, &self.root_args.host_name()?)?, self.id, out)
     }
 }
 
-/// No hostname is longer (hostname(7): 64, with a domain 253).
-const NAME_BYTES: u64 = 4096;
+/// The maximum size of /etc/hostname, far above any name (hostname(7): 64 bytes, or 253 with a domain).
+const MAX_HOSTNAME_FILE_BYTES: u64 = 4096;
 
-impl Place {
-    /// Whether this is the machine the command runs on, rather than an image tree.
+impl RootArgs {
+    /// Whether the tree is the running host, rather than an image.
     pub fn is_live(&self) -> bool {
         self.root == Path::new("/")
     }
 
-    /// What the machine calls itself: `--host`, else what its /etc/hostname
-    /// says (an image tree) or its kernel (this machine).
+    /// Returns the host's name: `--host`, or else /etc/hostname of an image, or the kernel's hostname of the
+    /// running host.
     ///
     /// # Errors
-    /// Fails if nothing says so.
-    pub fn host(&self) -> Result<String> {
+    /// Fails if none of these gives a name.
+    pub fn host_name(&self) -> Result<String> {
         if let Some(name) = &self.host {
             return Ok(name.clone());
         }
@@ -77,8 +77,8 @@ impl Place {
             let name = nix::unistd::gethostname().unavailable("asking for the hostname")?;
             return Ok(name.to_string_lossy().into_owned());
         }
-        let path = self.path(Path::new("/etc/hostname"))?;
-        let text = files::read(&path, NAME_BYTES)
+        let path = self.resolve(Path::new("/etc/hostname"))?;
+        let text = files::read(&path, MAX_HOSTNAME_FILE_BYTES)
             .context("looking for the hostname")
             .map_err(|error| error.hint(hint))?;
         let text = String::from_utf8_lossy(&text);
@@ -88,13 +88,12 @@ impl Place {
         })
     }
 
-    /// The host of the platform this machine is; a hostname with a domain
-    /// matches by its first label.
+    /// Finds this host in the platform document. A fully qualified hostname also matches by its first label.
     ///
     /// # Errors
     /// Fails if the platform has no such host.
-    pub fn host_of<'a>(&self, platform: &'a Platform) -> Result<&'a Host> {
-        let name = self.host()?;
+    pub fn find_host<'a>(&self, platform: &'a Platform) -> Result<&'a Host> {
+        let name = self.host_name()?;
         let label = name.split('.').next().unwrap_or_default().to_lowercase();
         platform.host(&name).or_else(|| platform.host(&label)).ok_or_else(|| {
             let names: Vec<_> = platform.hosts.iter().map(|host| host.name.as_str()).collect();
@@ -103,7 +102,7 @@ impl Place {
         })
     }
 
-    /// The machine's files, changed by `tool`; `host` names it in change records.
+    /// Builds the file tree that `tool` changes; `host` names it in change records.
     ///
     /// # Errors
     /// Fails if the root cannot be opened.
@@ -117,11 +116,11 @@ impl Place {
         })
     }
 
-    /// Where a path of the machine really is, links followed as from inside.
+    /// Resolves a path inside the root directory, following symbolic links as in a chroot.
     ///
     /// # Errors
-    /// Fails if its links go round in circles.
-    pub fn path(&self, path: &Path) -> Result<PathBuf> {
+    /// Fails if the path contains a symbolic link loop.
+    pub fn resolve(&self, path: &Path) -> Result<PathBuf> {
         files::resolve_in_root(&self.root, path).context(format!("reading {}", path.display()))
     }
 }
@@ -134,37 +133,37 @@ mod tests {
     const PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
-    fn tree(hostname: &str) -> (tempfile::TempDir, Place) {
+    fn image_with_hostname(hostname: &str) -> (tempfile::TempDir, RootArgs) {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("etc")).unwrap();
         fs::write(dir.path().join("etc/hostname"), hostname).unwrap();
-        let place = Place { root: dir.path().to_owned(), journal: None, host: None };
-        (dir, place)
+        let args = RootArgs { root: dir.path().to_owned(), journal: None, host: None };
+        (dir, args)
     }
 
     #[test]
-    fn an_image_says_its_own_name_and_a_domain_does_not_matter() {
+    fn reads_the_hostname_of_an_image_and_ignores_the_domain() {
         let platform = platform::parse(PLATFORM).unwrap();
         for name in ["cp1\n", "# ours\nCP1.example.org\n"] {
-            let (_dir, place) = tree(name);
-            assert_eq!(place.host_of(&platform).unwrap().name, "cp1");
+            let (_dir, args) = image_with_hostname(name);
+            assert_eq!(args.find_host(&platform).unwrap().name, "cp1");
         }
     }
 
     #[test]
-    fn a_machine_the_platform_does_not_know_is_refused_with_the_names_it_knows() {
+    fn unknown_host_error_lists_the_platform_hosts() {
         let platform = platform::parse(PLATFORM).unwrap();
-        let (_dir, place) = tree("debian\n");
-        let error = place.host_of(&platform).unwrap_err();
+        let (_dir, args) = image_with_hostname("debian\n");
+        let error = args.find_host(&platform).unwrap_err();
         assert_eq!(error.status(), 2);
         assert!(error.hint_text().unwrap().contains("lb1, lb2, cp1"), "{error:?}");
     }
 
     #[test]
-    fn a_tree_without_a_name_asks_for_one() {
+    fn empty_hostname_file_suggests_the_host_option() {
         for name in ["", "\n# nothing\n"] {
-            let (_dir, place) = tree(name);
-            assert_eq!(place.host().unwrap_err().hint_text(), Some("choose it with --host"));
+            let (_dir, args) = image_with_hostname(name);
+            assert_eq!(args.host_name().unwrap_err().hint_text(), Some("choose it with --host"));
         }
     }
 }
