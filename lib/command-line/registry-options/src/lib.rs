@@ -1,30 +1,31 @@
-//! The options of commands that speak with registries of images.
+//! Command-line options for connecting to container image registries. [`RegistryArgs`] collects credentials
+//! from `--login` and from the Docker and Podman configuration files.
 
 use std::convert::Infallible;
 use std::env;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::time::{Duration as Span, Instant};
+use std::time::{Duration as StdDuration, Instant};
 
 use fault::{Fault, SecretRef};
 use registry::login::{Login, Logins, RegistryConfig};
 
 use cli::{Context, Duration, Error, Result, read_secret};
 
-/// Far above any file of logins or certificates.
-const FILE_BYTES: u64 = 4 << 20;
+/// The maximum size of an auth file or CA bundle, far above any real one.
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
-/// How registries are reached.
+/// The options for connecting to registries.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Registry options")]
-pub struct Registries {
+pub struct RegistryArgs {
     /// Logins saved by `docker login` or `podman login` [default: `DOCKER_AUTH_CONFIG` or `REGISTRY_AUTH_FILE` from the environment, or their usual files]
     #[arg(long, value_name = "FILE")]
     auth_file: Option<PathBuf>,
     /// Login for one registry; can be repeated
     #[arg(long, value_name = "USER@HOST=env:NAME|file:PATH")]
-    login: Vec<Named>,
+    login: Vec<LoginArg>,
     /// Trust only the CA certificates in FILE [default: the system's]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
@@ -42,43 +43,48 @@ pub struct Registries {
     timeout: Duration,
 }
 
-/// `USER@HOST=env:NAME`: a name, a registry, and where the password is.
+/// The value of `--login`, `USER@HOST=env:NAME`: a user, a registry, and a reference to the password.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Named {
+struct LoginArg {
     user: String,
     registry: String,
     password: SecretRef,
 }
 
-impl FromStr for Named {
+impl FromStr for LoginArg {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        let parts = text.split_once('=').and_then(|(who, place)| Some((who.rsplit_once('@')?, place)));
+        let parts = text
+            .split_once('=')
+            .and_then(|(user_at_host, reference)| Some((user_at_host.rsplit_once('@')?, reference)));
         match parts {
-            Some(((user, registry), place)) if !user.is_empty() && !registry.is_empty() => {
-                Ok(Self { user: user.to_owned(), registry: registry.to_owned(), password: place.parse()? })
-            }
-            // A password may stand in it.
+            Some(((user, registry), reference)) if !user.is_empty() && !registry.is_empty() => Ok(Self {
+                user: user.to_owned(),
+                registry: registry.to_owned(),
+                password: reference.parse()?,
+            }),
+            // Do not echo the input: it may contain a password.
             _ => Err("not USER@HOST=env:NAME, such as ci@registry.lan:5000=env:PASSWORD".to_owned()),
         }
     }
 }
 
-impl Registries {
-    /// How registries are reached.
+impl RegistryArgs {
+    /// Builds the connection settings for registries: credentials, CA certificates, timeouts and retries.
     ///
     /// # Errors
-    /// Fails if a file or a variable cannot be read, or is not what it should be.
+    /// Fails if a file or variable cannot be read or is invalid.
     pub fn access(&self) -> Result<RegistryConfig> {
         let mut logins = Logins::default();
-        for Named { user, registry, password } in &self.login {
+        for LoginArg { user, registry, password } in &self.login {
             logins.add(registry, Login::Password { user: user.clone(), password: read_secret(password)? });
         }
-        self.configs(&mut logins)?;
-        let read =
-            |path: &PathBuf| files::read(path, FILE_BYTES).context("reading the certificates of --ca-file");
-        let timeout = (*self.timeout).min(Span::from_hours(24 * 365));
+        self.load_auth_files(&mut logins)?;
+        let read = |path: &PathBuf| {
+            files::read(path, MAX_FILE_BYTES).context("reading the certificates of --ca-file")
+        };
+        let timeout = (*self.timeout).min(StdDuration::from_hours(24 * 365));
         Ok(RegistryConfig {
             logins,
             ca_pem: self.ca_file.as_ref().map(read).transpose()?,
@@ -90,37 +96,43 @@ impl Registries {
         })
     }
 
-    /// The file that was named, else those the neighbours keep.
-    fn configs(&self, logins: &mut Logins) -> Result<()> {
-        let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty());
-        // As GitLab hands it to its jobs: the text itself.
-        let text = set("DOCKER_AUTH_CONFIG").filter(|_| self.auth_file.is_none());
+    /// Loads credentials from the given auth file, or else from the environment and the files of Podman and
+    /// Docker.
+    fn load_auth_files(&self, logins: &mut Logins) -> Result<()> {
+        let env_var = |name: &str| env::var_os(name).filter(|value| !value.is_empty());
+        // GitLab passes the JSON itself to its jobs in this variable, not a path.
+        let text = env_var("DOCKER_AUTH_CONFIG").filter(|_| self.auth_file.is_none());
         if let Some(text) = text {
             logins.add_config(text.as_encoded_bytes()).context("reading $DOCKER_AUTH_CONFIG")?;
         }
         let mut read = |path: &Path| {
-            let doing = format!("reading {}", path.display());
-            logins.add_config(&files::read(path, FILE_BYTES).context(&doing)?).context(&doing)
+            let context = format!("reading {}", path.display());
+            logins.add_config(&files::read(path, MAX_FILE_BYTES).context(&context)?).context(&context)
         };
-        if let Some(path) = self.auth_file.clone().or_else(|| set("REGISTRY_AUTH_FILE").map(PathBuf::from)) {
+        if let Some(path) =
+            self.auth_file.clone().or_else(|| env_var("REGISTRY_AUTH_FILE").map(PathBuf::from))
+        {
             return read(&path);
         }
-        let below = |name, rest| set(name).map(|folder| Path::new(&folder).join(rest));
-        let docker = below("DOCKER_CONFIG", "config.json").or_else(|| below("HOME", ".docker/config.json"));
-        let podman = below("XDG_RUNTIME_DIR", "containers/auth.json");
+        let path_from_env =
+            |name, relative| env_var(name).map(|directory| Path::new(&directory).join(relative));
+        let docker = path_from_env("DOCKER_CONFIG", "config.json")
+            .or_else(|| path_from_env("HOME", ".docker/config.json"));
+        let podman = path_from_env("XDG_RUNTIME_DIR", "containers/auth.json");
         podman.into_iter().chain(docker).filter(|path| path.exists()).try_for_each(|path| read(&path))
     }
 }
 
-/// What went wrong with a registry, whose word for it is `word`. Who is `denied` is told what helps.
-pub fn refused(doing: impl Display, word: &str, error: impl Fault) -> Error {
-    let Err(told) = Err::<Infallible, _>(error).context(doing);
-    if word == "denied" {
-        told.hint(
+/// Converts a registry error with the error code `code` into a command error. Adds a login hint if the code
+/// is `denied`.
+pub fn registry_error(context: impl Display, code: &str, error: impl Fault) -> Error {
+    let Err(converted) = Err::<Infallible, _>(error).context(context);
+    if code == "denied" {
+        converted.hint(
             "use --login USER@HOST=env:NAME, or run `docker login`, `podman login` or `skopeo login` first",
         )
     } else {
-        told
+        converted
     }
 }
 
@@ -129,21 +141,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_not_let_in_is_told_what_helps() {
-        let told = |word| refused("asking for app", word, std::io::Error::other("answered 401"));
-        assert_eq!(told("denied").to_string(), "asking for app: answered 401");
-        assert!(told("denied").hint_text().is_some() && told("remote").hint_text().is_none());
+    fn denied_error_has_a_login_hint() {
+        let error = |code| registry_error("asking for app", code, std::io::Error::other("answered 401"));
+        assert_eq!(error("denied").to_string(), "asking for app: answered 401");
+        assert!(error("denied").hint_text().is_some() && error("remote").hint_text().is_none());
     }
 
     #[test]
-    fn a_login_names_its_registry_and_holds_no_password() {
-        let named = |text: &str| text.parse::<Named>();
-        let robot = named("a@b.lan@registry.lan:5000=env:PW").unwrap();
+    fn parses_a_login_and_never_echoes_a_password() {
+        let parse = |text: &str| text.parse::<LoginArg>();
+        let robot = parse("a@b.lan@registry.lan:5000=env:PW").unwrap();
         assert_eq!((&*robot.user, &*robot.registry), ("a@b.lan", "registry.lan:5000"));
-        assert_eq!(named("ci@r=file:/a=b").unwrap().password, SecretRef::File("/a=b".to_owned()));
-        for wrong in ["", "ci", "ci@r", "ci=env:A", "@r=env:A", "ci@=env:A", "ci@r=hunter2", "ci:hunter2@r"] {
-            let why = named(wrong).unwrap_err();
-            assert!(!why.contains("hunter2"), "{why}");
+        assert_eq!(parse("ci@r=file:/a=b").unwrap().password, SecretRef::File("/a=b".to_owned()));
+        for invalid in ["", "ci", "ci@r", "ci=env:A", "@r=env:A", "ci@=env:A", "ci@r=hunter2", "ci:hunter2@r"]
+        {
+            let message = parse(invalid).unwrap_err();
+            assert!(!message.contains("hunter2"), "{message}");
         }
     }
 }

@@ -70,7 +70,7 @@ struct Args {
     #[arg(long, value_name = "FOLDER", requires = "packages")]
     cache: Option<PathBuf>,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 fn main() -> ExitCode {
@@ -93,7 +93,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(image) => checked.push(image),
             Err(error) => {
                 checked.push(unread(place, error.code()));
-                failed.push(registry_options::refused(format!("reading {place}"), error.code(), error));
+                failed.push(registry_options::registry_error(
+                    format!("reading {place}"),
+                    error.code(),
+                    error,
+                ));
             }
         }
     }

@@ -40,7 +40,7 @@ pub(crate) struct Wish {
     #[arg(long, value_name = "IMAGE")]
     image_from: Option<ImageLocation>,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 /// Labels and annotations, each key once.
@@ -91,7 +91,7 @@ impl Wish {
         } else {
             let registries = Registries::new(self.registries.access()?).context("reading arguments")?;
             let found = registries.image(place, None);
-            found.map_err(|error| registry_options::refused(&doing, error.code(), error))?
+            found.map_err(|error| registry_options::registry_error(&doing, error.code(), error))?
         };
         let labels = image.config.iter().flat_map(|config| &config.config.labels);
         let annotations = image.manifest.iter().flat_map(|manifest| &manifest.annotations);

@@ -25,7 +25,7 @@ pub(crate) struct Job {
     #[command(flatten)]
     files: ManifestArgs,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 impl Job {

@@ -13,7 +13,7 @@ pub(crate) struct Pins {
 }
 
 impl Pins {
-    pub(crate) fn new(options: &registry_options::Registries) -> Result<Self> {
+    pub(crate) fn new(options: &registry_options::RegistryArgs) -> Result<Self> {
         let registries = Registries::new(options.access()?).context("reading arguments")?;
         Ok(Self { registries, known: HashMap::new() })
     }
@@ -28,7 +28,7 @@ impl Pins {
             .registries
             .repository(image, Permission::Pull)
             .and_then(|repository| repository.digest(image.digest_or_tag()))
-            .map_err(|error| registry_options::refused(&doing, error.code(), error))?;
+            .map_err(|error| registry_options::registry_error(&doing, error.code(), error))?;
         let digest = found.ok_or_else(|| Error::invalid(&doing, "there is no such image"))?;
         self.known.insert(image.clone(), digest.clone());
         Ok(digest)

@@ -95,7 +95,7 @@ impl Family {
 }
 
 fn refused(image: &Reference, error: Error) -> cli::Error {
-    registry_options::refused(format!("asking for {image}"), error.code(), error)
+    registry_options::registry_error(format!("asking for {image}"), error.code(), error)
 }
 
 /// What a container runtime calls an image: `registry.lan/app@sha256:…`, `sha256:…`, `docker-pullable://…`.

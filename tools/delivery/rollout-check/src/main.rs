@@ -68,7 +68,7 @@ use kube_options::ClusterArgs;
 use kubernetes::Client;
 use oci::{Digest, Reference};
 use process::StopSignal;
-use registry_options::Registries;
+use registry_options::RegistryArgs;
 
 use crate::family::Family;
 use crate::links::Links;
@@ -97,7 +97,7 @@ struct Args {
     #[arg(long, value_name = "REPOSITORY@DIGEST")]
     image: Reference,
     #[command(flatten)]
-    registries: Registries,
+    registries: RegistryArgs,
 }
 
 /// What should run the image.

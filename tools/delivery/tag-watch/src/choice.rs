@@ -57,7 +57,7 @@ impl Trouble {
         let doing = format!("asking for {image}");
         match self {
             Self::No { why, hint, .. } => Error::invalid(doing, why).hint(hint),
-            Self::Unknown(error) => registry_options::refused(doing, error.code(), error),
+            Self::Unknown(error) => registry_options::registry_error(doing, error.code(), error),
             Self::Silent => Error::unavailable(doing, "its registry failed before and was not asked again"),
         }
     }

@@ -114,7 +114,7 @@ struct Args {
     #[command(flatten)]
     state: cli::StateArgs,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 /// Such a tag cannot be compared, so any other would pass for newer.

@@ -121,5 +121,5 @@ fn named(place: &ImageLocation) -> String {
 
 /// What went wrong with an image.
 pub(crate) fn told(doing: &str, place: &ImageLocation, error: registry::Error) -> Error {
-    registry_options::refused(format!("{doing} {}", named(place)), error.code(), error)
+    registry_options::registry_error(format!("{doing} {}", named(place)), error.code(), error)
 }

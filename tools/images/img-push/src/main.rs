@@ -64,7 +64,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     digest_file: Option<PathBuf>,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 fn main() -> ExitCode {

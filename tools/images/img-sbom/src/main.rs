@@ -70,7 +70,7 @@ struct Args {
     #[arg(long, visible_alias = "at", value_name = "TIME")]
     now: Option<cli::Timestamp>,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -131,7 +131,7 @@ fn open(args: &Args, doing: &str) -> cli::Result<Image> {
     let registries = Registries::new(args.registries.access()?).context("reading arguments")?;
     registries
         .image(&args.image, platform)
-        .map_err(|error| registry_options::refused(doing, error.code(), error))
+        .map_err(|error| registry_options::registry_error(doing, error.code(), error))
 }
 
 /// What eyes look for.

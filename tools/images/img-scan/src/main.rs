@@ -137,7 +137,7 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     at: Option<cli::Timestamp>,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 fn main() -> ExitCode {
@@ -192,7 +192,9 @@ fn image(args: &Args, place: &ImageLocation) -> cli::Result<oci::Image> {
         return place.open_image(platform).context(doing);
     }
     let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
-    registries.image(place, platform).map_err(|error| registry_options::refused(doing, error.code(), error))
+    registries
+        .image(place, platform)
+        .map_err(|error| registry_options::registry_error(doing, error.code(), error))
 }
 
 /// The layers of the base image, by their contents.

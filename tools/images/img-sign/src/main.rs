@@ -92,7 +92,7 @@ struct What {
     /// Image with its digest, such as registry.lan/team/app@sha256:…
     image: Reference,
     #[command(flatten)]
-    registries: registry_options::Registries,
+    registries: registry_options::RegistryArgs,
 }
 
 /// A file needs no `file:`.
@@ -166,6 +166,6 @@ impl What {
     }
 
     fn told(&self, doing: &str, error: registry::Error) -> Error {
-        registry_options::refused(format!("{doing} {}", self.image), error.code(), error)
+        registry_options::registry_error(format!("{doing} {}", self.image), error.code(), error)
     }
 }
