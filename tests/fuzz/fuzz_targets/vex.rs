@@ -4,7 +4,7 @@
 use image_records::Package;
 use records::PackageType;
 use sbom::Bom;
-use vex::{Subject, Vex};
+use vex::{ScannedImage, Vex};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Ok(vex) = Vex::parse(bytes) else { return };
@@ -13,5 +13,5 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let mut package = Package::new(PackageType::Golang, "example.org/a", "v1.0.0", "usr/bin/a");
     package.purl = "pkg:golang/example.org/a@v1.0.0".into();
     let bom = Bom { packages: vec![package], ..Bom::default() };
-    let _ = vex.says(&Subject::of(&bom), &found);
+    let _ = vex.statement_for(&ScannedImage::new(&bom), &found);
 });

@@ -1,4 +1,4 @@
-//! CSAF 2: advisories and VEX of makers, whose statements speak of products in a tree.
+//! Parses CSAF 2 advisories and VEX documents, whose statements refer to a product tree.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,10 +6,10 @@ use sbom::Purl;
 use serde_json::Value;
 
 use crate::product::Product;
-use crate::statement::{list, text, with_version};
+use crate::statement::{array_field, string_field, with_version};
 use crate::{Statement, Status};
 
-/// What it says of a product, in this order: the last word counts.
+/// The `product_status` keys. If a product is listed under several, the last one here wins.
 const STATUSES: [(&str, Status); 7] = [
     ("known_not_affected", Status::NotAffected),
     ("first_fixed", Status::Fixed),
@@ -21,32 +21,32 @@ const STATUSES: [(&str, Status); 7] = [
 ];
 
 pub(crate) fn read(document: &Value) -> Vec<Statement> {
-    let products = products(&document["product_tree"]);
+    let products = products_by_id(&document["product_tree"]);
     let tracking = &document["document"]["tracking"];
-    let timestamp = text(tracking, "current_release_date");
-    let groups = groups(&document["product_tree"]);
+    let timestamp = string_field(tracking, "current_release_date");
+    let groups = groups_by_product(&document["product_tree"]);
     let mut statements = Vec::new();
-    for vulnerability in list(document, "vulnerabilities") {
-        let others = list(vulnerability, "ids").iter().filter_map(|id| text(id, "text"));
-        let names: Vec<String> = text(vulnerability, "cve").into_iter().chain(others).collect();
-        let reasons = reasons(vulnerability);
-        let why = |id: &str| {
+    for vulnerability in array_field(document, "vulnerabilities") {
+        let aliases = array_field(vulnerability, "ids").iter().filter_map(|id| string_field(id, "text"));
+        let names: Vec<String> = string_field(vulnerability, "cve").into_iter().chain(aliases).collect();
+        let reasons = reasons_by_id(vulnerability);
+        let reason_for = |id: &str| {
             let groups = groups.get(id).into_iter().flatten().copied();
-            let said = groups.chain([id]).filter_map(|about| reasons.get(about));
-            said.max().map(|(_, why)| why.clone())
+            let candidates = groups.chain([id]).filter_map(|key| reasons.get(key));
+            candidates.max().map(|(_, reason)| reason.clone())
         };
         for (name, status) in STATUSES {
-            let mut said: BTreeMap<Option<String>, Vec<Product>> = BTreeMap::new();
-            for id in list(&vulnerability["product_status"], name).iter().filter_map(Value::as_str) {
+            let mut products_by_reason: BTreeMap<Option<String>, Vec<Product>> = BTreeMap::new();
+            for id in array_field(&vulnerability["product_status"], name).iter().filter_map(Value::as_str) {
                 if let Some(product) = products.get(id) {
-                    said.entry(why(id)).or_default().push(product.clone());
+                    products_by_reason.entry(reason_for(id)).or_default().push(product.clone());
                 }
             }
-            statements.extend(said.into_iter().map(|(why, products)| Statement {
+            statements.extend(products_by_reason.into_iter().map(|(reason, products)| Statement {
                 names: names.clone(),
                 products,
                 status,
-                why,
+                reason,
                 timestamp: timestamp.clone(),
             }));
         }
@@ -54,87 +54,97 @@ pub(crate) fn read(document: &Value) -> Vec<Statement> {
     statements
 }
 
-/// The groups each product is in.
-fn groups(tree: &Value) -> HashMap<&str, Vec<&str>> {
+/// Maps each product ID to the IDs of the groups that contain it.
+fn groups_by_product(tree: &Value) -> HashMap<&str, Vec<&str>> {
     let mut groups: HashMap<&str, Vec<&str>> = HashMap::new();
-    for group in list(tree, "product_groups") {
+    for group in array_field(tree, "product_groups") {
         let Some(name) = group["group_id"].as_str() else { continue };
-        for product in list(group, "product_ids").iter().filter_map(Value::as_str) {
+        for product in array_field(group, "product_ids").iter().filter_map(Value::as_str) {
             groups.entry(product).or_default().push(name);
         }
     }
     groups
 }
 
-/// Why products, or groups of them, do not have the fault, in words or by a label. Of several
-/// reasons the last one counts.
-fn reasons(vulnerability: &Value) -> HashMap<&str, (usize, String)> {
-    let flags = list(vulnerability, "flags").iter().map(|flag| (flag, text(flag, "label")));
-    let impacts = list(vulnerability, "threats").iter().filter(|threat| threat["category"] == "impact");
-    let said = flags.chain(impacts.map(|threat| (threat, text(threat, "details"))));
+/// Maps product and group IDs to the reason that they are not affected: a flag's label or an impact
+/// statement. Each reason has its index, because the last one wins.
+fn reasons_by_id(vulnerability: &Value) -> HashMap<&str, (usize, String)> {
+    let flags = array_field(vulnerability, "flags").iter().map(|flag| (flag, string_field(flag, "label")));
+    let impacts =
+        array_field(vulnerability, "threats").iter().filter(|threat| threat["category"] == "impact");
+    let entries = flags.chain(impacts.map(|threat| (threat, string_field(threat, "details"))));
     let mut reasons = HashMap::new();
-    for (number, (about, why)) in said.enumerate() {
-        let ids = list(about, "product_ids").iter().chain(list(about, "group_ids"));
-        for (id, why) in ids.filter_map(Value::as_str).zip(std::iter::repeat(why).flatten()) {
-            reasons.insert(id, (number, why));
+    for (index, (entry, reason)) in entries.enumerate() {
+        let ids = array_field(entry, "product_ids").iter().chain(array_field(entry, "group_ids"));
+        for (id, reason) in ids.filter_map(Value::as_str).zip(std::iter::repeat(reason).flatten()) {
+            reasons.insert(id, (index, reason));
         }
     }
     reasons
 }
 
-/// Every product by its id. One that is a part of another is that part alone.
-fn products(tree: &Value) -> HashMap<String, Product> {
+/// Indexes the products by ID. A relationship becomes the containing product restricted to that one
+/// subcomponent.
+fn products_by_id(tree: &Value) -> HashMap<String, Product> {
     let mut products = HashMap::new();
-    for product in list(tree, "full_product_names") {
-        add(product, None, &mut products);
+    for product in array_field(tree, "full_product_names") {
+        add_product(product, None, &mut products);
     }
-    for branch in list(tree, "branches") {
-        walk(branch, None, &mut products);
+    for branch in array_field(tree, "branches") {
+        collect_branch(branch, None, &mut products);
     }
-    for relationship in list(tree, "relationships") {
-        let of = |name: &str| products.get(relationship[name].as_str()?).cloned();
-        let whole = of("relates_to_product_reference").unwrap_or_default();
-        let part = of("product_reference").unwrap_or_default();
-        if let Some(id) = text(&relationship["full_product_name"], "product_id") {
-            products.insert(id, Product { parts: vec![part], ..whole });
+    for relationship in array_field(tree, "relationships") {
+        let lookup = |name: &str| products.get(relationship[name].as_str()?).cloned();
+        let parent = lookup("relates_to_product_reference").unwrap_or_default();
+        let subcomponent = lookup("product_reference").unwrap_or_default();
+        if let Some(id) = string_field(&relationship["full_product_name"], "product_id") {
+            products.insert(id, Product { subcomponents: vec![subcomponent], ..parent });
         }
     }
     products
 }
 
-fn walk<'a>(branch: &'a Value, mut version: Option<&'a Value>, products: &mut HashMap<String, Product>) {
+fn collect_branch<'a>(
+    branch: &'a Value,
+    mut version: Option<&'a Value>,
+    products: &mut HashMap<String, Product>,
+) {
     if branch["category"].as_str().is_some_and(|category| category.starts_with("product_version")) {
         version = Some(branch);
     }
-    add(&branch["product"], version, products);
-    for branch in list(branch, "branches") {
-        walk(branch, version, products);
+    add_product(&branch["product"], version, products);
+    for branch in array_field(branch, "branches") {
+        collect_branch(branch, version, products);
     }
 }
 
-/// A product whose URL has no version is of the version above it in the tree. What is said of a
-/// range of versions is left out: it would hold for all.
-fn add(product: &Value, version: Option<&Value>, products: &mut HashMap<String, Product>) {
-    let Some(id) = text(product, "product_id") else { return };
+/// Adds a product. A URL without a version takes it from the enclosing `product_version` branch. Under a
+/// version range such a URL is dropped, because it would match every version.
+fn add_product(product: &Value, version: Option<&Value>, products: &mut HashMap<String, Product>) {
+    let Some(id) = string_field(product, "product_id") else { return };
     let helper = &product["product_identification_helper"];
-    let urls = text(helper, "purl")
+    let urls = string_field(helper, "purl")
         .into_iter()
-        .chain(list(helper, "purls").iter().filter_map(|url| Some(url.as_str()?.to_owned())));
-    let own = |url: String| match version {
+        .chain(array_field(helper, "purls").iter().filter_map(|url| Some(url.as_str()?.to_owned())));
+    let add_version = |url: String| match version {
         Some(version) if url.parse::<Purl>().is_ok_and(|url| url.version.is_none()) => {
-            let name = text(version, "name").filter(|_| version["category"] == "product_version")?;
+            let name = string_field(version, "name").filter(|_| version["category"] == "product_version")?;
             with_version(&url, &name)
         }
         _ => Some(url),
     };
-    let hashes = list(helper, "hashes").iter().flat_map(|hashes| list(hashes, "file_hashes"));
-    let sha256 = hashes.filter(|hash| hash["algorithm"] == "sha256").find_map(|hash| text(hash, "value"));
-    let distro = text(helper, "cpe").and_then(|cpe| red_hat(&cpe));
-    products.insert(id, Product { names: urls.filter_map(own).collect(), sha256, distro, parts: Vec::new() });
+    let hashes = array_field(helper, "hashes").iter().flat_map(|hashes| array_field(hashes, "file_hashes"));
+    let sha256 =
+        hashes.filter(|hash| hash["algorithm"] == "sha256").find_map(|hash| string_field(hash, "value"));
+    let distro = string_field(helper, "cpe").and_then(|cpe| rhel_release(&cpe));
+    products.insert(
+        id,
+        Product { names: urls.filter_map(add_version).collect(), sha256, distro, subcomponents: Vec::new() },
+    );
 }
 
-/// The release that `cpe:/a:redhat:enterprise_linux:9::appstream` names.
-fn red_hat(cpe: &str) -> Option<String> {
+/// Extracts the RHEL release from a CPE such as `cpe:/a:redhat:enterprise_linux:9::appstream`.
+fn rhel_release(cpe: &str) -> Option<String> {
     let (_, release) = cpe.split_once(":redhat:enterprise_linux:")?;
     let release = release.split(':').next().filter(|release| !release.is_empty() && *release != "*")?;
     Some(format!("rhel-{release}"))

@@ -1,7 +1,8 @@
-//! What somebody has said of a vulnerability: that it does no harm here, and why.
+//! Decides whether a vulnerability finding is waived, and why.
 //!
-//! A [`Waiver`] is a line in our own documents, with a reason and an end.
-//! [`Vex`] is how makers say it: OpenVEX, CSAF or `CycloneDX`. Both are asked about one finding at a time:
+//! A [`Waiver`] is an entry in a user's YAML document, with a reason and an expiry date. [`Vex`] is a
+//! vendor's Vulnerability Exploitability eXchange document in OpenVEX, CSAF or `CycloneDX` format. Both
+//! [`Waivers`] and [`Vex`] are queried per finding.
 //!
 //! ```
 //! use yaml::{Field, Problems};
@@ -9,7 +10,7 @@
 //! let tree = yaml::parse("{id: CVE-2023-0464, reason: we verify no policies, expires: \"2026-09-30\"}")?;
 //! let problems = Problems::default();
 //! let waiver = vex::Waiver::read(&Field::root(&tree, &problems)).unwrap();
-//! assert_eq!(waiver.until.to_string(), "2026-10-01T00:00:00Z");
+//! assert_eq!(waiver.expires_at.to_string(), "2026-10-01T00:00:00Z");
 //! # Ok::<(), Vec<yaml::Problem>>(())
 //! ```
 
@@ -23,28 +24,28 @@ mod waiver;
 use fault::{Fault, FaultKind};
 use text_input::ForeignFormat;
 
-pub use product::Subject;
+pub use product::ScannedImage;
 pub use statement::{Statement, Status, Vex};
 pub use waiver::{Waiver, Waivers};
 
-/// Why a document says nothing of vulnerabilities.
+/// An error from parsing a VEX document.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is no JSON, or not of the shape its form has.
+    /// The input is not JSON, or does not match the schema of its format.
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    /// It is `CycloneDX`, but broken.
+    /// The input is malformed `CycloneDX` XML.
     #[error(transparent)]
     Xml(#[from] xml::Error),
-    /// No JSON at all.
+    /// The input is in another format, such as YAML.
     #[error("this is {0}; expected OpenVEX, CSAF or CycloneDX")]
-    Foreign(ForeignFormat),
-    /// Packages alone.
+    ForeignFormat(ForeignFormat),
+    /// The input is a `CycloneDX` SBOM without a `vulnerabilities` list.
     #[error("this is CycloneDX without `vulnerabilities`")]
-    Silent,
-    /// JSON of another form.
+    NoVulnerabilities,
+    /// The input is JSON but matches no supported format.
     #[error("neither OpenVEX nor CSAF nor CycloneDX")]
-    Unknown,
+    UnknownFormat,
 }
 
 impl Fault for Error {
@@ -53,7 +54,7 @@ impl Fault for Error {
     }
 }
 
-// The tests in `tests/` use the crate by its name.
+// Lets the tests in `tests/` refer to the crate by its name.
 #[cfg(test)]
 extern crate self as vex;
 #[cfg(test)]

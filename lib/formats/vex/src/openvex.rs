@@ -1,4 +1,4 @@
-//! OpenVEX documents (the OpenVEX specification, 0.2.0, and how 0.0.1 wrote it).
+//! Parses OpenVEX documents of specification versions 0.2.0 and 0.0.1.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -9,15 +9,15 @@ use crate::{Statement, Status};
 #[derive(Deserialize)]
 struct Document {
     timestamp: Option<String>,
-    statements: Vec<Said>,
+    statements: Vec<RawStatement>,
 }
 
 #[derive(Deserialize)]
-struct Said {
-    vulnerability: Names,
+struct RawStatement {
+    vulnerability: VulnerabilityId,
     #[serde(default)]
     products: Vec<Component>,
-    /// 0.0.1 had them here, for all products.
+    /// Version 0.0.1 lists subcomponents here, and they apply to all products.
     #[serde(default)]
     subcomponents: Vec<Component>,
     status: Status,
@@ -26,19 +26,19 @@ struct Said {
     timestamp: Option<String>,
 }
 
-/// A text in 0.0.1.
+/// The name and aliases of a vulnerability. A plain string in version 0.0.1.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Names {
-    One(String),
-    All {
+enum VulnerabilityId {
+    Name(String),
+    Full {
         name: String,
         #[serde(default)]
         aliases: Vec<String>,
     },
 }
 
-/// A thing by one of its names: a text in 0.0.1.
+/// A product or subcomponent. A plain string in version 0.0.1.
 #[derive(Clone, Deserialize)]
 #[serde(untagged)]
 enum Component {
@@ -68,26 +68,26 @@ struct Hashes {
 
 pub(crate) fn read(document: Value) -> serde_json::Result<Vec<Statement>> {
     let Document { timestamp, statements } = serde_json::from_value(document)?;
-    Ok(statements.into_iter().map(|said| said.statement(timestamp.as_ref())).collect())
+    Ok(statements.into_iter().map(|raw| raw.into_statement(timestamp.as_ref())).collect())
 }
 
-impl Said {
-    fn statement(self, made: Option<&String>) -> Statement {
-        let shared = self.subcomponents;
+impl RawStatement {
+    fn into_statement(self, document_timestamp: Option<&String>) -> Statement {
+        let subcomponents = self.subcomponents;
         let products = self.products.into_iter().map(|component| {
             let mut product = Product::from(component);
-            product.parts.extend(shared.iter().cloned().map(Product::from));
+            product.subcomponents.extend(subcomponents.iter().cloned().map(Product::from));
             product
         });
         Statement {
             products: products.collect(),
             names: match self.vulnerability {
-                Names::One(name) => vec![name],
-                Names::All { name, aliases } => [vec![name], aliases].concat(),
+                VulnerabilityId::Name(name) => vec![name],
+                VulnerabilityId::Full { name, aliases } => [vec![name], aliases].concat(),
             },
             status: self.status,
-            why: self.impact_statement.or(self.justification),
-            timestamp: self.timestamp.or_else(|| made.cloned()),
+            reason: self.impact_statement.or(self.justification),
+            timestamp: self.timestamp.or_else(|| document_timestamp.cloned()),
         }
     }
 }
@@ -99,7 +99,7 @@ impl From<Component> for Product {
             Component::Full { id, identifiers, hashes, subcomponents } => Self {
                 names: id.into_iter().chain(identifiers.purl).collect(),
                 sha256: hashes.sha256,
-                parts: subcomponents.into_iter().map(Self::from).collect(),
+                subcomponents: subcomponents.into_iter().map(Self::from).collect(),
                 ..Self::default()
             },
         }

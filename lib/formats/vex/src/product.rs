@@ -1,4 +1,4 @@
-//! What a statement speaks of, and whether a finding is about that.
+//! Matches the products of a VEX statement against a finding and its image.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,21 +7,21 @@ use oci::Reference;
 use records::PackageType;
 use sbom::{Bom, Purl};
 
-/// The image findings are about.
+/// The scanned image, with its packages indexed for matching against VEX products.
 #[derive(Clone, Debug)]
-pub struct Subject<'a> {
+pub struct ScannedImage<'a> {
     list: &'a PackageList,
-    /// By the names things may call them.
+    /// The packages by lookup key; see [`package_keys`].
     packages: HashMap<String, Vec<(Purl, &'a Package)>>,
 }
 
-impl<'a> Subject<'a> {
-    /// The image with these packages.
-    pub fn of(bom: &'a Bom) -> Self {
+impl<'a> ScannedImage<'a> {
+    /// Indexes the packages of an SBOM.
+    pub fn new(bom: &'a Bom) -> Self {
         let mut packages: HashMap<_, Vec<_>> = HashMap::new();
         for package in &bom.packages {
             let Ok(purl) = package.purl.parse::<Purl>() else { continue };
-            for key in keys_of(package).into_iter().filter(|key| !key.is_empty()) {
+            for key in package_keys(package).into_iter().filter(|key| !key.is_empty()) {
                 packages.entry(key).or_default().push((purl.clone(), package));
             }
         }
@@ -29,17 +29,17 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// A thing by its names, whole or in part.
+/// A product that a statement refers to, optionally restricted to subcomponents.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Product {
-    /// Package URLs, or names of images.
+    /// Package URLs or image references.
     pub(crate) names: Vec<String>,
-    /// The checksum of an image, in hexadecimal.
+    /// The digest of an image, in hexadecimal.
     pub(crate) sha256: Option<String>,
-    /// The release of a distribution, all packages of which are meant.
+    /// A distribution release. The product then covers all packages of that release.
     pub(crate) distro: Option<String>,
-    /// If there are any, nothing is said of the rest.
-    pub(crate) parts: Vec<Product>,
+    /// If not empty, the statement applies only to these subcomponents.
+    pub(crate) subcomponents: Vec<Product>,
 }
 
 impl Product {
@@ -47,122 +47,141 @@ impl Product {
         Self { names: vec![name.into()], ..Self::default() }
     }
 
-    /// What it is looked for by, whole or a part of it: the names of packages, and none for an image.
-    pub(crate) fn keys(&self) -> Vec<(Option<usize>, String)> {
-        if self.parts.is_empty() {
+    /// Returns the lookup keys, each with the index of its subcomponent, or `None` for the product itself.
+    /// Images have the empty key.
+    pub(crate) fn lookup_keys(&self) -> Vec<(Option<usize>, String)> {
+        if self.subcomponents.is_empty() {
             let image = self.sha256.as_ref().map(|_| String::new());
-            let mut keys: Vec<_> = self.names.iter().map(|name| key(name)).chain(image).collect();
+            let mut keys: Vec<_> = self.names.iter().map(|name| product_key(name)).chain(image).collect();
             keys.sort();
             keys.dedup();
             return keys.into_iter().map(|key| (None, key)).collect();
         }
-        let parts = self.parts.iter().enumerate();
-        let named = parts.flat_map(|(at, part)| part.names.iter().map(move |name| (Some(at), key(name))));
-        // An image is no part of another.
-        named.filter(|(_, key)| !key.is_empty()).collect()
+        let subcomponents = self.subcomponents.iter().enumerate();
+        let keys = subcomponents.flat_map(|(i, subcomponent)| {
+            subcomponent.names.iter().map(move |name| (Some(i), product_key(name)))
+        });
+        // An image cannot be a subcomponent.
+        keys.filter(|(_, key)| !key.is_empty()).collect()
     }
 
-    /// Whether it, or this part of it, is what has the finding, or holds it.
-    pub(crate) fn has(&self, part: Option<usize>, subject: &Subject, found: &Vulnerability) -> bool {
-        let is_it = |product: &Self| product.is_package(&found.package);
-        let Some(part) = part.and_then(|part| self.parts.get(part)) else {
-            return is_it(self) || self.is_image(subject);
+    /// Returns whether the product, or its subcomponent at the given index, is or contains the vulnerable
+    /// package.
+    pub(crate) fn matches(
+        &self,
+        subcomponent: Option<usize>,
+        image: &ScannedImage,
+        finding: &Vulnerability,
+    ) -> bool {
+        let is_vulnerable_package = |product: &Self| product.matches_package(&finding.package);
+        let Some(subcomponent) = subcomponent.and_then(|subcomponent| self.subcomponents.get(subcomponent))
+        else {
+            return is_vulnerable_package(self) || self.matches_image(image);
         };
-        is_it(part)
-            && (is_it(self)
-                || self.is_image(subject)
-                || self.is_release(found)
-                || self.is_around(subject, found))
+        is_vulnerable_package(subcomponent)
+            && (is_vulnerable_package(self)
+                || self.matches_image(image)
+                || self.matches_release(finding)
+                || self.contains_finding(image, finding))
     }
 
-    fn is_release(&self, found: &Vulnerability) -> bool {
-        let (Some(said), Some(own)) = (&self.distro, &found.package.distro) else { return false };
-        own.strip_prefix(said.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    fn matches_release(&self, finding: &Vulnerability) -> bool {
+        let (Some(declared), Some(actual)) = (&self.distro, &finding.package.distro) else { return false };
+        actual.strip_prefix(declared.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 
-    /// Whether it is a package of the image that has all places of the finding in it. Only a program
-    /// or an archive is a file with its parts inside; others have them beside it.
-    fn is_around(&self, subject: &Subject, found: &Vulnerability) -> bool {
-        let named = |said: Purl| {
-            let alike = subject.packages.get(&key_of(&said)).into_iter().flatten();
-            alike.filter(move |(purl, package)| is_same(&said, purl, package)).map(|(_, package)| *package)
+    /// Returns whether the product is a package of the image that contains every location of the finding.
+    ///
+    /// Locations are checked only for Go, Cargo and Maven packages, which embed their dependencies in one
+    /// file. Other packages have theirs in separate files.
+    fn contains_finding(&self, image: &ScannedImage, finding: &Vulnerability) -> bool {
+        let matching_packages = |declared: Purl| {
+            let candidates = image.packages.get(&purl_key(&declared)).into_iter().flatten();
+            candidates
+                .filter(move |(purl, package)| matches_purl(&declared, purl, package))
+                .map(|(_, package)| *package)
         };
-        let holders: Vec<&Package> = self.purls().flat_map(named).collect();
-        let is_file = |holder: &&Package| {
-            matches!(holder.kind, PackageType::Golang | PackageType::Cargo | PackageType::Maven)
+        let containers: Vec<&Package> = self.purls().flat_map(matching_packages).collect();
+        let embeds_dependencies = |package: &&Package| {
+            matches!(package.kind, PackageType::Golang | PackageType::Cargo | PackageType::Maven)
         };
-        let files: HashSet<&str> = holders.iter().map(|holder| holder.location.as_str()).collect();
-        let is_in = |place: &String| {
-            let around = place.match_indices("!/").map(|(end, _)| &place[..end]);
-            around.chain([place.as_str()]).any(|outer| files.contains(outer))
+        let files: HashSet<&str> = containers.iter().map(|package| package.location.as_str()).collect();
+        let is_contained = |location: &String| {
+            let archives = location.match_indices("!/").map(|(end, _)| &location[..end]);
+            archives.chain([location.as_str()]).any(|outer| files.contains(outer))
         };
-        !holders.is_empty() && (!holders.iter().all(is_file) || found.locations.iter().all(is_in))
+        !containers.is_empty()
+            && (!containers.iter().all(embeds_dependencies) || finding.locations.iter().all(is_contained))
     }
 
     fn purls(&self) -> impl Iterator<Item = Purl> {
         self.names.iter().filter_map(|name| name.parse().ok())
     }
 
-    /// Whether it is the package, in any version if it names none.
-    fn is_package(&self, package: &Package) -> bool {
-        let Ok(own) = package.purl.parse::<Purl>() else { return false };
-        self.purls().any(|said| is_same(&said, &own, package))
+    /// Returns whether the product names the package. A URL without a version matches any version.
+    fn matches_package(&self, package: &Package) -> bool {
+        let Ok(actual) = package.purl.parse::<Purl>() else { return false };
+        self.purls().any(|declared| matches_purl(&declared, &actual, package))
     }
 
-    /// Whether it is the image: by its digest, or by its name where no digest is given.
-    fn is_image(&self, subject: &Subject) -> bool {
-        let target = bare(&subject.list.target);
-        // One for several platforms may have been asked for by the digest of their index.
-        let asked = target.split_once('@').map(|(_, digest)| digest);
-        let digest = subject.list.digest.as_deref();
-        let is_it = |said: &str| [digest, asked].contains(&Some(said));
+    /// Returns whether the product names the image: by digest, or by name if it gives no digest.
+    fn matches_image(&self, image: &ScannedImage) -> bool {
+        let target = strip_scheme(&image.list.target);
+        // A multi-platform image may have been requested by the digest of its index.
+        let requested_digest = target.split_once('@').map(|(_, digest)| digest);
+        let digest = image.list.digest.as_deref();
+        let matches_digest = |declared: &str| [digest, requested_digest].contains(&Some(declared));
         if let (Some(hash), Some(_)) = (&self.sha256, digest) {
-            return is_it(&format!("sha256:{hash}"));
+            return matches_digest(&format!("sha256:{hash}"));
         }
         self.names.iter().any(|name| match name.parse::<Purl>() {
             Ok(purl) if purl.kind == "oci" || purl.kind == "docker" => {
                 let tag = purl.version.as_deref().filter(|version| !version.contains(':'));
                 match &purl.version {
-                    Some(version) if tag.is_none() => is_it(version),
-                    _ => is_repository(&purl, tag.or(purl.qualifier("tag")), target),
+                    Some(version) if tag.is_none() => matches_digest(version),
+                    _ => matches_repository(&purl, tag.or(purl.qualifier("tag")), target),
                 }
             }
             Ok(_) => false,
-            Err(_) => bare(name) == target || is_reference(bare(name), target),
+            Err(_) => strip_scheme(name) == target || matches_reference(strip_scheme(name), target),
         })
     }
 }
 
-/// The name of an image without the words that say it is in a registry.
-fn bare(name: &str) -> &str {
+/// Strips an `https://` or `docker://` prefix from an image name.
+fn strip_scheme(name: &str) -> &str {
     let name = name.strip_prefix("https://").unwrap_or(name);
     name.strip_prefix("docker://").unwrap_or(name)
 }
 
-/// Whether both name the same image, however the registry is called. Without a tag, any is meant.
-fn is_reference(said: &str, target: &str) -> bool {
-    let (Ok(said_one), Ok(target)) = (said.parse::<Reference>(), target.parse::<Reference>()) else {
+/// Returns whether two references name the same image after normalizing the registry. If `declared` has no
+/// tag or digest, any version matches.
+fn matches_reference(declared: &str, target: &str) -> bool {
+    let (Ok(reference), Ok(target)) = (declared.parse::<Reference>(), target.parse::<Reference>()) else {
         return false;
     };
-    let is_open = !said.contains('@') && !said.rsplit('/').next().unwrap_or_default().contains(':');
-    (&said_one.registry, &said_one.repository) == (&target.registry, &target.repository)
-        && (is_open || said_one.digest_or_tag() == target.digest_or_tag())
+    let is_unversioned =
+        !declared.contains('@') && !declared.rsplit('/').next().unwrap_or_default().contains(':');
+    (&reference.registry, &reference.repository) == (&target.registry, &target.repository)
+        && (is_unversioned || reference.digest_or_tag() == target.digest_or_tag())
 }
 
-/// Whether a package URL names the repository, and the tag if it has one. It may say where it is by
-/// the whole name, by what is before it, or not at all.
-fn is_repository(purl: &Purl, tag: Option<&str>, target: &str) -> bool {
+/// Returns whether a package URL names the target's repository, and its tag if given. The `repository_url`
+/// qualifier may hold the full repository name or only its prefix, or be absent.
+fn matches_repository(purl: &Purl, tag: Option<&str>, target: &str) -> bool {
     let name = if purl.namespace.is_empty() {
         purl.name.clone()
     } else {
         format!("{}/{}", purl.namespace, purl.name)
     };
-    let tagged = |place: &str| tag.map_or_else(|| place.to_owned(), |tag| format!("{place}:{tag}"));
-    match purl.qualifier("repository_url").map(|url| bare(url).trim_end_matches('/')) {
+    let with_tag =
+        |repository: &str| tag.map_or_else(|| repository.to_owned(), |tag| format!("{repository}:{tag}"));
+    match purl.qualifier("repository_url").map(|url| strip_scheme(url).trim_end_matches('/')) {
         Some(url) => {
-            is_reference(&tagged(url), target) || is_reference(&tagged(&format!("{url}/{name}")), target)
+            matches_reference(&with_tag(url), target)
+                || matches_reference(&with_tag(&format!("{url}/{name}")), target)
         }
-        None if purl.kind == "docker" => is_reference(&tagged(&name), target),
+        None if purl.kind == "docker" => matches_reference(&with_tag(&name), target),
         None => {
             let Ok(target) = target.parse::<Reference>() else { return false };
             target.repository.rsplit('/').next() == Some(&name)
@@ -171,8 +190,8 @@ fn is_repository(purl: &Purl, tag: Option<&str>, target: &str) -> bool {
     }
 }
 
-/// What packages are called by: their kind and name, however they are spelled.
-fn key_of(purl: &Purl) -> String {
+/// Returns the lookup key of a package URL: its type, namespace and normalized name.
+fn purl_key(purl: &Purl) -> String {
     let name = format!("{}/{}/{}", purl.kind, purl.namespace, purl.name);
     match purl.kind.as_str() {
         "pypi" => name.to_lowercase().replace(['_', '.'], "-"),
@@ -181,47 +200,49 @@ fn key_of(purl: &Purl) -> String {
     }
 }
 
-/// The same of a name in a document; empty if it is an image's.
-fn key(name: &str) -> String {
+/// Returns the lookup key of a product name in a VEX document. The key is empty for an image.
+fn product_key(name: &str) -> String {
     match name.parse::<Purl>() {
-        Ok(purl) if purl.kind != "oci" && purl.kind != "docker" => key_of(&purl),
+        Ok(purl) if purl.kind != "oci" && purl.kind != "docker" => purl_key(&purl),
         _ => String::new(),
     }
 }
 
-/// All that speaks of a package: by its own name, that of its source, or that of the image.
-pub(crate) fn keys_of(package: &Package) -> Vec<String> {
+/// Returns every key under which a statement can apply to a package: the image's, its source package's and
+/// its own.
+pub(crate) fn package_keys(package: &Package) -> Vec<String> {
     let mut keys = vec![String::new()];
     if let Ok(purl) = package.purl.parse::<Purl>() {
         let source = package.source_name.as_ref().filter(|source| **source != purl.name);
-        keys.extend(source.map(|source| key_of(&Purl { name: source.clone(), ..purl.clone() })));
-        keys.push(key_of(&purl));
+        keys.extend(source.map(|source| purl_key(&Purl { name: source.clone(), ..purl.clone() })));
+        keys.push(purl_key(&purl));
     }
     keys
 }
 
-/// Whether what is said is the package, however its URL is spelled.
-fn is_same(said: &Purl, own: &Purl, package: &Package) -> bool {
+/// Returns whether the URL in a statement matches a package, allowing for differences in spelling.
+fn matches_purl(declared: &Purl, actual: &Purl, package: &Package) -> bool {
     let version = |version: &str| version.strip_prefix('v').unwrap_or(version).to_owned();
-    let is_source = said.qualifier("arch").is_some_and(|arch| arch == "src" || arch == "source");
-    let own = match &package.source_name {
+    let is_source = declared.qualifier("arch").is_some_and(|arch| arch == "src" || arch == "source");
+    let actual = match &package.source_name {
         Some(source) if is_source => {
-            &Purl { name: source.clone(), version: package.source_version.clone(), ..own.clone() }
+            &Purl { name: source.clone(), version: package.source_version.clone(), ..actual.clone() }
         }
-        _ => own,
+        _ => actual,
     };
-    key_of(said) == key_of(own)
-        && said.version.as_deref().is_none_or(|said| {
-            own.version.as_deref().map(version) == Some(version(said)) || package.version == said
+    purl_key(declared) == purl_key(actual)
+        && declared.version.as_deref().is_none_or(|declared_version| {
+            actual.version.as_deref().map(version) == Some(version(declared_version))
+                || package.version == declared_version
         })
-        && said.qualifiers.iter().all(|(key, value)| match key.as_str() {
+        && declared.qualifiers.iter().all(|(key, value)| match key.as_str() {
             "distro" => {
-                let said = sbom::release_said(&said.namespace, value);
-                package.distro.as_ref().is_some_and(|own| {
-                    own.strip_prefix(&said).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+                let release = sbom::parse_release(&declared.namespace, value);
+                package.distro.as_ref().is_some_and(|distro| {
+                    distro.strip_prefix(&release).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
                 })
             }
             "arch" if is_source => true,
-            key => own.qualifier(key) == Some(value),
+            key => actual.qualifier(key) == Some(value),
         })
 }

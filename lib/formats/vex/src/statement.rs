@@ -1,4 +1,4 @@
-//! What somebody has said, whatever the form of the document.
+//! The format-independent model of VEX statements, and their lookup by finding.
 
 use std::collections::HashMap;
 
@@ -8,68 +8,71 @@ use serde::Deserialize;
 use serde_json::Value;
 use text_input::ForeignFormat;
 
-use crate::product::{Product, keys_of};
-use crate::{Error, Subject, csaf, cyclonedx, openvex};
+use crate::product::{Product, package_keys};
+use crate::{Error, ScannedImage, csaf, cyclonedx, openvex};
 
-/// Statements of one document, later ones last.
+/// The statements of one VEX document, sorted from oldest to newest and indexed for lookup.
 #[derive(Clone, Debug)]
 pub struct Vex {
     statements: Vec<Statement>,
-    /// The vulnerabilities by each of their names, in small letters: those that have all names in
-    /// common are one.
-    vulnerabilities: HashMap<String, Vec<usize>>,
-    /// Where something is said of a vulnerability and a thing, in the order of the statements.
-    places: HashMap<(usize, String), Vec<Place>>,
+    /// Maps each lowercased vulnerability name to internal IDs. Statements with identical name lists share an
+    /// ID.
+    vulnerability_ids: HashMap<String, Vec<usize>>,
+    /// Maps a vulnerability ID and a product key to the matching products, in statement order.
+    product_index: HashMap<(usize, String), Vec<ProductRef>>,
 }
 
-/// A product of a statement, and the part of it that is meant; `None` for the whole.
+/// The indexes of a statement, one of its products, and optionally one of that product's subcomponents.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct ProductRef {
     statement: usize,
     product: usize,
-    part: Option<usize>,
+    subcomponent: Option<usize>,
 }
 
-/// What is said of a vulnerability in some products.
+/// A VEX statement: the status of one vulnerability in a set of products.
 #[derive(Clone, Debug)]
 pub struct Statement {
-    /// All names of the vulnerability.
+    /// The vulnerability's ID and aliases.
     pub(crate) names: Vec<String>,
     pub(crate) products: Vec<Product>,
-    /// Whether the products have the fault.
+    /// The status of the vulnerability in the products.
     pub status: Status,
-    /// Why they have it not, in the form's own words or free text; `None` if it is not said.
-    pub why: Option<String>,
+    /// The reason that the products are not affected, as a justification label or free text, if given.
+    pub reason: Option<String>,
     pub(crate) timestamp: Option<String>,
 }
 
-/// Whether a product has a fault.
+/// The status of a vulnerability in a product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// It has not.
+    /// The product is not affected.
     NotAffected,
-    /// It has.
+    /// The product is affected.
     Affected,
-    /// This version has it no more.
+    /// This version of the product contains a fix.
     Fixed,
-    /// Nobody knows yet.
+    /// The impact is not yet known.
     UnderInvestigation,
 }
 
 impl Vex {
-    /// Reads OpenVEX or CSAF, or `CycloneDX` as JSON or XML, inside of a signed statement as well.
+    /// Parses OpenVEX, CSAF, or `CycloneDX` (JSON or XML). The document may be wrapped in a signed
+    /// attestation.
     ///
     /// # Errors
-    /// Fails if it is none of these.
-    pub fn parse(text: &[u8]) -> Result<Self, Error> {
-        let words = str::from_utf8(text).unwrap_or_default();
-        let document = match serde_json::from_slice(text) {
+    /// Fails if the input is in none of these formats.
+    pub fn parse(input: &[u8]) -> Result<Self, Error> {
+        let text = str::from_utf8(input).unwrap_or_default();
+        let document = match serde_json::from_slice(input) {
             Ok(document) => sbom::unwrap_envelopes(document),
-            Err(error) => match cyclonedx::of_xml(words)? {
+            Err(error) => match cyclonedx::xml_to_json(text)? {
                 Some(document) => document,
                 None => {
-                    return Err(ForeignFormat::detect_text(words).map_or(Error::Json(error), Error::Foreign));
+                    return Err(
+                        ForeignFormat::detect_text(text).map_or(Error::Json(error), Error::ForeignFormat)
+                    );
                 }
             },
         };
@@ -81,87 +84,87 @@ impl Vex {
         } else if document["bomFormat"] == "CycloneDX" && document["vulnerabilities"].is_array() {
             cyclonedx::read(&document)
         } else if document["bomFormat"] == "CycloneDX" {
-            return Err(Error::Silent);
+            return Err(Error::NoVulnerabilities);
         } else {
-            return Err(Error::Unknown);
+            return Err(Error::UnknownFormat);
         };
-        // The newest word counts, and of the same age the last one.
-        statements.sort_by_cached_key(Statement::made_us);
-        Ok(Self::of(statements))
+        // The newest statement wins. The sort is stable, so on a tie the later one in the document wins.
+        statements.sort_by_cached_key(Statement::timestamp_micros);
+        Ok(Self::from_statements(statements))
     }
 
-    fn of(statements: Vec<Statement>) -> Self {
-        let mut numbers: HashMap<Vec<String>, usize> = HashMap::new();
-        let mut places: HashMap<(usize, String), Vec<Place>> = HashMap::new();
-        for (number, statement) in statements.iter().enumerate() {
+    fn from_statements(statements: Vec<Statement>) -> Self {
+        let mut ids_by_names: HashMap<Vec<String>, usize> = HashMap::new();
+        let mut product_index: HashMap<(usize, String), Vec<ProductRef>> = HashMap::new();
+        for (statement_index, statement) in statements.iter().enumerate() {
             let names = statement.names.iter().map(|name| name.to_ascii_lowercase()).collect();
-            let next = numbers.len();
-            let vulnerability = *numbers.entry(names).or_insert(next);
-            for (product, said) in statement.products.iter().enumerate() {
-                for (part, key) in said.keys() {
-                    let place = Place { statement: number, product, part };
-                    places.entry((vulnerability, key)).or_default().push(place);
+            let next_id = ids_by_names.len();
+            let vulnerability = *ids_by_names.entry(names).or_insert(next_id);
+            for (product, declared) in statement.products.iter().enumerate() {
+                for (subcomponent, key) in declared.lookup_keys() {
+                    let product_ref = ProductRef { statement: statement_index, product, subcomponent };
+                    product_index.entry((vulnerability, key)).or_default().push(product_ref);
                 }
             }
         }
-        let mut vulnerabilities: HashMap<String, Vec<usize>> = HashMap::new();
-        for (names, number) in numbers {
-            names.into_iter().for_each(|name| vulnerabilities.entry(name).or_default().push(number));
+        let mut vulnerability_ids: HashMap<String, Vec<usize>> = HashMap::new();
+        for (names, id) in ids_by_names {
+            names.into_iter().for_each(|name| vulnerability_ids.entry(name).or_default().push(id));
         }
-        Self { statements, vulnerabilities, places }
+        Self { statements, vulnerability_ids, product_index }
     }
 
-    /// The newest word on a finding; `None` if there is none.
-    pub fn says(&self, subject: &Subject, found: &Vulnerability) -> Option<&Statement> {
-        let heard = self.near(found).filter_map(|places| {
-            let is_it = |place: &&Place| {
-                let product = &self.statements[place.statement].products[place.product];
-                product.has(place.part, subject, found)
+    /// Returns the newest statement that applies to a finding, if any.
+    pub fn statement_for(&self, image: &ScannedImage, finding: &Vulnerability) -> Option<&Statement> {
+        let matching = self.candidates(finding).filter_map(|refs| {
+            let applies = |entry: &&ProductRef| {
+                let product = &self.statements[entry.statement].products[entry.product];
+                product.matches(entry.subcomponent, image, finding)
             };
-            places.iter().rev().find(is_it).map(|place| place.statement)
+            refs.iter().rev().find(applies).map(|entry| entry.statement)
         });
-        heard.max().map(|number| &self.statements[number])
+        matching.max().map(|index| &self.statements[index])
     }
 
-    /// All that is said of the vulnerability and things of the package's name, or of images.
-    fn near(&self, found: &Vulnerability) -> impl Iterator<Item = &[Place]> {
-        let names = [&found.finding.check].into_iter().chain(&found.aliases);
-        let known = names.filter_map(|name| self.vulnerabilities.get(&name.to_ascii_lowercase()));
-        let keys = keys_of(&found.package);
-        known.flatten().flat_map(move |number| {
-            let places = keys.iter().filter_map(|key| self.places.get(&(*number, key.clone())));
-            places.map(Vec::as_slice).collect::<Vec<_>>()
+    /// Returns the products of statements about this vulnerability whose key matches the package or an image.
+    fn candidates(&self, finding: &Vulnerability) -> impl Iterator<Item = &[ProductRef]> {
+        let names = [&finding.finding.check].into_iter().chain(&finding.aliases);
+        let ids = names.filter_map(|name| self.vulnerability_ids.get(&name.to_ascii_lowercase()));
+        let keys = package_keys(&finding.package);
+        ids.flatten().flat_map(move |id| {
+            let refs = keys.iter().filter_map(|key| self.product_index.get(&(*id, key.clone())));
+            refs.map(Vec::as_slice).collect::<Vec<_>>()
         })
     }
 }
 
 impl Statement {
-    /// When it was made, in microseconds since 1970; `None` if it does not say.
-    pub fn made_us(&self) -> Option<i64> {
+    /// Returns the statement's timestamp in microseconds since the Unix epoch, if it has a valid one.
+    pub fn timestamp_micros(&self) -> Option<i64> {
         self.timestamp.as_deref().and_then(values::time::parse_micros)
     }
 
-    /// Whether it does no harm; the reason, if so.
-    pub fn waives(&self) -> Option<String> {
+    /// Returns the reason for waiving the finding if the status is `Fixed` or `NotAffected`.
+    pub fn waiver_reason(&self) -> Option<String> {
         match self.status {
             Status::Affected | Status::UnderInvestigation => None,
             Status::Fixed => Some("VEX: fixed".to_owned()),
-            Status::NotAffected => Some(format!("VEX: {}", self.why.as_deref().unwrap_or("not affected"))),
+            Status::NotAffected => Some(format!("VEX: {}", self.reason.as_deref().unwrap_or("not affected"))),
         }
     }
 }
 
-/// A field's text; `None` if there is none in it.
-pub(crate) fn text(value: &Value, name: &str) -> Option<String> {
+/// Returns a string field, or `None` if it is missing or empty.
+pub(crate) fn string_field(value: &Value, name: &str) -> Option<String> {
     value[name].as_str().filter(|text| !text.is_empty()).map(str::to_owned)
 }
 
-/// A field's list, empty if there is none.
-pub(crate) fn list<'a>(value: &'a Value, name: &str) -> &'a [Value] {
+/// Returns an array field, or an empty slice if it is missing.
+pub(crate) fn array_field<'a>(value: &'a Value, name: &str) -> &'a [Value] {
     value[name].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// The same package in one version.
+/// Returns a package URL with its version replaced, or `None` if the URL is invalid.
 pub(crate) fn with_version(url: &str, version: &str) -> Option<String> {
     let mut purl = url.parse::<Purl>().ok()?;
     purl.version = Some(version.to_owned());
@@ -172,16 +175,16 @@ pub(crate) fn with_version(url: &str, version: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// How many products are looked at for a finding of libssl3.
-    fn looked_at(vex: &Vex) -> usize {
+    /// Returns the number of products that a lookup examines for a libssl3 finding.
+    fn candidate_count(vex: &Vex) -> usize {
         let scan = include_str!("../../../../tests/fixtures/examples/scan.ndjson");
-        let found = scan.lines().next().map(serde_json::from_str).unwrap().unwrap();
-        vex.near(&found).map(<[Place]>::len).sum()
+        let finding = scan.lines().next().map(serde_json::from_str).unwrap().unwrap();
+        vex.candidates(&finding).map(<[ProductRef]>::len).sum()
     }
 
     #[test]
-    fn what_is_said_of_others_costs_a_finding_nothing() {
-        let of = |number: usize, package: usize| {
+    fn lookup_skips_unrelated_statements() {
+        let statement = |number: usize, package: usize| {
             let (cve, package) = (format!("CVE-2023-{number:04}"), format!("pkg:deb/debian/libssl{package}"));
             serde_json::json!({"vulnerability": {"name": cve}, "products": [{"@id": package}], "status": "fixed"})
         };
@@ -190,11 +193,11 @@ mod tests {
                 serde_json::json!({"@context": "https://openvex.dev/ns/v0.2.0", "statements": statements});
             Vex::parse(text.to_string().as_bytes()).unwrap()
         };
-        assert_eq!(looked_at(&document((0..1000).map(|number| of(number, 3)).collect())), 1);
-        assert_eq!(looked_at(&document((0..1000).map(|number| of(464, number)).collect())), 1);
+        assert_eq!(candidate_count(&document((0..1000).map(|number| statement(number, 3)).collect())), 1);
+        assert_eq!(candidate_count(&document((0..1000).map(|number| statement(464, number)).collect())), 1);
         let parts: Vec<_> = (0..1000).map(|number| format!("pkg:deb/debian/libssl{number}")).collect();
-        let whole = serde_json::json!({"vulnerability": {"name": "CVE-2023-0464"}, "status": "fixed",
+        let image_statement = serde_json::json!({"vulnerability": {"name": "CVE-2023-0464"}, "status": "fixed",
             "products": [{"@id": "pkg:oci/app", "subcomponents": parts.iter().map(|part| serde_json::json!({"@id": part})).collect::<Vec<_>>()}]});
-        assert_eq!(looked_at(&document(vec![whole])), 1);
+        assert_eq!(candidate_count(&document(vec![image_statement])), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! A finding somebody has taken the responsibility for, for a while.
+//! Waivers: accepted vulnerabilities, each with a reason and an expiry date.
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
@@ -9,24 +9,25 @@ use yaml::Field;
 
 const DAY: Duration = Duration::from_hours(24);
 
-/// The last second that can be written, from 1970 on.
-const LAST: Duration = Duration::from_secs(253_402_300_799);
+/// The last second of the year 9999, the latest time that RFC 3339 can represent, since the Unix epoch.
+const MAX_TIMESTAMP: Duration = Duration::from_secs(253_402_300_799);
 
-/// Says that a vulnerability may stay until a day, and why.
+/// Accepts a vulnerability until a given date.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Waiver {
-    /// Any of the vulnerability's names, in any case.
+    /// The vulnerability's ID or any alias. Matching ignores case.
     pub id: String,
-    /// The package or its source; `None` means any.
+    /// The name of the package or its source package. `None` matches any package.
     pub package: Option<String>,
-    /// Why it may stay.
+    /// The reason that the vulnerability is accepted.
     pub reason: String,
-    /// The first moment at which it may not.
-    pub until: Timestamp,
+    /// The first instant at which the waiver is expired.
+    pub expires_at: Timestamp,
 }
 
 impl Waiver {
-    /// Reads `{id, package, reason, expires}`; `expires` is a day, and holds to its end.
+    /// Reads `{id, package, reason, expires}`. `expires` is a date, and the waiver is valid through the end
+    /// of that day in UTC.
     pub fn read(field: &Field) -> Option<Self> {
         let mut keys = field.mapping()?;
         let id = keys.required("id", Field::text);
@@ -38,55 +39,55 @@ impl Waiver {
             }
             Some(text)
         });
-        let until = keys.required("expires", |field| {
+        let expires_at = keys.required("expires", |field| {
             let text = field.text()?;
             let day = format!("{text}T00:00:00Z").parse::<Timestamp>().ok();
             if day.is_none() {
                 field.report_with_hint(format!("`{text}` is not a date"), "use YEAR-MONTH-DAY");
             }
             let end = SystemTime::from(day?) + DAY;
-            Some(Timestamp::from(end.min(SystemTime::UNIX_EPOCH + LAST)))
+            Some(Timestamp::from(end.min(SystemTime::UNIX_EPOCH + MAX_TIMESTAMP)))
         });
         keys.finish();
-        Some(Self { id: id?, package, reason: reason?, until: until? })
+        Some(Self { id: id?, package, reason: reason?, expires_at: expires_at? })
     }
 
-    /// Whether it still holds.
-    pub fn holds(&self, now: SystemTime) -> bool {
-        SystemTime::from(self.until) > now
+    /// Returns whether the waiver has not expired at `now`.
+    pub fn is_active(&self, now: SystemTime) -> bool {
+        SystemTime::from(self.expires_at) > now
     }
 }
 
-/// Waivers, as findings ask for them.
+/// A set of waivers, indexed for lookup by finding.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Waivers {
-    /// By the vulnerability, in small letters, and the package, those that hold the longest.
-    longest: HashMap<(String, Option<String>), Waiver>,
+    /// The waiver with the latest expiry for each lowercased vulnerability ID and package.
+    latest: HashMap<(String, Option<String>), Waiver>,
 }
 
 impl Waivers {
-    /// The one about this finding that holds the longest.
-    pub fn of(&self, found: &Vulnerability) -> Option<&Waiver> {
-        let package = &found.package;
+    /// Returns the matching waiver with the latest expiry, even if it has expired.
+    pub fn find(&self, finding: &Vulnerability) -> Option<&Waiver> {
+        let package = &finding.package;
         let packages = [None, Some(&package.name), package.source_name.as_ref()];
-        let ids = [&found.finding.check].into_iter().chain(&found.aliases);
+        let ids = [&finding.finding.check].into_iter().chain(&finding.aliases);
         let keys = ids.flat_map(|id| packages.map(|package| (id.to_ascii_lowercase(), package.cloned())));
-        let covering = keys.filter_map(|key| self.longest.get(&key));
-        covering.max_by_key(|waiver| SystemTime::from(waiver.until))
+        let covering = keys.filter_map(|key| self.latest.get(&key));
+        covering.max_by_key(|waiver| SystemTime::from(waiver.expires_at))
     }
 }
 
 impl FromIterator<Waiver> for Waivers {
     fn from_iter<T: IntoIterator<Item = Waiver>>(waivers: T) -> Self {
-        let mut longest: HashMap<_, Waiver> = HashMap::new();
+        let mut latest: HashMap<_, Waiver> = HashMap::new();
         for waiver in waivers {
-            let known = longest.entry((waiver.id.to_ascii_lowercase(), waiver.package.clone()));
-            let known = known.or_insert_with(|| waiver.clone());
-            if SystemTime::from(waiver.until) >= SystemTime::from(known.until) {
-                *known = waiver;
+            let entry = latest.entry((waiver.id.to_ascii_lowercase(), waiver.package.clone()));
+            let current = entry.or_insert_with(|| waiver.clone());
+            if SystemTime::from(waiver.expires_at) >= SystemTime::from(current.expires_at) {
+                *current = waiver;
             }
         }
-        Self { longest }
+        Self { latest }
     }
 }
 
@@ -97,21 +98,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_of_all_days_has_an_end_that_can_be_written() {
+    fn clamps_the_expiry_to_the_last_representable_second() {
         let tree = yaml::parse("{id: CVE-1, reason: not called, expires: \"9999-12-31\"}").unwrap();
         let problems = Problems::default();
         let waiver = Waiver::read(&Field::root(&tree, &problems)).unwrap();
-        assert_eq!(waiver.until.to_string(), "9999-12-31T23:59:59Z");
+        assert_eq!(waiver.expires_at.to_string(), "9999-12-31T23:59:59Z");
     }
 
     #[test]
-    fn a_waiver_without_reason_or_end_is_refused_with_all_else_that_is_wrong() {
+    fn reports_all_problems_of_invalid_waivers() {
         let tree = yaml::parse("- {id: CVE-1, reason: \"\", expires: soon}\n- id: CVE-2\n").unwrap();
         let problems = Problems::default();
         Field::root(&tree, &problems).list(Waiver::read);
-        let found: Vec<_> = problems.into_sorted().iter().map(ToString::to_string).collect();
+        let messages: Vec<_> = problems.into_sorted().iter().map(ToString::to_string).collect();
         assert_eq!(
-            found,
+            messages,
             [
                 "line 1 column 23: [0].reason: a reason is required",
                 "line 1 column 36: [0].expires: `soon` is not a date; use YEAR-MONTH-DAY",

@@ -1,3 +1,3 @@
-//! Tests of the public API, compiled into the same program as the unit tests.
+//! Tests of the public API, compiled into the same binary as the unit tests.
 
 mod vex;

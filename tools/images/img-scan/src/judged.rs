@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use cli::{Context, Input};
 use image_records::Vulnerability;
 use records::Status;
-use vex::{Statement, Subject, Vex, Waiver, Waivers};
+use vex::{ScannedImage, Statement, Vex, Waiver, Waivers};
 use yaml::{Field, Problem, Problems};
 
 /// Far above any document of statements.
@@ -25,12 +25,12 @@ impl Judges {
             .map(|input| Vex::parse(input.read_text(BYTES)?.as_bytes()).context(format!("reading {input}")));
         let mut waivers = ignore.map(|input| input.parse_document(waivers)).transpose()?.unwrap_or_default();
         waivers.retain(|waiver| {
-            let holds = waiver.holds(now);
+            let holds = waiver.is_active(now);
             if !holds {
                 let reason = &waiver.reason;
                 cli::warn(format!(
                     "{} counts again: its waiver expired on {} ({reason})",
-                    waiver.id, waiver.until
+                    waiver.id, waiver.expires_at
                 ));
             }
             holds
@@ -39,11 +39,11 @@ impl Judges {
     }
 
     /// Marks a finding that does no harm.
-    pub(crate) fn judge(&self, subject: &Subject, found: &mut Vulnerability) {
+    pub(crate) fn judge(&self, subject: &ScannedImage, found: &mut Vulnerability) {
         // Whoever spoke last is believed.
-        let said = self.documents.iter().filter_map(|vex| vex.says(subject, found));
-        let said = said.max_by_key(|said| said.made_us()).and_then(Statement::waives);
-        let waived = said.or_else(|| self.waivers.of(found).map(|waiver| waiver.reason.clone()));
+        let said = self.documents.iter().filter_map(|vex| vex.statement_for(subject, found));
+        let said = said.max_by_key(|said| said.timestamp_micros()).and_then(Statement::waiver_reason);
+        let waived = said.or_else(|| self.waivers.find(found).map(|waiver| waiver.reason.clone()));
         if waived.is_some() {
             found.finding.status = Status::NotApplicable;
             found.waived = waived;
@@ -82,7 +82,7 @@ mod tests {
         let judged = |documents| {
             let mut found = found.clone();
             Judges { documents, waivers: Waivers::default() }
-                .judge(&Subject::of(&sbom::Bom::default()), &mut found);
+                .judge(&ScannedImage::new(&sbom::Bom::default()), &mut found);
             found.waived
         };
         let (harmless, harmful) =

@@ -153,7 +153,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let scan = scan::Scan { database: &database, base: base.as_ref(), now, max_age: *args.max_db_age };
     bom.list.unread.extend(scan.sourceless(&bom).context("reading the database")?);
     let mut findings = scan.findings(&bom).context("reading the database")?;
-    let subject = vex::Subject::of(&bom);
+    let subject = vex::ScannedImage::new(&bom);
     for found in &mut findings {
         judges.judge(&subject, found);
     }

@@ -119,13 +119,13 @@ fn fate(policy: &Policy, rules: &Rules, found: &Vulnerability, now: SystemTime) 
         judged.why = found.waived.clone().unwrap_or_else(|| "the scan says it is not affected".to_owned());
         return Fate::Waived(judged);
     }
-    if let Some(waiver) = policy.waivers.of(found) {
-        if waiver.holds(now) {
+    if let Some(waiver) = policy.waivers.find(found) {
+        if waiver.is_active(now) {
             judged.why.clone_from(&waiver.reason);
-            judged.until = Some(waiver.until.to_string());
+            judged.until = Some(waiver.expires_at.to_string());
             return Fate::Waived(judged);
         }
-        judged.why = format!("its waiver expired on {}", waiver.until);
+        judged.why = format!("its waiver expired on {}", waiver.expires_at);
     }
     if is_malware {
         judged.why = "malware".into();
