@@ -12,7 +12,7 @@ libfuzzer_sys::fuzz_target!(|parts: (&[u8], &[u8])| {
     std::fs::write(file.path(), advisories::assemble(parts.0, parts.1)).expect("it is written");
     let Ok(database) = Database::open(file.path()) else { return };
     for (kind, distro) in [(PackageType::Deb, Some("debian-12")), (PackageType::Npm, None)] {
-        let _ = database.matches(&Package {
+        let _ = database.find_vulnerabilities(&Package {
             purl: String::new(),
             kind,
             name: "a".into(),

@@ -1,10 +1,10 @@
-//! Measures what img-scan does for every image: opening the database and asking it for its packages.
+//! Benchmarks the work that img-scan does for every image: opening the database and looking up all packages.
 //!
 //! ```sh
-//! img-sbom app.tar | cargo run --release -p advisory --example look-up -- v.db
+//! img-sbom app.tar | cargo run --release -p advisories --example look-up -- v.db
 //! ```
 //!
-//! Reads packages as records, one a line, and prints the median of 101 rounds, µs.
+//! Reads package records from stdin, one per line, and prints the median of 101 rounds in µs.
 
 use std::io::{self, BufRead, Write};
 use std::time::Instant;
@@ -19,13 +19,13 @@ fn main() -> io::Result<()> {
     let mut rounds = Vec::new();
     let mut hits = 0;
     for _ in 0..101 {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let database = Database::open(path.as_ref()).map_err(io::Error::other)?;
         hits = 0;
         for package in &packages {
-            hits += database.matches(package).map_err(io::Error::other)?.len();
+            hits += database.find_vulnerabilities(package).map_err(io::Error::other)?.len();
         }
-        rounds.push(begun.elapsed().as_micros());
+        rounds.push(started_at.elapsed().as_micros());
     }
     rounds.sort_unstable();
     writeln!(io::stdout(), "{} packages, {hits} hits: {} µs", packages.len(), rounds[50])

@@ -1,135 +1,138 @@
-//! What a feed says of one vulnerability, before it is in the database.
+//! Advisories as parsed from a feed, before they are stored in the database.
 
 use std::collections::BTreeMap;
 
 use records::{PackageType, Severity};
 use version::Scheme;
 
-use crate::feed::Malformed;
-use crate::record::Span;
+use crate::feed::FeedError;
+use crate::record::StoredRange;
 
-/// An entry of a feed.
+/// A security advisory, independent of the format of its feed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Advisory {
-    /// The feed's own name of it, such as `GHSA-jfh8-c2jp-5v3q`.
+    /// The feed's ID of the advisory, such as `GHSA-jfh8-c2jp-5v3q`.
     pub id: String,
-    /// The names others have for the same. A feed may fix several at once:
-    /// each CVE among them is a vulnerability of its own.
+    /// IDs from other sources. An advisory may cover several CVEs, each of which counts as a separate
+    /// vulnerability.
     pub aliases: Vec<String>,
-    /// What it is about, in one line; empty if the feed does not say.
+    /// A one-line summary; empty if the feed has none.
     pub summary: String,
-    /// The CVSS vector; null if there is none.
+    /// The CVSS vector, if the feed has one.
     pub cvss: Option<String>,
-    /// How bad it is, by the vector or in the feed's own words.
+    /// The severity, from the CVSS vector or the feed's own rating.
     pub severity: Severity,
     /// A distribution's rating of each CVE, where the advisory fixes several.
     pub ratings: BTreeMap<String, Severity>,
-    /// Whether the feed classifies it as malware; [`crate::is_malware`] looks at IDs and title.
+    /// Whether the feed classifies the advisory as malware; [`crate::is_malware`] checks IDs and title
+    /// instead.
     pub is_malware: bool,
-    /// When it was published, RFC 3339; empty if not known.
+    /// The publication time in RFC 3339; empty if unknown.
     pub published: String,
-    /// Where more can be read.
+    /// A URL with more information.
     pub reference: Option<String>,
-    /// The packages that have it.
-    pub affected: Vec<Affected>,
+    /// The affected packages and their versions.
+    pub affected: Vec<AffectedPackage>,
 }
 
 impl Advisory {
-    /// Makes sure that every version is one, and brings what it says into its shortest form.
+    /// Validates all versions, removes redundant ones, and sorts and deduplicates the affected packages.
     ///
     /// # Errors
-    /// Fails, with the reason, if a version is none in its ecosystem.
-    pub fn check(&mut self) -> Result<(), Malformed> {
-        self.affected.iter_mut().try_for_each(Affected::check)?;
+    /// Fails if a version is invalid in its ecosystem.
+    pub fn normalize(&mut self) -> Result<(), FeedError> {
+        self.affected.iter_mut().try_for_each(AffectedPackage::normalize)?;
         self.affected.sort();
         self.affected.dedup();
         Ok(())
     }
 }
 
-/// A package that has a vulnerability in some versions.
+/// A package and its vulnerable versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Affected {
-    /// Its kind.
+pub struct AffectedPackage {
+    /// The package type.
     pub kind: PackageType,
     /// The distribution and its release, such as `debian-12`; empty for packages of languages.
     pub distro: String,
-    /// Its name; of distributions' packages, the source package's.
+    /// The package name; for a distribution's package, the name of the source package.
     pub name: String,
-    /// The versions that have it, by ranges,
-    pub ranges: Vec<Range>,
-    /// or one by one.
+    /// The ranges of affected versions.
+    pub ranges: Vec<VersionRange>,
+    /// Individually listed affected versions.
     pub versions: Vec<String>,
-    /// When a version without it was released, RFC 3339; empty if not known.
+    /// The release time of the fixed version in RFC 3339; empty if unknown.
     pub fixed_since: String,
-    /// How bad the distribution finds it in this package; unknown if it does not say.
+    /// The distribution's rating for this package; unknown if it gives none.
     pub severity: Severity,
 }
 
-impl Affected {
-    /// Single versions that are in a range need not stand there again.
-    fn check(&mut self) -> Result<(), Malformed> {
+impl AffectedPackage {
+    /// Validates all versions, and drops the listed versions that a range already covers.
+    fn normalize(&mut self) -> Result<(), FeedError> {
         let Self { name, ranges, versions, .. } = self;
         let scheme = Scheme::for_package_type(self.kind);
-        let about = |why: version::ParseError| Malformed(format!("{name}: {why}"));
+        let with_package_name = |error: version::ParseError| FeedError(format!("{name}: {error}"));
         for range in &*ranges {
-            let end = match &range.until {
-                Until::Open => "",
-                Until::Fixed(end) | Until::Last(end) | Until::Before(end) => end,
+            let end = match &range.end {
+                RangeEnd::Open => "",
+                RangeEnd::Fixed(end) | RangeEnd::LastAffected(end) | RangeEnd::Limit(end) => end,
             };
-            for version in [range.from.as_str(), end].into_iter().filter(|version| !version.is_empty()) {
-                scheme.parse(version).map_err(about)?;
+            for version in [range.introduced.as_str(), end].into_iter().filter(|version| !version.is_empty())
+            {
+                scheme.parse(version).map_err(with_package_name)?;
             }
         }
-        let mut outside = Vec::new();
+        let mut uncovered = Vec::new();
         for version in &*versions {
-            let read = scheme.parse(version).map_err(about)?.normalized();
-            if !ranges.iter().any(|range| Span::of(range).holds(scheme, &read)) {
-                outside.push(version.clone());
+            let parsed = scheme.parse(version).map_err(with_package_name)?.normalized();
+            if !ranges.iter().any(|range| StoredRange::from_range(range).contains(scheme, &parsed)) {
+                uncovered.push(version.clone());
             }
         }
-        outside.sort();
-        outside.dedup();
-        *versions = outside;
+        uncovered.sort();
+        uncovered.dedup();
+        *versions = uncovered;
         Ok(())
     }
 }
 
-/// Versions from one on.
+/// A range of affected versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Range {
-    /// The first one; empty for all from the beginning.
-    pub from: String,
-    /// Where they end.
-    pub until: Until,
+pub struct VersionRange {
+    /// The first affected version; empty if the range has no lower bound.
+    pub introduced: String,
+    /// The upper bound.
+    pub end: RangeEnd,
 }
 
-/// Where a range ends.
+/// The upper bound of a [`VersionRange`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Until {
-    /// Nowhere yet.
+pub enum RangeEnd {
+    /// The range has no upper bound.
     Open,
-    /// Before this version, which is the first without the fault.
+    /// Exclusive bound: the first fixed version.
     Fixed(String),
-    /// With this version; the next one may have the fault as well.
-    Last(String),
-    /// Before this version, of which nothing is said.
-    Before(String),
+    /// Inclusive bound: the last version known to be affected. Later versions may be affected too.
+    LastAffected(String),
+    /// Exclusive bound: a version that is not known to be fixed.
+    Limit(String),
 }
 
-impl Range {
-    /// As people read it: `>= 1.0.0, < 1.0.7`.
-    pub fn text(&self) -> String {
-        let from = if self.from.is_empty() { String::new() } else { format!(">= {}", self.from) };
-        let until = match &self.until {
-            Until::Open => String::new(),
-            Until::Fixed(version) | Until::Before(version) => format!("< {version}"),
-            Until::Last(version) => format!("<= {version}"),
+impl VersionRange {
+    /// Formats the range for display, such as `>= 1.0.0, < 1.0.7`.
+    pub fn describe(&self) -> String {
+        let lower =
+            if self.introduced.is_empty() { String::new() } else { format!(">= {}", self.introduced) };
+        let upper = match &self.end {
+            RangeEnd::Open => String::new(),
+            RangeEnd::Fixed(version) | RangeEnd::Limit(version) => format!("< {version}"),
+            RangeEnd::LastAffected(version) => format!("<= {version}"),
         };
-        match (from.as_str(), until.as_str()) {
+        match (lower.as_str(), upper.as_str()) {
             ("", "") => "every version".to_owned(),
-            ("", one) | (one, "") => one.to_owned(),
-            (from, until) => format!("{from}, {until}"),
+            ("", bound) | (bound, "") => bound.to_owned(),
+            (lower, upper) => format!("{lower}, {upper}"),
         }
     }
 }

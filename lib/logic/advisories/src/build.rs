@@ -1,6 +1,6 @@
-//! Puts the database together.
+//! Builds the database file.
 //!
-//! The same entries make the same bytes, in whatever order they come.
+//! The output is deterministic: the same advisories produce the same bytes in any input order.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -8,17 +8,19 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use image_records::VulnerabilityFeed;
 use records::{PackageType, Severity};
 
-use crate::advisory::{Advisory, Affected, Range, Until};
-use crate::bytes::{Writer, size};
-use crate::feed::Malformed;
+use crate::advisory::{Advisory, AffectedPackage, RangeEnd, VersionRange};
+use crate::aliases::{AliasIndex, all_ids, is_cve};
+use crate::ecosystem::lookup_names;
+use crate::encoding::{Writer, saturating_usize};
+use crate::feed::FeedError;
 use crate::malware::is_malware;
-use crate::names::{Names, is_cve, names};
-use crate::place::spellings;
-use crate::record::{Entry, Head, Set, Span, Vulnerability, hash, key, streams};
-use crate::severity::{best_vector, first_known, severity};
+use crate::record::{
+    Dataset, Header, PackageEntry, StoredRange, Vulnerability, hash_key, package_key, streams_in_title,
+};
+use crate::severity::{best_vector, cvss_severity, first_known};
 use crate::{store, time};
 
-/// Collects what feeds say.
+/// Collects advisories and exploit data from feeds, and builds a database from them.
 #[derive(Debug, Default)]
 pub struct Builder {
     feeds: Vec<(VulnerabilityFeed, Vec<Advisory>, bool)>,
@@ -26,135 +28,141 @@ pub struct Builder {
     exploited: Option<BTreeSet<String>>,
 }
 
-/// A database that is ready to be written.
+/// A serialized database and statistics about its content.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Built {
-    /// The file.
+pub struct BuiltDatabase {
+    /// The content of the database file.
     pub bytes: Vec<u8>,
-    /// How many entries of feeds it holds.
+    /// The number of advisories in the database.
     pub records: u64,
-    /// How many of them speak of each kind of packages (`npm`) or release (`debian-12`).
+    /// The number of advisories per package type (`npm`) or distribution release (`debian-12`).
     pub by_ecosystem: BTreeMap<String, u64>,
-    /// What it was made of, by name.
+    /// The source feeds, sorted by name.
     pub feeds: Vec<VulnerabilityFeed>,
 }
 
 impl Builder {
-    /// Begins a feed, whose entries come through [`Builder::add`]. If it
-    /// `decides`, others are not asked where it speaks of a package and a
-    /// vulnerability, even if it says that there is nothing to fear.
+    /// Starts a feed, whose advisories are then passed to [`Builder::add`].
     ///
-    /// The number of records is counted; what `feed` says is not read.
-    pub fn begin(&mut self, feed: VulnerabilityFeed, decides: bool) {
-        self.feeds.push((feed, Vec::new(), decides));
+    /// If the feed `is_authoritative`, it overrides other feeds for each package and vulnerability that it
+    /// covers, even where it reports the package as not affected.
+    ///
+    /// The builder counts the records itself and ignores `feed.records`.
+    pub fn start_feed(&mut self, feed: VulnerabilityFeed, is_authoritative: bool) {
+        self.feeds.push((feed, Vec::new(), is_authoritative));
     }
 
-    /// Adds an entry of the feed begun last.
+    /// Adds an advisory to the most recently started feed.
     ///
     /// # Errors
-    /// Fails, with the reason, if a version is none in its ecosystem.
-    pub fn add(&mut self, mut advisory: Advisory) -> Result<(), Malformed> {
-        advisory.check()?;
+    /// Fails if a version is invalid in its ecosystem.
+    pub fn add(&mut self, mut advisory: Advisory) -> Result<(), FeedError> {
+        advisory.normalize()?;
         if let Some((_, advisories, _)) = self.feeds.last_mut() {
             advisories.push(advisory);
         }
         Ok(())
     }
 
-    /// Takes the probability that a vulnerability is exploited, in parts of a million.
-    pub fn epss(&mut self, cve: &str, ppm: u32) {
+    /// Sets the probability that a vulnerability is exploited (EPSS), in parts per million.
+    pub fn set_epss(&mut self, cve: &str, ppm: u32) {
         self.epss.insert(cve.to_owned(), ppm);
     }
 
-    /// Takes vulnerabilities that are known to be exploited. Where this was never
-    /// called, nobody has looked.
-    pub fn exploited(&mut self, cves: impl IntoIterator<Item = String>) {
+    /// Adds known exploited vulnerabilities. If this method is never called, the database reports the
+    /// exploitation status as unknown.
+    pub fn add_exploited(&mut self, cves: impl IntoIterator<Item = String>) {
         self.exploited.get_or_insert_default().extend(cves);
     }
 
-    /// Makes the database.
-    pub fn build(mut self) -> Built {
+    /// Serializes the database.
+    pub fn build(mut self) -> BuiltDatabase {
         self.feeds.sort_by(|(a, ..), (b, ..)| (&a.name, &a.sha256).cmp(&(&b.name, &b.sha256)));
         for (feed, advisories, _) in &mut self.feeds {
             advisories.sort();
             feed.records = advisories.len() as u64;
         }
-        let all = || self.feeds.iter().flat_map(|(_, advisories, _)| advisories);
-        let names = Names::of(all());
+        let all_advisories = || self.feeds.iter().flat_map(|(_, advisories, _)| advisories);
+        let alias_index = AliasIndex::new(all_advisories());
         let mut vulnerabilities = Vec::new();
-        let mut places = HashMap::new();
-        for (id, members) in names.group(all()) {
-            let at = vulnerabilities.len();
-            self.vulnerability(id, &members).write(&mut vulnerabilities);
-            places.insert(id.to_owned(), (at as u64, (vulnerabilities.len() - at) as u64));
+        let mut locations = HashMap::new();
+        for (id, members) in alias_index.group(all_advisories()) {
+            let offset = vulnerabilities.len();
+            self.merge_advisories(id, &members).write(&mut vulnerabilities);
+            locations.insert(id.to_owned(), (offset as u64, (vulnerabilities.len() - offset) as u64));
         }
-        let packages = self.packages(&names, &places);
-        let (index, vulnerabilities_at) = lay_out(&packages);
-        let head = Head {
+        let packages = self.encode_packages(&alias_index, &locations);
+        let (index, vulnerabilities_offset) = encode_hash_table(&packages);
+        let header = Header {
             feeds: self.feeds.iter().map(|(feed, ..)| feed.clone()).collect(),
-            sets: self.sets(),
-            knows_exploited: self.exploited.is_some(),
-            buckets: packages.len().max(1) as u64,
-            vulnerabilities_at,
+            datasets: self.datasets(),
+            has_exploited_list: self.exploited.is_some(),
+            bucket_count: packages.len().max(1) as u64,
+            vulnerabilities_offset,
         };
         let mut body = index;
         body.extend(vulnerabilities);
-        let mut written = Vec::new();
-        head.write(&mut written);
-        Built {
-            bytes: store::assemble(&written, &body),
-            records: head.feeds.iter().map(|feed| feed.records).sum(),
-            by_ecosystem: self.by_ecosystem(),
-            feeds: head.feeds,
+        let mut header_bytes = Vec::new();
+        header.write(&mut header_bytes);
+        BuiltDatabase {
+            bytes: store::assemble(&header_bytes, &body),
+            records: header.feeds.iter().map(|feed| feed.records).sum(),
+            by_ecosystem: self.count_by_ecosystem(),
+            feeds: header.feeds,
         }
     }
 
-    /// What all feeds together know, those first that speak of the fewest others.
-    fn vulnerability(&self, id: &str, members: &[&Advisory]) -> Vulnerability {
+    /// Merges all advisories on one vulnerability. Those that list the fewest CVEs take precedence.
+    fn merge_advisories(&self, id: &str, members: &[&Advisory]) -> Vulnerability {
         let mut members = members.to_vec();
-        members.sort_by_key(|advisory| names(advisory).filter(|name| is_cve(name)).count());
-        let others =
-            members.iter().flat_map(|advisory| names(advisory)).filter(|name| *name != id && !is_cve(name));
+        members.sort_by_key(|advisory| all_ids(advisory).filter(|name| is_cve(name)).count());
+        let aliases =
+            members.iter().flat_map(|advisory| all_ids(advisory)).filter(|name| *name != id && !is_cve(name));
         let cvss = best_vector(members.iter().filter_map(|advisory| advisory.cvss.as_deref()));
-        let rated = members.iter().map(|advisory| advisory.severity);
-        let rated = first_known(cvss.map(severity).into_iter().chain(rated));
+        let severities = members.iter().map(|advisory| advisory.severity);
+        let severity = first_known(cvss.map(cvss_severity).into_iter().chain(severities));
         let is_malware = members.iter().any(|advisory| {
             advisory.is_malware
                 || is_malware(advisory.aliases.iter().chain([&advisory.id]), &advisory.summary)
         });
-        let dates = members.iter().map(|advisory| time::seconds(&advisory.published));
+        let dates = members.iter().map(|advisory| time::parse_unix_seconds(&advisory.published));
         let summaries = members.iter().map(|advisory| advisory.summary.as_str());
         Vulnerability {
             id: id.to_owned(),
-            aliases: others.collect::<BTreeSet<_>>().into_iter().map(ToOwned::to_owned).collect(),
-            severity: if is_malware { Severity::Critical } else { rated },
+            aliases: aliases.collect::<BTreeSet<_>>().into_iter().map(ToOwned::to_owned).collect(),
+            severity: if is_malware { Severity::Critical } else { severity },
             cvss: cvss.map(ToOwned::to_owned),
             summary: summaries.filter(|summary| !summary.is_empty()).map(ToOwned::to_owned).next(),
             published: dates.filter(|date| *date > 0).min().unwrap_or_default(),
             reference: members.iter().find_map(|advisory| advisory.reference.clone()),
             epss_ppm: self.epss.get(id).copied(),
-            exploited: self.exploited.as_ref().is_some_and(|known| known.contains(id)),
+            exploited: self.exploited.as_ref().is_some_and(|cves| cves.contains(id)),
             is_malware,
         }
     }
 
-    /// Every package's entries, ready to be written, by its key.
-    fn packages(&self, names: &Names, places: &HashMap<String, (u64, u64)>) -> BTreeMap<String, Vec<u8>> {
-        let mut packages: BTreeMap<String, Vec<(Entry<'_>, bool)>> = BTreeMap::new();
-        // That a distribution does not have these is worth knowing: a part of its packages may seem to.
-        let mut of_languages = BTreeSet::new();
-        for (number, (_, advisories, decides)) in self.feeds.iter().enumerate() {
+    /// Returns the encoded entries of each package, by package key.
+    fn encode_packages(
+        &self,
+        alias_index: &AliasIndex,
+        locations: &HashMap<String, (u64, u64)>,
+    ) -> BTreeMap<String, Vec<u8>> {
+        let mut packages: BTreeMap<String, Vec<(PackageEntry<'_>, bool)>> = BTreeMap::new();
+        // A distribution's "not affected" entry is needed for these vulnerabilities, because a language
+        // package inside the distribution's package may appear affected.
+        let mut language_vulnerabilities = BTreeSet::new();
+        for (feed_index, (_, advisories, is_authoritative)) in self.feeds.iter().enumerate() {
             for advisory in advisories {
-                for id in names.vulnerabilities(advisory) {
-                    let Some(place) = places.get(id) else { continue };
+                for id in alias_index.vulnerability_ids(advisory) {
+                    let Some(location) = locations.get(id) else { continue };
                     for affected in &advisory.affected {
                         if affected.distro.is_empty() {
-                            of_languages.insert(*place);
+                            language_vulnerabilities.insert(*location);
                         }
-                        for name in spellings(affected.kind, &affected.name) {
-                            let key = key(affected.kind, &affected.distro, &name);
-                            let entry = entry(advisory, affected, id, *place, number as u64);
-                            packages.entry(key).or_default().push((entry, *decides));
+                        for name in lookup_names(affected.kind, &affected.name) {
+                            let key = package_key(affected.kind, &affected.distro, &name);
+                            let entry = package_entry(advisory, affected, id, *location, feed_index as u64);
+                            packages.entry(key).or_default().push((entry, *is_authoritative));
                         }
                     }
                 }
@@ -162,105 +170,114 @@ impl Builder {
         }
         packages
             .into_iter()
-            .filter_map(|(key, entries)| Some((key, written(entries, &of_languages)?)))
+            .filter_map(|(key, entries)| Some((key, encode_entries(entries, &language_vulnerabilities)?)))
             .collect()
     }
 
-    /// The feed with most to say of each kind and release, the first by name of several.
-    fn sets(&self) -> Vec<Set> {
+    /// Returns a dataset for each package type and release, attributed to the feed with the most entries on
+    /// it. Ties go to the first feed by name.
+    fn datasets(&self) -> Vec<Dataset> {
         let mut counts: BTreeMap<(PackageType, &str), Vec<u64>> = BTreeMap::new();
-        for (number, (_, advisories, _)) in self.feeds.iter().enumerate() {
+        for (feed_index, (_, advisories, _)) in self.feeds.iter().enumerate() {
             for affected in advisories.iter().flat_map(|advisory| &advisory.affected) {
                 let count = counts.entry((affected.kind, &affected.distro)).or_default();
                 count.resize(self.feeds.len(), 0);
-                count[number] += 1;
+                count[feed_index] += 1;
             }
         }
-        let most = |counts: &[u64]| {
-            let best = counts.iter().max();
-            counts.iter().position(|count| Some(count) == best).unwrap_or_default() as u64
+        let largest_feed = |counts: &[u64]| {
+            let max_count = counts.iter().max();
+            counts.iter().position(|count| Some(count) == max_count).unwrap_or_default() as u64
         };
-        let set = |((kind, distro), counts): ((PackageType, &str), Vec<u64>)| Set {
+        let to_dataset = |((kind, distro), counts): ((PackageType, &str), Vec<u64>)| Dataset {
             kind,
             distro: distro.to_owned(),
-            feed: most(&counts),
+            feed_index: largest_feed(&counts),
         };
-        counts.into_iter().map(set).collect()
+        counts.into_iter().map(to_dataset).collect()
     }
 
-    fn by_ecosystem(&self) -> BTreeMap<String, u64> {
+    fn count_by_ecosystem(&self) -> BTreeMap<String, u64> {
         let mut counts = BTreeMap::new();
         for advisory in self.feeds.iter().flat_map(|(_, advisories, _)| advisories) {
-            let places: BTreeSet<String> = advisory.affected.iter().map(ecosystem_name).collect();
-            for place in places {
-                *counts.entry(place).or_default() += 1;
+            let ecosystems: BTreeSet<String> = advisory.affected.iter().map(ecosystem_name).collect();
+            for ecosystem in ecosystems {
+                *counts.entry(ecosystem).or_default() += 1;
             }
         }
         counts
     }
 }
 
-fn ecosystem_name(affected: &Affected) -> String {
+fn ecosystem_name(affected: &AffectedPackage) -> String {
     if affected.distro.is_empty() { affected.kind.as_str().to_owned() } else { affected.distro.clone() }
 }
 
-fn entry<'a>(
+fn package_entry<'a>(
     advisory: &'a Advisory,
-    affected: &'a Affected,
+    affected: &'a AffectedPackage,
     cve: &str,
     vulnerability: (u64, u64),
-    feed: u64,
-) -> Entry<'a> {
-    // A package may be in several streams of a module, each with its own repair.
-    let is_repair =
-        |range: &Range| matches!(&range.until, Until::Fixed(version) if version.contains(".module"));
-    let of_module = affected.kind == PackageType::Rpm && affected.ranges.iter().any(is_repair);
-    let id = streams(&advisory.summary)
-        .filter(|_| of_module)
+    feed_index: u64,
+) -> PackageEntry<'a> {
+    // A package may be in several streams of an RPM module, each with its own fix.
+    let is_module_fix =
+        |range: &VersionRange| matches!(&range.end, RangeEnd::Fixed(version) if version.contains(".module"));
+    let is_modular = affected.kind == PackageType::Rpm && affected.ranges.iter().any(is_module_fix);
+    let id = streams_in_title(&advisory.summary)
+        .filter(|_| is_modular)
         .fold(Cow::from(&advisory.id), |id, stream| id + " " + stream);
-    Entry {
+    PackageEntry {
         vulnerability,
-        feed,
+        feed_index,
         id,
         severity: first_known(advisory.ratings.get(cve).copied().into_iter().chain([affected.severity])),
-        fixed_since: time::seconds(&affected.fixed_since),
-        ranges: affected.ranges.iter().map(Span::of).collect(),
+        fixed_since: time::parse_unix_seconds(&affected.fixed_since),
+        ranges: affected.ranges.iter().map(StoredRange::from_range).collect(),
         versions: affected.versions.iter().map(String::as_str).collect(),
     }
 }
 
-/// Drops what a feed that decides has overruled, and what says that there is nothing unless it is of
-/// use; none if nothing is left.
-fn written(mut entries: Vec<(Entry<'_>, bool)>, of_languages: &BTreeSet<(u64, u64)>) -> Option<Vec<u8>> {
+/// Encodes the entries of one package; `None` if none remain.
+///
+/// Drops entries that an authoritative feed overrides, and "not affected" entries unless the vulnerability is
+/// in `language_vulnerabilities`.
+fn encode_entries(
+    mut entries: Vec<(PackageEntry<'_>, bool)>,
+    language_vulnerabilities: &BTreeSet<(u64, u64)>,
+) -> Option<Vec<u8>> {
     entries.sort();
     entries.dedup();
-    let decided: BTreeSet<_> =
-        entries.iter().filter(|(_, decides)| *decides).map(|(entry, _)| entry.vulnerability).collect();
+    let overridden: BTreeSet<_> = entries
+        .iter()
+        .filter(|(_, is_authoritative)| *is_authoritative)
+        .map(|(entry, _)| entry.vulnerability)
+        .collect();
     let mut bytes = Vec::new();
-    for (entry, decides) in entries {
-        let is_of_use = !entry.is_harmless() || of_languages.contains(&entry.vulnerability);
-        if is_of_use && (decides || !decided.contains(&entry.vulnerability)) {
+    for (entry, is_authoritative) in entries {
+        let is_needed = !entry.is_never_affected() || language_vulnerabilities.contains(&entry.vulnerability);
+        if is_needed && (is_authoritative || !overridden.contains(&entry.vulnerability)) {
             entry.write(&mut bytes);
         }
     }
     (!bytes.is_empty()).then_some(bytes)
 }
 
-/// The buckets and their packages, and where they end.
-fn lay_out(packages: &BTreeMap<String, Vec<u8>>) -> (Vec<u8>, u64) {
-    let buckets = packages.len().max(1);
-    let mut filled: Vec<Vec<u8>> = vec![Vec::new(); buckets];
+/// Returns the hash table (bucket offsets, then bucket contents) and its length in bytes.
+fn encode_hash_table(packages: &BTreeMap<String, Vec<u8>>) -> (Vec<u8>, u64) {
+    let bucket_count = packages.len().max(1);
+    let mut buckets: Vec<Vec<u8>> = vec![Vec::new(); bucket_count];
     for (key, entries) in packages {
-        let bucket = &mut filled[size(hash(key) % buckets as u64)];
-        bucket.text(key);
-        bucket.bytes(entries);
+        let bucket = &mut buckets[saturating_usize(hash_key(key) % bucket_count as u64)];
+        bucket.write_str(key);
+        bucket.write_bytes(entries);
     }
-    let mut place = (buckets as u64 + 1) * 8;
-    let mut bytes = place.to_le_bytes().to_vec();
-    for bucket in &filled {
-        place += bucket.len() as u64;
-        bytes.extend(place.to_le_bytes());
+    let mut offset = (bucket_count as u64 + 1) * 8;
+    let mut bytes = offset.to_le_bytes().to_vec();
+    for bucket in &buckets {
+        offset += bucket.len() as u64;
+        bytes.extend(offset.to_le_bytes());
     }
-    bytes.extend(filled.into_iter().flatten());
-    (bytes, place)
+    bytes.extend(buckets.into_iter().flatten());
+    (bytes, offset)
 }

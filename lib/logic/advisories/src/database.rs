@@ -1,4 +1,4 @@
-//! The database as scanners see it.
+//! Vulnerability lookups in a database file.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -10,53 +10,56 @@ use records::{PackageType, Severity};
 use sbom::Purl;
 use version::{Scheme, Version};
 
-use crate::bytes::{Broken, Reader, size};
+use crate::ecosystem::{self, lookup_names};
+use crate::encoding::{DecodeError, Reader, saturating_usize};
 use crate::malware::is_malware;
-use crate::place::{self, spellings};
-use crate::record::{Entry, Head, Set, Vulnerability, hash, key, kinship, repair};
-use crate::severity::{first_known, title_rating};
+use crate::record::{
+    Dataset, Header, PackageEntry, Vulnerability, build_similarity, first_fixed_version, hash_key,
+    package_key,
+};
+use crate::severity::{first_known, rating_from_title};
 use crate::store::Store;
 use crate::{Error, time};
 
-/// The vulnerability database: a file that is read where it lies.
+/// An open vulnerability database. Lookups read only the blocks of the file that they need.
 #[derive(Debug)]
 pub struct Database {
     store: Store,
-    head: Head,
+    header: Header,
 }
 
-/// A vulnerability of a package.
+/// A vulnerability that affects a package.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hit {
-    /// Its best-known name: the CVE, if it has one.
+pub struct VulnerabilityMatch {
+    /// The primary ID: the CVE, if there is one.
     pub id: String,
-    /// Its other names, sorted.
+    /// The vulnerability's other IDs, sorted.
     pub aliases: Vec<String>,
-    /// Which entry of which feed says so, and of which versions.
+    /// The feed, advisory and version range that matched.
     pub matched: AdvisoryMatch,
-    /// The first version without it by all that feeds say; null if there is none yet.
+    /// The first version that is fixed according to all feeds; `None` if there is no fix yet.
     pub fixed: Option<String>,
-    /// When a version without it was released, RFC 3339; null if not known.
+    /// The release time of the fixed version in RFC 3339; `None` if unknown.
     pub fixed_since: Option<String>,
-    /// Whether the package's version could be compared. If not, it may have the
-    /// vulnerability or not: its status is `unknown`.
-    pub compared: bool,
+    /// Whether the package's version could be compared. If not, the package may or may not be affected, and
+    /// its status is `unknown`.
+    pub is_version_comparable: bool,
     /// Critical for malware; else the distribution's rating, else that of the CVSS vector.
     pub severity: Severity,
     /// Whether the package is malicious.
     pub is_malware: bool,
-    /// The CVSS vector; null if there is none.
+    /// The CVSS vector, if any feed has one.
     pub cvss: Option<String>,
-    /// What it is about, in one line; null if no feed says it.
+    /// A one-line summary, if any feed has one.
     pub summary: Option<String>,
-    /// When it was published, RFC 3339; null if not known.
+    /// The publication time in RFC 3339; `None` if unknown.
     pub published: Option<String>,
-    /// Where more can be read; null if nowhere.
+    /// A URL with more information, if there is one.
     pub reference: Option<String>,
-    /// The probability that it is exploited within 30 days (EPSS), in parts of
-    /// a million; null if not known.
+    /// The probability of exploitation within 30 days (EPSS), in parts per million; `None` if unknown.
     pub epss_ppm: Option<u32>,
-    /// Whether it is known to be exploited (CISA's KEV); null if nobody looked.
+    /// Whether CISA's KEV catalog lists the vulnerability; `None` if the database was built without the
+    /// catalog.
     pub exploited: Option<bool>,
 }
 
@@ -64,279 +67,318 @@ impl Database {
     /// Opens a database.
     ///
     /// # Errors
-    /// Fails if the file cannot be read, is none, or its head is damaged.
+    /// Fails if the file cannot be read, is not a database, or has a corrupt header.
     pub fn open(path: &Path) -> Result<Self, Error> {
-        let (store, head) = Store::open(path)?;
-        let head = Head::read(&mut Reader(&head)).map_err(|broken| store.broken(broken))?;
-        Ok(Self { store, head })
+        let (store, header) = Store::open(path)?;
+        let header = Header::read(&mut Reader(&header)).map_err(|error| store.decode_error(error))?;
+        Ok(Self { store, header })
     }
 
-    /// What it was made of, by name.
+    /// Returns the source feeds, sorted by name.
     pub fn feeds(&self) -> &[VulnerabilityFeed] {
-        &self.head.feeds
+        &self.header.feeds
     }
 
-    /// Whether there is data on a kind of packages of a release, and from when
-    /// it is (RFC 3339). It is old if it is older than `max_age` at `now`, or
-    /// does not say how old it is. That on a release which has ended is from its
-    /// last day: nobody adds to it.
+    /// Returns whether the database has fresh data for a package type and release, and the date of that data
+    /// in RFC 3339.
     ///
-    /// Where several feeds speak of them, the one that says most counts.
-    pub fn state(
+    /// The data is stale if it is older than `max_age` at `now`, or has no date. Data for an end-of-life
+    /// release is dated no later than the release's last day, because feeds stop updating it.
+    ///
+    /// If several feeds cover the packages, the date is that of the feed with the most entries.
+    pub fn data_state(
         &self,
         kind: PackageType,
         distro: Option<&str>,
         now: SystemTime,
         max_age: Duration,
     ) -> (DataState, Option<String>) {
-        let found = self.set(kind, distro).map(|set| (set, self.head.feeds.get(size(set.feed))));
-        let Some((set, Some(feed))) = found else {
+        let found = self
+            .find_dataset(kind, distro)
+            .map(|dataset| (dataset, self.header.feeds.get(saturating_usize(dataset.feed_index))));
+        let Some((dataset, Some(feed))) = found else {
             return (DataState::None, None);
         };
-        let end = place::end(&set.distro).and_then(time::instant);
-        let date = feed.date.clone().map(|date| end.filter(|end| *end < date).unwrap_or(date));
-        let from = date.as_deref().and_then(|date| time::at(time::seconds(date)));
-        // A date ahead of `now` is a clock that is wrong, not old data.
-        let is_new = from.is_some_and(|from| now.duration_since(from).unwrap_or_default() <= max_age);
-        (if is_new { DataState::Ok } else { DataState::Stale }, date)
+        let end_of_life = ecosystem::end_of_life_date(&dataset.distro).and_then(time::normalize_timestamp);
+        let date = feed
+            .date
+            .clone()
+            .map(|date| end_of_life.filter(|end_of_life| *end_of_life < date).unwrap_or(date));
+        let updated_at =
+            date.as_deref().and_then(|date| time::to_system_time(time::parse_unix_seconds(date)));
+        // A date after `now` indicates clock skew, not stale data.
+        let is_fresh = updated_at
+            .is_some_and(|updated_at| now.duration_since(updated_at).unwrap_or_default() <= max_age);
+        (if is_fresh { DataState::Ok } else { DataState::Stale }, date)
     }
 
-    /// What is known against a package, by name; one hit for each vulnerability.
+    /// Returns the vulnerabilities of a package, one match each, sorted by ID.
     ///
-    /// Packages of distributions are judged by their source package's name and
-    /// version, and by the data of exactly their release. Nothing is found where
-    /// there is no data: see [`Database::state`].
+    /// A distribution's package is matched by the name and version of its source package, against the data
+    /// for its exact release. The result is also empty if there is no data: see [`Database::data_state`].
     ///
     /// # Errors
-    /// Fails if the file cannot be read or is damaged.
-    pub fn matches(&self, package: &Package) -> Result<Vec<Hit>, Error> {
-        let Some(set) = self.set(package.kind, package.distro.as_deref()) else {
+    /// Fails if the file cannot be read or is corrupt.
+    pub fn find_vulnerabilities(&self, package: &Package) -> Result<Vec<VulnerabilityMatch>, Error> {
+        let Some(dataset) = self.find_dataset(package.kind, package.distro.as_deref()) else {
             return Ok(Vec::new());
         };
-        let own = (package.name.as_str(), published(package));
+        let binary = (package.name.as_str(), published_version(package));
         let source = package.kind.is_distro().then_some(package.source_name.as_deref()).flatten();
-        let source = source.map(|name| (name, package.source_version.as_deref().unwrap_or(own.1)));
-        let (name, version) = source.unwrap_or(own);
-        let mut installed = comparable(package.kind, version);
-        let stream = stream(package);
+        let source = source.map(|name| (name, package.source_version.as_deref().unwrap_or(binary.1)));
+        let (name, version) = source.unwrap_or(binary);
+        let mut installed = parse_comparable(package.kind, version);
+        let stream = module_stream(package);
         let stream = stream.as_deref();
-        let mut hits = Vec::new();
-        // Feeds for RPM name the packages that are installed, some the source as well, and Wolfi's either.
-        if matches!(package.kind, PackageType::Rpm | PackageType::Apk) && (name, version) != own {
-            hits = self.known(set, own.0, own.1, comparable(package.kind, own.1).as_ref(), stream)?;
-            // The file of a source package does not have the epoch in its name.
+        let mut matches = Vec::new();
+        // RPM feeds name binary packages, and some also the source package. Wolfi's feed names either.
+        if matches!(package.kind, PackageType::Rpm | PackageType::Apk) && (name, version) != binary {
+            matches = self.match_name(
+                dataset,
+                binary.0,
+                binary.1,
+                parse_comparable(package.kind, binary.1).as_ref(),
+                stream,
+            )?;
+            // The file name of a source RPM does not include the epoch.
             if package.kind == PackageType::Rpm && !version.contains(':') {
                 installed = installed.map(Version::without_epoch);
             }
         }
-        hits.extend(self.known(set, name, version, installed.as_ref(), stream)?);
-        hits.sort_by(|a, b| a.id.cmp(&b.id));
+        matches.extend(self.match_name(dataset, name, version, installed.as_ref(), stream)?);
+        matches.sort_by(|a, b| a.id.cmp(&b.id));
         let scheme = Scheme::for_package_type(package.kind);
-        hits.dedup_by(|next, first| next.id == first.id && first.merge(scheme, next));
-        Ok(hits)
+        matches.dedup_by(|next, first| next.id == first.id && first.merge(scheme, next));
+        Ok(matches)
     }
 
-    /// What does no harm in a distribution's package, and whether it ever did: an older version has
-    /// these vulnerabilities, or none has them, though a package of a language that came with it may
-    /// still be called by a version that has.
+    /// Returns the vulnerabilities that do not affect a distribution's package, by ID, with the reason.
+    ///
+    /// They were either fixed in the package or never present. A language package that it ships may still
+    /// report an affected version.
     ///
     /// # Errors
-    /// As [`Database::matches`].
-    pub fn harmless(&self, package: &Package) -> Result<BTreeMap<String, Harmless>, Error> {
+    /// As [`Database::find_vulnerabilities`].
+    pub fn find_not_affected(&self, package: &Package) -> Result<BTreeMap<String, NotAffectedReason>, Error> {
         let oldest = Package {
             version: "0".to_owned(),
             source_version: package.source_version.as_ref().map(|_| "0".to_owned()),
             ..package.clone()
         };
-        let mended = self.matches(&oldest)?.into_iter().map(|hit| (hit.id, Harmless::Mended));
-        let mut harmless: BTreeMap<_, _> = mended.collect();
-        if let Some(set) = self.set(package.kind, package.distro.as_deref()) {
-            let entries = self.entries(set, package.source_name.as_ref().unwrap_or(&package.name))?;
-            for entry in self.read(&entries)?.iter().filter(|entry| entry.is_harmless()) {
-                harmless.insert(self.vulnerability(entry)?.id, Harmless::Never);
+        let fixed =
+            self.find_vulnerabilities(&oldest)?.into_iter().map(|hit| (hit.id, NotAffectedReason::Fixed));
+        let mut not_affected: BTreeMap<_, _> = fixed.collect();
+        if let Some(dataset) = self.find_dataset(package.kind, package.distro.as_deref()) {
+            let entries =
+                self.read_entries(dataset, package.source_name.as_ref().unwrap_or(&package.name))?;
+            for entry in self.decode_entries(&entries)?.iter().filter(|entry| entry.is_never_affected()) {
+                not_affected.insert(self.read_vulnerability(entry)?.id, NotAffectedReason::NeverAffected);
             }
         }
-        for hit in self.matches(package)? {
-            harmless.remove(&hit.id);
+        for hit in self.find_vulnerabilities(package)? {
+            not_affected.remove(&hit.id);
         }
-        Ok(harmless)
+        Ok(not_affected)
     }
 
-    /// Whether there is an entry on a distribution's package by its own name. Where there is data on
-    /// the release, and the name of the source is missing, no other way leads to it.
+    /// Returns whether the database has an entry under the binary name of a distribution's package. If the
+    /// source package's name is missing, only such an entry can match.
     ///
     /// # Errors
-    /// As [`Database::matches`].
-    pub fn names(&self, package: &Package) -> Result<bool, Error> {
-        let Some(set) = self.set(package.kind, package.distro.as_deref()) else { return Ok(false) };
-        Ok(!self.entries(set, &package.name)?.is_empty())
+    /// As [`Database::find_vulnerabilities`].
+    pub fn has_entries_for(&self, package: &Package) -> Result<bool, Error> {
+        let Some(dataset) = self.find_dataset(package.kind, package.distro.as_deref()) else {
+            return Ok(false);
+        };
+        Ok(!self.read_entries(dataset, &package.name)?.is_empty())
     }
 
-    /// The data on a release; `alpine-3.18.4` is of `alpine-3.18`, `rocky-9.3` of `rocky-9`,
-    /// `debian-forky` of `debian-14`, `wolfi-20230201` of `wolfi`, which has no releases.
-    fn set(&self, kind: PackageType, distro: Option<&str>) -> Option<&Set> {
-        let release = if kind.is_distro() { place::held(distro?) } else { String::new() };
+    /// Finds the dataset for a package type and release.
+    ///
+    /// Falls back to shorter release names: `alpine-3.18.4` uses `alpine-3.18`, `rocky-9.3` uses `rocky-9`,
+    /// and `wolfi-20230201` uses `wolfi`, which has no releases. Code names are resolved: `debian-forky` uses
+    /// `debian-14`.
+    fn find_dataset(&self, kind: PackageType, distro: Option<&str>) -> Option<&Dataset> {
+        let release = if kind.is_distro() { ecosystem::canonical_release(distro?) } else { String::new() };
         let mut release = release.as_str();
         loop {
-            let is_it = |set: &&Set| set.kind == kind && set.distro == release;
-            if let Some(set) = self.head.sets.iter().find(is_it) {
-                return Some(set);
+            let is_match = |dataset: &&Dataset| dataset.kind == kind && dataset.distro == release;
+            if let Some(dataset) = self.header.datasets.iter().find(is_match) {
+                return Some(dataset);
             }
             (release, _) = release.rsplit_once(['.', '-'])?;
         }
     }
 
-    /// What is said against a package by one name, in one version.
-    fn known(
+    /// Returns the vulnerabilities of one package name in one version.
+    fn match_name(
         &self,
-        set: &Set,
+        dataset: &Dataset,
         name: &str,
         version: &str,
         installed: Option<&Version<'_>>,
         stream: Option<&str>,
-    ) -> Result<Vec<Hit>, Error> {
-        let bytes = self.entries(set, name)?;
-        let entries = self.read(&bytes)?;
-        let mut vulnerabilities: BTreeMap<(u64, u64), Vec<&Entry<'_>>> = BTreeMap::new();
+    ) -> Result<Vec<VulnerabilityMatch>, Error> {
+        let bytes = self.read_entries(dataset, name)?;
+        let entries = self.decode_entries(&bytes)?;
+        let mut vulnerabilities: BTreeMap<(u64, u64), Vec<&PackageEntry<'_>>> = BTreeMap::new();
         for entry in &entries {
             vulnerabilities.entry(entry.vulnerability).or_default().push(entry);
         }
-        let scheme = Scheme::for_package_type(set.kind);
-        let mut hits = Vec::new();
+        let scheme = Scheme::for_package_type(dataset.kind);
+        let mut matches = Vec::new();
         for mut entries in vulnerabilities.into_values() {
-            if let Some(stream) = stream.filter(|stream| entries.iter().any(|entry| entry.mends(stream))) {
-                entries.retain(|entry| entry.mends(stream) || entry.repairs().next().is_none());
-            } else if set.kind == PackageType::Rpm {
-                // One without a repair holds for all.
-                let near = |entry: &Entry<'_>| entry.repairs().map(|repair| kinship(version, repair)).max();
-                let nearest = entries.iter().filter_map(|entry| near(entry)).max();
-                entries.retain(|entry| near(entry).is_none_or(|near| Some(near) == nearest));
+            if let Some(stream) =
+                stream.filter(|stream| entries.iter().any(|entry| entry.fixes_stream(stream)))
+            {
+                entries.retain(|entry| entry.fixes_stream(stream) || entry.fixed_versions().next().is_none());
+            } else if dataset.kind == PackageType::Rpm {
+                // Keep the entries whose fix is in the closest build line. An entry without a fix applies to
+                // all lines.
+                let similarity = |entry: &PackageEntry<'_>| {
+                    entry.fixed_versions().map(|fixed| build_similarity(version, fixed)).max()
+                };
+                let max_similarity = entries.iter().filter_map(|entry| similarity(entry)).max();
+                entries.retain(|entry| {
+                    similarity(entry).is_none_or(|similarity| Some(similarity) == max_similarity)
+                });
             }
-            let hit = entries.iter().find_map(|entry| Some((entry, entry.judge(scheme, installed)?)));
+            let hit =
+                entries.iter().find_map(|entry| Some((entry, entry.matching_range(scheme, installed)?)));
             if let Some((entry, range)) = hit {
-                let fixed = repair(scheme, &entries, installed);
-                let since = entries.iter().map(|entry| entry.fixed_since).max().unwrap_or_default();
-                let matching = entries.iter().filter(|entry| entry.judge(scheme, installed).is_some());
+                let fixed = first_fixed_version(scheme, &entries, installed);
+                let fixed_since = entries.iter().map(|entry| entry.fixed_since).max().unwrap_or_default();
+                let matching =
+                    entries.iter().filter(|entry| entry.matching_range(scheme, installed).is_some());
                 let ratings: Vec<_> = matching.map(|entry| entry.severity).collect();
-                let hit = self.hit(set, entry, &ratings, range, installed.is_some())?;
-                hits.push(Hit { fixed, fixed_since: time::text(since), ..hit });
+                let hit = self.build_match(dataset, entry, &ratings, range, installed.is_some())?;
+                matches.push(VulnerabilityMatch {
+                    fixed,
+                    fixed_since: time::format_rfc3339(fixed_since),
+                    ..hit
+                });
             }
         }
-        Ok(hits)
+        Ok(matches)
     }
 
-    /// The entries on a package by one name, as they are written.
-    fn entries(&self, set: &Set, name: &str) -> Result<Vec<u8>, Error> {
+    /// Reads the encoded entries for one package name, in all its spellings.
+    fn read_entries(&self, dataset: &Dataset, name: &str) -> Result<Vec<u8>, Error> {
         let mut entries = Vec::new();
-        for name in spellings(set.kind, name) {
-            let key = key(set.kind, &set.distro, &name);
-            let bucket = hash(&key) % self.head.buckets;
-            let broken = |broken| self.store.broken(broken);
-            let (at, length) = Head::span(&self.store.read(bucket * 8, 16)?).map_err(broken)?;
-            let packages = self.store.read(at, length)?;
-            entries.extend_from_slice(find(&packages, &key).map_err(broken)?);
+        for name in lookup_names(dataset.kind, name) {
+            let key = package_key(dataset.kind, &dataset.distro, &name);
+            let bucket = hash_key(&key) % self.header.bucket_count;
+            let corrupt = |corrupt| self.store.decode_error(corrupt);
+            let (offset, length) =
+                Header::bucket_extent(&self.store.read(bucket * 8, 16)?).map_err(corrupt)?;
+            let packages = self.store.read(offset, length)?;
+            entries.extend_from_slice(find_in_bucket(&packages, &key).map_err(corrupt)?);
         }
         Ok(entries)
     }
 
-    fn read<'a>(&self, entries: &'a [u8]) -> Result<Vec<Entry<'a>>, Error> {
-        let mut from = Reader(entries);
+    fn decode_entries<'a>(&self, entries: &'a [u8]) -> Result<Vec<PackageEntry<'a>>, Error> {
+        let mut reader = Reader(entries);
         let mut entries = Vec::new();
-        while !from.is_empty() {
-            entries.push(Entry::read(&mut from).map_err(|broken| self.store.broken(broken))?);
+        while !reader.is_empty() {
+            entries.push(PackageEntry::read(&mut reader).map_err(|error| self.store.decode_error(error))?);
         }
         Ok(entries)
     }
 
-    fn vulnerability(&self, entry: &Entry<'_>) -> Result<Vulnerability, Error> {
-        let (at, length) = entry.vulnerability;
-        let bytes = self.store.read(self.head.vulnerabilities_at.saturating_add(at), length)?;
-        Vulnerability::read(&mut Reader(&bytes)).map_err(|broken| self.store.broken(broken))
+    fn read_vulnerability(&self, entry: &PackageEntry<'_>) -> Result<Vulnerability, Error> {
+        let (offset, length) = entry.vulnerability;
+        let bytes = self.store.read(self.header.vulnerabilities_offset.saturating_add(offset), length)?;
+        Vulnerability::read(&mut Reader(&bytes)).map_err(|error| self.store.decode_error(error))
     }
 
-    fn hit(
+    fn build_match(
         &self,
-        set: &Set,
-        entry: &Entry<'_>,
+        dataset: &Dataset,
+        entry: &PackageEntry<'_>,
         ratings: &[Severity],
         range: String,
-        compared: bool,
-    ) -> Result<Hit, Error> {
-        let known = self.vulnerability(entry)?;
-        let broken = |broken| self.store.broken(broken);
-        let feed = self.head.feeds.get(size(entry.feed)).ok_or(Broken).map_err(broken)?;
-        let title = known.summary.as_deref().unwrap_or_default();
-        let is_malware = known.is_malware || is_malware(known.aliases.iter().chain([&known.id]), title);
-        Ok(Hit {
-            matched: AdvisoryMatch { feed: feed.name.clone(), id: entry.name().to_owned(), range },
+        is_version_comparable: bool,
+    ) -> Result<VulnerabilityMatch, Error> {
+        let vulnerability = self.read_vulnerability(entry)?;
+        let error = |error| self.store.decode_error(error);
+        let feed =
+            self.header.feeds.get(saturating_usize(entry.feed_index)).ok_or(DecodeError).map_err(error)?;
+        let title = vulnerability.summary.as_deref().unwrap_or_default();
+        let is_malware = vulnerability.is_malware
+            || is_malware(vulnerability.aliases.iter().chain([&vulnerability.id]), title);
+        Ok(VulnerabilityMatch {
+            matched: AdvisoryMatch { feed: feed.name.clone(), id: entry.advisory_id().to_owned(), range },
             fixed: None,
             fixed_since: None,
-            compared,
-            severity: if is_malware { Severity::Critical } else { combined_severity(set, ratings, &known) },
+            is_version_comparable,
+            severity: if is_malware {
+                Severity::Critical
+            } else {
+                combined_severity(dataset, ratings, &vulnerability)
+            },
             is_malware,
-            cvss: known.cvss,
-            summary: known.summary,
-            published: time::text(known.published),
-            reference: known.reference.or_else(|| page(entry, set, &known.id)),
-            epss_ppm: known.epss_ppm,
-            exploited: self.head.knows_exploited.then_some(known.exploited),
-            id: known.id,
-            aliases: known.aliases,
+            cvss: vulnerability.cvss,
+            summary: vulnerability.summary,
+            published: time::format_rfc3339(vulnerability.published),
+            reference: vulnerability
+                .reference
+                .or_else(|| default_reference(entry, dataset, &vulnerability.id)),
+            epss_ppm: vulnerability.epss_ppm,
+            exploited: self.header.has_exploited_list.then_some(vulnerability.exploited),
+            id: vulnerability.id,
+            aliases: vulnerability.aliases,
         })
     }
 }
 
-/// The severity for a package, from the ratings of all entries that match it, whichever feed comes first.
-fn combined_severity(set: &Set, ratings: &[Severity], known: &Vulnerability) -> Severity {
-    if !set.kind.is_distro() {
-        let severities = ratings.iter().map(|rating| first_known([*rating, known.severity]));
+/// Returns the severity for a package from the ratings of all matching entries, independent of feed order.
+fn combined_severity(dataset: &Dataset, ratings: &[Severity], vulnerability: &Vulnerability) -> Severity {
+    if !dataset.kind.is_distro() {
+        let severities = ratings.iter().map(|rating| first_known([*rating, vulnerability.severity]));
         return severities.max().unwrap_or_default();
     }
-    // Databases of earlier releases have the rating of an erratum in its title alone.
-    let titled = known.summary.as_deref().map_or(Severity::Unknown, title_rating);
-    first_known([ratings.iter().copied().max().unwrap_or_default(), known.severity, titled])
+    // Databases built by earlier releases hold an erratum's rating only in its title.
+    let from_title = vulnerability.summary.as_deref().map_or(Severity::Unknown, rating_from_title);
+    first_known([ratings.iter().copied().max().unwrap_or_default(), vulnerability.severity, from_title])
 }
 
-/// Why a vulnerability does no harm in a package.
+/// The reason why a vulnerability does not affect a package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Harmless {
-    /// Its version does not have it any more.
-    Mended,
-    /// No version ever had it.
-    Never,
+pub enum NotAffectedReason {
+    /// The installed version contains the fix.
+    Fixed,
+    /// No version of the package was ever affected.
+    NeverAffected,
 }
 
-impl Hit {
-    /// Takes over what is said of the same vulnerability by the package's other name: where either
-    /// has no repair, there is none.
+impl VulnerabilityMatch {
+    /// Merges a match for the same vulnerability under the package's other name. The later fixed version
+    /// wins; if either match has no fix, the result has none. Always returns `true`, for `dedup_by`.
     fn merge(&mut self, scheme: Scheme, other: &mut Self) -> bool {
-        let both = self.fixed.take().zip(other.fixed.take());
-        self.fixed =
-            both.map(
-                |(own, others)| {
-                    if scheme.compare(&others, &own).is_ok_and(Ordering::is_gt) { others } else { own }
-                },
-            );
+        let fixed_versions = self.fixed.take().zip(other.fixed.take());
+        self.fixed = fixed_versions.map(|(current, candidate)| {
+            if scheme.compare(&candidate, &current).is_ok_and(Ordering::is_gt) { candidate } else { current }
+        });
         self.severity = self.severity.max(other.severity);
         self.fixed_since = self.fixed_since.take().or(other.fixed_since.take());
         true
     }
 }
 
-/// The version as its makers published it, without what somebody counts who has built it
-/// himself: Python's `2.0.1+cu118`, for which PEP 440 takes `<= 2.0.1` as well, and the
-/// `1.22.5-1` of Go's library.
-fn published(package: &Package) -> &str {
-    let mark = match package.kind {
+/// Returns the version without a downstream build suffix, as in Python's `2.0.1+cu118` (which PEP 440 treats
+/// as matching `<= 2.0.1`) and `1.22.5-1` of Go's standard library.
+fn published_version(package: &Package) -> &str {
+    let separator = match package.kind {
         PackageType::Pypi => '+',
         PackageType::Golang if package.name == "stdlib" => '-',
         _ => return &package.version,
     };
-    package.version.split(mark).next().unwrap_or_default()
+    package.version.split(separator).next().unwrap_or_default()
 }
 
-/// The stream of a module that a package of RPM's is from, such as `nodejs:20`.
-fn stream(package: &Package) -> Option<String> {
+/// Returns the module stream of an RPM package, such as `nodejs:20`.
+fn module_stream(package: &Package) -> Option<String> {
     if package.kind != PackageType::Rpm || !package.version.contains(".module") {
         return None;
     }
@@ -346,17 +388,17 @@ fn stream(package: &Package) -> Option<String> {
     Some(format!("{}:{}", parts.next()?, parts.next()?))
 }
 
-/// An installed version, if it can be compared. A branch of PHP's Composer is what it was on
-/// the day it was installed.
-fn comparable(kind: PackageType, version: &str) -> Option<Version<'_>> {
+/// Parses an installed version; `None` if it cannot be compared. A Composer branch cannot, because its
+/// content depends on the day of installation.
+fn parse_comparable(kind: PackageType, version: &str) -> Option<Version<'_>> {
     let is_branch = version.starts_with("dev-") || version.ends_with("-dev");
-    let read = Scheme::for_package_type(kind).parse(version).ok().map(Version::normalized);
-    read.filter(|_| kind != PackageType::Composer || !is_branch)
+    let parsed = Scheme::for_package_type(kind).parse(version).ok().map(Version::normalized);
+    parsed.filter(|_| kind != PackageType::Composer || !is_branch)
 }
 
-/// Where an entry can be read that names no place itself.
-fn page(entry: &Entry<'_>, set: &Set, id: &str) -> Option<String> {
-    if set.distro.starts_with("debian-") {
+/// Returns a URL for a vulnerability whose advisories have no reference.
+fn default_reference(entry: &PackageEntry<'_>, dataset: &Dataset, id: &str) -> Option<String> {
+    if dataset.distro.starts_with("debian-") {
         Some(format!("https://security-tracker.debian.org/tracker/{id}"))
     } else if entry.id.starts_with("RUSTSEC-") {
         Some(format!("https://rustsec.org/advisories/{}.html", entry.id))
@@ -365,13 +407,13 @@ fn page(entry: &Entry<'_>, set: &Set, id: &str) -> Option<String> {
     }
 }
 
-/// The entries of a package among those with the same hash.
-fn find<'a>(packages: &'a [u8], key: &str) -> Result<&'a [u8], Broken> {
-    let mut packages = Reader(packages);
-    while !packages.is_empty() {
-        let found = packages.text()? == key;
-        let entries = packages.bytes()?;
-        if found {
+/// Returns the encoded entries of a package in a hash bucket; empty if the key is not there.
+fn find_in_bucket<'a>(bucket: &'a [u8], key: &str) -> Result<&'a [u8], DecodeError> {
+    let mut bucket = Reader(bucket);
+    while !bucket.is_empty() {
+        let is_match = bucket.read_str()? == key;
+        let entries = bucket.read_bytes()?;
+        if is_match {
             return Ok(entries);
         }
     }

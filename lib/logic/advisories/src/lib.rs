@@ -1,13 +1,13 @@
-//! What is known against packages.
+//! Builds a vulnerability database from advisory feeds, and matches packages against it.
 //!
-//! [`Database`] is one file, made by `vulndb-build`, that is read where it
-//! lies: opening it reads a few kilobytes, and a package costs a few blocks
-//! more. Every block has a checksum, so a damaged file is an error and never a
-//! missing finding.
+//! [`Database`] is a single file, created by `vulndb-build`, that is queried in place: opening it reads a few
+//! kilobytes, and each package lookup reads a few more blocks. A lookup returns one [`VulnerabilityMatch`]
+//! per vulnerability. Every block has a checksum, so a corrupt file causes an error and never a missing
+//! finding.
 //!
-//! A package is found by its kind, its name and, for distributions, exactly its
-//! release; for those it is the source package's name and version that count.
-//! There is no guessing by vendor and product names.
+//! A package is looked up by its type and name. A distribution's package is looked up in the data for its
+//! exact release, by the name and version of its source package. There is no heuristic matching by vendor and
+//! product names.
 //!
 //! ```no_run
 //! # fn scan(packages: Vec<image_records::Package>) -> Result<(), advisories::Error> {
@@ -16,67 +16,68 @@
 //! let database = advisories::Database::open("v.db".as_ref())?;
 //! for package in &packages {
 //!     let week = Duration::from_secs(7 * 24 * 3600);
-//!     let (data, from) = database.state(package.kind, package.distro.as_deref(), SystemTime::now(), week);
-//!     // With `DataState::None`, no finding means nothing.
-//!     for hit in database.matches(package)? {
+//!     let (state, date) = database.data_state(package.kind, package.distro.as_deref(), SystemTime::now(), week);
+//!     // With `DataState::None`, an empty result does not mean that the package is safe.
+//!     for hit in database.find_vulnerabilities(package)? {
 //!         // hit.id, hit.fixed, hit.severity, hit.matched.range, …
 //!     }
 //! }
 //! # Ok(()) }
 //! ```
 //!
-//! [`feed`] reads what others publish; a [`Builder`] makes the file of it.
+//! The parsers in [`feed`] turn published feeds into [`Advisory`] values, from which a [`Builder`] creates
+//! the file.
 
 mod advisory;
+mod aliases;
 mod build;
-mod bytes;
 mod database;
+mod ecosystem;
+mod encoding;
 pub mod feed;
 mod malware;
-mod names;
-mod place;
 mod record;
 mod severity;
 mod store;
 mod time;
 
-pub use advisory::{Advisory, Affected, Range, Until};
-pub use build::{Builder, Built};
-pub use database::{Database, Harmless, Hit};
+pub use advisory::{Advisory, AffectedPackage, RangeEnd, VersionRange};
+pub use build::{Builder, BuiltDatabase};
+pub use database::{Database, NotAffectedReason, VulnerabilityMatch};
 pub use malware::is_malware;
 #[doc(hidden)]
-pub use store::assemble; // for the fuzzer, which puts checksums right
-pub use time::instant;
+pub use store::assemble; // for the fuzzer, which needs files with valid checksums
+pub use time::normalize_timestamp;
 
 use std::io;
 use std::path::PathBuf;
 
 use fault::{Fault, FaultKind};
 
-/// Why the database could not be read.
+/// An error from opening or reading the database.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The system refused.
+    /// Reading the file failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The database.
+        /// The path of the database.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// It is something else, or of a newer form.
+    /// The file is not a vulnerability database, or has a newer format version.
     #[error("{}: not a vulnerability database of this version; create it with vulndb-build", path.display())]
-    Foreign {
-        /// The file.
+    UnsupportedFormat {
+        /// The path of the file.
         path: PathBuf,
     },
-    /// It is not what was written.
-    #[error("{}: damaged: {why}", path.display())]
-    Damaged {
-        /// The database.
+    /// The file has an invalid length, checksum or structure.
+    #[error("{}: damaged: {reason}", path.display())]
+    Corrupt {
+        /// The path of the database.
         path: PathBuf,
-        /// How that shows.
-        why: &'static str,
+        /// The integrity check that failed.
+        reason: &'static str,
     },
 }
 
@@ -84,12 +85,12 @@ impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
             Self::Io { source, .. } => Fault::kind(source),
-            Self::Foreign { .. } | Self::Damaged { .. } => FaultKind::Invalid,
+            Self::UnsupportedFormat { .. } | Self::Corrupt { .. } => FaultKind::Invalid,
         }
     }
 }
 
-// The tests in `tests/` use the crate by its name.
+// Lets the tests in `tests/` refer to the crate by its name.
 #[cfg(test)]
 extern crate self as advisories;
 #[cfg(test)]

@@ -1,10 +1,10 @@
-//! The form of the database's records, both ways.
+//! The records of the database file: their encoding, decoding and version matching.
 //!
 //! ```text
-//! head             feeds, sets of packages, places of what follows
-//! buckets          where the packages of each hash begin
-//! packages         key, and what is known against it: vulnerability, feed, versions
-//! vulnerabilities  names, severity, dates, summary
+//! header           feeds, datasets, bucket count, offset of the vulnerabilities
+//! buckets          offset of each hash bucket's packages
+//! packages         key and entries: vulnerability, feed, versions
+//! vulnerabilities  IDs, severity, dates, summary
 //! ```
 
 use std::borrow::Cow;
@@ -14,11 +14,11 @@ use image_records::VulnerabilityFeed;
 use records::{PackageType, Severity};
 use version::{Scheme, Version};
 
-use crate::advisory::{Range, Until};
-use crate::bytes::{Broken, Reader, Writer};
+use crate::advisory::{RangeEnd, VersionRange};
+use crate::encoding::{DecodeError, Reader, Writer};
 use crate::time;
 
-/// Kinds by their numbers in the file. New ones go to the end.
+/// Package types, indexed by their code in the file. Append new types, so that codes stay stable.
 const KINDS: [PackageType; 12] = [
     PackageType::Apk,
     PackageType::Cargo,
@@ -34,240 +34,258 @@ const KINDS: [PackageType; 12] = [
     PackageType::Bitnami,
 ];
 
-/// Likewise.
+/// Severities, indexed by their code in the file. Append new ones, so that codes stay stable.
 const SEVERITIES: [Severity; 6] =
     [Severity::Unknown, Severity::Info, Severity::Low, Severity::Medium, Severity::High, Severity::Critical];
 
-fn code<T: PartialEq>(all: &[T], one: &T) -> u8 {
-    (0..).zip(all).find(|(_, known)| *known == one).map_or(0, |(code, _)| code)
+fn encode<T: PartialEq>(table: &[T], value: &T) -> u8 {
+    (0..).zip(table).find(|(_, candidate)| *candidate == value).map_or(0, |(code, _)| code)
 }
 
-fn decode<T: Copy>(all: &[T], code: u8) -> Result<T, Broken> {
-    all.get(usize::from(code)).copied().ok_or(Broken)
+fn decode<T: Copy>(table: &[T], code: u8) -> Result<T, DecodeError> {
+    table.get(usize::from(code)).copied().ok_or(DecodeError)
 }
 
-/// How a package is found: its kind's number, `debian-12`, `openssl`.
-pub(crate) fn key(kind: PackageType, distro: &str, name: &str) -> String {
-    format!("{} {distro} {name}", code(&KINDS, &kind))
+/// Returns the lookup key of a package: the code of its type, its release (`debian-12`) and its name.
+pub(crate) fn package_key(kind: PackageType, distro: &str, name: &str) -> String {
+    format!("{} {distro} {name}", encode(&KINDS, &kind))
 }
 
-/// FNV-1a: the same everywhere and for ever.
-pub(crate) fn hash(key: &str) -> u64 {
+/// Hashes a key with FNV-1a, which is stable across platforms and releases.
+pub(crate) fn hash_key(key: &str) -> u64 {
     key.bytes()
         .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// What is read when the database is opened.
+/// The metadata that is read when the database is opened.
 #[derive(Debug)]
-pub(crate) struct Head {
+pub(crate) struct Header {
     pub(crate) feeds: Vec<VulnerabilityFeed>,
-    pub(crate) sets: Vec<Set>,
+    pub(crate) datasets: Vec<Dataset>,
     /// Whether a list of exploited vulnerabilities was read.
-    pub(crate) knows_exploited: bool,
-    /// How many there are; one more place follows the last, where its packages end.
-    pub(crate) buckets: u64,
-    pub(crate) vulnerabilities_at: u64,
+    pub(crate) has_exploited_list: bool,
+    /// The number of hash buckets. The offset table has one more element, for the end of the last bucket.
+    pub(crate) bucket_count: u64,
+    pub(crate) vulnerabilities_offset: u64,
 }
 
-/// Packages that the same data speaks of.
+/// A package type and release for which the database has data.
 #[derive(Debug)]
-pub(crate) struct Set {
+pub(crate) struct Dataset {
     pub(crate) kind: PackageType,
     pub(crate) distro: String,
-    /// The feed that says most about them, by its place.
-    pub(crate) feed: u64,
+    /// The index of the feed with the most entries on these packages.
+    pub(crate) feed_index: u64,
 }
 
-impl Head {
-    pub(crate) fn read(from: &mut Reader<'_>) -> Result<Self, Broken> {
+impl Header {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut feeds = Vec::new();
-        for _ in 0..from.number()? {
+        for _ in 0..reader.read_varint()? {
             feeds.push(VulnerabilityFeed {
-                name: from.text()?.to_owned(),
-                date: time::text(from.number()?),
-                sha256: from.text()?.to_owned(),
-                records: from.number()?,
+                name: reader.read_str()?.to_owned(),
+                date: time::format_rfc3339(reader.read_varint()?),
+                sha256: reader.read_str()?.to_owned(),
+                records: reader.read_varint()?,
             });
         }
-        let mut sets = Vec::new();
-        for _ in 0..from.number()? {
-            let kind = decode(&KINDS, from.byte()?)?;
-            sets.push(Set { kind, distro: from.text()?.to_owned(), feed: from.number()? });
+        let mut datasets = Vec::new();
+        for _ in 0..reader.read_varint()? {
+            let kind = decode(&KINDS, reader.read_u8()?)?;
+            datasets.push(Dataset {
+                kind,
+                distro: reader.read_str()?.to_owned(),
+                feed_index: reader.read_varint()?,
+            });
         }
-        let head = Self {
+        let header = Self {
             feeds,
-            sets,
-            knows_exploited: from.byte()? != 0,
-            buckets: from.number()?,
-            vulnerabilities_at: from.number()?,
+            datasets,
+            has_exploited_list: reader.read_u8()? != 0,
+            bucket_count: reader.read_varint()?,
+            vulnerabilities_offset: reader.read_varint()?,
         };
-        // More could not be counted in the eight bytes of a place.
-        if (1..1 << 60).contains(&head.buckets) { Ok(head) } else { Err(Broken) }
+        // With more buckets, offsets would overflow their eight bytes.
+        if (1..1 << 60).contains(&header.bucket_count) { Ok(header) } else { Err(DecodeError) }
     }
 
-    pub(crate) fn write(&self, to: &mut Vec<u8>) {
-        to.number(self.feeds.len() as u64);
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        out.write_varint(self.feeds.len() as u64);
         for feed in &self.feeds {
-            to.text(&feed.name);
-            to.number(feed.date.as_deref().map_or(0, time::seconds));
-            to.text(&feed.sha256);
-            to.number(feed.records);
+            out.write_str(&feed.name);
+            out.write_varint(feed.date.as_deref().map_or(0, time::parse_unix_seconds));
+            out.write_str(&feed.sha256);
+            out.write_varint(feed.records);
         }
-        to.number(self.sets.len() as u64);
-        for set in &self.sets {
-            to.push(code(&KINDS, &set.kind));
-            to.text(&set.distro);
-            to.number(set.feed);
+        out.write_varint(self.datasets.len() as u64);
+        for dataset in &self.datasets {
+            out.push(encode(&KINDS, &dataset.kind));
+            out.write_str(&dataset.distro);
+            out.write_varint(dataset.feed_index);
         }
-        to.push(u8::from(self.knows_exploited));
-        to.number(self.buckets);
-        to.number(self.vulnerabilities_at);
+        out.push(u8::from(self.has_exploited_list));
+        out.write_varint(self.bucket_count);
+        out.write_varint(self.vulnerabilities_offset);
     }
 
-    /// Place and length of a bucket's packages, from its own place and the next one's.
-    pub(crate) fn span(places: &[u8]) -> Result<(u64, u64), Broken> {
-        let (from, to) = places.split_at_checked(8).ok_or(Broken)?;
-        let place = |bytes: &[u8]| bytes.try_into().map(u64::from_le_bytes).map_err(|_| Broken);
-        let (from, to) = (place(from)?, place(to)?);
-        Ok((from, to.checked_sub(from).ok_or(Broken)?))
+    /// Returns the offset and length of a bucket, from two consecutive elements of the offset table.
+    pub(crate) fn bucket_extent(offsets: &[u8]) -> Result<(u64, u64), DecodeError> {
+        let (start, end) = offsets.split_at_checked(8).ok_or(DecodeError)?;
+        let parse_offset = |bytes: &[u8]| bytes.try_into().map(u64::from_le_bytes).map_err(|_| DecodeError);
+        let (start, end) = (parse_offset(start)?, parse_offset(end)?);
+        Ok((start, end.checked_sub(start).ok_or(DecodeError)?))
     }
 }
 
-/// What an entry of a feed says against a package.
+/// The stored form of one advisory's statement about one package and vulnerability.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Entry<'a> {
-    /// Place and length of what is known of the vulnerability.
+pub(crate) struct PackageEntry<'a> {
+    /// The offset and length of the [`Vulnerability`] record.
     pub(crate) vulnerability: (u64, u64),
-    pub(crate) feed: u64,
-    /// The feed's name of it. What repairs streams of modules has these behind it, `nodejs:20`.
+    pub(crate) feed_index: u64,
+    /// The advisory ID, followed by the module streams that it fixes (such as `nodejs:20`), separated by
+    /// spaces.
     pub(crate) id: Cow<'a, str>,
     pub(crate) severity: Severity,
     pub(crate) fixed_since: u64,
-    pub(crate) ranges: Vec<Span<'a>>,
+    pub(crate) ranges: Vec<StoredRange<'a>>,
     pub(crate) versions: Vec<&'a str>,
 }
 
-/// A range as it is stored.
+/// The stored form of a [`VersionRange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Span<'a> {
-    from: &'a str,
-    until: u8,
+pub(crate) struct StoredRange<'a> {
+    introduced: &'a str,
+    /// The [`RangeEnd`] variant: 0 is open, 1 fixed, 2 last affected, 3 limit.
+    end_kind: u8,
     end: &'a str,
 }
 
-impl<'a> Entry<'a> {
-    pub(crate) fn read(from: &mut Reader<'a>) -> Result<Self, Broken> {
+impl<'a> PackageEntry<'a> {
+    pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         Ok(Self {
-            vulnerability: (from.number()?, from.number()?),
-            feed: from.number()?,
-            id: from.text()?.into(),
-            severity: decode(&SEVERITIES, from.byte()?)?,
-            fixed_since: from.number()?,
-            ranges: (0..from.number()?)
-                .map(|_| Ok(Span { from: from.text()?, until: from.byte()?, end: from.text()? }))
+            vulnerability: (reader.read_varint()?, reader.read_varint()?),
+            feed_index: reader.read_varint()?,
+            id: reader.read_str()?.into(),
+            severity: decode(&SEVERITIES, reader.read_u8()?)?,
+            fixed_since: reader.read_varint()?,
+            ranges: (0..reader.read_varint()?)
+                .map(|_| {
+                    Ok(StoredRange {
+                        introduced: reader.read_str()?,
+                        end_kind: reader.read_u8()?,
+                        end: reader.read_str()?,
+                    })
+                })
                 .collect::<Result<_, _>>()?,
-            versions: from.texts()?,
+            versions: reader.read_str_list()?,
         })
     }
 
-    pub(crate) fn write(&self, to: &mut Vec<u8>) {
-        to.number(self.vulnerability.0);
-        to.number(self.vulnerability.1);
-        to.number(self.feed);
-        to.text(&self.id);
-        to.push(code(&SEVERITIES, &self.severity));
-        to.number(self.fixed_since);
-        to.number(self.ranges.len() as u64);
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        out.write_varint(self.vulnerability.0);
+        out.write_varint(self.vulnerability.1);
+        out.write_varint(self.feed_index);
+        out.write_str(&self.id);
+        out.push(encode(&SEVERITIES, &self.severity));
+        out.write_varint(self.fixed_since);
+        out.write_varint(self.ranges.len() as u64);
         for range in &self.ranges {
-            to.text(range.from);
-            to.push(range.until);
-            to.text(range.end);
+            out.write_str(range.introduced);
+            out.push(range.end_kind);
+            out.write_str(range.end);
         }
-        to.texts(&self.versions);
+        out.write_str_list(&self.versions);
     }
 
-    /// Whether no version ever had it.
-    pub(crate) fn is_harmless(&self) -> bool {
+    /// Whether the entry states that no version was ever affected.
+    pub(crate) fn is_never_affected(&self) -> bool {
         self.ranges.is_empty() && self.versions.is_empty()
     }
 
-    /// The versions meant, if the installed one is among them. What cannot be compared may be.
-    pub(crate) fn judge(&self, scheme: Scheme, installed: Option<&Version<'_>>) -> Option<String> {
+    /// Returns a description of the affected range that contains the installed version, if any. A version
+    /// that cannot be compared (`None`) matches all ranges.
+    pub(crate) fn matching_range(&self, scheme: Scheme, installed: Option<&Version<'_>>) -> Option<String> {
         let Some(installed) = installed else {
-            let ranges = self.ranges.iter().map(|range| range.read().text());
+            let ranges = self.ranges.iter().map(|range| range.decode().describe());
             let texts: Vec<String> =
                 ranges.chain(self.versions.iter().map(|version| format!("= {version}"))).collect();
             return (!texts.is_empty()).then(|| texts.join(" or "));
         };
-        if let Some(range) = self.ranges.iter().find(|range| range.holds(scheme, installed)) {
-            return Some(range.read().text());
+        if let Some(range) = self.ranges.iter().find(|range| range.contains(scheme, installed)) {
+            return Some(range.decode().describe());
         }
         let is_same =
-            |version: &&&str| scheme.parse(version).is_ok_and(|one| installed.compare(&one).is_eq());
+            |version: &&&str| scheme.parse(version).is_ok_and(|parsed| installed.compare(&parsed).is_eq());
         self.versions.iter().find(is_same).map(|version| format!("= {version}"))
     }
 
-    /// The feed's name of it alone.
-    pub(crate) fn name(&self) -> &str {
+    /// Returns the advisory ID without the module streams.
+    pub(crate) fn advisory_id(&self) -> &str {
         self.id.split(' ').next().unwrap_or_default()
     }
 
-    /// Whether it repairs this stream of a module.
-    pub(crate) fn mends(&self, stream: &str) -> bool {
-        self.id.split(' ').skip(1).any(|mended| mended == stream)
+    /// Whether the advisory fixes the given module stream.
+    pub(crate) fn fixes_stream(&self, stream: &str) -> bool {
+        self.id.split(' ').skip(1).any(|fixed| fixed == stream)
     }
 
-    /// The versions without the fault that it names.
-    pub(crate) fn repairs(&self) -> impl Iterator<Item = &'a str> {
-        self.ranges.iter().filter_map(Span::fixed)
+    /// Returns the fixed versions that the entry lists.
+    pub(crate) fn fixed_versions(&self) -> impl Iterator<Item = &'a str> {
+        self.ranges.iter().filter_map(StoredRange::fixed)
     }
 
-    /// Whether it says that there is none, for a version that has the fault.
-    fn is_open(&self, scheme: Scheme, version: Option<&Version<'_>>) -> bool {
-        let mut open = self.ranges.iter().filter(|range| range.until == 0);
-        open.any(|range| version.is_none_or(|version| range.holds(scheme, version)))
+    /// Whether `version` is in a range without an upper bound, and thus has no fix.
+    fn is_unfixed(&self, scheme: Scheme, version: Option<&Version<'_>>) -> bool {
+        let mut open = self.ranges.iter().filter(|range| range.end_kind == 0);
+        open.any(|range| version.is_none_or(|version| range.contains(scheme, version)))
     }
 }
 
-/// The first version without a vulnerability by all that entries say of it; none if there is none yet.
-pub(crate) fn repair(
+/// Returns the first version after `installed` that no entry reports as affected; `None` if there is no fix
+/// yet.
+pub(crate) fn first_fixed_version(
     scheme: Scheme,
-    entries: &[&Entry<'_>],
+    entries: &[&PackageEntry<'_>],
     installed: Option<&Version<'_>>,
 ) -> Option<String> {
-    let mut want: Option<&str> = None;
-    // Each round takes a later version, of which there are no more than repairs.
+    let mut candidate: Option<&str> = None;
+    // Each iteration advances to a later fixed version, so the number of ranges bounds the loop.
     for _ in 0..=entries.iter().map(|entry| entry.ranges.len()).sum::<usize>() {
-        let read = want.and_then(|version| scheme.parse(version).ok()).map(Version::normalized);
-        let version = if want.is_some() { read.as_ref() } else { installed };
-        let mut holding = entries.iter().filter(|entry| entry.judge(scheme, version).is_some()).peekable();
-        if holding.peek().is_none() {
+        let parsed = candidate.and_then(|version| scheme.parse(version).ok()).map(Version::normalized);
+        let version = if candidate.is_some() { parsed.as_ref() } else { installed };
+        let mut matching =
+            entries.iter().filter(|entry| entry.matching_range(scheme, version).is_some()).peekable();
+        if matching.peek().is_none() {
             break;
         }
         let mut next: Option<&str> = None;
-        for entry in holding {
-            if entry.is_open(scheme, version) {
+        for entry in matching {
+            if entry.is_unfixed(scheme, version) {
                 return None;
             }
             let is_later = |other: &str, than: &str| scheme.compare(other, than).is_ok_and(Ordering::is_gt);
-            let is_ahead = |repair: &&str| {
-                version.is_none_or(|now| scheme.parse(repair).is_ok_and(|one| now.compare(&one).is_lt()))
+            let is_ahead = |fixed: &&str| {
+                version.is_none_or(|current| {
+                    scheme.parse(fixed).is_ok_and(|parsed| current.compare(&parsed).is_lt())
+                })
             };
-            let ahead = entry.repairs().filter(is_ahead);
-            // The nearest one of its own; of a version that cannot be compared, the last one.
-            let own = ahead.reduce(|a, b| if is_later(a, b) == version.is_some() { b } else { a });
-            next = match (next, own) {
-                (Some(next), Some(own)) if is_later(own, next) => Some(own),
-                (next, own) => next.or(own),
+            let later_fixes = entry.fixed_versions().filter(is_ahead);
+            // Take the entry's nearest fix, or its latest if the version cannot be compared.
+            let entry_fix =
+                later_fixes.reduce(|a, b| if is_later(a, b) == version.is_some() { b } else { a });
+            next = match (next, entry_fix) {
+                (Some(next), Some(entry_fix)) if is_later(entry_fix, next) => Some(entry_fix),
+                (next, entry_fix) => next.or(entry_fix),
             };
         }
-        want = Some(next?);
+        candidate = Some(next?);
     }
-    want.map(ToOwned::to_owned)
+    candidate.map(ToOwned::to_owned)
 }
 
-/// The streams of modules that an advisory is about, by its title: `Important: nodejs:20 security update`.
-pub(crate) fn streams(title: &str) -> impl Iterator<Item = &str> {
+/// Extracts the module streams from an advisory title such as `Important: nodejs:20 security update`.
+pub(crate) fn streams_in_title(title: &str) -> impl Iterator<Item = &str> {
     title.split([' ', ',']).filter(|word| {
         let is_name =
             |part: &str| !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
@@ -276,62 +294,64 @@ pub(crate) fn streams(title: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// How near the build of a repair is to an installed one, where a release has several lines of a
-/// package: a stream of a module goes on with the same numbers, which tells where nobody names the
-/// stream; a minor release has its own mark.
-pub(crate) fn kinship(installed: &str, repair: &str) -> usize {
-    let of_module = |version: &str| version.contains(".module");
-    if of_module(installed) && of_module(repair) {
-        let numbers = |version| upstream(version).split('.');
-        return numbers(installed).zip(numbers(repair)).take_while(|(a, b)| a == b).count();
+/// Scores how likely a fixed build is to be in the same build line as the installed one; higher is closer.
+///
+/// A release can have several lines of a package. Builds of one module stream share leading version
+/// components, which helps if the stream is not named. Builds for one minor release share a tag.
+pub(crate) fn build_similarity(installed: &str, fixed: &str) -> usize {
+    let is_modular = |version: &str| version.contains(".module");
+    if is_modular(installed) && is_modular(fixed) {
+        let numbers = |version| upstream_version(version).split('.');
+        return numbers(installed).zip(numbers(fixed)).take_while(|(a, b)| a == b).count();
     }
-    let mark = |version| minor_release(version);
-    usize::from(mark(installed).is_some() && mark(installed) == mark(repair))
+    let tag = |version| minor_release_tag(version);
+    usize::from(tag(installed).is_some() && tag(installed) == tag(fixed))
 }
 
-/// `1:18.20.2-1.module+el8` is built of 18.20.2.
-fn upstream(version: &str) -> &str {
+/// Returns the upstream version of an RPM: `18.20.2` for `1:18.20.2-1.module+el8`.
+fn upstream_version(version: &str) -> &str {
     let version = version.split_once(':').map_or(version, |(_, rest)| rest);
     version.split('-').next().unwrap_or_default()
 }
 
-/// The mark `el10_1` of a build for a minor release.
-fn minor_release(version: &str) -> Option<&str> {
+/// Returns the tag of a build for a minor release, such as `el10_1`.
+fn minor_release_tag(version: &str) -> Option<&str> {
     version.split(['.', '-', '+']).find(|part| part.starts_with("el") && part.contains('_'))
 }
 
-impl<'a> Span<'a> {
-    pub(crate) fn of(range: &'a Range) -> Self {
-        let (until, end) = match &range.until {
-            Until::Open => (0, ""),
-            Until::Fixed(version) => (1, version.as_str()),
-            Until::Last(version) => (2, version.as_str()),
-            Until::Before(version) => (3, version.as_str()),
+impl<'a> StoredRange<'a> {
+    pub(crate) fn from_range(range: &'a VersionRange) -> Self {
+        let (end_kind, end) = match &range.end {
+            RangeEnd::Open => (0, ""),
+            RangeEnd::Fixed(version) => (1, version.as_str()),
+            RangeEnd::LastAffected(version) => (2, version.as_str()),
+            RangeEnd::Limit(version) => (3, version.as_str()),
         };
-        Self { from: &range.from, until, end }
+        Self { introduced: &range.introduced, end_kind, end }
     }
 
-    fn read(&self) -> Range {
+    fn decode(&self) -> VersionRange {
         let end = self.end.to_owned();
-        let until = match self.until {
-            0 => Until::Open,
-            1 => Until::Fixed(end),
-            2 => Until::Last(end),
-            _ => Until::Before(end),
+        let bound = match self.end_kind {
+            0 => RangeEnd::Open,
+            1 => RangeEnd::Fixed(end),
+            2 => RangeEnd::LastAffected(end),
+            _ => RangeEnd::Limit(end),
         };
-        Range { from: self.from.to_owned(), until }
+        VersionRange { introduced: self.introduced.to_owned(), end: bound }
     }
 
     fn fixed(&self) -> Option<&'a str> {
-        (self.until == 1).then_some(self.end)
+        (self.end_kind == 1).then_some(self.end)
     }
 
-    /// Whether a version is in the range. What the builder let through can be compared.
-    pub(crate) fn holds(&self, scheme: Scheme, version: &Version<'_>) -> bool {
+    /// Whether the range contains a version. The builder has validated the bounds, so they parse.
+    pub(crate) fn contains(&self, scheme: Scheme, version: &Version<'_>) -> bool {
         let order = |other: &str| scheme.parse(other).ok().map(|other| version.compare(&other));
-        let has_begun = self.from.is_empty() || order(self.from).is_some_and(Ordering::is_ge);
-        has_begun
-            && match self.until {
+        let is_above_start =
+            self.introduced.is_empty() || order(self.introduced).is_some_and(Ordering::is_ge);
+        is_above_start
+            && match self.end_kind {
                 0 => true,
                 2 => order(self.end).is_some_and(Ordering::is_le),
                 _ => order(self.end).is_some_and(Ordering::is_lt),
@@ -339,7 +359,7 @@ impl<'a> Span<'a> {
     }
 }
 
-/// What is known of a vulnerability, whichever packages have it.
+/// The stored details of a vulnerability, shared by all affected packages.
 #[derive(Debug)]
 pub(crate) struct Vulnerability {
     pub(crate) id: String,
@@ -356,34 +376,34 @@ pub(crate) struct Vulnerability {
 }
 
 impl Vulnerability {
-    pub(crate) fn read(from: &mut Reader<'_>) -> Result<Self, Broken> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
-            id: from.text()?.to_owned(),
-            aliases: from.texts()?.into_iter().map(ToOwned::to_owned).collect(),
-            severity: decode(&SEVERITIES, from.byte()?)?,
-            cvss: from.optional()?,
-            summary: from.optional()?,
-            published: from.number()?,
-            reference: from.optional()?,
-            // One more than it is; 0 is not known.
-            epss_ppm: u32::try_from(from.number()?).map_err(|_| Broken)?.checked_sub(1),
-            exploited: from.byte()? != 0,
-            is_malware: !from.is_empty() && from.byte()? != 0,
+            id: reader.read_str()?.to_owned(),
+            aliases: reader.read_str_list()?.into_iter().map(ToOwned::to_owned).collect(),
+            severity: decode(&SEVERITIES, reader.read_u8()?)?,
+            cvss: reader.read_optional_str()?,
+            summary: reader.read_optional_str()?,
+            published: reader.read_varint()?,
+            reference: reader.read_optional_str()?,
+            // Stored as the value plus one; 0 means unknown.
+            epss_ppm: u32::try_from(reader.read_varint()?).map_err(|_| DecodeError)?.checked_sub(1),
+            exploited: reader.read_u8()? != 0,
+            is_malware: !reader.is_empty() && reader.read_u8()? != 0,
         })
     }
 
-    pub(crate) fn write(&self, to: &mut Vec<u8>) {
-        to.text(&self.id);
-        to.texts(&self.aliases);
-        to.push(code(&SEVERITIES, &self.severity));
-        to.optional(self.cvss.as_deref());
-        to.optional(self.summary.as_deref());
-        to.number(self.published);
-        to.optional(self.reference.as_deref());
-        to.number(self.epss_ppm.map_or(0, |ppm| u64::from(ppm) + 1));
-        to.push(u8::from(self.exploited));
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        out.write_str(&self.id);
+        out.write_str_list(&self.aliases);
+        out.push(encode(&SEVERITIES, &self.severity));
+        out.write_optional_str(self.cvss.as_deref());
+        out.write_optional_str(self.summary.as_deref());
+        out.write_varint(self.published);
+        out.write_optional_str(self.reference.as_deref());
+        out.write_varint(self.epss_ppm.map_or(0, |ppm| u64::from(ppm) + 1));
+        out.push(u8::from(self.exploited));
         if self.is_malware {
-            to.push(1);
+            out.push(1);
         }
     }
 }

@@ -2,8 +2,9 @@
 
 use records::Severity;
 
-/// The qualitative severity of a CVSS vector of version 2, 3.0, 3.1 or 4.0; unknown for anything else.
-pub(crate) fn severity(vector: &str) -> Severity {
+/// Returns the qualitative severity of a CVSS vector of version 2, 3.0, 3.1 or 4.0; unknown for anything
+/// else.
+pub(crate) fn cvss_severity(vector: &str) -> Severity {
     let Ok(cvss) = vector.parse::<cvss::Cvss>() else { return Severity::Unknown };
     match cvss.score() {
         0.0 => Severity::Info,
@@ -15,14 +16,14 @@ pub(crate) fn severity(vector: &str) -> Severity {
     }
 }
 
-/// The vector of the newest CVSS version, preferring those that can be scored.
+/// Returns the vector of the newest CVSS version, preferring those that can be scored.
 pub(crate) fn best_vector<'a>(vectors: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let rank = |vector: &'a str| (severity(vector) != Severity::Unknown, vector.split('/').next());
+    let rank = |vector: &'a str| (cvss_severity(vector) != Severity::Unknown, vector.split('/').next());
     vectors.reduce(|best, next| if rank(next) > rank(best) { next } else { best })
 }
 
-/// The severity that a vendor's word stands for; unknown for `untriaged`, `not yet assigned` and the like.
-pub(crate) fn rating(word: &str) -> Severity {
+/// Converts a vendor's rating to a severity; unknown for `untriaged`, `not yet assigned` and the like.
+pub(crate) fn parse_rating(word: &str) -> Severity {
     // Debian's tracker puts stars after an urgency that is derived from NVD's.
     match word.trim().trim_end_matches('*').to_ascii_lowercase().as_str() {
         "unimportant" | "negligible" | "informational" => Severity::Info,
@@ -34,14 +35,15 @@ pub(crate) fn rating(word: &str) -> Severity {
     }
 }
 
-/// The rating in the title of an erratum: `Important: curl security update`, or `… for curl (important)`.
-pub(crate) fn title_rating(title: &str) -> Severity {
+/// Returns the rating in the title of an erratum: `Important: curl security update`, or `… for curl
+/// (important)`.
+pub(crate) fn rating_from_title(title: &str) -> Severity {
     let prefixes = title.split_inclusive(':').filter_map(|part| part.strip_suffix(':'));
     let suffix = title.trim_end().strip_suffix(')').and_then(|rest| Some(rest.rsplit_once('(')?.1));
-    first_known(prefixes.chain(suffix).map(rating))
+    first_known(prefixes.chain(suffix).map(parse_rating))
 }
 
-/// The first severity that is not unknown.
+/// Returns the first severity that is not unknown.
 pub(crate) fn first_known(severities: impl IntoIterator<Item = Severity>) -> Severity {
     severities.into_iter().find(|severity| *severity != Severity::Unknown).unwrap_or_default()
 }
@@ -53,7 +55,7 @@ mod tests {
     /// Vectors and scores from FIRST's own examples.
     #[test]
     fn published_scores_fall_into_their_bands() {
-        for (vector, want) in [
+        for (vector, expected) in [
             ("CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:C/C:H/I:H/A:H", Severity::Critical), // 10.0
             ("CVSS:3.0/AV:N/AC:L/PR:N/UI:R/S:C/C:L/I:L/A:N", Severity::Medium),   // 6.1
             ("CVSS:3.1/AV:L/AC:H/PR:L/UI:N/S:U/C:H/I:H/A:H", Severity::High),     // 7.0
@@ -64,7 +66,7 @@ mod tests {
             ("AV:N/AC:M/Au:N/C:N/I:P/A:N", Severity::Medium),                     // 4.3
             ("", Severity::Unknown),
         ] {
-            assert_eq!(severity(vector), want, "{vector}");
+            assert_eq!(cvss_severity(vector), expected, "{vector}");
         }
     }
 }

@@ -1,13 +1,12 @@
-//! A file of blocks, each with a checksum that is looked at when it is read.
+//! The container format of the database: blocks whose checksums are verified on each read.
 //!
 //! ```text
-//! magic 8 | head bytes 8 | body bytes 8 | crc 4 | head | crc of each block 4 … | body
+//! magic 8 | header bytes 8 | body bytes 8 | crc 4 | head | crc of each block 4 … | body
 //! ```
 //!
-//! Numbers are little-endian. The first checksum covers everything before the
-//! body, so that opening the file finds out whether the rest can be trusted.
-//! Reading in place keeps a file that shrinks meanwhile an error; mapped into
-//! memory it would be a signal.
+//! Integers are little-endian. The first checksum covers everything before the body, so opening the file
+//! verifies the header and the block checksums. Reads use `pread` and not `mmap`, so that a file that is
+//! truncated while open causes an error and not a signal.
 
 use std::fs::File;
 use std::io;
@@ -17,111 +16,113 @@ use std::path::{Path, PathBuf};
 use crc32fast::hash as crc32;
 
 use crate::Error;
-use crate::bytes::{Broken, size};
+use crate::encoding::{DecodeError, saturating_usize};
 
-/// The last byte is the version of the form.
+/// The file signature. Its last byte is the format version.
 const MAGIC: [u8; 8] = *b"bpvulns\x01";
-const FRONT: usize = 28;
-const BLOCK: usize = 4096;
+const PREAMBLE_BYTES: usize = 28;
+const BLOCK_BYTES: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Store {
     file: File,
     path: PathBuf,
-    body_at: u64,
+    body_offset: u64,
     body_bytes: u64,
-    sums: Vec<u32>,
+    checksums: Vec<u32>,
 }
 
 impl Store {
-    /// Opens the file and reads its head.
+    /// Opens and verifies the file, and returns the encoded header too.
     pub(crate) fn open(path: &Path) -> Result<(Self, Vec<u8>), Error> {
-        let io = |source| Error::Io { path: path.to_owned(), source };
-        let damaged = |why| Error::Damaged { path: path.to_owned(), why };
-        let file = File::open(path).map_err(io)?;
-        let length = file.metadata().map_err(io)?.len();
-        let mut front = [0; FRONT];
-        file.read_exact_at(&mut front, 0).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => Error::Foreign { path: path.to_owned() },
-            _ => io(error),
+        let io_error = |source| Error::Io { path: path.to_owned(), source };
+        let corrupt = |reason| Error::Corrupt { path: path.to_owned(), reason };
+        let file = File::open(path).map_err(io_error)?;
+        let length = file.metadata().map_err(io_error)?.len();
+        let mut preamble = [0; PREAMBLE_BYTES];
+        file.read_exact_at(&mut preamble, 0).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => Error::UnsupportedFormat { path: path.to_owned() },
+            _ => io_error(error),
         })?;
-        if front[..8] != MAGIC {
-            return Err(Error::Foreign { path: path.to_owned() });
+        if preamble[..8] != MAGIC {
+            return Err(Error::UnsupportedFormat { path: path.to_owned() });
         }
-        let (head_bytes, body_bytes) = (u64_at(&front, 8), u64_at(&front, 16));
-        let sums_bytes = body_bytes.div_ceil(BLOCK as u64).saturating_mul(4);
-        let body_at = (FRONT as u64).saturating_add(head_bytes).saturating_add(sums_bytes);
-        if body_at.checked_add(body_bytes) != Some(length) {
-            return Err(damaged("its length has changed since it was written"));
+        let (header_bytes, body_bytes) = (u64_at(&preamble, 8), u64_at(&preamble, 16));
+        let checksum_bytes = body_bytes.div_ceil(BLOCK_BYTES as u64).saturating_mul(4);
+        let body_offset = (PREAMBLE_BYTES as u64).saturating_add(header_bytes).saturating_add(checksum_bytes);
+        if body_offset.checked_add(body_bytes) != Some(length) {
+            return Err(corrupt("its length has changed since it was written"));
         }
-        // Not more than the file's length, which has just been looked at.
-        let mut head = vec![0; size(head_bytes + sums_bytes)];
-        file.read_exact_at(&mut head, FRONT as u64).map_err(io)?;
-        if front_sum(&front, &head) != u32_at(&front, 24) {
-            return Err(damaged("the checksum of its head is wrong"));
+        // The check above bounds this allocation by the length of the file.
+        let mut header = vec![0; saturating_usize(header_bytes + checksum_bytes)];
+        file.read_exact_at(&mut header, PREAMBLE_BYTES as u64).map_err(io_error)?;
+        if header_checksum(&preamble, &header) != u32_at(&preamble, 24) {
+            return Err(corrupt("the checksum of its head is wrong"));
         }
-        let sums = head.split_off(size(head_bytes));
-        let sums = sums.chunks_exact(4).map(|sum| u32_at(sum, 0)).collect();
-        Ok((Self { file, path: path.to_owned(), body_at, body_bytes, sums }, head))
+        let checksums = header.split_off(saturating_usize(header_bytes));
+        let checksums = checksums.chunks_exact(4).map(|sum| u32_at(sum, 0)).collect();
+        Ok((Self { file, path: path.to_owned(), body_offset, body_bytes, checksums }, header))
     }
 
-    /// Reads a part of the body.
-    pub(crate) fn read(&self, at: u64, length: u64) -> Result<Vec<u8>, Error> {
-        let end = at.checked_add(length).filter(|end| *end <= self.body_bytes);
-        let end = end.ok_or_else(|| self.damaged("it has an offset outside the file"))?;
-        let block = BLOCK as u64;
-        let first = at / block;
-        let from = first * block;
-        let to = end.next_multiple_of(block).min(self.body_bytes);
-        let mut bytes = vec![0; size(to - from)];
-        let io = |source| Error::Io { path: self.path.clone(), source };
-        self.file.read_exact_at(&mut bytes, self.body_at + from).map_err(io)?;
-        for (bytes, sum) in bytes.chunks(BLOCK).zip(&self.sums[size(first)..]) {
-            if crc32(bytes) != *sum {
-                return Err(self.damaged("the checksum of a block is wrong"));
+    /// Reads a byte range of the body, and verifies the blocks that it touches.
+    pub(crate) fn read(&self, offset: u64, length: u64) -> Result<Vec<u8>, Error> {
+        let end = offset.checked_add(length).filter(|end| *end <= self.body_bytes);
+        let end = end.ok_or_else(|| self.corrupt_error("it has an offset outside the file"))?;
+        let block = BLOCK_BYTES as u64;
+        let first_block = offset / block;
+        let aligned_start = first_block * block;
+        let aligned_end = end.next_multiple_of(block).min(self.body_bytes);
+        let mut bytes = vec![0; saturating_usize(aligned_end - aligned_start)];
+        let io_error = |source| Error::Io { path: self.path.clone(), source };
+        self.file.read_exact_at(&mut bytes, self.body_offset + aligned_start).map_err(io_error)?;
+        for (bytes, checksum) in
+            bytes.chunks(BLOCK_BYTES).zip(&self.checksums[saturating_usize(first_block)..])
+        {
+            if crc32(bytes) != *checksum {
+                return Err(self.corrupt_error("the checksum of a block is wrong"));
             }
         }
-        bytes.truncate(size(end - from));
-        bytes.drain(..size(at - from));
+        bytes.truncate(saturating_usize(end - aligned_start));
+        bytes.drain(..saturating_usize(offset - aligned_start));
         Ok(bytes)
     }
 
-    pub(crate) fn damaged(&self, why: &'static str) -> Error {
-        Error::Damaged { path: self.path.clone(), why }
+    pub(crate) fn corrupt_error(&self, reason: &'static str) -> Error {
+        Error::Corrupt { path: self.path.clone(), reason }
     }
 
-    /// For what has the right checksum and makes no sense all the same.
-    pub(crate) fn broken(&self, _: Broken) -> Error {
-        self.damaged("it was not written by vulndb-build")
+    /// Returns the error for data that has a valid checksum but cannot be decoded.
+    pub(crate) fn decode_error(&self, _: DecodeError) -> Error {
+        self.corrupt_error("it was not written by vulndb-build")
     }
 }
 
-/// Puts a file together.
-pub fn assemble(head: &[u8], body: &[u8]) -> Vec<u8> {
-    let mut rest = head.to_vec();
-    rest.extend(body.chunks(BLOCK).flat_map(|block| crc32(block).to_le_bytes()));
+/// Builds a database file from an encoded header and body, adding the preamble and checksums.
+pub fn assemble(header: &[u8], body: &[u8]) -> Vec<u8> {
+    let mut rest = header.to_vec();
+    rest.extend(body.chunks(BLOCK_BYTES).flat_map(|block| crc32(block).to_le_bytes()));
     let mut file = MAGIC.to_vec();
-    file.extend((head.len() as u64).to_le_bytes());
+    file.extend((header.len() as u64).to_le_bytes());
     file.extend((body.len() as u64).to_le_bytes());
-    let sum = front_sum(&file, &rest);
-    file.extend(sum.to_le_bytes());
+    let checksum = header_checksum(&file, &rest);
+    file.extend(checksum.to_le_bytes());
     file.extend(rest);
     file.extend(body);
     file
 }
 
-fn front_sum(front: &[u8], rest: &[u8]) -> u32 {
-    let mut sum = crc32fast::Hasher::new();
-    sum.update(&front[..FRONT - 4]);
-    sum.update(rest);
-    sum.finalize()
+fn header_checksum(preamble: &[u8], rest: &[u8]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&preamble[..PREAMBLE_BYTES - 4]);
+    hasher.update(rest);
+    hasher.finalize()
 }
 
-fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from(u32_at(bytes, at)) | u64::from(u32_at(bytes, at + 4)) << 32
+fn u64_at(bytes: &[u8], offset: usize) -> u64 {
+    u64::from(u32_at(bytes, offset)) | u64::from(u32_at(bytes, offset + 4)) << 32
 }
 
-/// The caller knows that there are four bytes.
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
+/// Reads a little-endian `u32`. Panics if fewer than four bytes follow `offset`.
+fn u32_at(bytes: &[u8], offset: usize) -> u32 {
+    u32::from_le_bytes([bytes[offset], bytes[offset + 1], bytes[offset + 2], bytes[offset + 3]])
 }

@@ -1,96 +1,104 @@
-//! Debian's announcements and changelogs, pair by pair as `dpkg --compare-versions` judges them.
+//! Checks matches against Debian's announcements and changelogs, with `dpkg --compare-versions` as the
+//! oracle.
 //!
-//! The expectation is made without this crate: lines are taken apart here, and
-//! dpkg says of each installed version whether it is below the repaired one.
+//! The expected results do not depend on this crate: the test parses the input itself, and dpkg decides
+//! whether each installed version is older than the fixed one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use advisories::feed::{self, Content};
+use advisories::feed::{self, EntryContent};
 use advisories::{Builder, Database};
 use image_records::{Confidence, Package, VulnerabilityFeed};
 use records::PackageType;
 
-/// The repaired versions of each source package, by vulnerability.
-type Repairs = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
+/// The fixed versions, by source package and then by vulnerability.
+type FixedVersions = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
 #[test]
-fn matches_are_those_dpkg_sees() {
+fn matches_agree_with_dpkg() {
     let Some(corpus) = test_support::corpus() else { return };
     if !test_support::has_programs(&["dpkg", "tar", "xz"]) {
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("the directory is created");
     for archive in ["debian-tracker", "debian-changelog"] {
         let path = corpus.join("advisories").join(format!("{archive}.tar.xz"));
-        let status = Command::new("tar").arg("-xJf").arg(path).arg("-C").arg(folder.path()).status();
+        let status = Command::new("tar").arg("-xJf").arg(path).arg("-C").arg(dir.path()).status();
         assert!(status.expect("tar runs").success(), "{archive}");
     }
-    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("the corpus has it");
-    let announced = read("debian-tracker/data/DSA/list");
-    let changed = read("debian-changelog/bookworm-osv.ndjson");
-    let database = folder.path().join("v.db");
-    std::fs::write(&database, built(&announced, &changed)).expect("it is written");
-    let database = Database::open(&database).expect("it is whole");
-    for (distro, repairs) in
-        [("debian-11", of_list(&announced, "[bullseye]")), ("debian-12", of_changelogs(&changed))]
-    {
+    let read = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("the corpus has the file");
+    let dsa_list = read("debian-tracker/data/DSA/list");
+    let changelogs = read("debian-changelog/bookworm-osv.ndjson");
+    let database = dir.path().join("v.db");
+    std::fs::write(&database, build_database(&dsa_list, &changelogs)).expect("the database is written");
+    let database = Database::open(&database).expect("the database is valid");
+    for (distro, fixes) in [
+        ("debian-11", fixes_from_dsa_list(&dsa_list, "[bullseye]")),
+        ("debian-12", fixes_from_changelogs(&changelogs)),
+    ] {
         let mut pairs = BTreeSet::new();
-        for by_cve in repairs.values() {
-            // Each two once: text that comes first is nearly always the older version.
+        for by_cve in fixes.values() {
+            // Compare each pair once, in string order, which nearly always puts the older version first.
             let versions: BTreeSet<&String> = by_cve.values().flatten().collect();
-            let above = |a: &String| {
+            let pairs_from = |a: &String| {
                 versions.iter().filter(|b| **b > a).map(|b| (a.clone(), (*b).clone())).collect::<Vec<_>>()
             };
-            pairs.extend(versions.iter().flat_map(|a| above(a)));
+            pairs.extend(versions.iter().flat_map(|a| pairs_from(a)));
         }
-        let older = older(&pairs);
-        let mut judged = 0;
-        for (source, by_cve) in &repairs {
+        let ordered = order_with_dpkg(&pairs);
+        let mut checked = 0;
+        for (source, by_cve) in &fixes {
             for installed in by_cve.values().flatten().collect::<BTreeSet<_>>() {
-                let is_older = |fixed: &String| older.contains(&(installed.clone(), fixed.clone()));
-                let want = by_cve.iter().filter(|(_, fixed)| fixed.iter().any(is_older));
-                let want: Vec<&String> = want.map(|(cve, _)| cve).collect();
-                let hits = database.matches(&package(distro, source, installed)).expect("it is whole");
-                assert_eq!(hits.iter().map(|hit| &hit.id).collect::<Vec<_>>(), want, "{source} {installed}");
-                judged += by_cve.len();
+                let is_older = |fixed: &String| ordered.contains(&(installed.clone(), fixed.clone()));
+                let expected = by_cve.iter().filter(|(_, fixed)| fixed.iter().any(is_older));
+                let expected: Vec<&String> = expected.map(|(cve, _)| cve).collect();
+                let hits = database
+                    .find_vulnerabilities(&package(distro, source, installed))
+                    .expect("the lookup succeeds");
+                assert_eq!(
+                    hits.iter().map(|hit| &hit.id).collect::<Vec<_>>(),
+                    expected,
+                    "{source} {installed}"
+                );
+                checked += by_cve.len();
             }
         }
-        assert!(judged > 1000, "{distro}: only {judged} pairs");
+        assert!(checked > 1000, "{distro}: only {checked} pairs");
     }
 }
 
-fn built(announced: &str, changed: &str) -> Vec<u8> {
+fn build_database(dsa_list: &str, changelogs: &str) -> Vec<u8> {
     let mut builder = Builder::default();
-    let mut take = |name: &str, items: Vec<feed::Item>| {
-        builder.begin(
+    let mut add_feed = |name: &str, items: Vec<feed::FeedEntry>| {
+        builder.start_feed(
             VulnerabilityFeed { name: name.into(), date: None, sha256: String::new(), records: 0 },
             false,
         );
         for item in items {
-            if let Content::Advisory(advisory) = item.content {
-                builder.add(*advisory).expect("its versions are versions");
+            if let EntryContent::Advisory(advisory) = item.content {
+                builder.add(*advisory).expect("the versions are valid");
             }
         }
     };
     let mut items = Vec::new();
-    feed::dsa_list(announced, |_, _, item| items.push(item.expect("an announcement")));
-    take("announcements", items);
-    take(
+    feed::parse_dsa_list(dsa_list, |_, _, item| items.push(item.expect("an announcement")));
+    add_feed("announcements", items);
+    add_feed(
         "changelogs",
-        changed.lines().map(|line| feed::osv_json(line.as_bytes()).expect("an entry")).collect(),
+        changelogs.lines().map(|line| feed::parse_osv_json(line.as_bytes()).expect("an entry")).collect(),
     );
     builder.build().bytes
 }
 
-/// Lines such as `[bullseye] - xen 4.14.5-1`, below one such as `{CVE-2022-23824 …}`.
-fn of_list(text: &str, release: &str) -> Repairs {
-    let mut repairs = Repairs::new();
+/// Parses lines such as `[bullseye] - xen 4.14.5-1` that follow a line such as `{CVE-2022-23824 …}`.
+fn fixes_from_dsa_list(text: &str, release: &str) -> FixedVersions {
+    let mut fixes = FixedVersions::new();
     let mut names: Vec<String> = Vec::new();
     for line in text.lines() {
         if line.starts_with('[') {
-            // An announcement without CVEs is known by its own name.
+            // An announcement without CVEs is identified by its DSA ID.
             let name = line.split(' ').find(|word| word.starts_with("DSA-"));
             names =
                 name.filter(|_| !line.contains("regression")).map(ToOwned::to_owned).into_iter().collect();
@@ -99,36 +107,36 @@ fn of_list(text: &str, release: &str) -> Repairs {
         } else if let Some(fix) = line.trim().strip_prefix(release) {
             let [_, source, version, ..] = fix.split_whitespace().collect::<Vec<_>>()[..] else { continue };
             for name in names.iter().filter(|_| !version.starts_with('<')) {
-                let by_cve = repairs.entry(source.into()).or_default();
+                let by_cve = fixes.entry(source.into()).or_default();
                 by_cve.entry(name.clone()).or_default().insert(version.into());
             }
         }
     }
-    repairs
+    fixes
 }
 
-fn of_changelogs(text: &str) -> Repairs {
-    let mut repairs = Repairs::new();
+fn fixes_from_changelogs(text: &str) -> FixedVersions {
+    let mut fixes = FixedVersions::new();
     for line in text.lines() {
         let entry: serde_json::Value = serde_json::from_str(line).expect("JSON");
         let text = |value: &serde_json::Value| value.as_str().expect("text").to_owned();
         let affected = &entry["affected"][0];
         let fixed = text(&affected["ranges"][0]["events"][1]["fixed"]);
-        let by_cve = repairs.entry(text(&affected["package"]["name"])).or_default();
+        let by_cve = fixes.entry(text(&affected["package"]["name"])).or_default();
         by_cve.entry(text(&entry["aliases"][0])).or_default().insert(fixed);
     }
-    repairs
+    fixes
 }
 
-/// The pairs, the version that dpkg calls older first; none of those it calls equal.
-fn older(pairs: &BTreeSet<(String, String)>) -> BTreeSet<(String, String)> {
+/// Orders each pair as (older, newer) according to dpkg, and drops pairs of equal versions.
+fn order_with_dpkg(pairs: &BTreeSet<(String, String)>) -> BTreeSet<(String, String)> {
     let script = r#"while read -r a b; do
         if dpkg --compare-versions "$a" lt "$b"; then echo "$a $b"
         elif dpkg --compare-versions "$a" gt "$b"; then echo "$b $a"; fi; done"#;
     let mut shell = Command::new("sh");
     let mut shell =
         shell.args(["-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("sh runs");
-    let mut input = shell.stdin.take().expect("it is piped");
+    let mut input = shell.stdin.take().expect("stdin is piped");
     let lines: String = pairs.iter().map(|(a, b)| format!("{a} {b}\n")).collect();
     let writer = std::thread::spawn(move || input.write_all(lines.as_bytes()));
     let output = shell.wait_with_output().expect("sh ends");

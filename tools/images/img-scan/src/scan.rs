@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
-use advisories::{Database, Harmless, Hit};
+use advisories::{Database, NotAffectedReason, VulnerabilityMatch};
 use image_records::{Coverage, CoveredSet, DataState, Package, UnreadableFile, Vulnerability};
 use records::{Finding, PackageType, Severity, Status};
 use sbom::Bom;
@@ -31,15 +31,16 @@ impl Scan<'_> {
         }
         let mut findings = Vec::new();
         for packages in places.values() {
-            let hits = self.database.matches(packages[0])?;
+            let hits = self.database.find_vulnerabilities(packages[0])?;
             let owner = if hits.is_empty() { None } else { owner(&systems, packages) };
-            let harmless = owner.map(|owner| self.database.harmless(owner)).transpose()?.unwrap_or_default();
+            let harmless =
+                owner.map(|owner| self.database.find_not_affected(owner)).transpose()?.unwrap_or_default();
             for hit in hits {
                 let mut found = self.finding(&bom.list.target, packages, hit);
                 if let Some((owner, why)) = owner.zip(harmless.get(&found.finding.check)) {
                     let why = match why {
-                        Harmless::Mended => "fixed in",
-                        Harmless::Never => "never affected",
+                        NotAffectedReason::Fixed => "fixed in",
+                        NotAffectedReason::NeverAffected => "never affected",
                     };
                     found.finding.status = Status::NotApplicable;
                     found.waived =
@@ -58,7 +59,7 @@ impl Scan<'_> {
         Ok(findings)
     }
 
-    fn finding(&self, target: &str, packages: &[&Package], hit: Hit) -> Vulnerability {
+    fn finding(&self, target: &str, packages: &[&Package], hit: VulnerabilityMatch) -> Vulnerability {
         let package = packages[0];
         let name = &package.name;
         let want = hit.fixed;
@@ -68,7 +69,7 @@ impl Scan<'_> {
                 tool: "img-scan".to_owned(),
                 target: target.to_owned(),
                 check: hit.id,
-                status: if hit.compared { Status::Fail } else { Status::Unknown },
+                status: if hit.is_version_comparable { Status::Fail } else { Status::Unknown },
                 severity: hit.severity,
                 file: Some(package.location.clone()).filter(|file| !file.is_empty()),
                 line: None,
@@ -107,8 +108,8 @@ impl Scan<'_> {
             let by_source = ["sle", "sl-", "opensuse", "mageia"].iter().any(|name| distro.starts_with(name));
             let by_source = matches!(package.kind, PackageType::Deb | PackageType::Apk)
                 || package.kind == PackageType::Rpm && by_source;
-            let (data, _) = self.database.state(package.kind, Some(distro), self.now, self.max_age);
-            if by_source && data != DataState::None && !self.database.names(package)? {
+            let (data, _) = self.database.data_state(package.kind, Some(distro), self.now, self.max_age);
+            if by_source && data != DataState::None && !self.database.has_entries_for(package)? {
                 let location = format!("{} {}", package.name, package.version);
                 unread.push(UnreadableFile {
                     location,
@@ -129,7 +130,7 @@ impl Scan<'_> {
         let sets: Vec<_> = counts
             .into_iter()
             .map(|((kind, distro), packages)| {
-                let (data, from) = self.database.state(kind, distro, self.now, self.max_age);
+                let (data, from) = self.database.data_state(kind, distro, self.now, self.max_age);
                 CoveredSet { kind, distro: distro.map(str::to_owned), packages, data, data_from: from }
             })
             .collect();
@@ -187,7 +188,7 @@ pub(crate) fn capital(severity: Severity) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use advisories::feed::{Content, osv_json};
+    use advisories::feed::{EntryContent, parse_osv_json};
 
     const ENTRIES: [&str; 3] = [
         r#"{"id":"DEBIAN-CVE-2023-43804","upstream":["CVE-2023-43804"],"affected":[{"package":{"ecosystem":"Debian:12","name":"python-urllib3"},
@@ -208,9 +209,9 @@ mod tests {
             sha256: String::new(),
             records: 0,
         };
-        builder.begin(feed, false);
+        builder.start_feed(feed, false);
         for entry in ENTRIES {
-            let Content::Advisory(advisory) = osv_json(entry.as_bytes()).unwrap().content else {
+            let EntryContent::Advisory(advisory) = parse_osv_json(entry.as_bytes()).unwrap().content else {
                 panic!("it is left out")
             };
             builder.add(*advisory).unwrap();

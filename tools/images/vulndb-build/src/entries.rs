@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use advisories::feed::{self, Content, Item, Malformed};
+use advisories::feed::{self, EntryContent, FeedEntry, FeedError};
 use cli::{Context, Error, Result};
 use serde_json::Value;
 use text_input::InputReader;
@@ -40,14 +40,14 @@ pub(crate) struct Entry {
     /// The member of a zip; empty for a file itself.
     pub(crate) member: String,
     pub(crate) line: u64,
-    pub(crate) read: std::result::Result<Item, Broken>,
+    pub(crate) read: std::result::Result<FeedEntry, Broken>,
 }
 
 impl Entry {
-    fn new(member: String, line: u64, bytes: &[u8], read: std::result::Result<Item, Malformed>) -> Self {
+    fn new(member: String, line: u64, bytes: &[u8], read: std::result::Result<FeedEntry, FeedError>) -> Self {
         let checked = read.and_then(|mut item| {
-            if let Content::Advisory(advisory) = &mut item.content {
-                advisory.check()?;
+            if let EntryContent::Advisory(advisory) = &mut item.content {
+                advisory.normalize()?;
             }
             Ok(item)
         });
@@ -113,7 +113,7 @@ fn read(form: Form, path: &Path) -> Result<ReadFile> {
         Form::Osv if ending == "json" && bytes.starts_with(b"[") => match serde_json::from_slice(&bytes) {
             Ok(Value::Array(all)) => all.iter().for_each(|entry| {
                 let entry = entry.to_string();
-                add(1, entry.as_bytes(), feed::osv_json(entry.as_bytes()));
+                add(1, entry.as_bytes(), feed::parse_osv_json(entry.as_bytes()));
             }),
             Ok(_) => {}
             Err(why) => add(1, &bytes[..bytes.len().min(1 << 16)], Err(why.into())),
@@ -122,21 +122,21 @@ fn read(form: Form, path: &Path) -> Result<ReadFile> {
         Form::Osv => {
             for (number, line) in bytes.split(|byte| *byte == b'\n').enumerate() {
                 if !line.trim_ascii().is_empty() {
-                    add(number as u64 + 1, line, feed::osv_json(line));
+                    add(number as u64 + 1, line, feed::parse_osv_json(line));
                 }
             }
         }
-        Form::Rustsec => add(1, &bytes, text(&bytes).and_then(feed::rustsec)),
+        Form::Rustsec => add(1, &bytes, text(&bytes).and_then(feed::parse_rustsec)),
         Form::Announcements => match text(&bytes) {
-            Ok(list) => feed::dsa_list(list, |line, head, read| add(line, head.as_bytes(), read)),
+            Ok(list) => feed::parse_dsa_list(list, |line, head, read| add(line, head.as_bytes(), read)),
             Err(why) => add(1, &bytes, Err(why)),
         },
         Form::Secdb | Form::Tracker => {
             let mut items = Vec::new();
             let read = match form {
-                Form::Tracker => feed::tracker(&bytes, |item| items.push(item)),
-                _ if ending == "json" => feed::secdb_json(&bytes).map(|all| items = all),
-                _ => text(&bytes).and_then(feed::secdb_yaml).map(|all| items = all),
+                Form::Tracker => feed::parse_debian_tracker(&bytes, |item| items.push(item)),
+                _ if ending == "json" => feed::parse_secdb_json(&bytes).map(|all| items = all),
+                _ => text(&bytes).and_then(feed::parse_secdb_yaml).map(|all| items = all),
             };
             // A list that breaks off may lack what matters most: nothing of it is taken.
             match read {
@@ -144,8 +144,8 @@ fn read(form: Form, path: &Path) -> Result<ReadFile> {
                     for item in items {
                         // Its place in the list is not known, but its name is.
                         let name = match &item.content {
-                            Content::Advisory(advisory) => advisory.id.clone(),
-                            Content::LeftOut(_) => String::new(),
+                            EntryContent::Advisory(advisory) => advisory.id.clone(),
+                            EntryContent::Skipped(_) => String::new(),
                         };
                         add(1, name.as_bytes(), Ok(item));
                     }
@@ -200,11 +200,11 @@ fn is_single(ending: &str) -> bool {
     matches!(ending, "json" | "yaml" | "yml")
 }
 
-fn osv(ending: &str, bytes: &[u8]) -> std::result::Result<Item, Malformed> {
-    if ending == "json" { feed::osv_json(bytes) } else { text(bytes).and_then(feed::osv_yaml) }
+fn osv(ending: &str, bytes: &[u8]) -> std::result::Result<FeedEntry, FeedError> {
+    if ending == "json" { feed::parse_osv_json(bytes) } else { text(bytes).and_then(feed::parse_osv_yaml) }
 }
 
-fn text(bytes: &[u8]) -> std::result::Result<&str, Malformed> {
+fn text(bytes: &[u8]) -> std::result::Result<&str, FeedError> {
     std::str::from_utf8(bytes).map_err(|_| "it is not UTF-8".into())
 }
 

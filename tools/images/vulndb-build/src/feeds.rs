@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use advisories::feed::{self, Content, LeftOut};
-use advisories::{Builder, Built};
+use advisories::feed::{self, EntryContent, SkipReason};
+use advisories::{Builder, BuiltDatabase};
 use cli::{Context, Error, RejectWriter, Result};
 use image_records::VulnerabilityFeed;
 use records::Reject;
@@ -57,17 +57,17 @@ pub(crate) fn named(args: &Args) -> Result<Vec<Feed>> {
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     taken: u64,
-    left_out: BTreeMap<LeftOut, u64>,
+    left_out: BTreeMap<SkipReason, u64>,
     pub(crate) rejected: u64,
     pub(crate) withdrawn_by_feed: BTreeMap<String, u64>,
 }
 
 impl Counts {
     pub(crate) fn left_out(&self) -> BTreeMap<String, u64> {
-        let name = |why: &LeftOut| match why {
-            LeftOut::Withdrawn => "withdrawn",
-            LeftOut::NoPackage => "no_package",
-            LeftOut::NoVerdict => "no_verdict",
+        let name = |why: &SkipReason| match why {
+            SkipReason::Withdrawn => "withdrawn",
+            SkipReason::NoPackage => "no_package",
+            SkipReason::NoVerdict => "no_verdict",
         };
         self.left_out.iter().map(|(why, count)| (name(why).to_owned(), *count)).collect()
     }
@@ -121,13 +121,15 @@ impl Collector {
             members.iter().zip(&files).map(|(member, file)| (member.name.as_str(), file.sha256.as_str()));
         let sha256 = checksum(sums);
         let items = files.iter().flat_map(|file| &file.entries).filter_map(|entry| entry.read.as_ref().ok());
-        let withdrawn = items.clone().filter(|item| item.content == Content::LeftOut(LeftOut::Withdrawn));
+        let withdrawn =
+            items.clone().filter(|item| item.content == EntryContent::Skipped(SkipReason::Withdrawn));
         self.counts.withdrawn_by_feed.insert(feed.name.clone(), withdrawn.count() as u64);
-        let now = advisories::instant(&cli::rfc3339(SystemTime::now()).to_string()).unwrap_or_default();
-        let modified = items.filter_map(|item| advisories::instant(&item.modified));
+        let now =
+            advisories::normalize_timestamp(&cli::rfc3339(SystemTime::now()).to_string()).unwrap_or_default();
+        let modified = items.filter_map(|item| advisories::normalize_timestamp(&item.modified));
         let date = self.as_of.clone().or_else(|| newest(modified, &now));
         let begun = VulnerabilityFeed { name: feed.name.clone(), date, sha256, records: 0 };
-        self.builder.begin(begun, feed.form == Form::Tracker);
+        self.builder.start_feed(begun, feed.form == Form::Tracker);
         for (member, file) in members.iter().zip(files) {
             // Advisories on the compiler and its library speak of no crate.
             let is_crate = feed.form != Form::Rustsec || !member.name.starts_with("rust/");
@@ -145,11 +147,11 @@ impl Collector {
         }
         match entry.read {
             Ok(item) => match item.content {
-                Content::LeftOut(why) => *self.counts.left_out.entry(why).or_default() += 1,
-                Content::Advisory(_) if !is_crate => {
-                    *self.counts.left_out.entry(LeftOut::NoPackage).or_default() += 1;
+                EntryContent::Skipped(why) => *self.counts.left_out.entry(why).or_default() += 1,
+                EntryContent::Advisory(_) if !is_crate => {
+                    *self.counts.left_out.entry(SkipReason::NoPackage).or_default() += 1;
                 }
-                Content::Advisory(advisory) => {
+                EntryContent::Advisory(advisory) => {
                     self.builder.add(*advisory).invalid(format_args!("reading {place}"))?;
                     self.counts.taken += 1;
                 }
@@ -174,36 +176,36 @@ impl Collector {
 
     pub(crate) fn kev(&mut self, path: &Path) -> Result<()> {
         let (text, sha256) = list(path)?;
-        let known = feed::kev(&text).invalid(format!("reading {}", path.display()))?;
+        let known = feed::parse_kev(&text).invalid(format!("reading {}", path.display()))?;
         if known.cves.is_empty() {
             return Err(empty_list(path));
         }
-        self.builder.begin(self.side("kev", &known.date, sha256), false);
-        self.builder.exploited(known.cves);
+        self.builder.start_feed(self.side("kev", &known.date, sha256), false);
+        self.builder.add_exploited(known.cves);
         Ok(())
     }
 
     pub(crate) fn epss(&mut self, path: &Path) -> Result<()> {
         let (text, sha256) = list(path)?;
         let mut is_empty = true;
-        let date = feed::epss(&text, |score| {
+        let date = feed::parse_epss(&text, |score| {
             is_empty = false;
-            self.builder.epss(score.cve, score.ppm);
+            self.builder.set_epss(score.cve, score.ppm);
         });
         let date = date.invalid(format!("reading {}", path.display()))?;
         if is_empty {
             return Err(empty_list(path));
         }
-        self.builder.begin(self.side("epss", &date, sha256), false);
+        self.builder.start_feed(self.side("epss", &date, sha256), false);
         Ok(())
     }
 
     fn side(&self, name: &str, date: &str, sha256: String) -> VulnerabilityFeed {
-        let date = self.as_of.clone().or_else(|| advisories::instant(date));
+        let date = self.as_of.clone().or_else(|| advisories::normalize_timestamp(date));
         VulnerabilityFeed { name: name.into(), date, sha256, records: 0 }
     }
 
-    pub(crate) fn finish(mut self) -> Result<(Built, Counts)> {
+    pub(crate) fn finish(mut self) -> Result<(BuiltDatabase, Counts)> {
         self.rejects.as_mut().map_or(Ok(()), RejectWriter::flush)?;
         Ok((self.builder.build(), self.counts))
     }

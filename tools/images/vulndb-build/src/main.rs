@@ -107,7 +107,8 @@ struct Args {
 }
 
 fn date(text: &str) -> Result<String, String> {
-    advisories::instant(text).ok_or_else(|| "write a date as 2026-11-22 or 2026-11-22T09:00:00Z".into())
+    advisories::normalize_timestamp(text)
+        .ok_or_else(|| "write a date as 2026-11-22 or 2026-11-22T09:00:00Z".into())
 }
 
 fn main() -> ExitCode {

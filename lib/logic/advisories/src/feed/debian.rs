@@ -1,4 +1,4 @@
-//! What Debian's security team publishes: the tracker's JSON and the lists of DSAs and DLAs.
+//! Parsers for the Debian security tracker's JSON export and for its lists of DSAs and DLAs.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,10 +7,10 @@ use records::{PackageType, Severity};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::{Content, Item, LeftOut, Malformed, one_line};
-use crate::place::release;
-use crate::severity::rating;
-use crate::{Advisory, Affected, Range, Until};
+use super::{EntryContent, FeedEntry, FeedError, SkipReason, truncate_summary};
+use crate::ecosystem::debian_release;
+use crate::severity::parse_rating;
+use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
 #[derive(Deserialize)]
 struct Issue {
@@ -29,32 +29,31 @@ struct Release {
     urgency: String,
 }
 
-/// Reads the tracker's JSON, package by package: it is 70 MB and more.
+/// Parses the tracker's JSON export one package at a time, because it exceeds 70 MB.
 ///
-/// It knows of each release whether a package has a vulnerability, so it also
-/// says where there is none.
+/// The tracker has a status for each release, so the entries also record where a package is not affected.
 ///
 /// # Errors
-/// Fails, with the reason, if it is no such document.
-pub fn tracker(bytes: &[u8], each: impl FnMut(Item)) -> Result<(), Malformed> {
-    let mut from = serde_json::Deserializer::from_slice(bytes);
-    from.deserialize_map(Packages(each))?;
-    Ok(from.end()?)
+/// Fails if the input is not a tracker export.
+pub fn parse_debian_tracker(bytes: &[u8], on_entry: impl FnMut(FeedEntry)) -> Result<(), FeedError> {
+    let mut deserializer = serde_json::Deserializer::from_slice(bytes);
+    deserializer.deserialize_map(PackagesVisitor(on_entry))?;
+    Ok(deserializer.end()?)
 }
 
-struct Packages<F>(F);
+struct PackagesVisitor<F>(F);
 
-impl<'de, F: FnMut(Item)> Visitor<'de> for Packages<F> {
+impl<'de, F: FnMut(FeedEntry)> Visitor<'de> for PackagesVisitor<F> {
     type Value = ();
 
-    fn expecting(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        to.write_str("packages by name")
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("packages by name")
     }
 
     fn visit_map<M: MapAccess<'de>>(mut self, mut packages: M) -> Result<(), M::Error> {
         while let Some((name, issues)) = packages.next_entry::<String, BTreeMap<String, Issue>>()? {
             for (id, issue) in issues {
-                (self.0)(issue.read(&name, id));
+                (self.0)(issue.into_entry(&name, id));
             }
         }
         Ok(())
@@ -62,26 +61,28 @@ impl<'de, F: FnMut(Item)> Visitor<'de> for Packages<F> {
 }
 
 impl Issue {
-    fn read(self, package: &str, id: String) -> Item {
-        let known = |(name, state): (&String, &Release)| {
-            Some((release(name)?, state.ranges()?, rating(&state.urgency)))
+    fn into_entry(self, package: &str, id: String) -> FeedEntry {
+        let release_status = |(name, state): (&String, &Release)| {
+            Some((debian_release(name)?, state.ranges()?, parse_rating(&state.urgency)))
         };
-        let affected = self.releases.iter().filter_map(known).map(|(distro, ranges, severity)| Affected {
-            kind: PackageType::Deb,
-            distro: distro.to_owned(),
-            name: package.to_owned(),
-            ranges,
-            versions: Vec::new(),
-            fixed_since: String::new(),
-            severity,
+        let affected = self.releases.iter().filter_map(release_status).map(|(distro, ranges, severity)| {
+            AffectedPackage {
+                kind: PackageType::Deb,
+                distro: distro.to_owned(),
+                name: package.to_owned(),
+                ranges,
+                versions: Vec::new(),
+                fixed_since: String::new(),
+                severity,
+            }
         });
-        let affected: Vec<Affected> = affected.collect();
+        let affected: Vec<AffectedPackage> = affected.collect();
         let content = if affected.is_empty() {
-            Content::LeftOut(LeftOut::NoVerdict)
+            EntryContent::Skipped(SkipReason::NoVerdict)
         } else {
-            Content::Advisory(Box::new(Advisory {
+            EntryContent::Advisory(Box::new(Advisory {
                 aliases: Vec::new(),
-                summary: one_line(&self.description),
+                summary: truncate_summary(&self.description),
                 cvss: None,
                 severity: Severity::Unknown,
                 ratings: BTreeMap::new(),
@@ -92,24 +93,24 @@ impl Issue {
                 id,
             }))
         };
-        Item { modified: String::new(), content }
+        FeedEntry { modified: String::new(), content }
     }
 }
 
 impl Release {
-    /// Empty if no version has it; none if nobody has decided.
-    fn ranges(&self) -> Option<Vec<Range>> {
-        let until = match (self.status.as_str(), self.fixed_version.as_deref()) {
+    /// Returns the affected ranges: empty if no version is affected, `None` if the status is undetermined.
+    fn ranges(&self) -> Option<Vec<VersionRange>> {
+        let end = match (self.status.as_str(), self.fixed_version.as_deref()) {
             ("resolved", Some("0")) => return Some(Vec::new()),
-            ("resolved", Some(fixed)) => Until::Fixed(fixed.to_owned()),
-            ("open", _) => Until::Open,
+            ("resolved", Some(fixed)) => RangeEnd::Fixed(fixed.to_owned()),
+            ("open", _) => RangeEnd::Open,
             _ => return None,
         };
-        Some(vec![Range { from: String::new(), until }])
+        Some(vec![VersionRange { introduced: String::new(), end }])
     }
 }
 
-/// Reads the tracker's `data/DSA/list`, `data/DLA/list` or `data/DTSA/list`.
+/// Parses the tracker's `data/DSA/list`, `data/DLA/list` or `data/DTSA/list`.
 ///
 /// ```text
 /// [29 Mar 2023] DSA-5380-1 xorg-server - security update
@@ -117,43 +118,44 @@ impl Release {
 ///     [bullseye] - xorg-server 2:1.20.11-1+deb11u6
 /// ```
 ///
-/// What is broken comes with its line number.
-pub fn dsa_list(text: &str, mut each: impl FnMut(u64, &str, Result<Item, Malformed>)) {
+/// Calls `on_entry` for each announcement with its line number, its first line, and the parsed entry or
+/// error.
+pub fn parse_dsa_list(text: &str, mut on_entry: impl FnMut(u64, &str, Result<FeedEntry, FeedError>)) {
     let mut lines = text.lines().enumerate().peekable();
-    while let Some((number, head)) = lines.next() {
-        if head.trim().is_empty() {
+    while let Some((number, heading)) = lines.next() {
+        if heading.trim().is_empty() {
             continue;
         }
-        let mut below = Vec::new();
+        let mut body = Vec::new();
         while let Some((_, line)) = lines.next_if(|(_, line)| line.starts_with([' ', '\t'])) {
-            below.push(line.trim());
+            body.push(line.trim());
         }
-        each(number as u64 + 1, head, announcement(head, &below));
+        on_entry(number as u64 + 1, heading, parse_announcement(heading, &body));
     }
 }
 
-fn announcement(head: &str, below: &[&str]) -> Result<Item, Malformed> {
+fn parse_announcement(heading: &str, body: &[&str]) -> Result<FeedEntry, FeedError> {
     let (day, rest) =
-        head.strip_prefix('[').and_then(|head| head.split_once(']')).ok_or("no date in brackets")?;
+        heading.strip_prefix('[').and_then(|head| head.split_once(']')).ok_or("no date in brackets")?;
     let (id, summary) = rest.trim().split_once(' ').ok_or("no name and summary")?;
-    if !["DSA-", "DLA-", "DTSA-"].iter().any(|start| id.starts_with(start)) {
+    if !["DSA-", "DLA-", "DTSA-"].iter().any(|prefix| id.starts_with(prefix)) {
         return Err(format!("{id:?} is not an announcement").into());
     }
-    let day = date(day).unwrap_or_default();
-    let cves = below.iter().filter_map(|line| line.strip_prefix('{')?.strip_suffix('}'));
+    let day = parse_date(day).unwrap_or_default();
+    let cves = body.iter().filter_map(|line| line.strip_prefix('{')?.strip_suffix('}'));
     let aliases: Vec<String> = cves.flat_map(str::split_whitespace).map(ToOwned::to_owned).collect();
-    let fixes = below.iter().filter(|line| line.starts_with('['));
-    let affected: Vec<Affected> = fixes.filter_map(|line| fix(line, &day)).collect();
+    let fixes = body.iter().filter(|line| line.starts_with('['));
+    let affected: Vec<AffectedPackage> = fixes.filter_map(|line| parse_fix_line(line, &day)).collect();
     let content = if affected.is_empty() {
-        Content::LeftOut(LeftOut::NoPackage)
+        EntryContent::Skipped(SkipReason::NoPackage)
     } else if aliases.is_empty() && summary.contains("regression") {
-        Content::LeftOut(LeftOut::NoVerdict)
+        EntryContent::Skipped(SkipReason::NoVerdict)
     } else {
-        Content::Advisory(Box::new(Advisory {
+        EntryContent::Advisory(Box::new(Advisory {
             reference: None,
             id: id.to_owned(),
             aliases,
-            // What it repairs, it does not say.
+            // The heading does not describe the vulnerability.
             summary: String::new(),
             cvss: None,
             severity: Severity::Unknown,
@@ -163,29 +165,30 @@ fn announcement(head: &str, below: &[&str]) -> Result<Item, Malformed> {
             affected,
         }))
     };
-    Ok(Item { modified: day, content })
+    Ok(FeedEntry { modified: day, content })
 }
 
-/// `[bullseye] - xen 4.14.5-1 (high)`; what has no version there, such as `<unfixed>`, repairs nothing.
-fn fix(line: &str, day: &str) -> Option<Affected> {
+/// Parses a line such as `[bullseye] - xen 4.14.5-1 (high)`. Returns `None` if it has a tag such as
+/// `<unfixed>` instead of a version.
+fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
     let (code_name, rest) = line.strip_prefix('[')?.split_once(']')?;
     let mut words = rest.trim().strip_prefix('-')?.split_whitespace();
     let (name, version) = (words.next()?, words.next()?);
-    let distro = release(code_name)?.to_owned();
+    let distro = debian_release(code_name)?.to_owned();
     let notes = rest.split_once('(').map_or("", |(_, notes)| notes);
-    (!version.starts_with('<')).then(|| Affected {
+    (!version.starts_with('<')).then(|| AffectedPackage {
         kind: PackageType::Deb,
         distro,
         name: name.to_owned(),
-        ranges: vec![Range { from: String::new(), until: Until::Fixed(version.to_owned()) }],
+        ranges: vec![VersionRange { introduced: String::new(), end: RangeEnd::Fixed(version.to_owned()) }],
         versions: Vec::new(),
         fixed_since: day.to_owned(),
-        severity: notes.split([';', ')']).map(rating).max().unwrap_or_default(),
+        severity: notes.split([';', ')']).map(parse_rating).max().unwrap_or_default(),
     })
 }
 
-/// `29 Mar 2023` or `August 26th, 2005` as `2023-03-29`.
-fn date(text: &str) -> Option<String> {
+/// Converts `29 Mar 2023` or `August 26th, 2005` to the form `2023-03-29`.
+fn parse_date(text: &str) -> Option<String> {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let words: Vec<&str> = text.split([' ', ',']).filter(|word| !word.is_empty()).collect();
@@ -202,9 +205,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_of_all_ages_are_read() {
-        assert_eq!(date("29 Mar 2023").as_deref(), Some("2023-03-29"));
-        assert_eq!(date("August 26th, 2005").as_deref(), Some("2005-08-26"));
-        assert_eq!(date("soon"), None);
+    fn parses_old_and_new_date_formats() {
+        assert_eq!(parse_date("29 Mar 2023").as_deref(), Some("2023-03-29"));
+        assert_eq!(parse_date("August 26th, 2005").as_deref(), Some("2005-08-26"));
+        assert_eq!(parse_date("soon"), None);
     }
 }

@@ -1,8 +1,8 @@
-//! Reads what others publish of vulnerabilities.
+//! Parsers for vulnerability feeds.
 //!
-//! Each format has a function from bytes to [`Item`]s. What is broken is an
-//! error with the reason; what is well but says nothing of a package that an
-//! image could hold is [`Content::LeftOut`], so that counts add up.
+//! Each format has a function that parses its input into [`FeedEntry`] values. Malformed input is a
+//! [`FeedError`]. A valid entry that concerns no package that an image could contain is returned as
+//! [`EntryContent::Skipped`], so that callers can account for every entry.
 
 mod debian;
 mod osv;
@@ -11,105 +11,105 @@ mod rustsec;
 mod scores;
 mod secdb;
 
-pub use debian::{dsa_list, tracker};
-pub use osv::{osv_json, osv_yaml};
-pub use rustsec::rustsec;
-pub use scores::{Exploited, Score, epss, kev};
-pub use secdb::{secdb_json, secdb_yaml};
+pub use debian::{parse_debian_tracker, parse_dsa_list};
+pub use osv::{parse_osv_json, parse_osv_yaml};
+pub use rustsec::parse_rustsec;
+pub use scores::{EpssScore, ExploitedVulnerabilities, parse_epss, parse_kev};
+pub use secdb::{parse_secdb_json, parse_secdb_yaml};
 
 use serde_json::{Map, Value as Json};
 use yaml::{Node, Value};
 
 use crate::Advisory;
 
-/// What is no entry of the feed it stands in, with the reason.
+/// The reason why a feed or one of its entries is malformed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Malformed(pub String);
+pub struct FeedError(pub String);
 
-impl From<String> for Malformed {
-    fn from(why: String) -> Self {
-        Self(why)
+impl From<String> for FeedError {
+    fn from(message: String) -> Self {
+        Self(message)
     }
 }
 
-impl From<&str> for Malformed {
-    fn from(why: &str) -> Self {
-        Self(why.to_owned())
+impl From<&str> for FeedError {
+    fn from(message: &str) -> Self {
+        Self(message.to_owned())
     }
 }
 
-impl From<serde_json::Error> for Malformed {
-    fn from(why: serde_json::Error) -> Self {
-        Self(why.to_string())
+impl From<serde_json::Error> for FeedError {
+    fn from(error: serde_json::Error) -> Self {
+        Self(error.to_string())
     }
 }
 
-impl From<version::ParseError> for Malformed {
-    fn from(why: version::ParseError) -> Self {
-        Self(why.to_string())
+impl From<version::ParseError> for FeedError {
+    fn from(error: version::ParseError) -> Self {
+        Self(error.to_string())
     }
 }
 
-/// An entry of a feed.
+/// A parsed entry of a feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Item {
-    /// When the entry was last changed, RFC 3339; empty if it does not say.
+pub struct FeedEntry {
+    /// The time of the last modification in RFC 3339; empty if the entry has none.
     pub modified: String,
-    /// What it says.
-    pub content: Content,
+    /// The advisory, or the reason for skipping the entry.
+    pub content: EntryContent,
 }
 
-/// What an entry says.
+/// The result of parsing a valid feed entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Content {
-    /// Something of a package.
+pub enum EntryContent {
+    /// An advisory to add to the database.
     Advisory(Box<Advisory>),
-    /// Nothing that matters here, and why.
-    LeftOut(LeftOut),
+    /// The entry does not belong in the database.
+    Skipped(SkipReason),
 }
 
-/// Why an entry that is well is not in the database.
+/// The reason why a valid entry is not added to the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LeftOut {
-    /// It was taken back.
+pub enum SkipReason {
+    /// The advisory was withdrawn.
     Withdrawn,
-    /// It speaks of no package or release that an image could name.
+    /// The entry names no package or release that an image could contain.
     NoPackage,
-    /// The distribution has not made up its mind, or repaired a repair.
+    /// The distribution's status is undetermined, or the entry only fixes a regression of an earlier update.
     NoVerdict,
 }
 
-/// The longest YAML document of a feed, bytes. Alpine's lists come near 1 MiB.
-const LONGEST_YAML: u64 = 64 << 20;
+/// The size limit of a YAML feed document. Alpine's lists are close to 1 MiB.
+const MAX_YAML_BYTES: u64 = 64 << 20;
 
-/// YAML as if it were JSON. Scalars stay text: `1.10` is a version, not a number.
-fn yaml(text: &str) -> Result<Json, Malformed> {
-    let node = yaml::parse_with_limit(text, LONGEST_YAML).map_err(|problems| {
-        problems.first().map_or_else(|| "not YAML".into(), |problem| Malformed(problem.to_string()))
+/// Parses YAML into a JSON value. Scalars stay strings, because `1.10` is a version and not a number.
+fn parse_yaml_as_json(text: &str) -> Result<Json, FeedError> {
+    let node = yaml::parse_with_limit(text, MAX_YAML_BYTES).map_err(|problems| {
+        problems.first().map_or_else(|| "not YAML".into(), |problem| FeedError(problem.to_string()))
     })?;
-    Ok(json(node))
+    Ok(node_to_json(node))
 }
 
-fn json(node: Node) -> Json {
+fn node_to_json(node: Node) -> Json {
     match node.value {
         Value::Null => Json::Null,
         Value::Boolean(value) => Json::String(value.to_string()),
         Value::Number(text) | Value::Text(text) => Json::String(text),
-        Value::List(items) => Json::Array(items.into_iter().map(json).collect()),
+        Value::List(items) => Json::Array(items.into_iter().map(node_to_json).collect()),
         Value::Map(entries) => {
-            let fields = entries.into_iter().map(|entry| (entry.key, json(entry.node)));
+            let fields = entries.into_iter().map(|entry| (entry.key, node_to_json(entry.node)));
             Json::Object(fields.collect::<Map<_, _>>())
         }
     }
 }
 
-/// The first words of a text, on one line.
-fn one_line(text: &str) -> String {
-    const LONGEST: usize = 160;
+/// Collapses a text to one line, truncated at a word boundary.
+fn truncate_summary(text: &str) -> String {
+    const MAX_SUMMARY_BYTES: usize = 160;
     let mut line = String::new();
     for word in text.split_whitespace() {
-        if line.len() + word.len() > LONGEST {
+        if line.len() + word.len() > MAX_SUMMARY_BYTES {
             line.push('…');
             break;
         }

@@ -1,4 +1,5 @@
-//! The Open Source Vulnerability format: GitHub, Go, Python, Debian, Alpine and many more.
+//! Parser for the Open Source Vulnerability (OSV) format, used by GitHub, Go, Python, Debian, Alpine and many
+//! more.
 //!
 //! See <https://ossf.github.io/osv-schema/>.
 
@@ -8,70 +9,72 @@ use records::Severity;
 use serde::{Deserialize, Deserializer};
 use version::Scheme;
 
-use super::osv_ratings::{Score, Specific, described_rating, linked_rating, listed_rating, vector};
-use super::{Content, Item, LeftOut, Malformed, one_line, yaml};
-use crate::place::ecosystem;
-use crate::severity::{first_known, severity, title_rating};
-use crate::{Advisory, Affected, Range, Until};
+use super::osv_ratings::{
+    ExtensionFields, Score, cvss_vector, rating_from_details, rating_from_scores, rating_from_url,
+};
+use super::{EntryContent, FeedEntry, FeedError, SkipReason, parse_yaml_as_json, truncate_summary};
+use crate::ecosystem::parse_osv_ecosystem;
+use crate::severity::{cvss_severity, first_known, rating_from_title};
+use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
-/// An entry's events are compared with each other; no real one has as many.
-const MOST_EVENTS: usize = 1000;
+/// Bounds the pairwise comparison of a range's events. No real entry has this many.
+const MAX_RANGE_EVENTS: usize = 1000;
 
 #[derive(Deserialize)]
-struct Osv {
+struct OsvEntry {
     id: String,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     aliases: Vec<String>,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     upstream: Vec<String>,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     related: Vec<String>,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     modified: String,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     published: String,
     #[serde(default)]
     withdrawn: Option<String>,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     summary: String,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     details: String,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     severity: Vec<Score>,
-    #[serde(default, deserialize_with = "or_none")]
-    affected: Vec<Product>,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
+    affected: Vec<OsvAffected>,
+    #[serde(default, deserialize_with = "null_as_default")]
     references: Vec<Reference>,
-    #[serde(default, deserialize_with = "or_none")]
-    database_specific: Specific,
+    #[serde(default, deserialize_with = "null_as_default")]
+    database_specific: ExtensionFields,
 }
 
 #[derive(Deserialize)]
-struct Product {
-    package: Option<Name>,
-    #[serde(default, deserialize_with = "or_none")]
+struct OsvAffected {
+    package: Option<OsvPackage>,
+    #[serde(default, deserialize_with = "null_as_default")]
     severity: Vec<Score>,
-    #[serde(default, deserialize_with = "or_none")]
-    ranges: Vec<Events>,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
+    ranges: Vec<OsvRange>,
+    #[serde(default, deserialize_with = "null_as_default")]
     versions: Vec<String>,
-    #[serde(default, deserialize_with = "or_none")]
-    ecosystem_specific: Specific,
-    #[serde(default, deserialize_with = "or_none")]
-    database_specific: Specific,
+    #[serde(default, deserialize_with = "null_as_default")]
+    ecosystem_specific: ExtensionFields,
+    #[serde(default, deserialize_with = "null_as_default")]
+    database_specific: ExtensionFields,
 }
 
 #[derive(Deserialize)]
-struct Name {
+struct OsvPackage {
     ecosystem: String,
     name: String,
 }
 
 #[derive(Deserialize)]
-struct Events {
+struct OsvRange {
     #[serde(rename = "type")]
     kind: String,
-    #[serde(default, deserialize_with = "or_none")]
+    #[serde(default, deserialize_with = "null_as_default")]
     events: Vec<Event>,
 }
 
@@ -91,61 +94,68 @@ struct Reference {
     url: String,
 }
 
-/// A null is as good as nothing.
-fn or_none<'de, T: Default + Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
-    Ok(Option::deserialize(from)?.unwrap_or_default())
+/// Deserializes `null` as the default value.
+fn null_as_default<'de, T: Default + Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// Reads an entry in JSON.
+/// Parses an OSV entry in JSON.
 ///
 /// # Errors
-/// Fails, with the reason, if it is no such entry.
-pub fn osv_json(bytes: &[u8]) -> Result<Item, Malformed> {
-    item(serde_json::from_slice(bytes)?)
+/// Fails if the input is not a valid OSV entry.
+pub fn parse_osv_json(bytes: &[u8]) -> Result<FeedEntry, FeedError> {
+    convert_entry(serde_json::from_slice(bytes)?)
 }
 
-/// Reads an entry in YAML.
+/// Parses an OSV entry in YAML.
 ///
 /// # Errors
-/// As [`osv_json`].
-pub fn osv_yaml(text: &str) -> Result<Item, Malformed> {
-    item(serde_json::from_value(yaml(text)?)?)
+/// As [`parse_osv_json`].
+pub fn parse_osv_yaml(text: &str) -> Result<FeedEntry, FeedError> {
+    convert_entry(serde_json::from_value(parse_yaml_as_json(text)?)?)
 }
 
-fn item(osv: Osv) -> Result<Item, Malformed> {
+fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
     if osv.id.is_empty() {
         return Err("its id is empty".into());
     }
     if osv.withdrawn.is_some() {
-        return Ok(Item { modified: osv.modified, content: Content::LeftOut(LeftOut::Withdrawn) });
+        return Ok(FeedEntry {
+            modified: osv.modified,
+            content: EntryContent::Skipped(SkipReason::Withdrawn),
+        });
     }
     let mut affected = Vec::new();
     let vendor_rating = osv.vendor_rating();
     let ratings = osv.cve_ratings();
-    let is_malware = osv.specifics().any(Specific::marks_malware);
-    let of_products = osv.affected.iter().flat_map(|product| &product.severity);
-    let cvss = vector(&osv.severity).or_else(|| vector(of_products)).map(ToOwned::to_owned);
+    let is_malware = osv.extension_objects().any(ExtensionFields::marks_malware);
+    let package_scores = osv.affected.iter().flat_map(|product| &product.severity);
+    let cvss = cvss_vector(&osv.severity).or_else(|| cvss_vector(package_scores)).map(ToOwned::to_owned);
     for product in osv.affected {
-        let is_for_subscribers = product.is_for_subscribers();
-        let Some(read) = product.read(vendor_rating)? else { continue };
-        affected.push((read, is_for_subscribers));
+        let is_ubuntu_pro = product.is_ubuntu_pro();
+        let Some(package) = product.into_affected_package(vendor_rating)? else { continue };
+        affected.push((package, is_ubuntu_pro));
     }
-    let affected = for_all(affected);
+    let affected = prefer_public_fixes(affected);
     let content = if affected.is_empty() {
-        Content::LeftOut(LeftOut::NoPackage)
+        EntryContent::Skipped(SkipReason::NoPackage)
     } else {
-        // What a distribution's advisory repairs stood in `related` before there was `upstream`.
-        let repairs = ["DSA-", "DLA-", "USN-", "RHSA-", "ALSA-", "RLSA-", "SUSE-", "openSUSE-", "MGASA-"];
-        let is_repair = repairs.iter().any(|start| osv.id.starts_with(start));
-        let repaired = osv.related.into_iter().filter(|name| is_repair && name.starts_with("CVE-"));
-        let aliases: Vec<String> = osv.aliases.into_iter().chain(osv.upstream).chain(repaired).collect();
-        let said = first_known([osv.database_specific.rating(), listed_rating(&osv.severity)]);
-        let judged = cvss.as_deref().map_or(Severity::Unknown, severity);
-        let best = osv.references.iter().find(|reference| reference.kind == "ADVISORY");
-        let reference = best.or(osv.references.first()).map(|reference| reference.url.clone());
-        Content::Advisory(Box::new(Advisory {
-            summary: one_line(if osv.summary.is_empty() { &osv.details } else { &osv.summary }),
-            severity: first_known([judged, said]),
+        // Before OSV had `upstream`, distributions listed the fixed CVEs in `related`.
+        let erratum_prefixes =
+            ["DSA-", "DLA-", "USN-", "RHSA-", "ALSA-", "RLSA-", "SUSE-", "openSUSE-", "MGASA-"];
+        let is_erratum = erratum_prefixes.iter().any(|prefix| osv.id.starts_with(prefix));
+        let fixed_cves = osv.related.into_iter().filter(|name| is_erratum && name.starts_with("CVE-"));
+        let aliases: Vec<String> = osv.aliases.into_iter().chain(osv.upstream).chain(fixed_cves).collect();
+        let stated_severity =
+            first_known([osv.database_specific.rating(), rating_from_scores(&osv.severity)]);
+        let scored_severity = cvss.as_deref().map_or(Severity::Unknown, cvss_severity);
+        let advisory_link = osv.references.iter().find(|reference| reference.kind == "ADVISORY");
+        let reference = advisory_link.or(osv.references.first()).map(|reference| reference.url.clone());
+        EntryContent::Advisory(Box::new(Advisory {
+            summary: truncate_summary(if osv.summary.is_empty() { &osv.details } else { &osv.summary }),
+            severity: first_known([scored_severity, stated_severity]),
             ratings,
             is_malware,
             cvss,
@@ -156,138 +166,156 @@ fn item(osv: Osv) -> Result<Item, Malformed> {
             aliases,
         }))
     };
-    Ok(Item { modified: osv.modified, content })
+    Ok(FeedEntry { modified: osv.modified, content })
 }
 
-/// Where an entry says of a package both what everybody gets and what subscribers get, everybody's
-/// repair counts, or else that of the subscribers.
-fn for_all(affected: Vec<(Affected, bool)>) -> Vec<Affected> {
-    let has_repair = |one: &Affected| one.ranges.iter().any(|range| matches!(range.until, Until::Fixed(_)));
-    let is_overruled = |(one, is_for_subscribers): &(Affected, bool)| {
-        let mut others = affected.iter().filter(|(other, other_is)| {
-            other_is != is_for_subscribers && (&other.distro, &other.name) == (&one.distro, &one.name)
-        });
-        others.any(|(other, _)| {
-            if *is_for_subscribers { has_repair(other) } else { !has_repair(one) && has_repair(other) }
-        })
+/// Resolves packages that an entry lists for both Ubuntu and Ubuntu Pro (flagged `true`). The public fix
+/// takes precedence; without one, the Ubuntu Pro fix applies.
+fn prefer_public_fixes(affected: Vec<(AffectedPackage, bool)>) -> Vec<AffectedPackage> {
+    let has_fix = |package: &AffectedPackage| {
+        package.ranges.iter().any(|range| matches!(range.end, RangeEnd::Fixed(_)))
     };
-    let kept: Vec<bool> = affected.iter().map(|one| !is_overruled(one)).collect();
-    affected.into_iter().zip(kept).filter(|(_, kept)| *kept).map(|((one, _), _)| one).collect()
+    let is_overridden = |(package, is_ubuntu_pro): &(AffectedPackage, bool)| {
+        let mut others = affected.iter().filter(|(other, other_is_pro)| {
+            other_is_pro != is_ubuntu_pro && (&other.distro, &other.name) == (&package.distro, &package.name)
+        });
+        others.any(
+            |(other, _)| {
+                if *is_ubuntu_pro { has_fix(other) } else { !has_fix(package) && has_fix(other) }
+            },
+        )
+    };
+    let keep_flags: Vec<bool> = affected.iter().map(|package| !is_overridden(package)).collect();
+    affected
+        .into_iter()
+        .zip(keep_flags)
+        .filter(|(_, should_keep)| *should_keep)
+        .map(|((package, _), _)| package)
+        .collect()
 }
 
-impl Osv {
-    /// The rating of the whole advisory, if a distribution has issued it.
+impl OsvEntry {
+    /// Returns the rating of the whole advisory, for use if a distribution has issued it.
     fn vendor_rating(&self) -> Severity {
-        let stated =
-            [listed_rating(&self.severity), self.database_specific.rating(), title_rating(&self.summary)];
-        let linked = self.references.iter().map(|reference| linked_rating(&reference.url));
-        first_known(stated.into_iter().chain(linked).chain([described_rating(&self.details)]))
+        let stated = [
+            rating_from_scores(&self.severity),
+            self.database_specific.rating(),
+            rating_from_title(&self.summary),
+        ];
+        let linked = self.references.iter().map(|reference| rating_from_url(&reference.url));
+        first_known(stated.into_iter().chain(linked).chain([rating_from_details(&self.details)]))
     }
 
-    /// The highest rating of each CVE in any release.
+    /// Returns the highest rating of each CVE in any release.
     fn cve_ratings(&self) -> BTreeMap<String, Severity> {
         let mut ratings = BTreeMap::<&str, Severity>::new();
-        for (cve, rating) in self.specifics().flat_map(Specific::cve_ratings) {
+        for (cve, rating) in self.extension_objects().flat_map(ExtensionFields::cve_ratings) {
             let highest = ratings.entry(cve).or_default();
             *highest = rating.max(*highest);
         }
         ratings.into_iter().map(|(cve, rating)| (cve.to_owned(), rating)).collect()
     }
 
-    fn specifics(&self) -> impl Iterator<Item = &Specific> {
+    fn extension_objects(&self) -> impl Iterator<Item = &ExtensionFields> {
         let products = self.affected.iter();
-        let of_products =
+        let per_package =
             products.flat_map(|product| [&product.ecosystem_specific, &product.database_specific]);
-        std::iter::once(&self.database_specific).chain(of_products)
+        std::iter::once(&self.database_specific).chain(per_package)
     }
 }
 
-impl Product {
-    fn is_for_subscribers(&self) -> bool {
+impl OsvAffected {
+    fn is_ubuntu_pro(&self) -> bool {
         self.package.as_ref().is_some_and(|package| package.ecosystem.starts_with("Ubuntu:Pro:"))
     }
 
-    /// None if no image names such packages, or nothing is said of their versions.
-    fn read(self, vendor_rating: Severity) -> Result<Option<Affected>, Malformed> {
+    /// Returns `None` if images cannot contain packages of this ecosystem, or if the entry lists no versions.
+    fn into_affected_package(self, vendor_rating: Severity) -> Result<Option<AffectedPackage>, FeedError> {
         let Some(package) = self.package else {
             return Ok(None);
         };
-        let Some((kind, distro)) = ecosystem(&package.ecosystem) else {
+        let Some((kind, distro)) = parse_osv_ecosystem(&package.ecosystem) else {
             return Ok(None);
         };
-        let rated = first_known([
-            listed_rating(&self.severity),
+        let package_severity = first_known([
+            rating_from_scores(&self.severity),
             self.ecosystem_specific.rating(),
             self.database_specific.rating(),
             if distro.is_empty() { Severity::Unknown } else { vendor_rating },
-            vector(&self.severity).map_or(Severity::Unknown, severity),
+            cvss_vector(&self.severity).map_or(Severity::Unknown, cvss_severity),
         ]);
         let last_known = self.database_specific.last_known_affected_version_range;
         let mut ranges = Vec::new();
-        for events in self.ranges.iter().filter(|events| events.kind != "GIT") {
-            ranges.extend(
-                events.read(Scheme::for_package_type(kind), last_known.as_str().unwrap_or_default())?,
-            );
+        for range in self.ranges.iter().filter(|range| range.kind != "GIT") {
+            ranges.extend(range.to_version_ranges(
+                Scheme::for_package_type(kind),
+                last_known.as_str().unwrap_or_default(),
+            )?);
         }
         if ranges.is_empty() && self.versions.is_empty() {
             return Ok(None);
         }
-        Ok(Some(Affected {
+        Ok(Some(AffectedPackage {
             kind,
             distro,
             name: package.name,
             ranges,
             versions: self.versions,
             fixed_since: String::new(),
-            severity: rated,
+            severity: package_severity,
         }))
     }
 }
 
-impl Events {
-    /// Each introduction lasts until the nearest end after it. Where GitHub knows
-    /// no version without the fault, it tells the last one that has it: `<= 1.2.3`.
-    fn read(&self, scheme: Scheme, last_known: &str) -> Result<Vec<Range>, Malformed> {
-        if self.events.len() > MOST_EVENTS {
-            return Err(format!("a range has more than {MOST_EVENTS} events").into());
+impl OsvRange {
+    /// Pairs each `introduced` event with the nearest end after it.
+    ///
+    /// A range without an end is bounded by `last_known`, such as `<= 1.2.3`, which GitHub provides if it
+    /// knows no fixed version.
+    fn to_version_ranges(&self, scheme: Scheme, last_known: &str) -> Result<Vec<VersionRange>, FeedError> {
+        if self.events.len() > MAX_RANGE_EVENTS {
+            return Err(format!("a range has more than {MAX_RANGE_EVENTS} events").into());
         }
         let mut ends = Vec::new();
         for event in &self.events {
-            let (version, until) = match event {
+            let (version, bound) = match event {
                 Event::Introduced(_) => continue,
-                Event::Fixed(version) => (version, Until::Fixed(version.clone())),
-                Event::LastAffected(version) => (version, Until::Last(version.clone())),
+                Event::Fixed(version) => (version, RangeEnd::Fixed(version.clone())),
+                Event::LastAffected(version) => (version, RangeEnd::LastAffected(version.clone())),
                 Event::Limit(version) if version == "*" => continue,
-                Event::Limit(version) => (version, Until::Before(version.clone())),
+                Event::Limit(version) => (version, RangeEnd::Limit(version.clone())),
             };
-            ends.push((scheme.parse(version)?, until));
+            ends.push((scheme.parse(version)?, bound));
         }
         let mut ranges = Vec::new();
         for event in &self.events {
-            let Event::Introduced(from) = event else { continue };
-            let from = if from == "0" { "" } else { from };
-            let first = (!from.is_empty()).then(|| scheme.parse(from)).transpose()?;
-            let follows = |(end, until): &&(version::Version<'_>, Until)| {
-                let order = first.as_ref().map_or(std::cmp::Ordering::Greater, |first| end.compare(first));
-                order.is_gt() || order.is_eq() && matches!(until, Until::Last(_))
+            let Event::Introduced(introduced) = event else { continue };
+            let introduced = if introduced == "0" { "" } else { introduced };
+            let start = (!introduced.is_empty()).then(|| scheme.parse(introduced)).transpose()?;
+            let is_after_start = |(end, bound): &&(version::Version<'_>, RangeEnd)| {
+                let order = start.as_ref().map_or(std::cmp::Ordering::Greater, |start| end.compare(start));
+                order.is_gt() || order.is_eq() && matches!(bound, RangeEnd::LastAffected(_))
             };
-            let nearest =
-                ends.iter().filter(follows).reduce(|a, b| if b.0.compare(&a.0).is_lt() { b } else { a });
-            let until = nearest.map_or_else(|| last(last_known), |(_, until)| until.clone());
-            ranges.push(Range { from: from.to_owned(), until });
+            let nearest = ends
+                .iter()
+                .filter(is_after_start)
+                .reduce(|a, b| if b.0.compare(&a.0).is_lt() { b } else { a });
+            let bound =
+                nearest.map_or_else(|| parse_last_known_range(last_known), |(_, bound)| bound.clone());
+            ranges.push(VersionRange { introduced: introduced.to_owned(), end: bound });
         }
         Ok(ranges)
     }
 }
 
-fn last(known: &str) -> Until {
+fn parse_last_known_range(constraint: &str) -> RangeEnd {
     let version = |text: &str| text.trim().to_owned();
-    if let Some(last) = known.trim().strip_prefix("<=") {
-        Until::Last(version(last))
-    } else if let Some(before) = known.trim().strip_prefix('<') {
-        Until::Before(version(before))
+    if let Some(last) = constraint.trim().strip_prefix("<=") {
+        RangeEnd::LastAffected(version(last))
+    } else if let Some(limit) = constraint.trim().strip_prefix('<') {
+        RangeEnd::Limit(version(limit))
     } else {
-        Until::Open
+        RangeEnd::Open
     }
 }
 
@@ -296,10 +324,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_withdrawn_may_say_anything_of_versions() {
+    fn ignores_invalid_versions_in_withdrawn_entries() {
         let entry = r#"{"id":"A-1","withdrawn":"2026-05-01T00:00:00Z","affected":[{"package":{"ecosystem":"npm","name":"a"},
             "ranges":[{"type":"SEMVER","events":[{"introduced":"0"},{"fixed":"soon"}]}]}]}"#;
-        assert_eq!(osv_json(entry.as_bytes()).unwrap().content, Content::LeftOut(LeftOut::Withdrawn));
-        assert!(osv_json(entry.replace("withdrawn", "published").as_bytes()).is_err());
+        assert_eq!(
+            parse_osv_json(entry.as_bytes()).unwrap().content,
+            EntryContent::Skipped(SkipReason::Withdrawn)
+        );
+        assert!(parse_osv_json(entry.replace("withdrawn", "published").as_bytes()).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! The places in an OSV entry where feeds put their own rating, or mark malware.
+//! Extracts a feed's own ratings and malware markers from an OSV entry.
 //!
 //! The schema defines CVSS vectors and Ubuntu's priority; everything else is a convention of one feed.
 
@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::malware::is_malware_label;
-use crate::severity::{best_vector, first_known, rating};
+use crate::severity::{best_vector, first_known, parse_rating};
 
 /// An element of a `severity` list.
 #[derive(Deserialize)]
@@ -17,34 +17,36 @@ pub(super) struct Score {
     score: String,
 }
 
-/// The best CVSS vector of a list.
-pub(super) fn vector<'a>(scores: impl IntoIterator<Item = &'a Score>) -> Option<&'a str> {
+/// Returns the best CVSS vector of a `severity` list.
+pub(super) fn cvss_vector<'a>(scores: impl IntoIterator<Item = &'a Score>) -> Option<&'a str> {
     let vectors = scores.into_iter().filter(|score| score.kind.starts_with("CVSS_V"));
     best_vector(vectors.map(|score| score.score.as_str()))
 }
 
-/// The rating in a list, such as Ubuntu's priority.
-pub(super) fn listed_rating(scores: &[Score]) -> Severity {
-    first_known(scores.iter().map(|score| rating(&score.score)))
+/// Returns the first textual rating in a `severity` list, such as Ubuntu's priority.
+pub(super) fn rating_from_scores(scores: &[Score]) -> Severity {
+    first_known(scores.iter().map(|score| parse_rating(&score.score)))
 }
 
-/// The rating in the link that Red Hat's errata have to its classification.
-pub(super) fn linked_rating(url: &str) -> Severity {
+/// Returns the rating in the fragment of a link to Red Hat's severity classification.
+pub(super) fn rating_from_url(url: &str) -> Severity {
     let anchor = url.split_once('#').filter(|(page, _)| page.contains("/security/updates/classification"));
-    anchor.map_or(Severity::Unknown, |(_, word)| rating(word))
+    anchor.map_or(Severity::Unknown, |(_, word)| parse_rating(word))
 }
 
-/// The rating in the text of an erratum by Red Hat or SUSE.
-pub(super) fn described_rating(details: &str) -> Severity {
-    let after = |phrase| details.split_once(phrase).map_or("", |(_, rest)| rest.trim_start());
-    let words = ["security impact of ", "Rating:"].map(after);
-    first_known(words.iter().filter_map(|rest| rest.split(|c: char| !c.is_alphabetic()).next()).map(rating))
+/// Returns the rating in the text of a Red Hat or SUSE erratum.
+pub(super) fn rating_from_details(details: &str) -> Severity {
+    let text_after = |phrase| details.split_once(phrase).map_or("", |(_, rest)| rest.trim_start());
+    let words = ["security impact of ", "Rating:"].map(text_after);
+    first_known(
+        words.iter().filter_map(|rest| rest.split(|c: char| !c.is_alphabetic()).next()).map(parse_rating),
+    )
 }
 
 /// A `database_specific` or `ecosystem_specific` object. Any field may have any type.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Specific {
+pub(super) struct ExtensionFields {
     pub(super) last_known_affected_version_range: Value,
     severity: Value,
     urgency: Value,
@@ -63,20 +65,20 @@ pub(super) struct Specific {
     malicious_packages_origins: Option<serde::de::IgnoredAny>,
 }
 
-impl Specific {
-    /// The rating, in whichever field it is.
+impl ExtensionFields {
+    /// Returns the rating from the first field that has one.
     pub(super) fn rating(&self) -> Severity {
         let Self { severity, urgency, ubuntu_priority, priority, impact, aggregate_severity, .. } = self;
         let fields = [urgency, ubuntu_priority, severity, aggregate_severity, priority, impact, &self.rating];
         let words = fields.into_iter().filter_map(|field| field.as_str().or_else(|| field["text"].as_str()));
-        first_known(words.map(rating))
+        first_known(words.map(parse_rating))
     }
 
-    /// The priority of each CVE that an Ubuntu Security Notice fixes.
+    /// Returns the priority of each CVE that an Ubuntu Security Notice fixes.
     pub(super) fn cve_ratings(&self) -> impl Iterator<Item = (&str, Severity)> {
         elements(&self.cves_map["cves"]).filter_map(|cve| {
             let words = elements(&cve["severity"]).filter_map(|score| score["score"].as_str());
-            Some((cve["id"].as_str()?, first_known(words.map(rating))))
+            Some((cve["id"].as_str()?, first_known(words.map(parse_rating))))
         })
     }
 
@@ -89,7 +91,7 @@ impl Specific {
     }
 }
 
-/// The elements of a list, or a single value.
+/// Iterates over the elements of an array, or over any other value as a single element.
 fn elements(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter()
 }

@@ -1,7 +1,6 @@
-//! Advisories of `RustSec`: TOML, then Markdown.
+//! Parser for `RustSec` advisories: TOML front matter followed by Markdown.
 //!
-//! They name the versions without the fault, as Cargo writes requirements;
-//! those between are the ones that have it.
+//! An advisory lists the safe versions as Cargo version requirements. All other versions are affected.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -10,79 +9,81 @@ use records::{PackageType, Severity};
 use toml_edit::{Document, Item as Toml};
 use version::{ParseError, Scheme};
 
-use super::{Content, Item, LeftOut, Malformed, one_line};
+use super::{EntryContent, FeedEntry, FeedError, SkipReason, truncate_summary};
 use crate::malware::is_malware_label;
-use crate::severity::severity;
-use crate::{Advisory, Affected, Range, Until};
+use crate::severity::cvss_severity;
+use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
-/// Reads an advisory on a crate.
+/// Parses a `RustSec` advisory.
 ///
 /// # Errors
-/// Fails, with the reason, if it is none.
-pub fn rustsec(text: &str) -> Result<Item, Malformed> {
-    let (front, rest) = text
+/// Fails if the text is not a valid advisory.
+pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
+    let (front_matter, markdown) = text
         .trim_start()
         .strip_prefix("```toml")
         .and_then(|text| text.split_once("\n```"))
         .ok_or("it does not begin with a block of TOML")?;
-    let document = Document::parse(front).map_err(|why| why.message().to_owned())?;
+    let document = Document::parse(front_matter).map_err(|error| error.message().to_owned())?;
     let field = |name: &str| document.get("advisory").and_then(|advisory| advisory.get(name));
     let field_text = |name: &str| field(name).and_then(Toml::as_str).map(ToOwned::to_owned);
-    let safe = |name: &str| texts(document.get("versions").and_then(|versions| versions.get(name)));
+    let requirements =
+        |name: &str| string_array(document.get("versions").and_then(|versions| versions.get(name)));
     let id = field_text("id").ok_or("it has no id")?;
     let name = field_text("package").ok_or("it has no package")?;
     let modified = field_text("date").unwrap_or_default();
     if field("withdrawn").is_some() {
-        return Ok(Item { modified, content: Content::LeftOut(LeftOut::Withdrawn) });
+        return Ok(FeedEntry { modified, content: EntryContent::Skipped(SkipReason::Withdrawn) });
     }
-    let safe: Vec<String> = safe("patched").into_iter().chain(safe("unaffected")).collect();
+    let requirements: Vec<String> =
+        requirements("patched").into_iter().chain(requirements("unaffected")).collect();
     let cvss = field_text("cvss");
-    // Nobody maintains it, or it deserves a note: no vulnerability, but good to know.
+    // Unmaintained crates and notices are informational, not vulnerabilities.
     let is_notice = matches!(field("informational").and_then(Toml::as_str), Some("unmaintained" | "notice"));
-    let judged = cvss.as_deref().map_or(Severity::Unknown, severity);
-    let affected = Affected {
+    let scored_severity = cvss.as_deref().map_or(Severity::Unknown, cvss_severity);
+    let affected = AffectedPackage {
         kind: PackageType::Cargo,
         distro: String::new(),
         name,
-        ranges: between(&safe)?,
+        ranges: affected_ranges(&requirements)?,
         versions: Vec::new(),
         fixed_since: String::new(),
         severity: if is_notice { Severity::Info } else { Severity::Unknown },
     };
-    let title = rest.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default();
-    let content = Content::Advisory(Box::new(Advisory {
-        aliases: texts(field("aliases")),
-        summary: one_line(title),
-        severity: judged,
+    let title = markdown.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default();
+    let content = EntryContent::Advisory(Box::new(Advisory {
+        aliases: string_array(field("aliases")),
+        summary: truncate_summary(title),
+        severity: scored_severity,
         ratings: BTreeMap::new(),
-        is_malware: texts(field("categories")).iter().any(|category| is_malware_label(category)),
+        is_malware: string_array(field("categories")).iter().any(|category| is_malware_label(category)),
         cvss,
         published: modified.clone(),
         reference: None,
         affected: vec![affected],
         id,
     }));
-    Ok(Item { modified, content })
+    Ok(FeedEntry { modified, content })
 }
 
-fn texts(item: Option<&Toml>) -> Vec<String> {
+fn string_array(item: Option<&Toml>) -> Vec<String> {
     let items = item.and_then(Toml::as_array).into_iter().flatten();
     items.filter_map(|item| item.as_str()).map(ToOwned::to_owned).collect()
 }
 
-/// Versions without the fault, one after the other.
-struct Safe {
-    /// The first one; empty if there is none before.
+/// A contiguous range of unaffected versions.
+struct SafeRange {
+    /// The first safe version; empty if there is no lower bound.
     from: String,
-    /// How what has the fault ends there.
-    ends: Until,
-    /// The first one after them; none if all later ones are well.
+    /// The upper bound of the affected range that precedes this one.
+    preceding_end: RangeEnd,
+    /// The exclusive upper bound; `None` if all later versions are safe.
     to: Option<String>,
 }
 
-/// The versions that fit none of the requirements.
-fn between(requirements: &[String]) -> Result<Vec<Range>, ParseError> {
-    let mut safe = requirements.iter().map(|text| one(text)).collect::<Result<Vec<_>, _>>()?;
+/// Returns the ranges of versions that satisfy none of the requirements.
+fn affected_ranges(requirements: &[String]) -> Result<Vec<VersionRange>, ParseError> {
+    let mut safe = requirements.iter().map(|text| parse_requirement(text)).collect::<Result<Vec<_>, _>>()?;
     let is_after = |a: &str, b: &str| {
         !a.is_empty() && (b.is_empty() || Scheme::Semver.compare(a, b).is_ok_and(Ordering::is_gt))
     };
@@ -95,7 +96,7 @@ fn between(requirements: &[String]) -> Result<Vec<Range>, ParseError> {
     let mut from = String::new();
     for safe in safe {
         if is_after(&safe.from, &from) {
-            ranges.push(Range { from: from.clone(), until: safe.ends });
+            ranges.push(VersionRange { introduced: from.clone(), end: safe.preceding_end });
         }
         match safe.to {
             Some(to) if is_after(&to, &from) => from = to,
@@ -103,49 +104,53 @@ fn between(requirements: &[String]) -> Result<Vec<Range>, ParseError> {
             None => return Ok(ranges),
         }
     }
-    ranges.push(Range { from, until: Until::Open });
+    ranges.push(VersionRange { introduced: from, end: RangeEnd::Open });
     Ok(ranges)
 }
 
-/// One requirement: `>= 1.2.3, < 2`, `^1.2`, `1.2`.
-fn one(requirement: &str) -> Result<Safe, ParseError> {
-    let mut safe = Safe { from: String::new(), ends: Until::Open, to: None };
+/// Parses a Cargo version requirement, such as `>= 1.2.3, < 2`, `^1.2` or `1.2`.
+fn parse_requirement(requirement: &str) -> Result<SafeRange, ParseError> {
+    let mut safe = SafeRange { from: String::new(), preceding_end: RangeEnd::Open, to: None };
     for part in requirement.split(',').map(str::trim).filter(|part| !matches!(*part, "" | "*")) {
         let bare = part.trim_start_matches(['<', '>', '=', '^', '~']);
-        let (sign, version) = (&part[..part.len() - bare.len()], bare.trim());
+        let (operator, version) = (&part[..part.len() - bare.len()], bare.trim());
         Scheme::Semver.parse(version)?;
-        let own = version.to_owned();
-        if !sign.starts_with('<') {
-            safe.from = if sign == ">" { after(version) } else { own.clone() };
-            safe.ends = if sign == ">" { Until::Last(own.clone()) } else { Until::Fixed(own.clone()) };
+        let bound = version.to_owned();
+        if !operator.starts_with('<') {
+            safe.from = if operator == ">" { successor(version) } else { bound.clone() };
+            safe.preceding_end = if operator == ">" {
+                RangeEnd::LastAffected(bound.clone())
+            } else {
+                RangeEnd::Fixed(bound.clone())
+            };
         }
-        match sign {
+        match operator {
             ">" | ">=" => {}
-            "<" => safe.to = Some(own),
-            "<=" | "=" => safe.to = Some(after(version)),
-            "~" => safe.to = Some(next(version, 1)),
-            _ => safe.to = Some(next(version, leading_zeros(version))),
+            "<" => safe.to = Some(bound),
+            "<=" | "=" => safe.to = Some(successor(version)),
+            "~" => safe.to = Some(bump_component(version, 1)),
+            _ => safe.to = Some(bump_component(version, caret_index(version))),
         }
     }
     Ok(safe)
 }
 
-fn numbers(version: &str) -> Vec<u64> {
+fn numeric_components(version: &str) -> Vec<u64> {
     let core = version.split(['-', '+']).next().unwrap_or_default();
     core.split('.').map_while(|part| part.parse().ok()).take(3).collect()
 }
 
-/// The place of the number a caret holds fast.
-fn leading_zeros(version: &str) -> usize {
-    let numbers = numbers(version);
+/// Returns the index of the last component that a caret requirement pins: the first that is not zero.
+fn caret_index(version: &str) -> usize {
+    let numbers = numeric_components(version);
     numbers.iter().position(|number| *number > 0).unwrap_or(numbers.len().saturating_sub(1))
 }
 
-/// The lowest version above all that share the numbers up to this place.
-fn next(version: &str, place: usize) -> String {
-    let mut numbers = numbers(version);
-    let place = place.min(numbers.len().saturating_sub(1));
-    numbers.truncate(place + 1);
+/// Returns the lowest version above all that share the components up to and including `index`.
+fn bump_component(version: &str, index: usize) -> String {
+    let mut numbers = numeric_components(version);
+    let index = index.min(numbers.len().saturating_sub(1));
+    numbers.truncate(index + 1);
     if let Some(last) = numbers.last_mut() {
         *last = last.saturating_add(1);
     }
@@ -153,33 +158,41 @@ fn next(version: &str, place: usize) -> String {
     format!("{}.{}.{}-0", numbers[0], numbers[1], numbers[2])
 }
 
-/// The lowest version above this one.
-fn after(version: &str) -> String {
+/// Returns the lowest version above `version`.
+fn successor(version: &str) -> String {
     let bare = version.split('+').next().unwrap_or_default();
-    if bare.contains('-') { format!("{bare}.0") } else { next(version, 2) }
+    if bare.contains('-') { format!("{bare}.0") } else { bump_component(version, 2) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn told(requirements: &[&str]) -> String {
+    fn describe_affected(requirements: &[&str]) -> String {
         let requirements: Vec<String> = requirements.iter().map(|text| (*text).to_owned()).collect();
-        between(&requirements).unwrap().iter().map(Range::text).collect::<Vec<_>>().join(" | ")
+        affected_ranges(&requirements)
+            .unwrap()
+            .iter()
+            .map(VersionRange::describe)
+            .collect::<Vec<_>>()
+            .join(" | ")
     }
 
     #[test]
-    fn what_is_not_safe_is_affected() {
-        assert_eq!(told(&[]), "every version");
-        assert_eq!(told(&[">= 1.22.0", "< 1.3.0"]), ">= 1.3.0, < 1.22.0");
+    fn affected_ranges_are_the_complement_of_safe_ranges() {
+        assert_eq!(describe_affected(&[]), "every version");
+        assert_eq!(describe_affected(&[">= 1.22.0", "< 1.3.0"]), ">= 1.3.0, < 1.22.0");
         assert_eq!(
-            told(&["^0.8.4", "^0.9.1", ">= 0.10.2"]),
+            describe_affected(&["^0.8.4", "^0.9.1", ">= 0.10.2"]),
             "< 0.8.4 | >= 0.9.0-0, < 0.9.1 | >= 0.10.0-0, < 0.10.2"
         );
-        assert_eq!(told(&["> 1.2.3"]), "<= 1.2.3");
-        assert_eq!(told(&["<= 1.2.3"]), ">= 1.2.4-0");
-        assert_eq!(told(&["< 0.7.0, >= 0.6.1"]), "< 0.6.1 | >= 0.7.0");
-        assert_eq!(told(&["=1.0.0-rc.1", "1.2"]), "< 1.0.0-rc.1 | >= 1.0.0-rc.1.0, < 1.2 | >= 2.0.0-0");
-        assert_eq!(told(&["*"]), "");
+        assert_eq!(describe_affected(&["> 1.2.3"]), "<= 1.2.3");
+        assert_eq!(describe_affected(&["<= 1.2.3"]), ">= 1.2.4-0");
+        assert_eq!(describe_affected(&["< 0.7.0, >= 0.6.1"]), "< 0.6.1 | >= 0.7.0");
+        assert_eq!(
+            describe_affected(&["=1.0.0-rc.1", "1.2"]),
+            "< 1.0.0-rc.1 | >= 1.0.0-rc.1.0, < 1.2 | >= 2.0.0-0"
+        );
+        assert_eq!(describe_affected(&["*"]), "");
     }
 }

@@ -1,15 +1,15 @@
-//! What is exploited, and what probably will be: CISA's KEV and FIRST's EPSS.
+//! Parsers for exploit data: CISA's Known Exploited Vulnerabilities (KEV) catalog and FIRST's EPSS scores.
 
 use serde::Deserialize;
 
-use super::Malformed;
+use super::FeedError;
 
-/// The known exploited vulnerabilities.
+/// The content of the KEV catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exploited {
-    /// When the list was made, RFC 3339; empty if it does not say.
+pub struct ExploitedVulnerabilities {
+    /// The release time of the catalog in RFC 3339; empty if it has none.
     pub date: String,
-    /// Their CVEs.
+    /// The IDs of the exploited CVEs.
     pub cves: Vec<String>,
 }
 
@@ -17,46 +17,46 @@ pub struct Exploited {
 struct Catalog {
     #[serde(rename = "dateReleased", default)]
     date: String,
-    vulnerabilities: Vec<Known>,
+    vulnerabilities: Vec<CatalogEntry>,
 }
 
 #[derive(Deserialize)]
-struct Known {
+struct CatalogEntry {
     #[serde(rename = "cveID")]
     cve: String,
 }
 
-/// Reads CISA's catalog, in JSON or CSV.
+/// Parses CISA's KEV catalog, in JSON or CSV.
 ///
 /// # Errors
-/// Fails, with the reason, if it is no such list.
-pub fn kev(text: &str) -> Result<Exploited, Malformed> {
+/// Fails if the text is not a KEV catalog.
+pub fn parse_kev(text: &str) -> Result<ExploitedVulnerabilities, FeedError> {
     if text.trim_start().starts_with('{') {
         let catalog: Catalog = serde_json::from_str(text)?;
-        let cves = catalog.vulnerabilities.into_iter().map(|known| known.cve).collect();
-        return Ok(Exploited { date: catalog.date, cves });
+        let cves = catalog.vulnerabilities.into_iter().map(|entry| entry.cve).collect();
+        return Ok(ExploitedVulnerabilities { date: catalog.date, cves });
     }
-    let (head, rows) = text.split_once('\n').unwrap_or((text, ""));
-    let unquoted =
+    let (header, rows) = text.split_once('\n').unwrap_or((text, ""));
+    let first_column =
         |text: &str| text.split(',').next().unwrap_or_default().trim().trim_matches('"').to_owned();
-    if unquoted(head) != "cveID" {
+    if first_column(header) != "cveID" {
         return Err("its first column is not cveID".into());
     }
-    // Later fields may hold line ends; those lines begin with something else.
-    let cves = rows.lines().map(unquoted).filter(|cve| cve.starts_with("CVE-")).collect();
-    Ok(Exploited { date: String::new(), cves })
+    // Later columns may contain line breaks; such continuation lines do not start with a CVE.
+    let cves = rows.lines().map(first_column).filter(|cve| cve.starts_with("CVE-")).collect();
+    Ok(ExploitedVulnerabilities { date: String::new(), cves })
 }
 
 /// The probability that a vulnerability is exploited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Score<'a> {
-    /// The vulnerability.
+pub struct EpssScore<'a> {
+    /// The CVE ID.
     pub cve: &'a str,
-    /// Within 30 days, in parts of a million.
+    /// The probability of exploitation within 30 days, in parts per million.
     pub ppm: u32,
 }
 
-/// Reads EPSS scores, and says when they were made (RFC 3339; empty if they do not say).
+/// Parses EPSS scores, calls `on_score` for each, and returns their date (RFC 3339; empty if missing).
 ///
 /// ```text
 /// #model_version:v2025.03.14,score_date:2026-11-20T00:00:00+0000
@@ -65,13 +65,15 @@ pub struct Score<'a> {
 /// ```
 ///
 /// # Errors
-/// Fails, with the line, if there is something else.
-pub fn epss<'a>(text: &'a str, mut each: impl FnMut(Score<'a>)) -> Result<String, Malformed> {
+/// Fails with the line number if a line is not a CVE with a probability.
+pub fn parse_epss<'a>(text: &'a str, mut on_score: impl FnMut(EpssScore<'a>)) -> Result<String, FeedError> {
     let mut date = String::new();
     for (number, line) in text.lines().enumerate() {
-        if let Some(note) = line.strip_prefix('#') {
-            let made = note.split(',').find_map(|part| part.strip_prefix("score_date:"));
-            date = made.and_then(|made| made.get(..19)).map_or(date, |made| format!("{made}Z"));
+        if let Some(comment) = line.strip_prefix('#') {
+            let score_date = comment.split(',').find_map(|part| part.strip_prefix("score_date:"));
+            date = score_date
+                .and_then(|score_date| score_date.get(..19))
+                .map_or(date, |score_date| format!("{score_date}Z"));
             continue;
         }
         if line.starts_with("cve,") || line.is_empty() {
@@ -83,7 +85,7 @@ pub fn epss<'a>(text: &'a str, mut each: impl FnMut(Score<'a>)) -> Result<String
         match (cve, probability) {
             (Some(cve), Some(probability)) if (0.0..=1.0).contains(&probability) => {
                 let ppm = format!("{:.0}", probability * 1e6).parse().unwrap_or_default();
-                each(Score { cve, ppm });
+                on_score(EpssScore { cve, ppm });
             }
             _ => return Err(format!("line {}: no CVE with its probability", number + 1).into()),
         }
@@ -96,22 +98,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_of_the_catalog_say_the_same() {
+    fn json_and_csv_catalogs_yield_the_same_cves() {
         let json =
             r#"{"dateReleased":"2026-11-20T10:00:00Z","vulnerabilities":[{"cveID":"CVE-2021-44228"}]}"#;
         let csv = "cveID,vendorProject,notes\nCVE-2021-44228,Apache,\"two\nlines\"\n";
-        assert_eq!(kev(json).unwrap().cves, kev(csv).unwrap().cves);
-        assert!(kev("cve,epss\n").is_err());
+        assert_eq!(parse_kev(json).unwrap().cves, parse_kev(csv).unwrap().cves);
+        assert!(parse_kev("cve,epss\n").is_err());
     }
 
     #[test]
-    fn probabilities_are_kept_in_parts_of_a_million() {
+    fn converts_probabilities_to_parts_per_million() {
         let text =
             "#model_version:v1,score_date:2026-11-20T00:00:00+0000\ncve,epss,percentile\nCVE-1,0.01141,0.7\n";
         let mut scores = Vec::new();
-        assert_eq!(epss(text, |score| scores.push(score)).unwrap(), "2026-11-20T00:00:00Z");
-        assert_eq!(scores, [Score { cve: "CVE-1", ppm: 11410 }]);
-        assert!(epss("CVE-1,2\n", |_| ()).unwrap_err().0.contains("line 1"));
-        assert!(epss("CVE-1,NaN\n", |_| ()).is_err());
+        assert_eq!(parse_epss(text, |score| scores.push(score)).unwrap(), "2026-11-20T00:00:00Z");
+        assert_eq!(scores, [EpssScore { cve: "CVE-1", ppm: 11410 }]);
+        assert!(parse_epss("CVE-1,2\n", |_| ()).unwrap_err().0.contains("line 1"));
+        assert!(parse_epss("CVE-1,NaN\n", |_| ()).is_err());
     }
 }

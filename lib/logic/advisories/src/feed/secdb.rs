@@ -1,7 +1,8 @@
-//! Alpine's lists of what each version of a package repaired, and those of Wolfi and Chainguard.
+//! Parser for the security databases (secdb) of Alpine, Wolfi and Chainguard, which list the vulnerabilities
+//! that each package version fixed.
 //!
-//! One file is one repository of one release, if there are any; `0` stands for a package
-//! that never had the vulnerability.
+//! One file covers one repository of one release, if the distribution has releases. Version `0` means that
+//! the package was never affected.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +10,12 @@ use records::{PackageType, Severity};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Content, Item, Malformed, yaml};
-use crate::{Advisory, Affected, Range, Until};
+use super::{EntryContent, FeedEntry, FeedError, parse_yaml_as_json};
+use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
 #[derive(Deserialize)]
 struct Repository {
-    /// Missing where there are no releases.
+    /// Absent in distributions without releases.
     #[serde(default)]
     distroversion: String,
     #[serde(default)]
@@ -33,42 +34,42 @@ struct Entry {
 #[derive(Deserialize)]
 struct Package {
     name: String,
-    /// Names by version. A list without entries is a null, or missing.
+    /// The fixed vulnerability IDs, by version. An empty list may be null or absent.
     #[serde(default)]
     secfixes: Option<BTreeMap<String, Value>>,
 }
 
-/// Reads a repository's list in JSON.
+/// Parses a repository's secdb file in JSON.
 ///
 /// # Errors
-/// Fails, with the reason, if it is no such list.
-pub fn secdb_json(bytes: &[u8]) -> Result<Vec<Item>, Malformed> {
-    items(serde_json::from_slice(bytes)?)
+/// Fails if the input is not a valid secdb file.
+pub fn parse_secdb_json(bytes: &[u8]) -> Result<Vec<FeedEntry>, FeedError> {
+    convert_repository(serde_json::from_slice(bytes)?)
 }
 
-/// Reads a repository's list in YAML.
+/// Parses a repository's secdb file in YAML.
 ///
 /// # Errors
-/// As [`secdb_json`].
-pub fn secdb_yaml(text: &str) -> Result<Vec<Item>, Malformed> {
-    items(serde_json::from_value(yaml(text)?)?)
+/// As [`parse_secdb_json`].
+pub fn parse_secdb_yaml(text: &str) -> Result<Vec<FeedEntry>, FeedError> {
+    convert_repository(serde_json::from_value(parse_yaml_as_json(text)?)?)
 }
 
 impl Repository {
-    fn distro(&self) -> Result<String, Malformed> {
+    fn distro(&self) -> Result<String, FeedError> {
         let release = self.distroversion.trim_start_matches('v');
         if !release.is_empty() {
             return Ok(format!("alpine-{release}"));
         }
-        let place = format!("{}/{}", self.urlprefix, self.reponame);
-        let known = ["wolfi", "chainguard"].into_iter().find(|name| place.contains(name));
-        known
+        let url = format!("{}/{}", self.urlprefix, self.reponame);
+        let distro = ["wolfi", "chainguard"].into_iter().find(|name| url.contains(name));
+        distro
             .map(str::to_owned)
             .ok_or_else(|| "it has no distroversion, and is neither Wolfi's nor Chainguard's".into())
     }
 }
 
-fn items(repository: Repository) -> Result<Vec<Item>, Malformed> {
+fn convert_repository(repository: Repository) -> Result<Vec<FeedEntry>, FeedError> {
     let distro = repository.distro()?;
     let mut items = Vec::new();
     for Entry { pkg } in repository.packages {
@@ -81,21 +82,23 @@ fn items(repository: Repository) -> Result<Vec<Item>, Malformed> {
             };
             let ranges = match version.as_str() {
                 "0" => Vec::new(),
-                fixed => vec![Range { from: String::new(), until: Until::Fixed(fixed.to_owned()) }],
+                fixed => {
+                    vec![VersionRange { introduced: String::new(), end: RangeEnd::Fixed(fixed.to_owned()) }]
+                }
             };
             let lines = names.iter().filter_map(Value::as_str);
-            items.extend(lines.map(|line| item(line, &pkg.name, &distro, &ranges)));
+            items.extend(lines.map(|line| parse_fix_line(line, &pkg.name, &distro, &ranges)));
         }
     }
     Ok(items)
 }
 
-/// A line has one vulnerability by all its names: `CVE-2019-18423 XSA-296`.
-fn item(line: &str, package: &str, distro: &str, ranges: &[Range]) -> Item {
-    let is_name = |word: &&str| word.contains('-') && word.starts_with(|c: char| c.is_ascii_uppercase());
-    let mut names = line.split_whitespace().filter(is_name).map(ToOwned::to_owned);
-    let id = names.next().unwrap_or_else(|| line.trim().to_owned());
-    let affected = Affected {
+/// Parses a line that lists all IDs of one vulnerability, such as `CVE-2019-18423 XSA-296`.
+fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRange]) -> FeedEntry {
+    let is_id = |word: &&str| word.contains('-') && word.starts_with(|c: char| c.is_ascii_uppercase());
+    let mut ids = line.split_whitespace().filter(is_id).map(ToOwned::to_owned);
+    let id = ids.next().unwrap_or_else(|| line.trim().to_owned());
+    let affected = AffectedPackage {
         kind: PackageType::Apk,
         distro: distro.to_owned(),
         name: package.to_owned(),
@@ -105,7 +108,7 @@ fn item(line: &str, package: &str, distro: &str, ranges: &[Range]) -> Item {
         severity: Severity::Unknown,
     };
     let advisory = Advisory {
-        aliases: names.collect(),
+        aliases: ids.collect(),
         summary: String::new(),
         cvss: None,
         severity: Severity::Unknown,
@@ -116,7 +119,7 @@ fn item(line: &str, package: &str, distro: &str, ranges: &[Range]) -> Item {
         affected: vec![affected],
         id,
     };
-    Item { modified: String::new(), content: Content::Advisory(Box::new(advisory)) }
+    FeedEntry { modified: String::new(), content: EntryContent::Advisory(Box::new(advisory)) }
 }
 
 #[cfg(test)]
@@ -124,14 +127,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_says_whose_it_is() {
+    fn detects_the_distribution_of_a_secdb_file() {
         let distro = |fields: &str| {
             let list = format!(
                 r#"{{{fields},"packages":[{{"pkg":{{"name":"a","secfixes":{{"1-r0":["CVE-2026-1"]}}}}}}]}}"#
             );
-            secdb_json(list.as_bytes()).map(|items| match &items[0].content {
-                Content::Advisory(advisory) => advisory.affected[0].distro.clone(),
-                Content::LeftOut(_) => String::new(),
+            parse_secdb_json(list.as_bytes()).map(|items| match &items[0].content {
+                EntryContent::Advisory(advisory) => advisory.affected[0].distro.clone(),
+                EntryContent::Skipped(_) => String::new(),
             })
         };
         assert_eq!(distro(r#""distroversion":"v3.22""#).unwrap(), "alpine-3.22");

@@ -1,33 +1,33 @@
-//! Where a package belongs: which kind, which release, under which name.
+//! Normalizes ecosystems, distribution releases and package names to the form that the database uses.
 
 use records::PackageType;
 
-/// The release of Debian by its code name, such as `debian-12` for `bookworm`; none if it is not known.
-pub(crate) fn release(code_name: &str) -> Option<&'static str> {
+/// Returns the Debian release for a code name, such as `debian-12` for `bookworm`; `None` if unknown.
+pub(crate) fn debian_release(code_name: &str) -> Option<&'static str> {
     sbom::release_by_code_name(code_name).filter(|release| release.starts_with("debian-"))
 }
 
-/// The release whose data an image's packages are judged by, as a feed names it: without code names,
-/// and SUSE's first release as the one before its service packs.
-pub(crate) fn held(release: &str) -> String {
-    if let Some(known) = release.rsplit('-').next().and_then(sbom::release_by_code_name) {
-        return known.to_owned();
+/// Converts an image's release name to the one that feeds use. Resolves code names, and appends `.0` to a
+/// SLES release without a service pack.
+pub(crate) fn canonical_release(release: &str) -> String {
+    if let Some(numbered) = release.rsplit('-').next().and_then(sbom::release_by_code_name) {
+        return numbered.to_owned();
     }
-    let is_first = release.strip_prefix("sles-").is_some_and(|version| !version.contains('.'));
-    if is_first { format!("{release}.0") } else { release.to_owned() }
+    let lacks_service_pack = release.strip_prefix("sles-").is_some_and(|version| !version.contains('.'));
+    if lacks_service_pack { format!("{release}.0") } else { release.to_owned() }
 }
 
-/// The day after which nobody adds to what is known of a release; none if that is not known.
-pub(crate) fn end(release: &str) -> Option<&'static str> {
+/// Returns the day after which feeds stop updating a release; `None` if unknown.
+pub(crate) fn end_of_life_date(release: &str) -> Option<&'static str> {
     let lines = include_str!("ends.txt").lines();
     lines.filter_map(|line| line.split_once(' ')).find(|(name, _)| *name == release).map(|(_, day)| day)
 }
 
-/// The kind and release an ecosystem of OSV stands for, such as `Debian:12`;
-/// none for those whose packages no image lists.
+/// Converts an OSV ecosystem, such as `Debian:12`, to a package type and release. Returns `None` for
+/// ecosystems whose packages are not detected in images.
 ///
 /// See <https://ossf.github.io/osv-schema/#defined-ecosystems>.
-pub(crate) fn ecosystem(name: &str) -> Option<(PackageType, String)> {
+pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
     let (system, release) = name.split_once(':').unwrap_or((name, ""));
     let language = match system {
         "Bitnami" => Some(PackageType::Bitnami),
@@ -42,10 +42,10 @@ pub(crate) fn ecosystem(name: &str) -> Option<(PackageType, String)> {
         _ => None,
     };
     if let Some(kind) = language {
-        // What follows the colon is another registry. Its packages are others, but for those whose
-        // names have an owner in all registries, as the modules of Drupal.
-        let has_owners = matches!(kind, PackageType::Maven | PackageType::Composer);
-        return (release.is_empty() || has_owners).then_some((kind, String::new()));
+        // A suffix after the colon names another registry. Its packages are unrelated, unless names have a
+        // namespace that is the same in all registries, as Drupal's modules do.
+        let has_namespaces = matches!(kind, PackageType::Maven | PackageType::Composer);
+        return (release.is_empty() || has_namespaces).then_some((kind, String::new()));
     }
     let (kind, id) = match system {
         "Alpine" => (PackageType::Apk, "alpine"),
@@ -61,44 +61,46 @@ pub(crate) fn ecosystem(name: &str) -> Option<(PackageType, String)> {
             return Some((PackageType::Rpm, "opensuse-tumbleweed".into()));
         }
         "openSUSE" => (PackageType::Rpm, "opensuse-leap"),
-        "SUSE" => return suse(release).map(|release| (PackageType::Rpm, release)),
+        "SUSE" => return suse_release(release).map(|release| (PackageType::Rpm, release)),
         _ => return None,
     };
     let release = release.strip_prefix("Leap ").unwrap_or(release);
-    let release = if system == "Red Hat" { red_hat(release)? } else { release };
+    let release = if system == "Red Hat" { rhel_major_version(release)? } else { release };
     let release = release.trim_start_matches('v').trim_end_matches(":LTS");
-    // What subscribers alone get mended is in the archive all the same. `Pro:FIPS:22.04` has packages of its own.
+    // Ubuntu Pro fixes apply to the packages of the regular archive. `Pro:FIPS:22.04` has separate packages.
     let release = release.strip_prefix("Pro:").unwrap_or(release);
     let is_number = !release.is_empty() && release.chars().all(|c| c.is_ascii_digit() || c == '.');
     is_number.then(|| (kind, format!("{id}-{release}")))
 }
 
-/// `enterprise_linux:9::appstream` or, from 10 on, `enterprise_linux:10.1`: whoever has an older minor
-/// release gets the repairs of the next. Other products have packages and repairs of their own.
-fn red_hat(product: &str) -> Option<&str> {
+/// Returns the major version in `enterprise_linux:9::appstream` or, from RHEL 10 on, `enterprise_linux:10.1`,
+/// because an older minor release gets its fixes from the next one. Returns `None` for other products, which
+/// have separate packages and fixes.
+fn rhel_major_version(product: &str) -> Option<&str> {
     product.strip_prefix("enterprise_linux:")?.split([':', '.']).next()
 }
 
-/// `Linux Enterprise Server 15 SP4-LTSS`, `Linux Enterprise Module for Basesystem 15 SP4`: all that
-/// is for a service pack may be in its images.
-fn suse(product: &str) -> Option<String> {
+/// Returns the release for a SUSE product, such as `Linux Enterprise Server 15 SP4-LTSS` or `Linux Enterprise
+/// Module for Basesystem 15 SP4`. All products of a service pack map to one release, because its images may
+/// contain any of them.
+fn suse_release(product: &str) -> Option<String> {
     let is_micro = product.contains("Micro");
     if !["Linux Enterprise", "Linux Micro", "Package Hub"].iter().any(|name| product.starts_with(name)) {
         return None;
     }
     let mut words = product.split([' ', '-']);
     let version = words.find(|word| word.starts_with(|first: char| first.is_ascii_digit()))?;
-    let pack = words.next().and_then(|word| word.strip_prefix("SP"));
-    Some(match pack {
+    let service_pack = words.next().and_then(|word| word.strip_prefix("SP"));
+    Some(match service_pack {
         _ if is_micro && product.starts_with("Linux Micro") => format!("sl-micro-{version}"),
         _ if is_micro => format!("sle-micro-{version}"),
-        Some(pack) => format!("sles-{version}.{pack}"),
-        None => held(&format!("sles-{version}")),
+        Some(service_pack) => format!("sles-{version}.{service_pack}"),
+        None => canonical_release(&format!("sles-{version}")),
     })
 }
 
-/// The one spelling of a name whose registry takes several for the same.
-fn same_name(kind: PackageType, name: &str) -> String {
+/// Normalizes a package name for registries that treat several spellings as the same name.
+fn normalize_name(kind: PackageType, name: &str) -> String {
     match kind {
         // PEP 503
         PackageType::Pypi => {
@@ -110,12 +112,15 @@ fn same_name(kind: PackageType, name: &str) -> String {
     }
 }
 
-/// All spellings that entries on a package are found by. A module of Go is what is downloaded by its name,
-/// in whatever letters feeds write that; databases of the first form have it by the very name alone.
-pub(crate) fn spellings(kind: PackageType, name: &str) -> Vec<String> {
-    let name = same_name(kind, name);
-    let small = (kind == PackageType::Golang).then(|| name.to_lowercase()).filter(|small| *small != name);
-    std::iter::once(name).chain(small).collect()
+/// Returns the names under which a package's entries are stored and looked up.
+///
+/// Go modules get a lowercase name too, because feeds vary in capitalization. The exact name is also needed,
+/// because older databases contain only that.
+pub(crate) fn lookup_names(kind: PackageType, name: &str) -> Vec<String> {
+    let name = normalize_name(kind, name);
+    let lowercase =
+        (kind == PackageType::Golang).then(|| name.to_lowercase()).filter(|lowercase| *lowercase != name);
+    std::iter::once(name).chain(lowercase).collect()
 }
 
 #[cfg(test)]
@@ -123,9 +128,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ecosystems_become_kinds_and_releases_as_packages_name_them() {
-        let of = |name| ecosystem(name).map(|(kind, release)| format!("{kind:?} {release}"));
-        for (name, want) in [
+    fn maps_osv_ecosystems_to_package_types_and_releases() {
+        let parse = |name| parse_osv_ecosystem(name).map(|(kind, release)| format!("{kind:?} {release}"));
+        for (name, expected) in [
             ("Debian:12", Some("Deb debian-12")),
             ("Bitnami", Some("Bitnami ")),
             ("Alpine:v3.18", Some("Apk alpine-3.18")),
@@ -152,13 +157,13 @@ mod tests {
             ("Debian", None),
             ("Linux", None),
         ] {
-            assert_eq!(of(name).as_deref(), want, "{name}");
+            assert_eq!(parse(name).as_deref(), expected, "{name}");
         }
     }
 
     #[test]
-    fn python_takes_many_spellings_for_one_name() {
-        assert_eq!(same_name(PackageType::Pypi, "Zope.Interface__x"), "zope-interface-x");
-        assert_eq!(same_name(PackageType::Npm, "JSONStream"), "JSONStream");
+    fn normalizes_python_names_but_not_npm_names() {
+        assert_eq!(normalize_name(PackageType::Pypi, "Zope.Interface__x"), "zope-interface-x");
+        assert_eq!(normalize_name(PackageType::Npm, "JSONStream"), "JSONStream");
     }
 }
