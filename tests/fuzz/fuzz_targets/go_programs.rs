@@ -2,8 +2,8 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    image_packages::read("usr/bin/program", bytes);
+    image_packages::scan_file("usr/bin/program", bytes);
     // What follows Go's mark, without having to find the mark itself.
     let program = [b"MZ".as_slice(), &[0; 14], b"\xff Go buildinf:", bytes].concat();
-    image_packages::read("usr/bin/program", &program);
+    image_packages::scan_file("usr/bin/program", &program);
 });

@@ -2,6 +2,6 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    let told = image_packages::read("app.jar", bytes);
+    let told = image_packages::scan_file("app.jar", bytes);
     assert!(told.packages.iter().all(|package| package.location.starts_with("app.jar")));
 });

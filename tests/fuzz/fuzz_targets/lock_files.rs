@@ -18,7 +18,7 @@ const NAMES: [&str; 12] = [
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for name in NAMES {
-        let told = image_packages::read(name, bytes);
+        let told = image_packages::scan_file(name, bytes);
         assert!(told.packages.iter().all(|package| package.location == name));
     }
 });

@@ -2,5 +2,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    image_packages::read("var/lib/rpm/Packages", bytes);
+    image_packages::scan_file("var/lib/rpm/Packages", bytes);
 });

@@ -1,22 +1,22 @@
-//! Alpine's packages: `lib/apk/db/installed`, in Alpine 3.22 and Wolfi below `usr`.
+//! Parser for the apk database `lib/apk/db/installed`, which Alpine 3.22 and Wolfi keep below `usr`.
 //!
-//! A paragraph a package, a letter a field: `P:` name, `V:` version, `A:`
-//! architecture, `o:` the source it was built from, `F:` a folder, `R:` a file in it.
+//! Each package is a paragraph of single-letter fields: `P:` name, `V:` version, `A:` architecture, `o:`
+//! source package, `F:` a directory, `R:` a file in that directory.
 
 use image_records::Package;
 use records::PackageType;
 use sbom::Purl;
 
-use crate::owners::Owners;
-use crate::told::Told;
+use crate::file_scan::FileScan;
+use crate::owners::FileOwners;
 
-/// The packages that are there, and whose the files are.
-pub(crate) fn packages(path: &str, text: &str, owners: &mut Owners) -> Told {
+/// Returns the installed packages, and records their files in `owners`.
+pub(crate) fn parse_installed(path: &str, text: &str, owners: &mut FileOwners) -> FileScan {
     let paragraphs = text.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty());
-    Told::listed(path, paragraphs.map(|paragraph| package(path, paragraph, owners)))
+    FileScan::from_entries(path, paragraphs.map(|paragraph| parse_paragraph(path, paragraph, owners)))
 }
 
-fn package(path: &str, paragraph: &str, owners: &mut Owners) -> Result<Package, String> {
+fn parse_paragraph(path: &str, paragraph: &str, owners: &mut FileOwners) -> Result<Package, String> {
     let field = |letter: &str| {
         let value = paragraph.lines().find_map(|line| line.strip_prefix(letter)?.strip_prefix(':'));
         value.unwrap_or_default()
@@ -31,17 +31,17 @@ fn package(path: &str, paragraph: &str, owners: &mut Owners) -> Result<Package, 
     package.purl = purl.with_qualifier("upstream", if source == name { "" } else { source }).to_string();
     package.source_name = Some(source.to_owned());
     package.source_version = Some(version.to_owned());
-    files(name, paragraph, owners);
+    record_files(name, paragraph, owners);
     Ok(package)
 }
 
-fn files(name: &str, paragraph: &str, owners: &mut Owners) {
-    owners.begin(name);
-    let mut folder = "";
+fn record_files(name: &str, paragraph: &str, owners: &mut FileOwners) {
+    owners.start_package(name);
+    let mut dir = "";
     for line in paragraph.lines() {
         match line.split_once(':') {
-            Some(("F", path)) => folder = path,
-            Some(("R", file)) => owners.add(folder.as_bytes(), file.as_bytes()),
+            Some(("F", path)) => dir = path,
+            Some(("R", file)) => owners.add(dir.as_bytes(), file.as_bytes()),
             _ => {}
         }
     }
@@ -70,24 +70,30 @@ R:six.py
 ";
 
     #[test]
-    fn name_version_source_and_files_are_read() {
-        let mut owners = Owners::default();
-        let packages = packages("lib/apk/db/installed", INSTALLED, &mut owners).packages;
-        let seen: Vec<_> =
+    fn parses_name_version_source_and_files() {
+        let mut owners = FileOwners::default();
+        let packages = parse_installed("lib/apk/db/installed", INSTALLED, &mut owners).packages;
+        let actual: Vec<_> =
             packages.iter().map(|p| (p.purl.as_str(), p.source_name.as_deref().unwrap())).collect();
         assert_eq!(
-            seen,
+            actual,
             [
                 ("pkg:apk/alpine-baselayout@3.4.3-r1?arch=x86_64", "alpine-baselayout"),
                 ("pkg:apk/py3-six@1.16.0-r6?arch=x86_64&upstream=py3-six-src", "py3-six-src"),
             ]
         );
-        assert_eq!(owners.of(b"usr/lib/python3.11/site-packages/six.py"), Some("py3-six"));
+        assert_eq!(owners.owner_of(b"usr/lib/python3.11/site-packages/six.py"), Some("py3-six"));
     }
 
     #[test]
-    fn what_is_no_database_is_said() {
-        assert_eq!(packages("lib/apk/db/installed", "hello\n", &mut Owners::default()).unread.len(), 1);
-        assert_eq!(packages("lib/apk/db/installed", "P:a\n", &mut Owners::default()).unread.len(), 1);
+    fn reports_an_invalid_database() {
+        assert_eq!(
+            parse_installed("lib/apk/db/installed", "hello\n", &mut FileOwners::default()).unread.len(),
+            1
+        );
+        assert_eq!(
+            parse_installed("lib/apk/db/installed", "P:a\n", &mut FileOwners::default()).unread.len(),
+            1
+        );
     }
 }

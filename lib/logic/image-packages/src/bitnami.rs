@@ -1,5 +1,5 @@
-//! What Bitnami puts into its images, below `opt/bitnami`: an SPDX document beside each
-//! component, and in older images one list of all, `.bitnami_components.json`.
+//! Parsers for Bitnami's metadata below `opt/bitnami`: one SPDX document per component, or a single
+//! `.bitnami_components.json` in older images.
 
 use std::collections::BTreeMap;
 
@@ -8,52 +8,56 @@ use records::PackageType;
 use sbom::Purl;
 use serde::Deserialize;
 
-use crate::package;
+use crate::new_package;
 
 #[derive(Deserialize)]
-struct Document {
-    packages: Vec<Described>,
+struct SpdxDocument {
+    packages: Vec<SpdxPackage>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Described {
+struct SpdxPackage {
     #[serde(default)]
-    external_refs: Vec<Reference>,
+    external_refs: Vec<ExternalRef>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Reference {
+struct ExternalRef {
     reference_locator: String,
 }
 
-/// The components of a document. What else it names is found where it is.
-pub(crate) fn described(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
-    let document: Document = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+/// Returns the Bitnami components in an SPDX document. Its other packages are found through their own files.
+pub(crate) fn parse_spdx(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
+    let document: SpdxDocument = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     let references = document.packages.iter().flat_map(|package| &package.external_refs);
     let purls = references.filter_map(|reference| reference.reference_locator.parse::<Purl>().ok());
-    let own = purls.filter(|purl| purl.kind == PackageType::Bitnami.as_str());
-    Ok(own.filter_map(|purl| Some(component(&purl.name, purl.version.as_deref()?, path))).collect())
+    let components = purls.filter(|purl| purl.kind == PackageType::Bitnami.as_str());
+    Ok(components.filter_map(|purl| Some(component(&purl.name, purl.version.as_deref()?, path))).collect())
 }
 
 #[derive(Deserialize)]
-struct Listed {
+struct ComponentEntry {
     version: String,
 }
 
-/// The components of a list.
-pub(crate) fn listed(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
-    let list: BTreeMap<String, Listed> = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-    Ok(list.iter().map(|(name, listed)| component(name, &listed.version, path)).collect())
+/// Returns the components in `.bitnami_components.json`.
+pub(crate) fn parse_component_list(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
+    let list: BTreeMap<String, ComponentEntry> =
+        serde_json::from_slice(text).map_err(|error| error.to_string())?;
+    Ok(list.iter().map(|(name, entry)| component(name, &entry.version, path)).collect())
 }
 
-/// `7.0.5-0` is Bitnami's first build of 7.0.5, not something before it.
+/// Creates a package without Bitnami's build number: `7.0.5-0` is the first build of 7.0.5, not a
+/// pre-release.
 fn component(name: &str, version: &str, path: &str) -> Package {
     let is_build = |build: &str| build.bytes().all(|byte| byte.is_ascii_digit());
-    let version =
-        version.rsplit_once('-').filter(|(_, build)| is_build(build)).map_or(version, |(own, _)| own);
-    package(PackageType::Bitnami, name, version, path)
+    let version = version
+        .rsplit_once('-')
+        .filter(|(_, build)| is_build(build))
+        .map_or(version, |(upstream, _)| upstream);
+    new_package(PackageType::Bitnami, name, version, path)
 }
 
 #[cfg(test)]
@@ -61,13 +65,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_name_components_without_the_number_of_their_build() {
+    fn strips_the_build_number_in_both_formats() {
         let document = br#"{"spdxVersion":"SPDX-2.3","packages":[
             {"name":"etcd","externalRefs":[{"referenceType":"purl","referenceLocator":"pkg:bitnami/etcd@3.5.9-2?arch=amd64"}]},
             {"name":"x","externalRefs":[{"referenceType":"purl","referenceLocator":"pkg:golang/example.com/x@v1.0.0"}]},
             {"name":"y"}]}"#;
         let list = br#"{"etcd":{"arch":"amd64","distro":"debian-11","type":"NAMI","version":"3.5.9-2"}}"#;
-        for packages in [described("x", document), listed("x", list)] {
+        for packages in [parse_spdx("x", document), parse_component_list("x", list)] {
             let purls: Vec<_> = packages.unwrap().into_iter().map(|package| package.purl).collect();
             assert_eq!(purls, ["pkg:bitnami/etcd@3.5.9"]);
         }

@@ -1,4 +1,4 @@
-//! `bun.lock`, in which Bun says what a project of Node wants: JSON with commas too many.
+//! Parser for Bun's `bun.lock`, which is JSON with trailing commas.
 //!
 //! ```text
 //! "packages": {
@@ -13,33 +13,33 @@ use records::PackageType;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::wanted;
+use crate::locked_package;
 
 #[derive(Deserialize)]
-struct Lock {
+struct LockFile {
     packages: BTreeMap<String, Vec<Value>>,
 }
 
-/// The packages it wants; those of the project itself are `NAME@workspace:PLACE`.
-pub(crate) fn lock(path: &str, text: &str) -> Result<Vec<Package>, String> {
+/// Returns the locked packages, except the project's own, which have the form `NAME@workspace:PATH`.
+pub(crate) fn parse_lock(path: &str, text: &str) -> Result<Vec<Package>, String> {
     if text.starts_with("#!") {
         return Err(
             "Bun's binary format; create a readable one with `bun install --save-text-lockfile`".to_owned()
         );
     }
-    let lock: Lock = serde_json::from_str(&json(text)).map_err(|error| error.to_string())?;
+    let lock: LockFile = serde_json::from_str(&to_strict_json(text)).map_err(|error| error.to_string())?;
     let resolved = lock.packages.values().filter_map(|entry| entry.first()?.as_str()?.rsplit_once('@'));
     let exact = resolved.filter(|(_, version)| version.starts_with(|first: char| first.is_ascii_digit()));
-    Ok(exact.map(|(name, version)| wanted(PackageType::Npm, name, version, path)).collect())
+    Ok(exact.map(|(name, version)| locked_package(PackageType::Npm, name, version, path)).collect())
 }
 
-/// The same as JSON: without comments, and without commas that nothing follows.
-fn json(text: &str) -> String {
+/// Converts the text to JSON by removing comments and trailing commas.
+fn to_strict_json(text: &str) -> String {
     let mut json = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
-        let taken = match first {
-            '"' => string(rest),
+        let token_len = match first {
+            '"' => string_literal_len(rest),
             '/' if rest.starts_with("//") => {
                 rest = rest.split_once('\n').map_or("", |(_, after)| after);
                 continue;
@@ -57,20 +57,20 @@ fn json(text: &str) -> String {
             }
             _ => first.len_utf8(),
         };
-        let (part, after) = rest.split_at(taken);
-        json.push_str(part);
+        let (token, after) = rest.split_at(token_len);
+        json.push_str(token);
         rest = after;
     }
     json
 }
 
-/// How long the string is that a text begins with.
-fn string(text: &str) -> usize {
+/// Returns the length in bytes of the string literal at the start of `text`, including its quotes.
+fn string_literal_len(text: &str) -> usize {
     let mut is_escaped = false;
     let end = text.bytes().skip(1).position(|byte| {
-        let ends = byte == b'"' && !is_escaped;
+        let is_end = byte == b'"' && !is_escaped;
         is_escaped = byte == b'\\' && !is_escaped;
-        ends
+        is_end
     });
     end.map_or(text.len(), |end| end + 2)
 }
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packages_are_named_with_their_versions() {
+    fn parses_package_names_and_versions() {
         let text = r#"{
           "lockfileVersion": 1, // of Bun 1.2
           "workspaces": { "": { "name": "a, }", }, },
@@ -90,9 +90,10 @@ mod tests {
             "own": ["own@workspace:packages/own"],
           },
         }"#;
-        let names: Vec<_> = lock("bun.lock", text).unwrap().into_iter().map(|package| package.purl).collect();
+        let names: Vec<_> =
+            parse_lock("bun.lock", text).unwrap().into_iter().map(|package| package.purl).collect();
         assert_eq!(names, ["pkg:npm/%40types/node@20.1.0", "pkg:npm/ms@2.1.3"]);
-        assert!(lock("bun.lock", "hello").is_err());
-        assert_eq!(json("[\"a\\\\\", ]\"é,}"), "[\"a\\\\\"]\"é,}");
+        assert!(parse_lock("bun.lock", "hello").is_err());
+        assert_eq!(to_strict_json("[\"a\\\\\", ]\"é,}"), "[\"a\\\\\"]\"é,}");
     }
 }

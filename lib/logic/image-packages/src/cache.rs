@@ -1,8 +1,8 @@
-//! What layers told, kept by their `diff_id`.
+//! On-disk cache of layer scans, keyed by `diff_id`. An entry has this format:
 //!
 //! ```text
 //! catalog VERSION SHA-256 of the rest
-//! [[path, fact], …]
+//! [[path, FileInfo], …]
 //! the outline
 //! ```
 
@@ -11,55 +11,57 @@ use std::path::{Path, PathBuf};
 use files::{Attributes, Durability, sha256_hex};
 use oci::{Digest, LayerOutline, Result};
 
-use crate::layer::{Fact, Sheet};
+use crate::layer::{FileInfo, LayerScan};
 
-/// Counted up whenever a layer would tell something else.
+/// The cache format version. Increment it whenever scanning a layer would give a different result.
 const VERSION: u32 = 4;
-/// Far above what any layer tells.
-const LIMIT_BYTES: u64 = 1 << 30;
+/// The size limit of a cache entry, far above that of any real layer's scan.
+const MAX_ENTRY_BYTES: u64 = 1 << 30;
 
-fn place(folder: &Path, diff_id: &Digest) -> PathBuf {
-    folder.join(format!("{}.catalog", diff_id.to_string().replace(':', "-")))
+fn entry_path(dir: &Path, diff_id: &Digest) -> PathBuf {
+    dir.join(format!("{}.catalog", diff_id.to_string().replace(':', "-")))
 }
 
-/// What a layer told; `None` if that is not known, by this version, whole.
-pub(crate) fn load(folder: &Path, diff_id: &Digest) -> Option<Sheet> {
-    let bytes = files::read(&place(folder, diff_id), LIMIT_BYTES).ok()?;
-    let (head, rest) = line(&bytes)?;
-    if head != head_of(rest).as_bytes() {
+/// Loads a layer's scan; `None` if the entry is missing, corrupt or from another version.
+pub(crate) fn load(dir: &Path, diff_id: &Digest) -> Option<LayerScan> {
+    let bytes = files::read(&entry_path(dir, diff_id), MAX_ENTRY_BYTES).ok()?;
+    let (header, rest) = split_first_line(&bytes)?;
+    if header != header_line(rest).as_bytes() {
         return None;
     }
-    let (facts, outline) = line(rest)?;
-    let facts: Vec<(String, Fact)> = serde_json::from_slice(facts).ok()?;
-    let path = |text: String| text.chars().map(|byte| u8::try_from(byte).ok()).collect::<Option<Vec<u8>>>();
-    let files = facts.into_iter().map(|(text, fact)| Some((path(text)?, fact))).collect::<Option<_>>()?;
-    Some(Sheet { outline: LayerOutline::from_bytes(outline).ok()?, files, missing: None })
+    let (infos, outline) = split_first_line(rest)?;
+    let infos: Vec<(String, FileInfo)> = serde_json::from_slice(infos).ok()?;
+    let decode_path =
+        |text: String| text.chars().map(|byte| u8::try_from(byte).ok()).collect::<Option<Vec<u8>>>();
+    let files =
+        infos.into_iter().map(|(text, info)| Some((decode_path(text)?, info))).collect::<Option<_>>()?;
+    Some(LayerScan { outline: LayerOutline::from_bytes(outline).ok()?, files, missing_reason: None })
 }
 
-/// Keeps what a layer told.
-pub(crate) fn store(folder: &Path, diff_id: &Digest, sheet: &Sheet) -> Result<()> {
-    // A path can be any bytes: a character each.
-    let text = |path: &[u8]| path.iter().copied().map(char::from).collect::<String>();
-    let facts: Vec<_> = sheet.files.iter().map(|(path, fact)| (text(path), fact)).collect();
-    let mut rest = serde_json::to_vec(&facts).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
+/// Saves a layer's scan.
+pub(crate) fn store(dir: &Path, diff_id: &Digest, scan: &LayerScan) -> Result<()> {
+    // A path can hold arbitrary bytes, so each byte is encoded as one character.
+    let encode_path = |path: &[u8]| path.iter().copied().map(char::from).collect::<String>();
+    let infos: Vec<_> = scan.files.iter().map(|(path, info)| (encode_path(path), info)).collect();
+    let mut rest = serde_json::to_vec(&infos).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
     rest.push(b'\n');
-    rest.extend(sheet.outline.to_bytes());
-    let whole = [head_of(&rest).as_bytes(), b"\n", &rest].concat();
-    std::fs::create_dir_all(folder).map_err(|source| oci::Error::Io { path: folder.to_owned(), source })?;
-    // After a power cut a damaged entry is as none.
+    rest.extend(scan.outline.to_bytes());
+    let content = [header_line(&rest).as_bytes(), b"\n", &rest].concat();
+    std::fs::create_dir_all(dir).map_err(|source| oci::Error::Io { path: dir.to_owned(), source })?;
+    // No fsync is needed: an entry corrupted by a power failure is a cache miss.
     Ok(files::replace_with(
-        &place(folder, diff_id),
-        &whole,
+        &entry_path(dir, diff_id),
+        &content,
         &Attributes::mode(0o644),
         Durability::ProcessCrash,
     )?)
 }
 
-fn head_of(rest: &[u8]) -> String {
+fn header_line(rest: &[u8]) -> String {
     format!("catalog {VERSION} {}", sha256_hex(rest))
 }
 
-fn line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_first_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let end = memchr::memchr(b'\n', bytes)?;
     Some((&bytes[..end], &bytes[end + 1..]))
 }

@@ -1,5 +1,5 @@
-//! Rust's crates, as `cargo auditable` leaves them in an executable: the section
-//! `.dep-v0`, a list as JSON, compressed by zlib.
+//! Reads the crate list that `cargo auditable` embeds in an executable: zlib-compressed JSON in the section
+//! `.dep-v0`.
 
 use std::io::Read;
 
@@ -9,13 +9,13 @@ use object::{Object, ObjectSection};
 use records::PackageType;
 use serde::Deserialize;
 
-use crate::package;
+use crate::new_package;
 
-/// Far above any list: a crate takes about a hundred bytes.
-const LIST_BYTES: u64 = 16 << 20;
+/// The limit for the decompressed list, far above any real one: a crate takes about 100 bytes.
+const MAX_LIST_BYTES: u64 = 16 << 20;
 
 #[derive(Deserialize)]
-struct List {
+struct CrateList {
     packages: Vec<Crate>,
 }
 
@@ -27,16 +27,17 @@ struct Crate {
     kind: Option<String>,
 }
 
-/// The crates that are in the executable; those that only helped to build it are
-/// not. None if there is no list.
-pub(crate) fn packages(path: &str, file: &[u8]) -> Result<Vec<Package>, String> {
+/// Returns the crates linked into an executable, without build dependencies. The result is empty if the
+/// executable has no list.
+pub(crate) fn parse_auditable(path: &str, file: &[u8]) -> Result<Vec<Package>, String> {
     let file = object::File::parse(file).map_err(|error| error.to_string())?;
     let Some(section) = file.section_by_name(".dep-v0") else { return Ok(Vec::new()) };
     let data = section.data().map_err(|error| error.to_string())?;
     let mut list = Vec::new();
-    let unpacked = ZlibDecoder::new(data).take(LIST_BYTES).read_to_end(&mut list);
+    let unpacked = ZlibDecoder::new(data).take(MAX_LIST_BYTES).read_to_end(&mut list);
     unpacked.map_err(|error| format!("the list of crates: {error}"))?;
-    let list: List = serde_json::from_slice(&list).map_err(|error| format!("the list of crates: {error}"))?;
-    let there = list.packages.iter().filter(|found| found.kind.as_deref() != Some("build"));
-    Ok(there.map(|found| package(PackageType::Cargo, &found.name, &found.version, path)).collect())
+    let list: CrateList =
+        serde_json::from_slice(&list).map_err(|error| format!("the list of crates: {error}"))?;
+    let linked = list.packages.iter().filter(|entry| entry.kind.as_deref() != Some("build"));
+    Ok(linked.map(|entry| new_package(PackageType::Cargo, &entry.name, &entry.version, path)).collect())
 }

@@ -1,13 +1,12 @@
-//! PHP's packages: `vendor/composer/installed.json`, and `composer.lock`, which
-//! says what was wanted.
+//! Parsers for PHP Composer's `vendor/composer/installed.json` and `composer.lock`.
 
 use image_records::Confidence;
 use records::PackageType;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::package;
-use crate::told::Told;
+use crate::file_scan::FileScan;
+use crate::new_package;
 
 #[derive(Deserialize)]
 struct Entry {
@@ -15,30 +14,30 @@ struct Entry {
     version: String,
 }
 
-/// Composer 1 wrote the list alone.
+/// The top level of the file. Composer 1 wrote a bare array.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum List {
-    Within { packages: Vec<Value> },
-    Alone(Vec<Value>),
+enum PackageList {
+    Object { packages: Vec<Value> },
+    Array(Vec<Value>),
 }
 
-/// The packages that are installed.
-pub(crate) fn installed(path: &str, text: &[u8]) -> Told {
+/// Returns the installed packages.
+pub(crate) fn parse_installed(path: &str, text: &[u8]) -> FileScan {
     let packages = match serde_json::from_slice(text) {
-        Ok(List::Within { packages } | List::Alone(packages)) => packages,
-        Err(error) => return Told::unread(path, error.to_string()),
+        Ok(PackageList::Object { packages } | PackageList::Array(packages)) => packages,
+        Err(error) => return FileScan::unreadable(path, error.to_string()),
     };
-    let read = |entry| serde_json::from_value(entry).map_err(|error| error.to_string());
-    let package = |entry: Entry| package(PackageType::Composer, &entry.name, &entry.version, path);
-    Told::listed(path, packages.into_iter().map(|entry| read(entry).map(package)))
+    let parse_entry = |entry| serde_json::from_value(entry).map_err(|error| error.to_string());
+    let package = |entry: Entry| new_package(PackageType::Composer, &entry.name, &entry.version, path);
+    FileScan::from_entries(path, packages.into_iter().map(|entry| parse_entry(entry).map(package)))
 }
 
-/// The packages a lock file wants, but for those of developers.
-pub(crate) fn lock(path: &str, text: &[u8]) -> Told {
-    let mut told = installed(path, text);
-    told.packages.iter_mut().for_each(|package| package.confidence = Confidence::Low);
-    told
+/// Returns the locked packages, without development dependencies.
+pub(crate) fn parse_lock(path: &str, text: &[u8]) -> FileScan {
+    let mut scan = parse_installed(path, text);
+    scan.packages.iter_mut().for_each(|package| package.confidence = Confidence::Low);
+    scan
 }
 
 #[cfg(test)]
@@ -46,18 +45,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_are_read() {
+    fn parses_composer_1_and_2_formats() {
         let entries = r#"[{"name":"symfony/console","version":"v5.4.0","type":"library"}]"#;
         for text in [entries.to_owned(), format!(r#"{{"packages":{entries},"dev":true,"packages-dev":[]}}"#)]
         {
             assert_eq!(
-                installed("x", text.as_bytes()).packages[0].purl,
+                parse_installed("x", text.as_bytes()).packages[0].purl,
                 "pkg:composer/symfony/console@v5.4.0"
             );
         }
-        assert_eq!(installed("x", b"{}").unread.len(), 1);
-        assert_eq!(lock("x", entries.as_bytes()).packages[0].confidence, Confidence::Low);
-        let odd = installed("x", br#"[{"name":"a/b","version":"1.0.0"},{"name":"a/c"}]"#);
-        assert_eq!((odd.packages.len(), odd.unread.len()), (1, 1));
+        assert_eq!(parse_installed("x", b"{}").unread.len(), 1);
+        assert_eq!(parse_lock("x", entries.as_bytes()).packages[0].confidence, Confidence::Low);
+        let partial = parse_installed("x", br#"[{"name":"a/b","version":"1.0.0"},{"name":"a/c"}]"#);
+        assert_eq!((partial.packages.len(), partial.unread.len()), (1, 1));
     }
 }

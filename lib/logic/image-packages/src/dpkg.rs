@@ -1,24 +1,24 @@
-//! Debian's packages: dpkg's status, whole or a file a package.
+//! Parser for the dpkg status database.
 //!
-//! `var/lib/dpkg/status` has a paragraph for each package that is or was there;
-//! distroless images have `var/lib/dpkg/status.d/NAME` instead, without a `Status`.
+//! `var/lib/dpkg/status` has a paragraph for each installed or removed package. Distroless images instead
+//! have one file `var/lib/dpkg/status.d/NAME` per package, without a `Status` field.
 
 use image_records::Package;
 use records::PackageType;
 use sbom::Purl;
 
-use crate::owners::Owners;
-use crate::told::Told;
+use crate::file_scan::FileScan;
+use crate::owners::FileOwners;
 
-/// The packages that are there.
-pub(crate) fn packages(path: &str, text: &str) -> Told {
+/// Returns the installed packages.
+pub(crate) fn parse_status(path: &str, text: &str) -> FileScan {
     let paragraphs = text.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty());
     let fields = paragraphs.map(|paragraph| {
         let mut fields = Fields::default();
-        paragraph.lines().for_each(|line| fields.take(line));
+        paragraph.lines().for_each(|line| fields.add_line(line));
         fields
     });
-    Told::listed(path, fields.filter(Fields::is_there).map(|fields| fields.package(path)))
+    FileScan::from_entries(path, fields.filter(Fields::is_installed).map(|fields| fields.to_package(path)))
 }
 
 #[derive(Default)]
@@ -31,7 +31,7 @@ struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    fn take(&mut self, line: &'a str) {
+    fn add_line(&mut self, line: &'a str) {
         let Some((name, value)) = line.split_once(':') else { return };
         let field = match name {
             "Package" => &mut self.name,
@@ -44,16 +44,17 @@ impl<'a> Fields<'a> {
         *field = value.trim();
     }
 
-    /// Want, flag, state: of `deinstall ok config-files` nothing but settings is left.
-    fn is_there(&self) -> bool {
+    /// Checks the last word of `Status` (want, flag, state). `deinstall ok config-files` means that only
+    /// configuration files remain.
+    fn is_installed(&self) -> bool {
         !matches!(self.status.split(' ').next_back(), Some("config-files" | "not-installed"))
     }
 
-    fn package(&self, path: &str) -> Result<Package, String> {
+    fn to_package(&self, path: &str) -> Result<Package, String> {
         if self.name.is_empty() || self.version.is_empty() {
             return Err(format!("a paragraph without name or version: `{}{}`", self.name, self.version));
         }
-        // `Source: NAME (VERSION)`, where these differ from the package's own.
+        // `Source: NAME (VERSION)` is present only as far as it differs from the binary package.
         let (source, source_version) = match self.source.split_once(" (") {
             Some((source, version)) => (source, version.trim_end_matches(')')),
             None if self.source.is_empty() => (self.name, self.version),
@@ -74,12 +75,12 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The files of a package: `info/NAME[:ARCH].list` has a path a line,
-/// `status.d/NAME.md5sums` a checksum before it.
-pub(crate) fn files(path: &str, text: &str, owners: &mut Owners) {
+/// Records a package's files in `owners`. `info/NAME[:ARCH].list` has one path per line; in
+/// `status.d/NAME.md5sums` a checksum precedes each path.
+pub(crate) fn record_files(path: &str, text: &str, owners: &mut FileOwners) {
     let file = path.rsplit('/').next().unwrap_or_default();
     let name = file.trim_end_matches(".list").trim_end_matches(".md5sums");
-    owners.begin(name.split(':').next().unwrap_or_default());
+    owners.start_package(name.split(':').next().unwrap_or_default());
     for line in text.lines() {
         let path = if file.ends_with(".md5sums") {
             line.split_once("  ").map_or(line, |(_, path)| path)
@@ -122,16 +123,16 @@ Version: 2024a-0+deb12u1
 ";
 
     #[test]
-    fn the_source_is_said_with_its_own_version() {
-        let packages = packages("var/lib/dpkg/status", STATUS).packages;
-        let seen: Vec<_> = packages
+    fn parses_the_source_package_and_its_version() {
+        let packages = parse_status("var/lib/dpkg/status", STATUS).packages;
+        let actual: Vec<_> = packages
             .iter()
             .map(|p| {
                 (p.purl.as_str(), p.source_name.as_deref().unwrap(), p.source_version.as_deref().unwrap())
             })
             .collect();
         assert_eq!(
-            seen,
+            actual,
             [
                 (
                     "pkg:deb/libssl3@3.0.11-1~deb12u2?arch=amd64&upstream=openssl",
@@ -151,24 +152,28 @@ Version: 2024a-0+deb12u1
     #[test]
     fn distroless_has_no_status_field() {
         let text = "Package: base-files\nVersion: 12.4+deb12u5\nArchitecture: amd64\n";
-        assert_eq!(packages("var/lib/dpkg/status.d/base", text).packages.len(), 1);
+        assert_eq!(parse_status("var/lib/dpkg/status.d/base", text).packages.len(), 1);
     }
 
     #[test]
-    fn what_is_damaged_is_said_and_the_rest_counts() {
-        let damaged = format!("hello\n\n{STATUS}\nPackage: a\nStatus: install ok installed\n");
-        let told = packages("var/lib/dpkg/status", &damaged);
-        assert_eq!((told.packages.len(), told.unread.len()), (3, 1));
-        assert!(told.unread[0].why.ends_with("1 more like it"), "{}", told.unread[0].why);
-        assert_eq!(packages("var/lib/dpkg/status", ""), Told::default());
+    fn reports_invalid_paragraphs_and_keeps_the_rest() {
+        let invalid = format!("hello\n\n{STATUS}\nPackage: a\nStatus: install ok installed\n");
+        let scan = parse_status("var/lib/dpkg/status", &invalid);
+        assert_eq!((scan.packages.len(), scan.unread.len()), (3, 1));
+        assert!(scan.unread[0].why.ends_with("1 more like it"), "{}", scan.unread[0].why);
+        assert_eq!(parse_status("var/lib/dpkg/status", ""), FileScan::default());
     }
 
     #[test]
-    fn files_know_their_package() {
-        let mut owners = Owners::default();
-        files("var/lib/dpkg/info/libssl3:amd64.list", "/.\n/usr\n/usr/lib/libssl.so.3\n", &mut owners);
-        files("var/lib/dpkg/status.d/libpython3.11.md5sums", "0123  usr/lib/python3.11/x\n", &mut owners);
-        assert_eq!(owners.of(b"usr/lib/libssl.so.3"), Some("libssl3"));
-        assert_eq!(owners.of(b"usr/lib/python3.11/x"), Some("libpython3.11"));
+    fn records_the_owner_of_each_file() {
+        let mut owners = FileOwners::default();
+        record_files("var/lib/dpkg/info/libssl3:amd64.list", "/.\n/usr\n/usr/lib/libssl.so.3\n", &mut owners);
+        record_files(
+            "var/lib/dpkg/status.d/libpython3.11.md5sums",
+            "0123  usr/lib/python3.11/x\n",
+            &mut owners,
+        );
+        assert_eq!(owners.owner_of(b"usr/lib/libssl.so.3"), Some("libssl3"));
+        assert_eq!(owners.owner_of(b"usr/lib/python3.11/x"), Some("libpython3.11"));
     }
 }

@@ -1,164 +1,169 @@
-//! Executables of Go and Rust.
+//! Finds packages in Go and Rust executables.
 //!
-//! They can be larger than all else in an image, so they are looked at as they
-//! stream by: what Go leaves since 1.18 is read at once. What can only be read
-//! with the whole file at hand is told, and read in a second walk.
+//! Executables can be the largest files of an image, so they are scanned as a stream, which suffices for the
+//! build information of Go 1.18 and later. Executables that need random access are flagged, and read in a
+//! second pass over the layer.
 
 use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
 use memchr::memmem;
 
-use crate::bytes::{Order, part, place_at, u16_at, u32_at};
-use crate::golang::{self, Built};
-use crate::{cargo, told::Told};
+use crate::bytes::{ByteOrder, slice_at, u16_at, u32_at, usize_at};
+use crate::golang::{self, BuildInfo};
+use crate::{cargo, file_scan::FileScan};
 
-/// What an executable told as it streamed by.
+/// The result of scanning an executable as a stream.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Seen {
-    /// Nothing.
+pub(crate) enum StreamScan {
+    /// The file has no package information.
     Nothing,
-    /// It is Go's.
-    Go(Built),
-    /// It may be Go's or Rust's: the whole file is needed.
-    Again,
+    /// The file is a Go executable with inline build information.
+    Go(BuildInfo),
+    /// The file may be a Go or Rust executable, and must be loaded completely.
+    NeedsFullRead,
 }
 
-/// Where program headers end in all but strange files.
-const HEAD: usize = 4096;
-const WINDOW: usize = 256 << 10;
-/// So many marks are followed as a file streams by: for each a part of it is held.
-const MARKS: usize = 16;
+/// The prefix of a file that contains the ELF program headers in all but unusual cases.
+const HEADER_BYTES: usize = 4096;
+const WINDOW_BYTES: usize = 256 << 10;
+/// The most build information markers to inspect while streaming. Each one buffers part of the file.
+const MAX_MARKERS: usize = 16;
 
-/// Looks at a file that may be an executable.
-pub(crate) fn skim(content: &mut impl BufRead) -> io::Result<Seen> {
-    let mut window = Window { content, bytes: Vec::new(), begin: 0, ended: false };
-    window.more(4)?;
+/// Scans a file that may be an executable, without holding all of it in memory.
+pub(crate) fn scan_stream(content: &mut impl BufRead) -> io::Result<StreamScan> {
+    let mut window = Window { content, bytes: Vec::new(), offset: 0, is_at_eof: false };
+    window.fill_to(4)?;
     if ![&b"\x7fELF"[..], b"MZ", b"\xcf\xfa\xed\xfe"].iter().any(|magic| window.bytes.starts_with(magic)) {
-        return Ok(Seen::Nothing);
+        return Ok(StreamScan::Nothing);
     }
-    window.more(HEAD)?;
-    let variables = variables(&window.bytes);
-    let marks = (memmem::Finder::new(golang::MAGIC), memmem::Finder::new(b"\0.dep-v0\0"));
-    // What stands outside of a program's variables is a program inside it, or a text of a tool like this.
-    let mut inside = Seen::Nothing;
-    let mut followed = 0;
-    while !window.ended {
-        window.more(WINDOW)?;
-        let mut from = 0;
-        while let Some(at) = marks.0.find(&window.bytes[from..]).map(|at| at + from) {
-            let place = window.begin + at as u64;
-            let mut seen = Seen::Nothing;
-            if place.is_multiple_of(16) {
-                if followed == MARKS {
-                    return Ok(Seen::Again);
+    window.fill_to(HEADER_BYTES)?;
+    let data_segment = data_segment_range(&window.bytes);
+    let finders = (memmem::Finder::new(golang::MAGIC), memmem::Finder::new(b"\0.dep-v0\0"));
+    // A marker outside the data segment belongs to an embedded program or to a scanner's string constant, so
+    // it is only a fallback.
+    let mut fallback = StreamScan::Nothing;
+    let mut markers_inspected = 0;
+    while !window.is_at_eof {
+        window.fill_to(WINDOW_BYTES)?;
+        let mut search_start = 0;
+        while let Some(index) =
+            finders.0.find(&window.bytes[search_start..]).map(|index| index + search_start)
+        {
+            let file_offset = window.offset + index as u64;
+            let mut result = StreamScan::Nothing;
+            if file_offset.is_multiple_of(16) {
+                if markers_inspected == MAX_MARKERS {
+                    return Ok(StreamScan::NeedsFullRead);
                 }
-                followed += 1;
-                seen = window.built(at)?;
+                markers_inspected += 1;
+                result = window.read_build_info(index)?;
             }
-            if seen != Seen::Nothing && variables.contains(&place) {
-                return Ok(seen);
+            if result != StreamScan::Nothing && data_segment.contains(&file_offset) {
+                return Ok(result);
             }
-            if inside == Seen::Nothing {
-                inside = seen;
+            if fallback == StreamScan::Nothing {
+                fallback = result;
             }
-            from = at + 1;
+            search_start = index + 1;
         }
-        if marks.1.find(&window.bytes).is_some() {
-            inside = Seen::Again;
+        if finders.1.find(&window.bytes).is_some() {
+            fallback = StreamScan::NeedsFullRead;
         }
-        window.forget();
+        window.advance();
     }
-    Ok(inside)
+    Ok(fallback)
 }
 
-/// The packages of an executable that is here whole.
-pub(crate) fn whole(path: &str, file: &[u8]) -> Told {
-    match golang::pointed(file) {
-        Some(built) => golang::told(path, &built),
-        None => Told::whole(path, cargo::packages(path, file)),
+/// Returns the packages of an executable that is completely in memory.
+pub(crate) fn scan_in_memory(path: &str, file: &[u8]) -> FileScan {
+    match golang::parse_executable(file) {
+        Some(build_info) => golang::scan_build_info(path, &build_info),
+        None => FileScan::from_result(path, cargo::parse_auditable(path, file)),
     }
 }
 
-/// A part of a file that moves over it.
+/// A sliding window over a streamed file.
 struct Window<'a, R> {
     content: &'a mut R,
     bytes: Vec<u8>,
-    /// Where the part begins in the file.
-    begin: u64,
-    ended: bool,
+    /// The offset of `bytes` in the file.
+    offset: u64,
+    is_at_eof: bool,
 }
 
 impl<R: BufRead> Window<'_, R> {
-    /// Reads on, until there are so many bytes.
-    fn more(&mut self, bytes: usize) -> io::Result<()> {
-        let missing = bytes.saturating_sub(self.bytes.len());
-        let read = self.content.take(missing as u64).read_to_end(&mut self.bytes)?;
-        self.ended = read < missing;
+    /// Reads until the window holds `len` bytes or the file ends.
+    fn fill_to(&mut self, len: usize) -> io::Result<()> {
+        let missing = len.saturating_sub(self.bytes.len());
+        let bytes_read = self.content.take(missing as u64).read_to_end(&mut self.bytes)?;
+        self.is_at_eof = bytes_read < missing;
         Ok(())
     }
 
-    /// Lets go of all but what a mark could begin with.
-    fn forget(&mut self) {
-        let gone = self.bytes.len().saturating_sub(32);
-        self.bytes.drain(..gone);
-        self.begin += gone as u64;
+    /// Discards all but the last 32 bytes, in which a marker could start.
+    fn advance(&mut self) {
+        let discarded = self.bytes.len().saturating_sub(32);
+        self.bytes.drain(..discarded);
+        self.offset += discarded as u64;
     }
 
-    /// What Go says at a place; reads on as far as its texts go.
-    fn built(&mut self, at: usize) -> io::Result<Seen> {
-        let mut wanted = 64 << 10;
+    /// Parses the Go build information at `index` in the window, reading on as far as its strings extend.
+    fn read_build_info(&mut self, index: usize) -> io::Result<StreamScan> {
+        let mut lookahead = 64 << 10;
         loop {
-            self.more(at + wanted)?;
-            let info = &self.bytes[at..];
-            if let Some(built) = golang::inline(info) {
-                return Ok(Seen::Go(built));
+            self.fill_to(index + lookahead)?;
+            let info = &self.bytes[index..];
+            if let Some(build_info) = golang::parse_inline(info) {
+                return Ok(StreamScan::Go(build_info));
             }
-            if golang::points(info) {
-                return Ok(Seen::Again);
+            if golang::uses_pointers(info) {
+                return Ok(StreamScan::NeedsFullRead);
             }
-            if self.ended || wanted >= golang::TEXT_BYTES {
-                return Ok(Seen::Nothing);
+            if self.is_at_eof || lookahead >= golang::MAX_BUILD_INFO_BYTES {
+                return Ok(StreamScan::Nothing);
             }
-            wanted *= 2;
+            lookahead *= 2;
         }
     }
 }
 
-/// Where a program's variables are in its file; all of it if it is no ELF file.
-fn variables(head: &[u8]) -> Range<u64> {
+/// Returns the file range of the data segment, or the whole file if it is not ELF.
+fn data_segment_range(head: &[u8]) -> Range<u64> {
     if !head.starts_with(b"\x7fELF") {
         return 0..u64::MAX;
     }
-    segment(head).unwrap_or(0..0)
+    writable_segment(head).unwrap_or(0..0)
 }
 
-/// The segment that can be written to, by its program header.
-fn segment(head: &[u8]) -> Option<Range<u64>> {
-    let order = if head.get(5)? == &2 { Order::Big } else { Order::Little };
-    let wide = head.get(4)? == &2;
-    let long = |bytes: &[u8], offset: usize| {
-        let (low, high) = if order == Order::Big { (4, 0) } else { (0, 4) };
+/// Finds the file range of the writable segment in the ELF program headers.
+fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
+    let order = if head.get(5)? == &2 { ByteOrder::Big } else { ByteOrder::Little };
+    let is_64_bit = head.get(4)? == &2;
+    let read_u64 = |bytes: &[u8], offset: usize| {
+        let (low, high) = if order == ByteOrder::Big { (4, 0) } else { (0, 4) };
         Some(
             u64::from(u32_at(bytes, offset + high, order)?) << 32
                 | u64::from(u32_at(bytes, offset + low, order)?),
         )
     };
-    let (table, size, count) = if wide {
-        (usize::try_from(long(head, 32)?).ok()?, u16_at(head, 54, order)?, u16_at(head, 56, order)?)
+    let (table_offset, entry_size, count) = if is_64_bit {
+        (usize::try_from(read_u64(head, 32)?).ok()?, u16_at(head, 54, order)?, u16_at(head, 56, order)?)
     } else {
-        (place_at(head, 28, order)?, u16_at(head, 42, order)?, u16_at(head, 44, order)?)
+        (usize_at(head, 28, order)?, u16_at(head, 42, order)?, u16_at(head, 44, order)?)
     };
-    (0..count).filter_map(|index| part(head, table.checked_add(index * size)?, size)).find_map(|header| {
-        let (flags, offset, bytes) = if wide {
-            (u32_at(header, 4, order)?, long(header, 8)?, long(header, 32)?)
-        } else {
-            let short = |offset| u32_at(header, offset, order).map(u64::from);
-            (u32_at(header, 24, order)?, short(4)?, short(16)?)
-        };
-        // Loaded, writable, not executable.
-        (u32_at(header, 0, order)? == 1 && flags & 3 == 2).then(|| offset..offset.saturating_add(bytes))
-    })
+    (0..count)
+        .filter_map(|index| slice_at(head, table_offset.checked_add(index * entry_size)?, entry_size))
+        .find_map(|header| {
+            let (flags, offset, bytes) = if is_64_bit {
+                (u32_at(header, 4, order)?, read_u64(header, 8)?, read_u64(header, 32)?)
+            } else {
+                let read_u32 = |offset| u32_at(header, offset, order).map(u64::from);
+                (u32_at(header, 24, order)?, read_u32(4)?, read_u32(16)?)
+            };
+            // `PT_LOAD`, writable and not executable.
+            (u32_at(header, 0, order)? == 1 && flags & 3 == 2).then(|| offset..offset.saturating_add(bytes))
+        })
 }
 
 #[cfg(test)]
@@ -166,9 +171,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_full_of_marks_is_not_held_as_it_streams_by() {
-        let mark = [golang::MAGIC, &[8, 2]].concat();
-        let file = [b"\x7fELF".as_slice(), &[0; 4092], &mark.repeat(100)].concat();
-        assert_eq!(skim(&mut file.as_slice()).unwrap(), Seen::Again);
+    fn stops_streaming_after_too_many_markers() {
+        let marker = [golang::MAGIC, &[8, 2]].concat();
+        let file = [b"\x7fELF".as_slice(), &[0; 4092], &marker.repeat(100)].concat();
+        assert_eq!(scan_stream(&mut file.as_slice()).unwrap(), StreamScan::NeedsFullRead);
     }
 }

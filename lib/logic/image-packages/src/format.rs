@@ -1,5 +1,8 @@
-//! Who wants which file, by its path, and what it is worth in memory.
-#![expect(clippy::case_sensitive_file_extension_comparisons, reason = "so do those who look for these files")]
+//! Detects a file's format from its path, sets its size limit, and dispatches to its parser.
+#![expect(
+    clippy::case_sensitive_file_extension_comparisons,
+    reason = "package managers compare these names case-sensitively too"
+)]
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -7,90 +10,91 @@ use std::io::Read;
 use image_records::UnreadableFile;
 use records::PackageType;
 
-use crate::owners::Owners;
-use crate::told::Told;
+use crate::file_scan::FileScan;
+use crate::owners::FileOwners;
 use crate::{
-    apk, bitnami, bun, composer, dpkg, foreign, gem, gomod, gradle, java, lock, node, nuget, python, release,
-    rpm,
+    apk, bitnami, bun, composer, dpkg, gem, gomod, gradle, java, node, nuget, python, release, rpm,
+    toml_lock, unsupported,
 };
 
-/// What a file is by its path.
+/// The format of a file that describes packages or the distribution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// The distribution's name.
+    /// A file that identifies the distribution, such as `os-release`.
     Release,
-    /// dpkg's packages, all or one.
+    /// The dpkg status of all packages, or of one.
     Dpkg,
-    /// The files of one of dpkg's packages.
+    /// The file list of a dpkg package.
     DpkgFiles,
-    /// apk's packages.
+    /// The apk database.
     Apk,
-    /// rpm's packages.
+    /// The RPM database.
     Rpm,
-    /// What `SQLite` has not yet written into rpm's packages.
-    RpmLog,
-    /// rpm's packages as a list, where there is no database.
+    /// The `SQLite` write-ahead log of the RPM database.
+    RpmWal,
+    /// A text list of RPM packages, in images without a database.
     RpmList,
-    /// A component of Bitnami's.
+    /// The SPDX document of a Bitnami component.
     Bitnami,
-    /// All components of Bitnami's.
+    /// The list of all Bitnami components.
     BitnamiList,
-    /// A distribution of Python.
+    /// The metadata of an installed Python distribution.
     Python,
-    /// What a project of Python wants, or one of Rust.
+    /// A TOML lock file of a Python or Rust project.
     TomlLock(PackageType),
-    /// The same for Python by Pipenv.
+    /// Pipenv's `Pipfile.lock`.
     Pipfile,
-    /// The same by pip.
+    /// A pip requirements file.
     Requirements,
-    /// What a project of Go wants.
+    /// Go's `go.mod`.
     GoMod,
-    /// What it has fetched.
+    /// Go's `go.sum`.
     GoSum,
-    /// What a project of Gradle wants.
+    /// A Gradle lock file.
     GradleLock,
-    /// A package of Node.
+    /// The `package.json` of a Node.js package.
     Npm,
-    /// What a project of Node wants.
+    /// npm's `package-lock.json` or `npm-shrinkwrap.json`.
     NpmLock,
-    /// The same by yarn.
+    /// Yarn's `yarn.lock`.
     YarnLock,
-    /// The same by pnpm.
+    /// pnpm's `pnpm-lock.yaml`.
     PnpmLock,
-    /// The same by Bun.
+    /// Bun's `bun.lock` or `bun.lockb`.
     BunLock,
-    /// A gem of Ruby.
+    /// The specification of an installed Ruby gem.
     Gem,
-    /// What a project of Ruby wants.
+    /// Bundler's `Gemfile.lock` or `gems.locked`.
     GemLock,
-    /// Packages of PHP.
+    /// Composer's `installed.json`.
     Composer,
-    /// What a project of PHP wants.
+    /// Composer's `composer.lock`.
     ComposerLock,
-    /// Packages of a program of .NET.
+    /// The `.deps.json` of a .NET program.
     Nuget,
-    /// What a project of .NET wants.
+    /// The `packages.lock.json` of a .NET project.
     NugetLock,
-    /// An archive of Java.
+    /// A Java archive.
     Java,
-    /// A lock file of a tool that is not known here.
-    ForeignLock(&'static str),
-    /// What a tool that is not known here has installed.
-    Foreign(&'static str),
+    /// A lock file of the named unsupported package manager.
+    UnsupportedLock(&'static str),
+    /// The installation database of the named unsupported package manager.
+    UnsupportedDatabase(&'static str),
 }
 
-/// Who has these folders has packages in them, which carry the lock files of those who made them.
-const OF_OTHERS: [&str; 6] = ["node_modules", "site-packages", "dist-packages", "gems", "vendor", "registry"];
-/// What stands in a template where its reader puts something.
-const BLANKS: [&str; 3] = ["{{", "<%", "{%"];
+/// Directories of third-party packages. Lock files in them belong to those packages' authors and are ignored.
+const DEPENDENCY_DIRS: [&str; 6] =
+    ["node_modules", "site-packages", "dist-packages", "gems", "vendor", "registry"];
+/// The opening delimiters of template placeholders.
+const TEMPLATE_MARKERS: [&str; 3] = ["{{", "<%", "{%"];
 
 impl Format {
-    /// What a file is; `None` if its path does not say.
-    pub(crate) fn of(path: &str) -> Option<Self> {
-        let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let format = match (folder, name) {
+    /// Detects the format of a file; `None` if its path matches no known format.
+    pub(crate) fn from_path(path: &str) -> Option<Self> {
+        let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let format = match (dir, name) {
             ("etc" | "usr/lib", _)
-                if release::OS_RELEASE.contains(&path) || release::LEGACY.contains(&path) =>
+                if release::OS_RELEASE_PATHS.contains(&path) || release::LEGACY_PATHS.contains(&path) =>
             {
                 Self::Release
             }
@@ -102,45 +106,45 @@ impl Format {
                 "var/lib/rpm" | "usr/lib/sysimage/rpm" | "usr/share/rpm",
                 "Packages" | "Packages.db" | "rpmdb.sqlite",
             ) => Self::Rpm,
-            ("var/lib/rpm" | "usr/lib/sysimage/rpm" | "usr/share/rpm", "rpmdb.sqlite-wal") => Self::RpmLog,
+            ("var/lib/rpm" | "usr/lib/sysimage/rpm" | "usr/share/rpm", "rpmdb.sqlite-wal") => Self::RpmWal,
             ("var/lib/rpmmanifest", "container-manifest-2") => Self::RpmList,
             ("opt/bitnami", ".bitnami_components.json") => Self::BitnamiList,
             _ if path.starts_with("opt/bitnami/") && name.starts_with(".spdx-") => Self::Bitnami,
-            _ => match foreign::installer(path) {
-                Some(whose) => Self::Foreign(whose),
-                None => return Self::of_language(folder, name),
+            _ => match unsupported::database_tool(path) {
+                Some(tool) => Self::UnsupportedDatabase(tool),
+                None => return Self::detect_language_file(dir, name),
             },
         };
         Some(format)
     }
 
-    fn of_language(folder: &str, name: &str) -> Option<Self> {
+    fn detect_language_file(dir: &str, name: &str) -> Option<Self> {
         let format = match name {
-            "METADATA" if folder.ends_with(".dist-info") => Self::Python,
-            "PKG-INFO" if folder.ends_with(".egg-info") || folder.ends_with("EGG-INFO") => Self::Python,
-            "package.json" if is_package(folder) => Self::Npm,
-            "installed.json" if folder.ends_with("vendor/composer") => Self::Composer,
-            _ if let Some(lock) = Self::of_lock(folder, name) => {
-                let is_of_others = folder.split('/').any(|part| OF_OTHERS.contains(&part))
-                    || folder.contains("go/pkg/mod/")
-                    // Go's own library, with what it has of others.
+            "METADATA" if dir.ends_with(".dist-info") => Self::Python,
+            "PKG-INFO" if dir.ends_with(".egg-info") || dir.ends_with("EGG-INFO") => Self::Python,
+            "package.json" if is_node_package_root(dir) => Self::Npm,
+            "installed.json" if dir.ends_with("vendor/composer") => Self::Composer,
+            _ if let Some(lock) = Self::detect_lock_file(dir, name) => {
+                let is_third_party = dir.split('/').any(|part| DEPENDENCY_DIRS.contains(&part))
+                    || dir.contains("go/pkg/mod/")
+                    // Go's standard library and its vendored modules.
                     || matches!(lock, Self::GoMod | Self::GoSum)
-                        && ["usr/local/go/", "usr/lib/go", "usr/share/go"].iter().any(|go| folder.starts_with(go));
-                return (!is_of_others).then_some(lock);
+                        && ["usr/local/go/", "usr/lib/go", "usr/share/go"].iter().any(|go| dir.starts_with(go));
+                return (!is_third_party).then_some(lock);
             }
             _ => match name.rsplit_once('.')? {
                 (_, "egg-info") => Self::Python,
-                (_, "gemspec") if folder.split('/').any(|part| part == "specifications") => Self::Gem,
+                (_, "gemspec") if dir.split('/').any(|part| part == "specifications") => Self::Gem,
                 (program, "json") if program.ends_with(".deps") => Self::Nuget,
-                (_, ending) if java::ENDINGS.contains(&ending) => Self::Java,
+                (_, extension) if java::EXTENSIONS.contains(&extension) => Self::Java,
                 _ => return None,
             },
         };
         Some(format)
     }
 
-    /// What says what a project wants.
-    fn of_lock(folder: &str, name: &str) -> Option<Self> {
+    /// Detects lock files and other lists of a project's dependencies.
+    fn detect_lock_file(dir: &str, name: &str) -> Option<Self> {
         Some(match name {
             "package-lock.json" | "npm-shrinkwrap.json" => Self::NpmLock,
             "yarn.lock" => Self::YarnLock,
@@ -156,24 +160,24 @@ impl Format {
             "go.sum" => Self::GoSum,
             "gradle.lockfile" => Self::GradleLock,
             _ if name.starts_with("pylock.") && name.ends_with(".toml") => Self::TomlLock(PackageType::Pypi),
-            _ if name.ends_with(".lockfile") && folder.ends_with("dependency-locks") => Self::GradleLock,
-            _ if is_requirements(folder, name) => Self::Requirements,
-            _ => return foreign::lock(name).map(Self::ForeignLock),
+            _ if name.ends_with(".lockfile") && dir.ends_with("dependency-locks") => Self::GradleLock,
+            _ if is_requirements(dir, name) => Self::Requirements,
+            _ => return unsupported::lock_file_tool(name).map(Self::UnsupportedLock),
         })
     }
 
-    /// Whether it is the list of all a distribution has installed.
+    /// Whether the file lists the installed packages of a distribution.
     pub(crate) fn is_database(self) -> bool {
         matches!(self, Self::Dpkg | Self::Apk | Self::Rpm | Self::RpmList)
     }
 
-    /// Whether it says what was wanted, not what is there.
+    /// Whether the file lists a project's dependencies, as opposed to installed packages.
     pub(crate) fn is_lock(self) -> bool {
-        self.locks().is_some() || matches!(self, Self::ForeignLock(_))
+        self.locked_package_type().is_some() || matches!(self, Self::UnsupportedLock(_))
     }
 
-    /// The kind of packages it wants, if it is a lock file that is known here.
-    pub(crate) fn locks(self) -> Option<PackageType> {
+    /// Returns the type of the listed packages, if this is a supported lock file.
+    pub(crate) fn locked_package_type(self) -> Option<PackageType> {
         Some(match self {
             Self::TomlLock(kind) => kind,
             Self::Pipfile | Self::Requirements => PackageType::Pypi,
@@ -187,81 +191,85 @@ impl Format {
         })
     }
 
-    /// The largest one that is read.
-    pub(crate) fn limit_bytes(self) -> u64 {
+    /// Returns the size of the largest file of this format that is read.
+    pub(crate) fn max_file_bytes(self) -> u64 {
         match self {
-            Self::Java | Self::Rpm | Self::RpmLog => 1 << 30,
+            Self::Java | Self::Rpm | Self::RpmWal => 1 << 30,
             _ => 128 << 20,
         }
     }
 
-    /// What a file tells. Releases and what rpm has are read elsewhere.
-    pub(crate) fn read(self, path: &str, content: &[u8], owners: &mut Owners) -> Told {
-        let content = &*plain(content);
-        // What names a project and what it wants: no package is here by it.
-        let is_plan = self.is_lock() || self == Self::Npm && !path.contains("node_modules/");
-        if content.trim_ascii().is_empty() && (is_plan || self == Self::Java) {
-            return Told::default();
+    /// Extracts the packages from a file, tolerating empty files and templates. Release files and RPM
+    /// databases are parsed elsewhere.
+    pub(crate) fn scan(self, path: &str, content: &[u8], owners: &mut FileOwners) -> FileScan {
+        let content = &*decode_bom(content);
+        // Project files only declare dependencies; they do not prove that a package is installed.
+        let is_project_file = self.is_lock() || self == Self::Npm && !path.contains("node_modules/");
+        if content.trim_ascii().is_empty() && (is_project_file || self == Self::Java) {
+            return FileScan::default();
         }
-        let mut told = self.told(path, content, owners);
-        let is_template =
-            || BLANKS.iter().any(|blank| memchr::memmem::find(content, blank.as_bytes()).is_some());
-        if is_plan && !told.unread.is_empty() && (self == Self::Npm || is_template()) {
-            told.harmless = std::mem::take(&mut told.unread);
+        let mut scan = self.parse(path, content, owners);
+        let is_template = || {
+            TEMPLATE_MARKERS.iter().any(|marker| memchr::memmem::find(content, marker.as_bytes()).is_some())
+        };
+        if is_project_file && !scan.unread.is_empty() && (self == Self::Npm || is_template()) {
+            scan.harmless = std::mem::take(&mut scan.unread);
         }
-        let found = told.packages.len();
-        told.packages.retain(|package| !is_blank(&package.name) && !is_blank(&package.version));
-        if told.packages.len() < found {
-            let why = "a template without names or versions".to_owned();
-            told.harmless.push(UnreadableFile { location: path.to_owned(), why });
+        let parsed_count = scan.packages.len();
+        scan.packages.retain(|package| !has_placeholder(&package.name) && !has_placeholder(&package.version));
+        if scan.packages.len() < parsed_count {
+            let reason = "a template without names or versions".to_owned();
+            scan.harmless.push(UnreadableFile { location: path.to_owned(), why: reason });
         }
-        told
+        scan
     }
 
-    fn told(self, path: &str, content: &[u8], owners: &mut Owners) -> Told {
+    fn parse(self, path: &str, content: &[u8], owners: &mut FileOwners) -> FileScan {
         let text = || -> Cow<'_, str> { String::from_utf8_lossy(content) };
-        let read = match self {
-            Self::Java => return java::packages(path, content),
+        let result = match self {
+            Self::Java => return java::scan_archive(path, content),
             Self::DpkgFiles => {
-                dpkg::files(path, &text(), owners);
+                dpkg::record_files(path, &text(), owners);
                 Ok(Vec::new())
             }
-            Self::Release | Self::Rpm | Self::RpmLog => Ok(Vec::new()),
-            Self::RpmList => return rpm::list(path, &text()),
-            Self::Dpkg => return dpkg::packages(path, &text()),
-            Self::Apk => return apk::packages(path, &text(), owners),
-            Self::Bitnami => bitnami::described(path, content),
-            Self::BitnamiList => bitnami::listed(path, content),
-            Self::Python => python::packages(path, &text()),
-            Self::TomlLock(kind) => return lock::packages(kind, path, &text()),
-            Self::Pipfile => python::pipfile_lock(path, content),
-            Self::Requirements => Ok(python::requirements(path, &text())),
-            Self::GoMod => gomod::required(path, &text()),
-            Self::GoSum => gomod::fetched(path, &text()),
-            Self::GradleLock => return gradle::lock(path, &text()),
-            Self::Npm => node::manifest(path, content),
-            Self::NpmLock => return node::npm_lock(path, content),
-            Self::YarnLock => node::yarn_lock(path, &text()),
-            Self::PnpmLock => node::pnpm_lock(path, &text()),
-            Self::BunLock => bun::lock(path, &text()),
-            Self::Gem => gem::specification(path, &text()),
-            Self::GemLock => gem::lock(path, &text()),
-            Self::Composer => return composer::installed(path, content),
-            Self::ComposerLock => return composer::lock(path, content),
-            Self::Nuget => nuget::dependencies(path, content),
-            Self::NugetLock => nuget::lock(path, content),
-            Self::ForeignLock(whose) => Err(format!("a lock file of {whose}, which is not supported")),
-            Self::Foreign(whose) => Err(format!("packages installed by {whose}, which are not supported")),
+            Self::Release | Self::Rpm | Self::RpmWal => Ok(Vec::new()),
+            Self::RpmList => return rpm::parse_manifest(path, &text()),
+            Self::Dpkg => return dpkg::parse_status(path, &text()),
+            Self::Apk => return apk::parse_installed(path, &text(), owners),
+            Self::Bitnami => bitnami::parse_spdx(path, content),
+            Self::BitnamiList => bitnami::parse_component_list(path, content),
+            Self::Python => python::parse_metadata(path, &text()),
+            Self::TomlLock(kind) => return toml_lock::parse(kind, path, &text()),
+            Self::Pipfile => python::parse_pipfile_lock(path, content),
+            Self::Requirements => Ok(python::parse_requirements(path, &text())),
+            Self::GoMod => gomod::parse_go_mod(path, &text()),
+            Self::GoSum => gomod::parse_go_sum(path, &text()),
+            Self::GradleLock => return gradle::parse_lock(path, &text()),
+            Self::Npm => node::parse_package_json(path, content),
+            Self::NpmLock => return node::parse_npm_lock(path, content),
+            Self::YarnLock => node::parse_yarn_lock(path, &text()),
+            Self::PnpmLock => node::parse_pnpm_lock(path, &text()),
+            Self::BunLock => bun::parse_lock(path, &text()),
+            Self::Gem => gem::parse_gemspec(path, &text()),
+            Self::GemLock => gem::parse_lock(path, &text()),
+            Self::Composer => return composer::parse_installed(path, content),
+            Self::ComposerLock => return composer::parse_lock(path, content),
+            Self::Nuget => nuget::parse_deps_json(path, content),
+            Self::NugetLock => nuget::parse_lock(path, content),
+            Self::UnsupportedLock(tool) => Err(format!("a lock file of {tool}, which is not supported")),
+            Self::UnsupportedDatabase(tool) => {
+                Err(format!("packages installed by {tool}, which are not supported"))
+            }
         };
-        Told::whole(path, read)
+        FileScan::from_result(path, result)
     }
 }
 
-/// Text as UTF-8, however an editor saved it.
-fn plain(content: &[u8]) -> Cow<'_, [u8]> {
-    let marks = [&b"\xef\xbb\xbf"[..], b"\xff\xfe", b"\xfe\xff"];
+/// Converts text that starts with a byte order mark to plain UTF-8.
+fn decode_bom(content: &[u8]) -> Cow<'_, [u8]> {
+    let boms = [&b"\xef\xbb\xbf"[..], b"\xff\xfe", b"\xfe\xff"];
     let mut text = Vec::new();
-    if marks.iter().any(|mark| content.starts_with(mark))
+    if boms.iter().any(|bom| content.starts_with(bom))
         && text_input::InputReader::text(content).read_to_end(&mut text).is_ok()
     {
         return Cow::Owned(text);
@@ -269,26 +277,25 @@ fn plain(content: &[u8]) -> Cow<'_, [u8]> {
     Cow::Borrowed(content)
 }
 
-/// Whether a template's reader has something to put there.
-fn is_blank(word: &str) -> bool {
-    BLANKS.iter().any(|blank| word.contains(blank)) || word.contains("${")
+/// Whether a name or version contains a template placeholder.
+fn has_placeholder(text: &str) -> bool {
+    TEMPLATE_MARKERS.iter().any(|marker| text.contains(marker)) || text.contains("${")
 }
 
-/// `requirements.txt`, `requirements-prod.txt`, `prod-requirements.txt`, `requirements/prod.txt`;
-/// not those that only who works on the project installs.
-fn is_requirements(folder: &str, name: &str) -> bool {
+/// Matches `requirements.txt`, `requirements-prod.txt`, `prod-requirements.txt` and `requirements/prod.txt`,
+/// but not files of development dependencies.
+fn is_requirements(dir: &str, name: &str) -> bool {
     let Some(stem) = name.strip_suffix(".txt") else { return false };
-    let is_one = stem.starts_with("requirements")
-        || stem.ends_with("requirements")
-        || folder.ends_with("requirements");
-    is_one && !stem.split(['-', '_', '.']).any(|part| lock::FOR_DEVELOPERS.contains(&part))
+    let has_matching_name =
+        stem.starts_with("requirements") || stem.ends_with("requirements") || dir.ends_with("requirements");
+    has_matching_name && !stem.split(['-', '_', '.']).any(|part| toml_lock::DEV_GROUPS.contains(&part))
 }
 
-/// Whether a folder is that of a package of Node: below `node_modules` only one
-/// named as such is, deeper ones are parts of it.
-fn is_package(folder: &str) -> bool {
-    let Some((_, name)) = folder.rsplit_once("node_modules/") else {
-        return !folder.ends_with("node_modules");
+/// Whether a directory can be the root of a Node.js package. Below `node_modules`, only `NAME` and
+/// `@SCOPE/NAME` are; deeper directories are parts of a package.
+fn is_node_package_root(dir: &str) -> bool {
+    let Some((_, name)) = dir.rsplit_once("node_modules/") else {
+        return !dir.ends_with("node_modules");
     };
     name.split('/').count() == if name.starts_with('@') { 2 } else { 1 }
 }
@@ -298,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_says_what_a_file_is() {
+    fn detects_the_format_from_the_path() {
         for (path, format) in [
             ("etc/os-release", Some(Format::Release)),
             ("app/etc/os-release", None),
@@ -323,8 +330,8 @@ mod tests {
             ("src/go.mod", Some(Format::GoMod)),
             ("usr/local/go/src/go.mod", None),
             ("root/go/pkg/mod/example.com/a@v1.0.0/go.sum", None),
-            ("app/mix.lock", Some(Format::ForeignLock("Mix for Elixir"))),
-            ("opt/conda/conda-meta/history", Some(Format::Foreign("conda"))),
+            ("app/mix.lock", Some(Format::UnsupportedLock("Mix for Elixir"))),
+            ("opt/conda/conda-meta/history", Some(Format::UnsupportedDatabase("conda"))),
             ("var/lib/rpmmanifest/container-manifest-2", Some(Format::RpmList)),
             ("opt/bitnami/redis/.spdx-redis.spdx", Some(Format::Bitnami)),
             ("usr/lib/ruby/gems/3.1.0/specifications/default/json-2.6.1.gemspec", Some(Format::Gem)),
@@ -333,16 +340,16 @@ mod tests {
             ("app/lib/x.jar", Some(Format::Java)),
             ("jar", None),
         ] {
-            assert_eq!(Format::of(path), format, "{path}");
+            assert_eq!(Format::from_path(path), format, "{path}");
         }
     }
 
-    fn read(path: &str, content: &[u8]) -> Told {
-        Format::of(path).unwrap().read(path, content, &mut Owners::default())
+    fn scan_file(path: &str, content: &[u8]) -> FileScan {
+        Format::from_path(path).unwrap().scan(path, content, &mut FileOwners::default())
     }
 
     #[test]
-    fn what_could_not_have_told_of_a_package_is_harmless() {
+    fn tolerates_empty_project_files_and_templates() {
         for path in [
             "app/package.json",
             "app/yarn.lock",
@@ -351,7 +358,7 @@ mod tests {
             "app/a.jar",
             "app/mix.lock",
         ] {
-            assert_eq!(read(path, b" \n"), Told::default(), "{path}");
+            assert_eq!(scan_file(path, b" \n"), FileScan::default(), "{path}");
         }
         for (path, content) in [
             ("app/package.json", "{ \"name\": <%= name %> }"),
@@ -359,8 +366,8 @@ mod tests {
             ("app/composer.lock", "{% if php %}{}{% endif %}"),
             ("app/go.mod", "module {{ .Module }}\nrequire example.com/a {{ .Version }}\n"),
         ] {
-            let told = read(path, content.as_bytes());
-            assert_eq!((told.packages.len(), told.unread.len(), told.harmless.len()), (0, 0, 1), "{content}");
+            let scan = scan_file(path, content.as_bytes());
+            assert_eq!((scan.packages.len(), scan.unread.len(), scan.harmless.len()), (0, 0, 1), "{content}");
         }
         for (path, content) in [
             ("app/node_modules/a/package.json", "{ \"name\": "),
@@ -368,16 +375,16 @@ mod tests {
             ("app/package-lock.json", "{ \"packages\": "),
             ("lib/apk/db/installed", "{{ hello }}"),
         ] {
-            assert_eq!(read(path, content.as_bytes()).unread.len(), 1, "{path}: {content}");
+            assert_eq!(scan_file(path, content.as_bytes()).unread.len(), 1, "{path}: {content}");
         }
     }
 
     #[test]
-    fn a_list_is_the_same_however_an_editor_saved_it() {
+    fn parses_text_with_a_byte_order_mark() {
         let text = "idna==3.6\r\n";
-        let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for content in [text.as_bytes(), format!("\u{feff}{text}").as_bytes(), &wide] {
-            assert_eq!(read("requirements.txt", content).packages[0].purl, "pkg:pypi/idna@3.6");
+        let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for content in [text.as_bytes(), format!("\u{feff}{text}").as_bytes(), &utf16] {
+            assert_eq!(scan_file("requirements.txt", content).packages[0].purl, "pkg:pypi/idna@3.6");
         }
     }
 }

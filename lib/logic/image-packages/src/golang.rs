@@ -1,53 +1,54 @@
-//! Go's modules, by what its linker leaves in every executable.
+//! Reads the module list from the build information that Go's linker embeds in every executable.
 //!
 //! ```text
-//! "\xff Go buildinf:", u8 bytes of a pointer, u8 flags
-//! flag 2 (from Go 1.18): at 32 two texts, each with its length before it as a varint
-//! else: at 16 a pointer to a text's pointer and length, at 24 another; flag 1: big end first
+//! "\xff Go buildinf:", u8 pointer size, u8 flags
+//! flag 2 (from Go 1.18): at offset 32, two strings, each prefixed with its varint length
+//! else: at offsets 16 and 24, pointers to string headers (pointer, length); flag 1: big-endian
 //! ```
 //!
-//! The first text is Go's version, the second what `go version -m` prints,
-//! between marks of 16 bytes.
+//! The first string is the Go version. The second is the output of `go version -m`, between 16-byte
+//! sentinels.
 
 use image_records::{Package, UnreadableFile};
 use object::{Object, ObjectSection, ObjectSegment};
 use records::PackageType;
 
-use crate::bytes::{Order, u32_at};
-use crate::told::Told;
-use crate::{package, wanted};
+use crate::bytes::{ByteOrder, u32_at};
+use crate::file_scan::FileScan;
+use crate::{locked_package, new_package};
 
-/// What begins it, at a place that 16 divides.
+/// The marker at the start of the build information, which is aligned to 16 bytes.
 pub(crate) const MAGIC: &[u8] = b"\xff Go buildinf:";
-/// How much of a file after [`MAGIC`] holds the texts. Kubernetes' are below 100 KB.
-pub(crate) const TEXT_BYTES: usize = 4 << 20;
-const MARK: usize = 16;
+/// The most bytes to read for the build information's strings. Those of Kubernetes are below 100 KB.
+pub(crate) const MAX_BUILD_INFO_BYTES: usize = 4 << 20;
+const SENTINEL_BYTES: usize = 16;
 
-/// What was built from what.
+/// The Go version and module list of an executable.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Built {
-    go: String,
+pub(crate) struct BuildInfo {
+    go_version: String,
     modules: String,
 }
 
-/// The texts that follow [`MAGIC`] in the file itself; `None` if there are none.
-pub(crate) fn inline(info: &[u8]) -> Option<Built> {
+/// Parses build information whose strings directly follow [`MAGIC`] (Go 1.18 and later); `None` if they do
+/// not.
+pub(crate) fn parse_inline(info: &[u8]) -> Option<BuildInfo> {
     if !info.starts_with(MAGIC) || info.get(15)? & 2 == 0 {
         return None;
     }
-    let (go, rest) = counted(info.get(32..)?)?;
-    let (modules, _) = counted(rest)?;
-    built(go, modules)
+    let (go_version, rest) = split_length_prefixed(info.get(32..)?)?;
+    let (modules, _) = split_length_prefixed(rest)?;
+    decode_build_info(go_version, modules)
 }
 
-/// Whether what follows [`MAGIC`] points elsewhere, as before Go 1.18.
-pub(crate) fn points(info: &[u8]) -> bool {
+/// Whether the build information holds pointers to its strings, as before Go 1.18.
+pub(crate) fn uses_pointers(info: &[u8]) -> bool {
     info.starts_with(MAGIC)
         && info.get(15).is_some_and(|flags| flags & 2 == 0)
         && matches!(info.get(14), Some(4 | 8))
 }
 
-fn counted(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_length_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut length = 0_usize;
     for (index, &byte) in bytes.iter().take(5).enumerate() {
         length |= usize::from(byte & 0x7f) << (7 * index);
@@ -58,73 +59,85 @@ fn counted(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     None
 }
 
-fn built(go: &[u8], modules: &[u8]) -> Option<Built> {
-    let go = std::str::from_utf8(go).ok().filter(|go| go.starts_with("go") || go.starts_with("devel"))?;
-    let marked = modules.len() > 2 * MARK && modules[modules.len() - MARK - 1] == b'\n';
-    let modules = if marked { &modules[MARK..modules.len() - MARK] } else { &[] };
-    Some(Built { go: go.to_owned(), modules: String::from_utf8_lossy(modules).into_owned() })
+fn decode_build_info(go_version: &[u8], modules: &[u8]) -> Option<BuildInfo> {
+    let go_version = std::str::from_utf8(go_version)
+        .ok()
+        .filter(|go_version| go_version.starts_with("go") || go_version.starts_with("devel"))?;
+    let has_sentinels =
+        modules.len() > 2 * SENTINEL_BYTES && modules[modules.len() - SENTINEL_BYTES - 1] == b'\n';
+    let modules = if has_sentinels { &modules[SENTINEL_BYTES..modules.len() - SENTINEL_BYTES] } else { &[] };
+    Some(BuildInfo {
+        go_version: go_version.to_owned(),
+        modules: String::from_utf8_lossy(modules).into_owned(),
+    })
 }
 
-/// The texts an executable of before Go 1.18 points to; `None` if it is none.
-pub(crate) fn pointed(file: &[u8]) -> Option<Built> {
+/// Reads the build information from a complete executable, following the pointers that Go used before 1.18.
+/// Returns `None` if it is not a Go executable.
+pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
     let file = object::File::parse(file).ok()?;
     let info = match file.section_by_name(".go.buildinfo") {
         Some(section) => section.data().ok()?,
-        // Where sections were removed, it begins what can be written to.
+        // Without section headers, the build information is at the start of the writable segment.
         None => file.segments().find(|segment| segment.permissions().writable())?.data().ok()?,
     };
     let start = memchr::memmem::find(info, MAGIC)?;
     let info = info.get(start..)?;
-    if !points(info) {
-        return inline(info);
+    if !uses_pointers(info) {
+        return parse_inline(info);
     }
-    let (wide, order) = (info[14] == 8, if info[15] & 1 == 1 { Order::Big } else { Order::Little });
-    let pointer = |bytes: &[u8], offset: usize| {
+    let (is_64_bit, order) =
+        (info[14] == 8, if info[15] & 1 == 1 { ByteOrder::Big } else { ByteOrder::Little });
+    let read_pointer = |bytes: &[u8], offset: usize| {
         let word = |offset| u32_at(bytes, offset, order).map(u64::from);
-        match (wide, order) {
+        match (is_64_bit, order) {
             (false, _) => word(offset),
-            (true, Order::Big) => Some(word(offset)? << 32 | word(offset + 4)?),
-            (true, Order::Little) => Some(word(offset + 4)? << 32 | word(offset)?),
+            (true, ByteOrder::Big) => Some(word(offset)? << 32 | word(offset + 4)?),
+            (true, ByteOrder::Little) => Some(word(offset + 4)? << 32 | word(offset)?),
         }
     };
-    let bytes = usize::from(info[14]);
-    let memory = |address: u64, length: usize| {
+    let pointer_size = usize::from(info[14]);
+    let read_memory = |address: u64, length: usize| {
         file.segments().find_map(|segment| segment.data_range(address, length as u64).ok().flatten())
     };
-    let text = |at: usize| {
-        let head = memory(pointer(info, at)?, 2 * bytes)?;
-        let length = usize::try_from(pointer(head, bytes)?).ok().filter(|&length| length <= TEXT_BYTES)?;
-        memory(pointer(head, 0)?, length)
+    let read_string = |offset: usize| {
+        let string_header = read_memory(read_pointer(info, offset)?, 2 * pointer_size)?;
+        let length = usize::try_from(read_pointer(string_header, pointer_size)?)
+            .ok()
+            .filter(|&length| length <= MAX_BUILD_INFO_BYTES)?;
+        read_memory(read_pointer(string_header, 0)?, length)
     };
-    built(text(16)?, text(16 + bytes).unwrap_or_default())
+    decode_build_info(read_string(16)?, read_string(16 + pointer_size).unwrap_or_default())
 }
 
-/// What a program was built from. One that was built without modules says only what it is.
-pub(crate) fn told(path: &str, built: &Built) -> Told {
-    let mut packages = packages(path, built);
+/// Converts build information to packages. A program built without modules does not list its dependencies,
+/// and is reported as unread.
+pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
+    let mut packages = list_packages(path, build_info);
     let field =
-        |name: &str| built.modules.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
+        |name: &str| build_info.modules.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
     let main = field("path");
-    // Programs of Go itself, and single files, are made of its library alone.
-    let is_go =
+    // The Go toolchain's programs and single-file programs use only the standard library.
+    let is_toolchain =
         path.rsplit('/').nth(1) == Some("bin") && path.contains("/go/") || path.contains("/pkg/tool/");
-    let is_plain = main.map_or(is_go, |main| !main.split('/').next().is_some_and(|host| host.contains('.')));
-    if packages.len() > 1 || is_plain {
-        return Told { packages, ..Told::default() };
+    let is_stdlib_only =
+        main.map_or(is_toolchain, |main| !main.split('/').next().is_some_and(|host| host.contains('.')));
+    if packages.len() > 1 || is_stdlib_only {
+        return FileScan { packages, ..FileScan::default() };
     }
     if let Some((module, version)) =
-        main.and_then(|main| Some((module(main)?, linked_version(&built.modules)?)))
+        main.and_then(|main| Some((module_of_main_package(main)?, ldflags_version(&build_info.modules)?)))
     {
-        packages.push(wanted(PackageType::Golang, module, &version, path));
+        packages.push(locked_package(PackageType::Golang, module, &version, path));
     }
-    let what = main.map(|main| format!(" {main}")).unwrap_or_default();
-    let why = format!("a Go program{what} built without modules: it does not list its packages");
-    let unread = vec![UnreadableFile { location: path.to_owned(), why }];
-    Told { packages, unread, ..Told::default() }
+    let main_suffix = main.map(|main| format!(" {main}")).unwrap_or_default();
+    let reason = format!("a Go program{main_suffix} built without modules: it does not list its packages");
+    let unread = vec![UnreadableFile { location: path.to_owned(), why: reason }];
+    FileScan { packages, unread, ..FileScan::default() }
 }
 
-/// The module of a main package, where its host tells how long the module's name is.
-fn module(main: &str) -> Option<&str> {
+/// Derives the module path from the main package's path, for hosts whose module paths have a known depth.
+fn module_of_main_package(main: &str) -> Option<&str> {
     let parts = match main.split('/').next()? {
         "github.com" | "gitlab.com" | "bitbucket.org" | "golang.org" => 3,
         "k8s.io" | "sigs.k8s.io" | "go.etcd.io" => 2,
@@ -134,8 +147,8 @@ fn module(main: &str) -> Option<&str> {
     Some(&main[..end])
 }
 
-/// The version that whoever built a program gave the linker: `-X main.version=1.2.3`.
-fn linked_version(settings: &str) -> Option<String> {
+/// Returns the version that was passed to the linker, as in `-X main.version=1.2.3`.
+fn ldflags_version(settings: &str) -> Option<String> {
     let flags = settings.lines().find_map(|line| line.strip_prefix("build\t-ldflags="))?;
     let mut words = flags.split([' ', '"', '\'', '\\']);
     let version = words.find_map(|word| {
@@ -146,22 +159,26 @@ fn linked_version(settings: &str) -> Option<String> {
     version.starts_with(|first: char| first.is_ascii_digit()).then(|| format!("v{version}"))
 }
 
-/// Go's standard library, the program's own module and those it uses.
-fn packages(path: &str, built: &Built) -> Vec<Package> {
-    let go = built.go.split(' ').next().unwrap_or_default();
-    let mut packages =
-        vec![package(PackageType::Golang, "stdlib", go.strip_prefix("go").unwrap_or(go), path)];
-    for line in built.modules.lines() {
-        let mut words = line.split('\t');
-        let (Some(word), Some(name)) = (words.next(), words.next()) else { continue };
-        let version = words.next().filter(|version| !version.is_empty());
-        match word {
+/// Returns the standard library, the main module and its dependencies.
+fn list_packages(path: &str, build_info: &BuildInfo) -> Vec<Package> {
+    let go_version = build_info.go_version.split(' ').next().unwrap_or_default();
+    let mut packages = vec![new_package(
+        PackageType::Golang,
+        "stdlib",
+        go_version.strip_prefix("go").unwrap_or(go_version),
+        path,
+    )];
+    for line in build_info.modules.lines() {
+        let mut fields = line.split('\t');
+        let (Some(keyword), Some(name)) = (fields.next(), fields.next()) else { continue };
+        let version = fields.next().filter(|version| !version.is_empty());
+        match keyword {
             "mod" | "dep" => {
-                packages.push(package(PackageType::Golang, name, version.unwrap_or("(devel)"), path));
+                packages.push(new_package(PackageType::Golang, name, version.unwrap_or("(devel)"), path));
             }
             "=>" => {
                 if let Some(replaced) = packages.pop() {
-                    packages.push(replacement(&replaced, name, version));
+                    packages.push(apply_replacement(&replaced, name, version));
                 }
             }
             _ => {}
@@ -170,14 +187,14 @@ fn packages(path: &str, built: &Built) -> Vec<Package> {
     packages
 }
 
-/// What a module was replaced with: another one, or a folder, whose content is
-/// somebody's own version of the module.
-pub(crate) fn replacement(replaced: &Package, name: &str, version: Option<&str>) -> Package {
-    let is_folder = name.starts_with(['.', '/']);
-    let version = version.filter(|_| !is_folder).unwrap_or("(devel)");
-    let new = if is_folder { &replaced.name } else { name };
-    let mut package = package(PackageType::Golang, new, version, &replaced.location);
-    let target = if is_folder { name.to_owned() } else { format!("{name} {version}") };
+/// Applies a `replace` directive. The target is another module, or a local directory with a modified copy of
+/// the same module.
+pub(crate) fn apply_replacement(replaced: &Package, name: &str, version: Option<&str>) -> Package {
+    let is_local_dir = name.starts_with(['.', '/']);
+    let version = version.filter(|_| !is_local_dir).unwrap_or("(devel)");
+    let module = if is_local_dir { &replaced.name } else { name };
+    let mut package = new_package(PackageType::Golang, module, version, &replaced.location);
+    let target = if is_local_dir { name.to_owned() } else { format!("{name} {version}") };
     package.replace = Some(format!("{} {} => {target}", replaced.name, replaced.version));
     package
 }
@@ -192,10 +209,10 @@ mod tests {
         dep\tgithub.com/old/c\tv1.0.0\n=>\tgithub.com/fork/c\tv1.1.0\th1:y=\n\
         build\t-compiler=gc\n";
 
-    fn info(go: &str, modules: &str) -> Vec<u8> {
-        let marked = format!("{}{modules}{}", "0".repeat(16), "1".repeat(16));
+    fn encode_build_info(go_version: &str, modules: &str) -> Vec<u8> {
+        let with_sentinels = format!("{}{modules}{}", "0".repeat(16), "1".repeat(16));
         let mut info = [MAGIC, &[8, 2], &[0; 16]].concat();
-        for text in [go, &marked] {
+        for text in [go_version, &with_sentinels] {
             let length = text.len();
             info.extend([u8::try_from(length & 0x7f).unwrap() | 0x80, u8::try_from(length >> 7).unwrap()]);
             info.extend(text.as_bytes());
@@ -204,15 +221,15 @@ mod tests {
     }
 
     #[test]
-    fn modules_the_standard_library_and_what_was_replaced_are_listed() {
-        let built = inline(&info("go1.19.8", MODULES)).unwrap();
-        let packages = packages("bin/app", &built);
-        let seen: Vec<_> = packages
+    fn lists_the_standard_library_modules_and_replacements() {
+        let build_info = parse_inline(&encode_build_info("go1.19.8", MODULES)).unwrap();
+        let packages = list_packages("bin/app", &build_info);
+        let actual: Vec<_> = packages
             .iter()
             .map(|p| (p.name.as_str(), p.version.as_str(), p.replace.as_deref().unwrap_or("-")))
             .collect();
         assert_eq!(
-            seen,
+            actual,
             [
                 ("stdlib", "1.19.8", "-"),
                 ("example.com/app", "(devel)", "-"),
@@ -225,37 +242,43 @@ mod tests {
     }
 
     #[test]
-    fn a_program_without_modules_is_told_unless_it_is_go_s_own() {
+    fn reports_a_program_without_modules_unless_it_uses_only_the_standard_library() {
         let mut plain = [MAGIC, &[8, 2], &[0; 16]].concat();
         plain.extend(b"\x08go1.19.8\0");
-        let old = inline(&plain).unwrap();
+        let old = parse_inline(&plain).unwrap();
         for (path, unread) in
             [("bin/app", 1), ("usr/local/go/bin/gofmt", 0), ("usr/local/go/pkg/tool/x/vet", 0)]
         {
-            let told = told(path, &old);
-            assert_eq!((told.packages.len(), told.unread.len()), (1, unread), "{path}");
+            let scan = scan_build_info(path, &old);
+            assert_eq!((scan.packages.len(), scan.unread.len()), (1, unread), "{path}");
         }
         for (main, unread) in [("cmd/go", 0), ("command-line-arguments", 0), ("example.com/a/cmd/a", 1)] {
-            let built = inline(&info("go1.21.0", &format!("path\t{main}\nbuild\t-compiler=gc\n"))).unwrap();
-            assert_eq!(told("bin/a", &built).unread.len(), unread, "{main}");
+            let build_info =
+                parse_inline(&encode_build_info("go1.21.0", &format!("path\t{main}\nbuild\t-compiler=gc\n")))
+                    .unwrap();
+            assert_eq!(scan_build_info("bin/a", &build_info).unread.len(), unread, "{main}");
         }
-        assert_eq!(told("bin/app", &inline(&info("go1.19.8", MODULES)).unwrap()).unread, []);
+        assert_eq!(
+            scan_build_info("bin/app", &parse_inline(&encode_build_info("go1.19.8", MODULES)).unwrap())
+                .unread,
+            []
+        );
     }
 
     #[test]
-    fn a_program_without_modules_is_judged_by_what_the_linker_was_given() {
+    fn takes_the_version_from_linker_flags_without_modules() {
         let modules = "path\tgithub.com/a/b/cmd/b\nbuild\t-ldflags=\"-w -X \\\"github.com/a/b/info.Version=v1.2.3\\\"\"\n";
-        let told = told("bin/b", &inline(&info("go1.21.0", modules)).unwrap());
-        assert_eq!(told.packages[1].purl, "pkg:golang/github.com/a/b@v1.2.3");
-        assert_eq!(told.unread.len(), 1);
+        let scan = scan_build_info("bin/b", &parse_inline(&encode_build_info("go1.21.0", modules)).unwrap());
+        assert_eq!(scan.packages[1].purl, "pkg:golang/github.com/a/b@v1.2.3");
+        assert_eq!(scan.unread.len(), 1);
     }
 
     #[test]
-    fn what_only_looks_like_it_is_none() {
-        let whole = info("go1.19.8", MODULES);
-        for end in 0..whole.len() {
-            assert_eq!(inline(&whole[..end]), None, "{end}");
+    fn rejects_truncated_or_invalid_build_info() {
+        let complete = encode_build_info("go1.19.8", MODULES);
+        for end in 0..complete.len() {
+            assert_eq!(parse_inline(&complete[..end]), None, "{end}");
         }
-        assert_eq!(inline(&info("hello", MODULES)), None);
+        assert_eq!(parse_inline(&encode_build_info("hello", MODULES)), None);
     }
 }

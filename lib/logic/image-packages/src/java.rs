@@ -1,8 +1,9 @@
-//! Java's archives: what Maven leaves in them, archives in archives, and a guess
-//! where nothing was left.
+//! Finds Maven artifacts in Java archives, including nested ones, and guesses the artifact if there is no
+//! Maven metadata.
 //!
-//! Maven writes `META-INF/maven/GROUP/ARTIFACT/pom.properties` into what it builds, and
-//! `pom.xml` beside it, which may be there alone. A shaded archive has those of all it swallowed.
+//! Maven writes `META-INF/maven/GROUP/ARTIFACT/pom.properties` and `pom.xml` into each archive that it
+//! builds; sometimes only `pom.xml` is present. A shaded archive has the metadata of every artifact that it
+//! bundles.
 
 mod identity;
 mod pom;
@@ -15,159 +16,172 @@ use image_records::{Confidence, Package, UnreadableFile};
 use rawzip::{CompressionMethod, ZipArchive, ZipFileHeaderRecord, ZipSliceArchive};
 use records::PackageType;
 
-use crate::package;
-use crate::told::Told;
-use identity::Clues;
+use crate::file_scan::FileScan;
+use crate::new_package;
+use identity::IdentityHints;
 use pom::Pom;
 
-/// What ends the names of archives.
-pub(crate) const ENDINGS: [&str; 9] = ["jar", "war", "ear", "par", "sar", "nar", "jpi", "hpi", "lpkg"];
+/// The file extensions of Java archives.
+pub(crate) const EXTENSIONS: [&str; 9] = ["jar", "war", "ear", "par", "sar", "nar", "jpi", "hpi", "lpkg"];
 
-/// An EAR holds a WAR, which holds a JAR, which may hold another: four.
-const DEPTH: usize = 8;
-/// What the archives in one archive may unpack to, all together.
-const UNPACKED_BYTES: u64 = 512 << 20;
-/// An archive in which more than this is wrong is not looked into any further.
-const FAULTS: usize = 20;
+/// The nesting limit. Real archives reach four levels: an EAR holds a WAR, which holds a JAR, which may hold
+/// another.
+const MAX_DEPTH: usize = 8;
+/// The limit for all data decompressed from one top-level archive.
+const MAX_UNPACKED_BYTES: u64 = 512 << 20;
+/// The number of unreadable entries at which the scan of an archive stops.
+const MAX_ERRORS: usize = 20;
 
-/// The packages in an archive.
-pub(crate) fn packages(path: &str, archive: &[u8]) -> Told {
-    let mut reader = Reader { told: Told::default(), left: UNPACKED_BYTES, stored: 0 };
-    reader.holds(archive);
-    reader.archive(path, archive, 1);
-    reader.told
+/// Returns the packages in an archive and in the archives nested in it.
+pub(crate) fn scan_archive(path: &str, archive: &[u8]) -> FileScan {
+    let mut scanner =
+        ArchiveScanner { result: FileScan::default(), unpack_budget: MAX_UNPACKED_BYTES, stored_budget: 0 };
+    scanner.extend_stored_budget(archive);
+    scanner.scan(path, archive, 1);
+    scanner.result
 }
 
-struct Reader {
-    told: Told,
-    /// What may still be unpacked.
-    left: u64,
-    /// What may still be read as it is stored.
-    stored: usize,
+struct ArchiveScanner {
+    result: FileScan,
+    /// The number of bytes that may still be decompressed.
+    unpack_budget: u64,
+    /// The number of bytes that may still be read from uncompressed entries.
+    stored_budget: usize,
 }
 
-impl Reader {
-    /// Each byte stands in one entry of each archive around it: who reads more
-    /// reads entries that overlap, and would not come to an end.
-    fn holds(&mut self, bytes: &[u8]) {
-        self.stored = self.stored.saturating_add(bytes.len().saturating_mul(DEPTH));
+impl ArchiveScanner {
+    /// Raises `stored_budget` for a new buffer. In a valid archive, each byte belongs to one entry per
+    /// nesting level. Reading more means that entries overlap, which could make the scan practically endless.
+    fn extend_stored_budget(&mut self, bytes: &[u8]) {
+        self.stored_budget = self.stored_budget.saturating_add(bytes.len().saturating_mul(MAX_DEPTH));
     }
 
-    fn archive(&mut self, path: &str, bytes: &[u8], depth: usize) {
-        let found = self.told.packages.len();
-        let mut seen = Inside::default();
-        if let Err(why) = self.entries(path, bytes, depth, &mut seen) {
-            self.told.unread.push(UnreadableFile { location: path.to_owned(), why });
+    fn scan(&mut self, path: &str, bytes: &[u8], depth: usize) {
+        let first_index = self.result.packages.len();
+        let mut metadata = ArchiveMetadata::default();
+        if let Err(reason) = self.scan_entries(path, bytes, depth, &mut metadata) {
+            self.result.unread.push(UnreadableFile { location: path.to_owned(), why: reason });
         }
-        // What is deeper in stands at a place of its own.
-        let own = self.told.packages[found..].iter().filter(|package| package.location == path);
-        let mut own: Vec<_> = own.cloned().collect();
-        for pom in &seen.poms {
-            let is_said = own.iter().any(|package| package.name.ends_with(&format!(":{}", pom.artifact)));
-            if let Some((name, version)) = pom.says().filter(|_| !is_said) {
-                own.push(package(PackageType::Maven, &name, &version, path));
-                self.told.packages.extend(own.last().cloned());
+        // Packages of nested archives have a different location.
+        let declared = self.result.packages[first_index..].iter().filter(|package| package.location == path);
+        let mut declared: Vec<_> = declared.cloned().collect();
+        for pom in &metadata.poms {
+            let is_declared =
+                declared.iter().any(|package| package.name.ends_with(&format!(":{}", pom.artifact)));
+            if let Some((name, version)) = pom.coordinates().filter(|_| !is_declared) {
+                declared.push(new_package(PackageType::Maven, &name, &version, path));
+                self.result.packages.extend(declared.last().cloned());
             }
         }
-        self.itself(path, &own, &seen);
+        self.add_guessed_package(path, &declared, &metadata);
     }
 
-    /// Adds what an archive is, if that is none of the artifacts it names: it swallowed them,
-    /// and lost its own name.
-    fn itself(&mut self, path: &str, named: &[Package], seen: &Inside) {
-        let file = file_of(path);
+    /// Adds a guess for the archive itself, if its file name matches none of the declared artifacts. A shaded
+    /// archive may have only the metadata of the artifacts that it bundles.
+    fn add_guessed_package(&mut self, path: &str, declared: &[Package], metadata: &ArchiveMetadata) {
+        let file = file_name(path);
         let stem = file.rsplit_once('.').map_or(file, |(stem, _)| stem);
-        let is_stem = |package: &Package| {
+        let matches_file_name = |package: &Package| {
             package.name.rsplit(':').next().is_some_and(|artifact| stem.starts_with(artifact))
         };
-        if named.iter().any(is_stem) {
+        if declared.iter().any(matches_file_name) {
             return;
         }
-        let poms: Vec<_> = seen.poms.iter().map(|pom| (pom.group.clone(), pom.artifact.clone())).collect();
-        let guess = seen.clues.guess(stem, &poms);
+        let poms: Vec<_> =
+            metadata.poms.iter().map(|pom| (pom.group.clone(), pom.artifact.clone())).collect();
+        let guess = metadata.hints.guess(stem, &poms);
         let Some(version) = guess.version else {
-            if guess.is_known && named.is_empty() {
-                let why = format!("{}, version unknown", guess.name);
-                self.told.unread.push(UnreadableFile { location: path.to_owned(), why });
+            if guess.is_known && declared.is_empty() {
+                let reason = format!("{}, version unknown", guess.name);
+                self.result.unread.push(UnreadableFile { location: path.to_owned(), why: reason });
             }
             return;
         };
-        // Somebody gave it a name of his own.
-        let is_renamed = matches!(named, [only] if only.version == version && !guess.is_known);
+        // A single declared artifact with the same version means that the file was only renamed.
+        let is_renamed = matches!(declared, [only] if only.version == version && !guess.is_known);
         if !is_renamed {
-            let mut package = package(PackageType::Maven, &guess.name, &version, path);
+            let mut package = new_package(PackageType::Maven, &guess.name, &version, path);
             package.confidence = Confidence::Low;
-            self.told.packages.push(package);
+            self.result.packages.push(package);
         }
     }
 
-    fn entries(&mut self, path: &str, bytes: &[u8], depth: usize, seen: &mut Inside) -> Result<(), String> {
+    fn scan_entries(
+        &mut self,
+        path: &str,
+        bytes: &[u8],
+        depth: usize,
+        metadata: &mut ArchiveMetadata,
+    ) -> Result<(), String> {
         let archive = ZipArchive::from_slice(bytes).map_err(|error| format!("not a ZIP archive: {error}"))?;
         let mut entries = archive.entries();
         while let Some(entry) = entries.next_entry().map_err(|error| error.to_string())? {
             let raw = entry.file_path();
             let name = String::from_utf8_lossy(raw.as_ref());
             if name == "META-INF/MANIFEST.MF" {
-                seen.clues.manifest(&String::from_utf8_lossy(&self.content(&archive, &entry)?));
+                metadata.hints.set_manifest(&String::from_utf8_lossy(&self.read_entry(&archive, &entry)?));
             } else if name.ends_with(".class") {
-                seen.clues.class(&name);
+                metadata.hints.add_class(&name);
             } else if name.starts_with("META-INF/maven/") && name.ends_with("/pom.properties") {
-                let properties = self.content(&archive, &entry)?;
-                self.properties(path, &String::from_utf8_lossy(&properties));
-            } else if let Some((group, artifact)) = pom::place(&name) {
-                let text = self.content(&archive, &entry)?.into_owned();
-                seen.poms.push(Pom { group: group.to_owned(), artifact: artifact.to_owned(), text });
+                let properties = self.read_entry(&archive, &entry)?;
+                self.add_pom_properties(path, &String::from_utf8_lossy(&properties));
+            } else if let Some((group, artifact)) = pom::parse_path(&name) {
+                let text = self.read_entry(&archive, &entry)?.into_owned();
+                metadata.poms.push(Pom { group: group.to_owned(), artifact: artifact.to_owned(), text });
             } else if is_archive(&name) && !name.ends_with('/') {
-                let inner = format!("{path}!/{name}");
-                if depth == DEPTH {
-                    return Err(format!("archives nested more than {DEPTH} levels deep"));
+                let nested_path = format!("{path}!/{name}");
+                if depth == MAX_DEPTH {
+                    return Err(format!("archives nested more than {MAX_DEPTH} levels deep"));
                 }
-                match self.content(&archive, &entry) {
+                match self.read_entry(&archive, &entry) {
                     Ok(bytes) => {
                         if let Cow::Owned(unpacked) = &bytes {
-                            self.holds(unpacked);
+                            self.extend_stored_budget(unpacked);
                         }
-                        self.archive(&inner, &bytes, depth + 1);
+                        self.scan(&nested_path, &bytes, depth + 1);
                     }
-                    Err(why) => self.told.unread.push(UnreadableFile { location: inner, why }),
+                    Err(reason) => {
+                        self.result.unread.push(UnreadableFile { location: nested_path, why: reason });
+                    }
                 }
             }
-            if self.told.unread.len() >= FAULTS {
+            if self.result.unread.len() >= MAX_ERRORS {
                 return Err("the rest was not read".to_owned());
             }
         }
         Ok(())
     }
 
-    /// What an entry holds; what is stored as it is costs no memory.
-    fn content<'a>(
+    /// Returns an entry's content. Uncompressed entries are borrowed, not copied.
+    fn read_entry<'a>(
         &mut self,
         archive: &ZipSliceArchive<&'a [u8]>,
         entry: &ZipFileHeaderRecord<'_>,
     ) -> Result<Cow<'a, [u8]>, String> {
-        let found = archive.get_entry(entry.wayfinder()).map_err(|error| error.to_string())?;
-        let (begin, end) = found.compressed_data_range();
-        let place = |offset| usize::try_from(offset).unwrap_or(usize::MAX);
-        let data = archive.get_ref().get(place(begin)..place(end)).ok_or("ends too early")?;
+        let local_entry = archive.get_entry(entry.wayfinder()).map_err(|error| error.to_string())?;
+        let (start, end) = local_entry.compressed_data_range();
+        let to_index = |offset| usize::try_from(offset).unwrap_or(usize::MAX);
+        let data = archive.get_ref().get(to_index(start)..to_index(end)).ok_or("ends too early")?;
         match entry.compression_method() {
             CompressionMethod::STORE => {
-                self.stored = self.stored.checked_sub(data.len()).ok_or("its entries overlap")?;
+                self.stored_budget =
+                    self.stored_budget.checked_sub(data.len()).ok_or("its entries overlap")?;
                 Ok(Cow::Borrowed(data))
             }
             CompressionMethod::DEFLATE => {
                 let mut content = Vec::new();
-                let read = DeflateDecoder::new(data).take(self.left + 1).read_to_end(&mut content);
-                read.map_err(|error| error.to_string())?;
-                let left = self.left.checked_sub(content.len() as u64);
-                self.left =
-                    left.ok_or_else(|| format!("unpacks to more than {} MiB", UNPACKED_BYTES >> 20))?;
+                let result = DeflateDecoder::new(data).take(self.unpack_budget + 1).read_to_end(&mut content);
+                result.map_err(|error| error.to_string())?;
+                let remaining = self.unpack_budget.checked_sub(content.len() as u64);
+                self.unpack_budget = remaining
+                    .ok_or_else(|| format!("unpacks to more than {} MiB", MAX_UNPACKED_BYTES >> 20))?;
                 Ok(Cow::Owned(content))
             }
             other => Err(format!("unsupported compression: {other:?}")),
         }
     }
 
-    fn properties(&mut self, path: &str, text: &str) {
+    fn add_pom_properties(&mut self, path: &str, text: &str) {
         let value = |key: &str| {
             let lines = text.lines().filter_map(|line| line.split_once('='));
             lines
@@ -177,26 +191,31 @@ impl Reader {
                 .unwrap_or_default()
         };
         let (group, artifact, version) = (value("groupId"), value("artifactId"), value("version"));
-        // A template that nobody filled in.
+        // Skip incomplete files and templates with unexpanded placeholders.
         if [group, artifact, version].iter().any(|value| value.is_empty() || value.contains("${")) {
             return;
         }
-        self.told.packages.push(package(PackageType::Maven, &format!("{group}:{artifact}"), version, path));
+        self.result.packages.push(new_package(
+            PackageType::Maven,
+            &format!("{group}:{artifact}"),
+            version,
+            path,
+        ));
     }
 }
 
 fn is_archive(name: &str) -> bool {
-    name.rsplit_once('.').is_some_and(|(_, ending)| ENDINGS.contains(&ending))
+    name.rsplit_once('.').is_some_and(|(_, extension)| EXTENSIONS.contains(&extension))
 }
 
-fn file_of(path: &str) -> &str {
+fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// What tells which artifact an archive is, beside Maven's properties.
+/// The information that identifies an archive, apart from `pom.properties`.
 #[derive(Default)]
-struct Inside {
-    clues: Clues,
+struct ArchiveMetadata {
+    hints: IdentityHints,
     poms: Vec<Pom>,
 }
 

@@ -1,218 +1,241 @@
-//! What one layer tells, whatever lies below or above it.
+//! Scans a single layer, independently of the layers below and above it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read};
 
-use fault::{Fault, FaultKind as Fate};
+use fault::{Fault, FaultKind};
 use oci::{Descriptor, Entry, EntryContent, EntryKind, Layer, LayerOutline, Limits, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::executable::{self, Seen};
+use crate::executable::{self, StreamScan};
+use crate::file_scan::FileScan;
 use crate::format::Format;
-use crate::owners::Owners;
-use crate::told::Told;
+use crate::owners::FileOwners;
 use crate::{golang, release, rpm};
 
-/// The largest executable that is held whole.
-const EXECUTABLE_BYTES: u64 = 1 << 30;
+/// The size of the largest executable that is loaded into memory.
+const MAX_EXECUTABLE_BYTES: u64 = 1 << 30;
 
-/// What a layer tells.
+/// The result of scanning one layer.
 #[derive(Debug, Default)]
-pub(crate) struct Sheet {
-    /// What it has where.
+pub(crate) struct LayerScan {
+    /// The layer's file tree.
     pub(crate) outline: LayerOutline,
-    /// What its files tell, by their paths.
-    pub(crate) files: BTreeMap<Vec<u8>, Fact>,
-    /// Why nobody knows what is in it.
-    pub(crate) missing: Option<String>,
+    /// The information extracted from the layer's files, by path.
+    pub(crate) files: BTreeMap<Vec<u8>, FileInfo>,
+    /// The reason why the layer could not be scanned, if it is unavailable.
+    pub(crate) missing_reason: Option<String>,
 }
 
-/// What a file tells.
+/// The information extracted from one file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Fact {
-    /// Of packages.
-    Told(Told),
-    /// Which distribution it is, if it says so.
+pub(crate) enum FileInfo {
+    /// The packages that the file lists.
+    #[serde(rename = "told")]
+    Packages(FileScan),
+    /// The distribution release, if the file names one.
     Release(Option<String>),
-    /// Nothing itself: it is another name of a file of this layer or a lower one.
-    Hard(Vec<u8>),
-    /// Nothing itself: it leads to another file.
-    Symbolic,
+    /// A hard link to the given path, in this layer or a lower one.
+    #[serde(rename = "hard")]
+    HardLink(Vec<u8>),
+    /// A symbolic link, which is resolved when the layers are overlaid.
+    #[serde(rename = "symbolic")]
+    Symlink,
 }
 
-/// Walks a layer. One that may be had from its maker alone is often not there: the others are.
-pub(crate) fn read(layer: &Layer) -> Result<Sheet> {
+/// Scans a layer. A foreign (non-distributable) layer is often absent from the image, and is recorded as
+/// missing instead of causing an error.
+pub(crate) fn scan(layer: &Layer) -> Result<LayerScan> {
     match walk(layer) {
         Err(error)
-            if error.kind() == Fate::Invalid && layer.blob.as_ref().is_some_and(Descriptor::is_foreign) =>
+            if error.kind() == FaultKind::Invalid
+                && layer.blob.as_ref().is_some_and(Descriptor::is_foreign) =>
         {
-            Ok(Sheet {
-                missing: Some(format!("a foreign layer that is not in the image: {error}")),
-                ..Sheet::default()
+            Ok(LayerScan {
+                missing_reason: Some(format!("a foreign layer that is not in the image: {error}")),
+                ..LayerScan::default()
             })
         }
-        read => read,
+        result => result,
     }
 }
 
-fn walk(layer: &Layer) -> Result<Sheet> {
-    let mut reader = Reader::default();
-    let outline = layer.walk(&Limits::default(), |entry, content| reader.see(entry, content))?;
-    reader.databases();
-    if !reader.again.is_empty() {
-        let again = std::mem::take(&mut reader.again);
-        let facts =
-            read_files(layer, &again.iter().map(|path| (path.clone(), vec![path.clone()])).collect())?;
-        reader.files.extend(facts);
+fn walk(layer: &Layer) -> Result<LayerScan> {
+    let mut scanner = LayerScanner::default();
+    let outline = layer.walk(&Limits::default(), |entry, content| scanner.visit_entry(entry, content))?;
+    scanner.parse_rpm_databases();
+    if !scanner.deferred.is_empty() {
+        let deferred = std::mem::take(&mut scanner.deferred);
+        let infos =
+            scan_files(layer, &deferred.iter().map(|path| (path.clone(), vec![path.clone()])).collect())?;
+        scanner.files.extend(infos);
     }
-    reader.name_owners();
-    Ok(Sheet { outline, files: reader.files, missing: None })
+    scanner.assign_owners();
+    Ok(LayerScan { outline, files: scanner.files, missing_reason: None })
 }
 
-/// Reads files of a layer whole, each as if it were at other places.
-pub(crate) fn read_files(
+/// Loads selected files of a layer completely. `requests` maps each file's path to the paths under which to
+/// parse it.
+pub(crate) fn scan_files(
     layer: &Layer,
-    wanted: &BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
-) -> Result<BTreeMap<Vec<u8>, Fact>> {
-    let mut facts = BTreeMap::new();
+    requests: &BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+) -> Result<BTreeMap<Vec<u8>, FileInfo>> {
+    let mut infos = BTreeMap::new();
     layer.walk(&Limits::default(), |entry, content| {
-        let Some(places) = wanted.get(entry.path) else { return Ok(()) };
+        let Some(aliases) = requests.get(entry.path) else { return Ok(()) };
         let EntryKind::File { .. } = entry.kind else { return Ok(()) };
-        let limit =
-            places.iter().filter_map(|place| Format::of(&lossy(place))).map(Format::limit_bytes).max();
-        let whole = bounded(content, limit.unwrap_or(EXECUTABLE_BYTES))?;
-        for place in places {
-            let path = lossy(place);
-            let fact = match (&whole, Format::of(&path)) {
-                (Err(why), _) => Fact::Told(Told::unread(&path, why)),
-                (Ok(whole), Some(format)) => tell(format, &path, whole, &mut Owners::default()),
-                (Ok(whole), None) => Fact::Told(executable::whole(&path, whole)),
+        let limit = aliases
+            .iter()
+            .filter_map(|alias| Format::from_path(&lossy_path(alias)))
+            .map(Format::max_file_bytes)
+            .max();
+        let bytes = read_limited(content, limit.unwrap_or(MAX_EXECUTABLE_BYTES))?;
+        for alias in aliases {
+            let path = lossy_path(alias);
+            let info = match (&bytes, Format::from_path(&path)) {
+                (Err(reason), _) => FileInfo::Packages(FileScan::unreadable(&path, reason)),
+                (Ok(bytes), Some(format)) => parse_file(format, &path, bytes, &mut FileOwners::default()),
+                (Ok(bytes), None) => FileInfo::Packages(executable::scan_in_memory(&path, bytes)),
             };
-            facts.insert(place.clone(), fact);
+            infos.insert(alias.clone(), info);
         }
         Ok(())
     })?;
-    Ok(facts)
+    Ok(infos)
 }
 
-pub(crate) fn lossy(path: &[u8]) -> String {
+pub(crate) fn lossy_path(path: &[u8]) -> String {
     String::from_utf8_lossy(path).into_owned()
 }
 
-/// A file's content, or why it is not taken.
-fn bounded(content: &mut EntryContent<'_>, limit_bytes: u64) -> Result<std::result::Result<Vec<u8>, String>> {
+/// Reads a file's content. The inner error is the message for a file above the limit.
+fn read_limited(
+    content: &mut EntryContent<'_>,
+    limit_bytes: u64,
+) -> Result<std::result::Result<Vec<u8>, String>> {
     let mut bytes = Vec::new();
     content.take(limit_bytes + 1).read_to_end(&mut bytes)?;
     let fits = bytes.len() as u64 <= limit_bytes;
     Ok(if fits { Ok(bytes) } else { Err(format!("larger than {} MiB", limit_bytes >> 20)) })
 }
 
-fn tell(format: Format, path: &str, content: &[u8], owners: &mut Owners) -> Fact {
+fn parse_file(format: Format, path: &str, content: &[u8], owners: &mut FileOwners) -> FileInfo {
     match format {
-        Format::Release => Fact::Release(release::of(path, &String::from_utf8_lossy(content))),
-        Format::Rpm => Fact::Told(rpm::packages(path, content, &[], owners)),
-        _ => Fact::Told(format.read(path, content, owners)),
+        Format::Release => FileInfo::Release(release::parse(path, &String::from_utf8_lossy(content))),
+        Format::Rpm => FileInfo::Packages(rpm::parse_database(path, content, &[], owners)),
+        _ => FileInfo::Packages(format.scan(path, content, owners)),
     }
 }
 
 #[derive(Default)]
-struct Reader {
-    files: BTreeMap<Vec<u8>, Fact>,
-    owners: Owners,
-    /// Executables that are needed whole.
-    again: BTreeSet<Vec<u8>>,
-    /// rpm's databases, which are read when their logs are there.
-    rpm: BTreeMap<Vec<u8>, Vec<u8>>,
+struct LayerScanner {
+    files: BTreeMap<Vec<u8>, FileInfo>,
+    owners: FileOwners,
+    /// Executables that the second pass must load completely.
+    deferred: BTreeSet<Vec<u8>>,
+    /// RPM databases and their write-ahead logs, by path. They are parsed after the walk, when both are
+    /// available.
+    rpm_files: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-impl Reader {
-    fn see(&mut self, entry: &Entry<'_>, content: &mut EntryContent<'_>) -> Result<()> {
-        // A path can come twice; the later entry counts.
-        if !(self.files.is_empty() && self.again.is_empty()) && entry.kind != EntryKind::Directory {
+impl LayerScanner {
+    fn visit_entry(&mut self, entry: &Entry<'_>, content: &mut EntryContent<'_>) -> Result<()> {
+        // A path can occur twice in a layer; the later entry wins.
+        if !(self.files.is_empty() && self.deferred.is_empty()) && entry.kind != EntryKind::Directory {
             self.files.remove(entry.path);
-            self.again.remove(entry.path);
+            self.deferred.remove(entry.path);
         }
         let path = String::from_utf8_lossy(entry.path);
-        let format = Format::of(&path);
-        let fact = match (entry.kind, format) {
-            (EntryKind::File { .. }, Some(format @ (Format::Rpm | Format::RpmLog))) => {
-                match bounded(content, format.limit_bytes())? {
+        let format = Format::from_path(&path);
+        let info = match (entry.kind, format) {
+            (EntryKind::File { .. }, Some(format @ (Format::Rpm | Format::RpmWal))) => {
+                match read_limited(content, format.max_file_bytes())? {
                     Ok(bytes) => {
-                        self.rpm.insert(entry.path.to_owned(), bytes);
+                        self.rpm_files.insert(entry.path.to_owned(), bytes);
                         None
                     }
-                    Err(why) => Some(Fact::Told(Told::unread(&path, why))),
+                    Err(reason) => Some(FileInfo::Packages(FileScan::unreadable(&path, reason))),
                 }
             }
-            (EntryKind::File { .. }, Some(format)) => Some(match bounded(content, format.limit_bytes())? {
-                Ok(bytes) => tell(format, &path, &bytes, &mut self.owners),
-                Err(why) => Fact::Told(Told::unread(&path, why)),
-            }),
+            (EntryKind::File { .. }, Some(format)) => {
+                Some(match read_limited(content, format.max_file_bytes())? {
+                    Ok(bytes) => parse_file(format, &path, &bytes, &mut self.owners),
+                    Err(reason) => FileInfo::Packages(FileScan::unreadable(&path, reason)),
+                })
+            }
             (EntryKind::File { size, mode }, None)
                 if size > 64 && (mode & 0o111 != 0 || path.contains(".so")) =>
             {
-                self.executable(entry.path, &path, content)?
+                self.scan_executable(entry.path, &path, content)?
             }
             (EntryKind::HardLink { target }, format) => {
-                let tells =
-                    format.is_some() || self.files.contains_key(target) || self.again.contains(target);
-                tells.then(|| Fact::Hard(target.to_owned()))
+                let is_relevant =
+                    format.is_some() || self.files.contains_key(target) || self.deferred.contains(target);
+                is_relevant.then(|| FileInfo::HardLink(target.to_owned()))
             }
-            (EntryKind::Symlink { .. }, Some(_)) => Some(Fact::Symbolic),
+            (EntryKind::Symlink { .. }, Some(_)) => Some(FileInfo::Symlink),
             _ => None,
         };
-        // A file that tells nothing does not have to be remembered: the outline has it.
-        if let Some(fact) = fact
-            .filter(|fact| *fact != Fact::Told(Told::default()) || format.is_some_and(Format::is_database))
-        {
-            self.files.insert(entry.path.to_owned(), fact);
+        // Files without package information need no record: the outline already lists them.
+        if let Some(info) = info.filter(|info| {
+            *info != FileInfo::Packages(FileScan::default()) || format.is_some_and(Format::is_database)
+        }) {
+            self.files.insert(entry.path.to_owned(), info);
         }
         Ok(())
     }
 
-    fn executable(&mut self, raw: &[u8], path: &str, content: &mut impl BufRead) -> Result<Option<Fact>> {
-        Ok(match executable::skim(content)? {
-            Seen::Nothing => None,
-            Seen::Go(built) => Some(Fact::Told(golang::told(path, &built))),
-            Seen::Again => {
-                self.again.insert(raw.to_owned());
+    fn scan_executable(
+        &mut self,
+        raw_path: &[u8],
+        path: &str,
+        content: &mut impl BufRead,
+    ) -> Result<Option<FileInfo>> {
+        Ok(match executable::scan_stream(content)? {
+            StreamScan::Nothing => None,
+            StreamScan::Go(build_info) => {
+                Some(FileInfo::Packages(golang::scan_build_info(path, &build_info)))
+            }
+            StreamScan::NeedsFullRead => {
+                self.deferred.insert(raw_path.to_owned());
                 None
             }
         })
     }
 
-    /// Reads rpm's databases, each with its log.
-    fn databases(&mut self) {
-        let mut found = std::mem::take(&mut self.rpm);
-        let logs: Vec<_> = found.keys().filter(|path| path.ends_with(b"-wal")).cloned().collect();
-        for path in logs {
-            let log = found.remove(&path).unwrap_or_default();
+    /// Parses the collected RPM databases, each with its write-ahead log.
+    fn parse_rpm_databases(&mut self) {
+        let mut pending = std::mem::take(&mut self.rpm_files);
+        let wal_paths: Vec<_> = pending.keys().filter(|path| path.ends_with(b"-wal")).cloned().collect();
+        for path in wal_paths {
+            let wal = pending.remove(&path).unwrap_or_default();
             let database = path.strip_suffix(b"-wal").unwrap_or_default().to_vec();
-            let name = lossy(&database);
-            let told = match found.remove(&database) {
-                Some(bytes) => rpm::packages(&name, &bytes, &log, &mut self.owners),
-                None if log.is_empty() => continue,
-                None => Told::unread(&name, "changed in a layer that only has its log"),
+            let name = lossy_path(&database);
+            let scan = match pending.remove(&database) {
+                Some(bytes) => rpm::parse_database(&name, &bytes, &wal, &mut self.owners),
+                None if wal.is_empty() => continue,
+                None => FileScan::unreadable(&name, "changed in a layer that only has its log"),
             };
-            self.files.insert(database, Fact::Told(told));
+            self.files.insert(database, FileInfo::Packages(scan));
         }
-        for (path, bytes) in found {
-            let told = rpm::packages(&lossy(&path), &bytes, &[], &mut self.owners);
-            self.files.insert(path, Fact::Told(told));
+        for (path, bytes) in pending {
+            let scan = rpm::parse_database(&lossy_path(&path), &bytes, &[], &mut self.owners);
+            self.files.insert(path, FileInfo::Packages(scan));
         }
     }
 
-    /// Whatever came with a package of the distribution says so.
-    fn name_owners(&mut self) {
-        for (path, fact) in &mut self.files {
-            let Fact::Told(told) = fact else { continue };
-            let Some(owner) = self.owners.of(path) else { continue };
-            // The distribution knows what is in a program it has built, and uses no lock file.
-            if Format::of(&lossy(path)).is_none_or(Format::is_lock) {
-                told.unread.clear();
+    /// Sets the owner of each language package whose file belongs to a distribution package.
+    fn assign_owners(&mut self) {
+        for (path, info) in &mut self.files {
+            let FileInfo::Packages(scan) = info else { continue };
+            let Some(owner) = self.owners.owner_of(path) else { continue };
+            // Ignore unreadable executables and lock files that the distribution owns: it tracks the content
+            // of its programs itself, and does not use the lock files.
+            if Format::from_path(&lossy_path(path)).is_none_or(Format::is_lock) {
+                scan.unread.clear();
             }
-            for package in told.packages.iter_mut().filter(|package| !package.kind.is_distro()) {
+            for package in scan.packages.iter_mut().filter(|package| !package.kind.is_distro()) {
                 package.owner = Some(owner.to_owned());
             }
         }

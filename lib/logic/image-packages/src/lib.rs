@@ -1,14 +1,15 @@
-//! Which packages are inside an image.
+//! Lists the packages inside a container image.
 //!
-//! [`contents`] walks each layer once and reads only what tells of packages: the
-//! databases of package managers, the metadata packages of languages bring along,
-//! and what compilers leave in executables. What the layers tell is then seen
-//! from the top, as a container would. What looks like packages and cannot be
-//! understood is said, never passed over.
+//! [`scan_image`] walks each layer and parses only the files that describe packages: package manager
+//! databases, the metadata and lock files of language packages, and the build information in executables. It
+//! then overlays the layers as a container runtime would, and returns a [`Bom`]. [`scan_file`] parses a
+//! single file into a [`FileScan`].
+//!
+//! A file that appears to list packages but cannot be parsed is always reported, never skipped silently.
 //!
 //! ```no_run
 //! let place: oci::ImageLocation = "docker-archive:app.tar".parse()?;
-//! let bom = image_packages::contents(&place.image(None)?, "app.tar", None)?;
+//! let bom = image_packages::scan_image(&place.image(None)?, "app.tar", None)?;
 //! println!("{} packages of {:?}", bom.packages.len(), bom.list.distro);
 //! # Ok::<(), oci::Error>(())
 //! ```
@@ -22,7 +23,7 @@ mod cargo;
 mod composer;
 mod dpkg;
 mod executable;
-mod foreign;
+mod file_scan;
 mod format;
 mod gem;
 mod golang;
@@ -30,15 +31,15 @@ mod gomod;
 mod gradle;
 mod java;
 mod layer;
-mod lock;
 mod node;
 mod nuget;
+mod overlay;
 mod owners;
 mod python;
 mod release;
 mod rpm;
-mod told;
-mod view;
+mod toml_lock;
+mod unsupported;
 
 use std::path::Path;
 
@@ -47,73 +48,72 @@ use oci::{Image, Result};
 use records::PackageType;
 use sbom::{Bom, Purl};
 
-pub use told::Told;
+pub use file_scan::FileScan;
 
-/// The packages of an image or of a root directory, with the record that ends their list.
+/// Returns the packages of an image or root directory, and the summary record that ends their list.
 ///
-/// `target` is how the image was named. What a layer tells is kept in the folder
-/// `cache`, if there is one, by the layer's `diff_id`: a layer that is known is
-/// not read again, in whatever image it comes.
+/// `target` is the image reference to report. If `cache` names a directory, each layer's result is cached
+/// there by `diff_id`, so a layer is scanned only once, even if several images share it.
 ///
 /// # Errors
-/// Fails if a layer cannot be read, or the cache not be written. A file that cannot
-/// be understood is no error: it is listed in `unread`.
-pub fn contents(image: &Image, target: &str, cache: Option<&Path>) -> Result<Bom> {
-    let sheets = oci::par_map_layers(&image.layers, |layer| {
-        let Some((folder, diff_id)) = cache.zip(layer.diff_id.as_ref()) else { return layer::read(layer) };
-        if let Some(known) = cache::load(folder, diff_id) {
-            return Ok(known);
+/// Fails if a layer cannot be read or the cache cannot be written. A file that cannot be parsed is not an
+/// error: it is listed in `unread`.
+pub fn scan_image(image: &Image, target: &str, cache: Option<&Path>) -> Result<Bom> {
+    let scans = oci::par_map_layers(&image.layers, |layer| {
+        let Some((cache_dir, diff_id)) = cache.zip(layer.diff_id.as_ref()) else { return layer::scan(layer) };
+        if let Some(cached) = cache::load(cache_dir, diff_id) {
+            return Ok(cached);
         }
-        let sheet = layer::read(layer)?;
-        // What is not there today may be there tomorrow.
-        if sheet.missing.is_none() {
-            cache::store(folder, diff_id, &sheet)?;
+        let scan = layer::scan(layer)?;
+        // Do not cache a missing layer: it may be available later.
+        if scan.missing_reason.is_none() {
+            cache::store(cache_dir, diff_id, &scan)?;
         }
-        Ok(sheet)
+        Ok(scan)
     })?;
-    view::from_top(image, target, &sheets)
+    overlay::merge_layers(image, target, &scans)
 }
 
-/// What one file tells of packages, by its path in an image and its content.
+/// Extracts the packages from one file, given its path in the image and its content.
 ///
 /// ```
-/// let told = image_packages::read("app/node_modules/a/package.json", br#"{"name":"a","version":"1.0.0"}"#);
-/// assert_eq!(told.packages[0].purl, "pkg:npm/a@1.0.0");
+/// let scan = image_packages::scan_file("app/node_modules/a/package.json", br#"{"name":"a","version":"1.0.0"}"#);
+/// assert_eq!(scan.packages[0].purl, "pkg:npm/a@1.0.0");
 /// ```
-pub fn read(path: &str, content: &[u8]) -> Told {
-    read_with_log(path, content, &[])
+pub fn scan_file(path: &str, content: &[u8]) -> FileScan {
+    scan_file_with_wal(path, content, &[])
 }
 
-/// The same of a database that may have a log beside it: what `SQLite` keeps in `rpmdb.sqlite-wal`
-/// is in `rpmdb.sqlite` only later.
-pub fn read_with_log(path: &str, content: &[u8], log: &[u8]) -> Told {
-    let mut owners = owners::Owners::default();
-    match format::Format::of(path) {
-        Some(format::Format::Rpm) => rpm::packages(path, content, log, &mut owners),
-        Some(format) => format.read(path, content, &mut owners),
-        None => match executable::skim(&mut &content[..]) {
-            Ok(executable::Seen::Go(built)) => golang::told(path, &built),
-            Ok(executable::Seen::Again) => executable::whole(path, content),
-            _ => Told::default(),
+/// Like [`scan_file`], for a database with a write-ahead log. `SQLite` keeps recent changes in
+/// `rpmdb.sqlite-wal` until it checkpoints them into `rpmdb.sqlite`.
+pub fn scan_file_with_wal(path: &str, content: &[u8], wal: &[u8]) -> FileScan {
+    let mut owners = owners::FileOwners::default();
+    match format::Format::from_path(path) {
+        Some(format::Format::Rpm) => rpm::parse_database(path, content, wal, &mut owners),
+        Some(format) => format.scan(path, content, &mut owners),
+        None => match executable::scan_stream(&mut &content[..]) {
+            Ok(executable::StreamScan::Go(build_info)) => golang::scan_build_info(path, &build_info),
+            Ok(executable::StreamScan::NeedsFullRead) => executable::scan_in_memory(path, content),
+            _ => FileScan::default(),
         },
     }
 }
 
-/// A package of a language, by its own metadata.
-fn package(kind: PackageType, name: &str, version: &str, path: &str) -> Package {
+/// Creates a language package that was identified by its own metadata.
+fn new_package(kind: PackageType, name: &str, version: &str, path: &str) -> Package {
     let mut package = Package::new(kind, name, version, path);
     package.purl = Purl::new(kind, name, version).to_string();
     package
 }
 
-/// A package that a lock file wants; nothing tells whether it was installed.
-fn wanted(kind: PackageType, name: &str, version: &str, path: &str) -> Package {
-    let mut package = package(kind, name, version, path);
+/// Creates a package that a lock file lists. Its confidence is low, because it may not be installed.
+fn locked_package(kind: PackageType, name: &str, version: &str, path: &str) -> Package {
+    let mut package = new_package(kind, name, version, path);
     package.confidence = Confidence::Low;
     package
 }
 
-// The tests in `tests/` use the crate by its name.
+// Lets the tests in `tests/` refer to the crate by its name.
 #[cfg(test)]
 extern crate self as image_packages;
 #[cfg(test)]

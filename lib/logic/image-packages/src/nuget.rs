@@ -1,5 +1,4 @@
-//! .NET's packages: `NAME.deps.json` beside each program, and
-//! `packages.lock.json`, which says what was wanted.
+//! Parsers for the `NAME.deps.json` next to each .NET program, and for `packages.lock.json`.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +6,10 @@ use image_records::{Confidence, Package};
 use records::PackageType;
 use serde::Deserialize;
 
-use crate::package;
+use crate::new_package;
 
 #[derive(Deserialize)]
-struct Dependencies {
+struct DepsFile {
     libraries: BTreeMap<String, Library>,
 }
 
@@ -20,46 +19,46 @@ struct Library {
     kind: String,
 }
 
-/// The packages a program brings along: `NAME/VERSION`, by type. What is no
-/// `package` is the project itself, or the runtime in it, which is one under another name.
-pub(crate) fn dependencies(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
+/// Returns the packages that ship with a program, from the `NAME/VERSION` keys of `libraries`. Includes the
+/// bundled runtime (type `runtimepack`), but not the project itself.
+pub(crate) fn parse_deps_json(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    let read: Dependencies = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-    let there = read
+    let deps: DepsFile = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+    let shipped = deps
         .libraries
         .iter()
         .filter(|(_, library)| ["package", "runtimepack"].contains(&library.kind.as_str()));
-    let named = there.filter_map(|(name, _)| name.split_once('/'));
-    let new = |(name, version): (&str, &str)| {
-        package(PackageType::Nuget, name.strip_prefix("runtimepack.").unwrap_or(name), version, path)
+    let coordinates = shipped.filter_map(|(name, _)| name.split_once('/'));
+    let to_package = |(name, version): (&str, &str)| {
+        new_package(PackageType::Nuget, name.strip_prefix("runtimepack.").unwrap_or(name), version, path)
     };
-    Ok(named.map(new).collect())
+    Ok(coordinates.map(to_package).collect())
 }
 
 #[derive(Deserialize)]
-struct Lock {
-    dependencies: BTreeMap<String, BTreeMap<String, Locked>>,
+struct LockFile {
+    dependencies: BTreeMap<String, BTreeMap<String, LockEntry>>,
 }
 
 #[derive(Deserialize)]
-struct Locked {
+struct LockEntry {
     resolved: Option<String>,
 }
 
-/// The packages a lock file wants, for whatever framework.
-pub(crate) fn lock(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
+/// Returns the locked packages of all target frameworks, without duplicates.
+pub(crate) fn parse_lock(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    let lock: Lock = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-    let mut wanted: Vec<_> = lock.dependencies.values().flatten().collect();
-    wanted.sort_unstable_by_key(|(name, locked)| (*name, &locked.resolved));
-    wanted.dedup_by_key(|(name, locked)| (*name, &locked.resolved));
-    let resolved = wanted.into_iter().filter_map(|(name, locked)| Some((name, locked.resolved.as_ref()?)));
-    let new = |(name, version): (&String, &String)| {
-        let mut package = package(PackageType::Nuget, name, version, path);
+    let lock: LockFile = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+    let mut entries: Vec<_> = lock.dependencies.values().flatten().collect();
+    entries.sort_unstable_by_key(|(name, entry)| (*name, &entry.resolved));
+    entries.dedup_by_key(|(name, entry)| (*name, &entry.resolved));
+    let resolved = entries.into_iter().filter_map(|(name, entry)| Some((name, entry.resolved.as_ref()?)));
+    let to_package = |(name, version): (&String, &String)| {
+        let mut package = new_package(PackageType::Nuget, name, version, path);
         package.confidence = Confidence::Low;
         package
     };
-    Ok(resolved.map(new).collect())
+    Ok(resolved.map(to_package).collect())
 }
 
 #[cfg(test)]
@@ -72,19 +71,20 @@ mod tests {
             "app/1.0.0":{"type":"project","serviceable":false},
             "Newtonsoft.Json/13.0.1":{"type":"package","serviceable":true},
             "runtimepack.Microsoft.NETCore.App.Runtime.linux-x64/6.0.9":{"type":"runtimepack"}}}"#;
-        let names: Vec<_> = dependencies("x", text.as_bytes()).unwrap().into_iter().map(|p| p.purl).collect();
+        let names: Vec<_> =
+            parse_deps_json("x", text.as_bytes()).unwrap().into_iter().map(|p| p.purl).collect();
         assert_eq!(
             names,
             ["pkg:nuget/Newtonsoft.Json@13.0.1", "pkg:nuget/Microsoft.NETCore.App.Runtime.linux-x64@6.0.9"]
         );
-        assert!(dependencies("x", b"{}").is_err());
+        assert!(parse_deps_json("x", b"{}").is_err());
     }
 
     #[test]
-    fn a_lock_file_names_each_once() {
+    fn lists_each_locked_package_once() {
         let text = r#"{"version":1,"dependencies":{
             "net6.0":{"A":{"type":"Direct","resolved":"1.0.0"},"B":{"type":"Project"}},
             "net8.0":{"A":{"type":"Direct","resolved":"1.0.0"}}}}"#;
-        assert_eq!(lock("x", text.as_bytes()).unwrap().len(), 1);
+        assert_eq!(parse_lock("x", text.as_bytes()).unwrap().len(), 1);
     }
 }

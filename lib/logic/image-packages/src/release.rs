@@ -1,10 +1,11 @@
-//! Which distribution it is: os-release(5), and older files that say it.
+//! Identifies the distribution from os-release(5) or from older release files.
 
-/// Where it stands, the first one counts. In Debian's family `etc/os-release` is a link to the second.
-pub(crate) const OS_RELEASE: [&str; 2] = ["etc/os-release", "usr/lib/os-release"];
+/// The paths of os-release, in order of precedence. On Debian and its derivatives, the first links to the
+/// second.
+pub(crate) const OS_RELEASE_PATHS: [&str; 2] = ["etc/os-release", "usr/lib/os-release"];
 
-/// What was there before os-release, and is left where that was removed.
-pub(crate) const LEGACY: [&str; 6] = [
+/// Release files that predate os-release, and that may remain after it was removed.
+pub(crate) const LEGACY_PATHS: [&str; 6] = [
     "etc/alpine-release",
     "etc/centos-release",
     "etc/fedora-release",
@@ -13,19 +14,18 @@ pub(crate) const LEGACY: [&str; 6] = [
     "etc/debian_version",
 ];
 
-/// The distribution and its release by one of these files, such as `debian-12`;
-/// `None` if it does not say.
-pub(crate) fn of(path: &str, text: &str) -> Option<String> {
+/// Returns the distribution release in a release file, such as `debian-12`; `None` if the file names none.
+pub(crate) fn parse(path: &str, text: &str) -> Option<String> {
     match path.rsplit('/').next()? {
-        "os-release" => os_release(text),
+        "os-release" => parse_os_release(text),
         "alpine-release" => Some(sbom::release_id("alpine", text.lines().next()?.trim())),
-        "debian_version" => Some(debian_version(text.lines().next()?.trim())),
-        _ => sentence(text.lines().next()?),
+        "debian_version" => Some(parse_debian_version(text.lines().next()?.trim())),
+        _ => parse_redhat_release(text.lines().next()?),
     }
 }
 
-/// `ID` and `VERSION_ID`. Debian has no number for what is not released yet, but the name it will have.
-fn os_release(text: &str) -> Option<String> {
+/// Reads `ID` and `VERSION_ID`. Unreleased Debian versions have only a code name.
+fn parse_os_release(text: &str) -> Option<String> {
     let field = |name: &str| {
         let mut values = text.lines().filter_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
         let value = values.next_back()?.trim().trim_matches(['"', '\'']);
@@ -33,20 +33,20 @@ fn os_release(text: &str) -> Option<String> {
     };
     let id = field("ID")?;
     let version = field("VERSION_ID").or_else(|| field("VERSION_CODENAME")).or_else(|| {
-        // Debian's sid calls itself `trixie/sid`.
+        // Debian sid has a `PRETTY_NAME` that ends like `trixie/sid`.
         let name = field("PRETTY_NAME")?;
         (id == "debian" && name.ends_with("/sid")).then(|| "sid".to_owned())
     });
     Some(sbom::release_id(&id, &version.unwrap_or_default()))
 }
 
-/// `12.5`, `trixie/sid`.
-fn debian_version(text: &str) -> String {
+/// Parses `etc/debian_version`, such as `12.5` or `trixie/sid`.
+fn parse_debian_version(text: &str) -> String {
     sbom::release_id("debian", text.split('/').next().unwrap_or_default())
 }
 
-/// `CentOS Linux release 7.9.2009 (Core)`.
-fn sentence(text: &str) -> Option<String> {
+/// Parses a line such as `CentOS Linux release 7.9.2009 (Core)`.
+fn parse_redhat_release(text: &str) -> Option<String> {
     let (name, rest) = text.split_once(" release ")?;
     let version = rest.split_whitespace().next()?;
     let name = name.to_lowercase();
@@ -59,7 +59,7 @@ fn sentence(text: &str) -> Option<String> {
         ("amazon", "amzn"),
         ("oracle", "ol"),
     ];
-    let (_, id) = ids.into_iter().find(|(begin, _)| name.starts_with(begin))?;
+    let (_, id) = ids.into_iter().find(|(prefix, _)| name.starts_with(prefix))?;
     Some(sbom::release_id(id, version))
 }
 
@@ -68,8 +68,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_file_says_its_release() {
-        for (path, text, want) in [
+    fn parses_every_kind_of_release_file() {
+        for (path, text, expected) in [
             ("etc/os-release", "NAME=\"Debian\"\nVERSION_ID=\"12\"\nID=debian\n", Some("debian-12")),
             ("usr/lib/os-release", "ID='alpine'\nVERSION_ID=3.19.1\n", Some("alpine-3.19.1")),
             ("etc/os-release", "ID=\"rhel\"\nVERSION_ID=\"9.3\"\nPLATFORM_ID=x", Some("rhel-9.3")),
@@ -92,7 +92,7 @@ mod tests {
             ("etc/redhat-release", "Red Hat Enterprise Linux release 8.9 (Ootpa)\n", Some("rhel-8.9")),
             ("etc/redhat-release", "something else\n", None),
         ] {
-            assert_eq!(of(path, text).as_deref(), want, "{path} {text}");
+            assert_eq!(parse(path, text).as_deref(), expected, "{path} {text}");
         }
     }
 }

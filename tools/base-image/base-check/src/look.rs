@@ -114,7 +114,7 @@ impl Look<'_> {
         if self.packages && record.state == BaseState::Current {
             record.updates = Some(Vec::new());
         } else if self.packages {
-            let read = |image: &Image| image_packages::contents(image, name, self.cache);
+            let read = |image: &Image| image_packages::scan_image(image, name, self.cache);
             record.updates = Some(updates(&read(image)?.packages, &read(&today)?.packages));
         }
         Ok(record)

@@ -123,7 +123,7 @@ impl<'a> Facts<'a> {
                 // Folders of databases are links to each other.
                 if self.system.find(&path).is_some_and(|(place, _)| seen.insert(place)) {
                     let log = bytes(&format!("{path}-wal"))?;
-                    let told = image_packages::read_with_log(&path[1..], &bytes(&path)?, &log);
+                    let told = image_packages::scan_file_with_wal(&path[1..], &bytes(&path)?, &log);
                     if let Some(unread) = told.unread.first() {
                         return Err(format!("{path}: {}", unread.why));
                     }

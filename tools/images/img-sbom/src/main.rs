@@ -94,7 +94,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let doing = format!("reading {}", args.image);
     let image = open(args, &doing)?;
     let bom =
-        image_packages::contents(&image, &args.image.to_string(), args.cache.as_deref()).context(&doing)?;
+        image_packages::scan_image(&image, &args.image.to_string(), args.cache.as_deref()).context(&doing)?;
     let made = made(args.now)?;
     match args.format {
         Form::Cyclonedx => out.write(&sbom::cyclonedx(&bom, made.as_deref()))?,

@@ -181,7 +181,7 @@ fn packages(args: &Args) -> cli::Result<Bom> {
     let place = args.image.as_ref().ok_or_else(|| Error::invalid("reading arguments", "no image"))?;
     let doing = format!("reading {place}");
     let image = image(args, place)?;
-    image_packages::contents(&image, &place.to_string(), args.cache.as_deref()).context(doing)
+    image_packages::scan_image(&image, &place.to_string(), args.cache.as_deref()).context(doing)
 }
 
 /// Finds an image; who we are in registries is only looked up for one that is there.

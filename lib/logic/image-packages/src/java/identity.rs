@@ -1,13 +1,12 @@
-//! Which artifact an archive is that nobody says it of: by its manifest, its classes and its name.
+//! Guesses the Maven coordinates of an archive from its manifest, classes and file name.
 //!
-//! Gradle and Ant leave nothing of Maven's in what they build. What the tables below say was
-//! read off the archives on Maven Central.
+//! Archives built by Gradle or Ant contain no Maven metadata. The tables below were derived from the archives
+//! on Maven Central.
 
 use std::collections::BTreeMap;
 
-/// The groups of artifacts by how their names begin, and from which major version on; the
-/// first that fits counts.
-const BY_NAME: [(&str, u32, &str); 18] = [
+/// Rows of artifact name prefix, minimum major version and group ID. The first match wins.
+const GROUPS_BY_NAME: [(&str, u32, &str); 18] = [
     ("bcpg-", 0, "org.bouncycastle"),
     ("bcpkix-", 0, "org.bouncycastle"),
     ("bcprov-", 0, "org.bouncycastle"),
@@ -28,9 +27,9 @@ const BY_NAME: [(&str, u32, &str); 18] = [
     ("tomcat-", 0, "org.apache.tomcat"),
 ];
 
-/// The groups of archives by the folder with most of their classes, where that is not named
-/// as the group; and the artifact, if there is but one.
-const BY_CLASSES: [(&str, &str, &str); 10] = [
+/// Rows of main class directory, group ID and artifact ID, for groups that are not named like their
+/// directory. The artifact ID is empty if the group has several.
+const GROUPS_BY_CLASS_DIR: [(&str, &str, &str); 10] = [
     ("oracle/jdbc", "com.oracle.database.jdbc", ""),
     ("org/apache/catalina", "org.apache.tomcat", ""),
     ("org/apache/jasper", "org.apache.tomcat", ""),
@@ -43,13 +42,13 @@ const BY_CLASSES: [(&str, &str, &str); 10] = [
     ("org/quartz", "org.quartz-scheduler", "quartz"),
 ];
 
-/// Files that a distribution of a product names otherwise than Maven Central.
-const RENAMED: [(&str, &str); 3] =
+/// File names in product distributions, each with its different artifact ID on Maven Central.
+const RENAMED_ARTIFACTS: [(&str, &str); 3] =
     [("apache-cassandra", "cassandra-all"), ("catalina", "tomcat-catalina"), ("jasper", "tomcat-jasper")];
 
-/// The artifacts of Spring's framework itself. Those of its other projects are in a group of the
-/// project's: `spring-batch-core` in `org.springframework.batch`.
-const SPRING: [&str; 20] = [
+/// The modules of the Spring Framework. Other Spring projects have their own groups: `spring-batch-core` is
+/// in `org.springframework.batch`.
+const SPRING_FRAMEWORK_MODULES: [&str; 20] = [
     "aop",
     "aspects",
     "beans",
@@ -72,131 +71,155 @@ const SPRING: [&str; 20] = [
     "websocket",
 ];
 
-/// Folders of classes that are told apart.
-const FOLDERS: usize = 256;
+/// The most class directories to track per archive.
+const MAX_CLASS_DIRS: usize = 256;
 
-/// What tells which artifact an archive is.
+/// The evidence from which an archive's coordinates are guessed.
 #[derive(Default)]
-pub(super) struct Clues {
+pub(super) struct IdentityHints {
     manifest: Vec<(String, String)>,
-    /// How many classes are in which folder.
-    classes: BTreeMap<String, usize>,
+    /// The number of classes per directory prefix.
+    class_counts: BTreeMap<String, usize>,
 }
 
-/// What an archive seems to be.
+/// The guessed coordinates of an archive.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Guess {
     /// `GROUP:ARTIFACT`.
     pub(super) name: String,
-    /// `None` if nothing says it.
+    /// The version, if the file name or the manifest has one.
     pub(super) version: Option<String>,
-    /// Whether it is one of those in the tables.
+    /// Whether the archive is a well-known product: one from the tables, or from Apache.
     pub(super) is_known: bool,
 }
 
-impl Clues {
-    /// Takes what `META-INF/MANIFEST.MF` says of the whole archive.
-    pub(super) fn manifest(&mut self, text: &str) {
-        let mut lines: Vec<(String, String)> = Vec::new();
+impl IdentityHints {
+    /// Parses the main section of `META-INF/MANIFEST.MF`.
+    pub(super) fn set_manifest(&mut self, text: &str) {
+        let mut attributes: Vec<(String, String)> = Vec::new();
         for line in text.lines().take_while(|line| !line.trim_end().is_empty()) {
-            // No line is longer than 72 bytes: what begins with a space goes on.
-            match (line.strip_prefix(' '), lines.last_mut()) {
-                (Some(more), Some((_, value))) => value.push_str(more.trim_end()),
-                _ => lines.extend(
+            // Lines are limited to 72 bytes; a line that starts with a space continues the previous one.
+            match (line.strip_prefix(' '), attributes.last_mut()) {
+                (Some(continuation), Some((_, value))) => value.push_str(continuation.trim_end()),
+                _ => attributes.extend(
                     line.split_once(": ").map(|(name, value)| (name.to_owned(), value.trim_end().to_owned())),
                 ),
             }
         }
-        self.manifest = lines;
+        self.manifest = attributes;
     }
 
-    /// Counts a class: `org/h2/Driver.class` is in `org/h2`.
-    pub(super) fn class(&mut self, path: &str) {
-        let Some((folder, _)) = path.rsplit_once('/').filter(|(folder, _)| !folder.starts_with("META-INF"))
-        else {
+    /// Counts a class under its directory prefix: `org/h2` for `org/h2/Driver.class`.
+    pub(super) fn add_class(&mut self, path: &str) {
+        let Some((dir, _)) = path.rsplit_once('/').filter(|(dir, _)| !dir.starts_with("META-INF")) else {
             return;
         };
-        let is_wide =
-            ["org/apache/", "com/github/", "io/github/"].iter().any(|wide| folder.starts_with(wide));
-        let end =
-            folder.match_indices('/').nth(if is_wide { 2 } else { 1 }).map_or(folder.len(), |(end, _)| end);
-        if let Some(count) = self.classes.get_mut(&folder[..end]) {
+        let is_shared_namespace =
+            ["org/apache/", "com/github/", "io/github/"].iter().any(|prefix| dir.starts_with(prefix));
+        let end = dir
+            .match_indices('/')
+            .nth(if is_shared_namespace { 2 } else { 1 })
+            .map_or(dir.len(), |(end, _)| end);
+        if let Some(count) = self.class_counts.get_mut(&dir[..end]) {
             *count += 1;
-        } else if self.classes.len() < FOLDERS {
-            self.classes.insert(folder[..end].to_owned(), 1);
+        } else if self.class_counts.len() < MAX_CLASS_DIRS {
+            self.class_counts.insert(dir[..end].to_owned(), 1);
         }
     }
 
-    fn said(&self, name: &str) -> Option<&str> {
-        let value = self.manifest.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str());
+    fn attribute(&self, name: &str) -> Option<&str> {
+        let value = self.manifest.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
         value.filter(|value| !value.is_empty() && !value.contains('$'))
     }
 
-    /// One word, such as a name or a version.
-    fn word(&self, name: &str) -> Option<&str> {
-        self.said(name).filter(|value| !value.contains(' '))
+    /// Returns a manifest attribute if its value is a single word, such as a name or a version.
+    fn single_word_attribute(&self, name: &str) -> Option<&str> {
+        self.attribute(name).filter(|value| !value.contains(' '))
     }
 
-    /// What an archive is whose file has this name, without its ending: `ARTIFACT-VERSION`,
-    /// or one that somebody gave it. `poms` are groups and artifacts with a POM in it.
+    /// Guesses the coordinates of the archive.
     ///
-    /// In Maven's first years a group was named as its artifact.
+    /// `stem` is the file name without its extension: `ARTIFACT-VERSION`, or an arbitrary name. `poms` holds
+    /// the group and artifact of each POM in the archive.
+    ///
+    /// The group defaults to the artifact ID, as was the convention in early Maven.
     pub(super) fn guess(&self, stem: &str, poms: &[(String, String)]) -> Guess {
-        let digit =
-            |(at, _): &(usize, &str)| stem[at + 1..].starts_with(|first: char| first.is_ascii_digit());
-        let named = stem.match_indices('-').find(digit).map(|(at, _)| (&stem[..at], &stem[at + 1..]));
-        // Lucene's and Solr's have who built it, and when, behind the version.
-        let version = |name: &str| self.said(name)?.split(' ').next();
-        let version = named
+        let precedes_digit =
+            |(index, _): &(usize, &str)| stem[index + 1..].starts_with(|first: char| first.is_ascii_digit());
+        let name_and_version = stem
+            .match_indices('-')
+            .find(precedes_digit)
+            .map(|(index, _)| (&stem[..index], &stem[index + 1..]));
+        // Lucene and Solr append the builder's name and the build time to the version.
+        let version = |name: &str| self.attribute(name)?.split(' ').next();
+        let version = name_and_version
             .map(|(_, version)| version)
             .or_else(|| version("Implementation-Version"))
             .or_else(|| version("Bundle-Version"))
-            .map(released);
-        let main = self.classes.iter().max_by_key(|(_, count)| **count).map(|(folder, _)| folder.as_str());
-        let product = BY_CLASSES.iter().find(|(folder, ..)| Some(*folder) == main);
-        let artifact =
-            self.artifact(stem, named.map(|(artifact, _)| artifact), product.map_or("", |known| known.2));
+            .map(normalize_version);
+        let main_dir = self.class_counts.iter().max_by_key(|(_, count)| **count).map(|(dir, _)| dir.as_str());
+        let product = GROUPS_BY_CLASS_DIR.iter().find(|(dir, ..)| Some(*dir) == main_dir);
+        let artifact = self.guess_artifact(
+            stem,
+            name_and_version.map(|(artifact, _)| artifact),
+            product.map_or("", |row| row.2),
+        );
 
         let major = version.as_ref().and_then(|version| version.split('.').next()?.parse().ok()).unwrap_or(0);
-        let by_name = BY_NAME.iter().find(|(begin, from, _)| artifact.starts_with(begin) && major >= *from);
+        let by_name = GROUPS_BY_NAME
+            .iter()
+            .find(|(prefix, min_major, _)| artifact.starts_with(prefix) && major >= *min_major);
         let by_name = by_name.map(|(.., group)| (*group).to_owned());
-        let known =
-            by_name.or_else(|| spring(artifact)).or_else(|| product.map(|(_, group, _)| (*group).to_owned()));
+        let known_group = by_name
+            .or_else(|| spring_group(artifact))
+            .or_else(|| product.map(|(_, group, _)| (*group).to_owned()));
         let vendor = self
-            .word("Implementation-Vendor-Id")
+            .single_word_attribute("Implementation-Vendor-Id")
             .filter(|vendor| !["org.apache", "com.sun"].contains(vendor));
-        // `org.springframework.amqp` says more than `org.springframework`.
-        let is_closer = |vendor: &&str| {
-            known.as_ref().is_none_or(|known| {
-                vendor.starts_with("org.springframework.") || vendor.starts_with(&format!("{known}."))
+        // Prefer the more specific group: `org.springframework.amqp` over `org.springframework`.
+        let is_more_specific = |vendor: &&str| {
+            known_group.as_ref().is_none_or(|group| {
+                vendor.starts_with("org.springframework.") || vendor.starts_with(&format!("{group}."))
             })
         };
-        let pom = poms.iter().find(|(_, own)| own == artifact).map(|(group, _)| group.clone());
+        let pom =
+            poms.iter().find(|(_, pom_artifact)| pom_artifact == artifact).map(|(group, _)| group.clone());
         let group = pom
-            .or_else(|| vendor.filter(is_closer).map(str::to_owned))
-            .or_else(|| known.clone())
-            .or_else(|| self.group(artifact))
-            .or_else(|| main.and_then(group_of_classes));
+            .or_else(|| vendor.filter(is_more_specific).map(str::to_owned))
+            .or_else(|| known_group.clone())
+            .or_else(|| self.manifest_group(artifact))
+            .or_else(|| main_dir.and_then(group_from_class_dir));
         Guess {
             name: format!("{}:{artifact}", group.as_deref().unwrap_or(artifact)),
             version,
-            is_known: known.is_some() || main.is_some_and(|main| main.starts_with("org/apache/")),
+            is_known: known_group.is_some()
+                || main_dir.is_some_and(|main_dir| main_dir.starts_with("org/apache/")),
         }
     }
 
-    /// The artifact by the file's name; if that has no version, the manifest may know better.
-    fn artifact<'a>(&'a self, stem: &'a str, named: Option<&'a str>, only: &'a str) -> &'a str {
-        let file = named.unwrap_or(stem);
-        if let Some((_, artifact)) = RENAMED.iter().find(|(renamed, _)| *renamed == file) {
+    /// Guesses the artifact ID from the file name, or from the manifest if the file name has no version.
+    /// `sole_artifact` is the only artifact known to have the archive's classes, or empty.
+    fn guess_artifact<'a>(
+        &'a self,
+        stem: &'a str,
+        unversioned_name: Option<&'a str>,
+        sole_artifact: &'a str,
+    ) -> &'a str {
+        let file = unversioned_name.unwrap_or(stem);
+        if let Some((_, artifact)) = RENAMED_ARTIFACTS.iter().find(|(renamed, _)| *renamed == file) {
             return artifact;
         }
-        // A file of any name that calls itself by the only artifact with such classes.
+        // Whatever the file name, accept `sole_artifact` if a title in the manifest mentions it.
         let titles = ["Implementation-Title", "Bundle-Name", "Bundle-SymbolicName", "Specification-Title"];
-        let calls_itself = |title: &&str| {
-            self.said(title).is_some_and(|said| said.to_lowercase().contains(&only.to_lowercase()))
+        let mentions_artifact = |title: &&str| {
+            self.attribute(title)
+                .is_some_and(|value| value.to_lowercase().contains(&sole_artifact.to_lowercase()))
         };
-        if !only.is_empty() && !file.starts_with(only) && titles.iter().any(calls_itself) {
-            return only;
+        if !sole_artifact.is_empty()
+            && !file.starts_with(sole_artifact)
+            && titles.iter().any(mentions_artifact)
+        {
+            return sole_artifact;
         }
         let is_artifact = |title: &&str| {
             title.contains('-')
@@ -204,44 +227,47 @@ impl Clues {
                     .bytes()
                     .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
         };
-        let own = ["Bundle-Name", "Implementation-Title"]
+        let from_manifest = ["Bundle-Name", "Implementation-Title"]
             .into_iter()
-            .find_map(|name| self.word(name).filter(is_artifact));
-        if named.is_none() { own.unwrap_or(file) } else { file }
+            .find_map(|name| self.single_word_attribute(name).filter(is_artifact));
+        if unversioned_name.is_none() { from_manifest.unwrap_or(file) } else { file }
     }
 
-    /// The group as the manifest has it under several names.
-    fn group(&self, artifact: &str) -> Option<String> {
-        // Gradle's way: `org.elasticsearch#elasticsearch-core;7.17.0`.
-        let title = self.word("Implementation-Title");
-        let whole = title.and_then(|title| title.split_once('#')).map(|(group, _)| group);
-        let bundle = self.word("Bundle-SymbolicName").map(|name| name.split(';').next().unwrap_or(name));
+    /// Returns the group ID from one of several manifest attributes.
+    fn manifest_group(&self, artifact: &str) -> Option<String> {
+        // Gradle's format: `org.elasticsearch#elasticsearch-core;7.17.0`.
+        let title = self.single_word_attribute("Implementation-Title");
+        let gradle_group = title.and_then(|title| title.split_once('#')).map(|(group, _)| group);
+        let bundle = self
+            .single_word_attribute("Bundle-SymbolicName")
+            .map(|name| name.split(';').next().unwrap_or(name));
         let bundle = bundle.and_then(|name| name.strip_suffix(artifact)?.strip_suffix('.'));
         let is_group =
             |name: &&str| name.contains('.') && !name.contains(|char: char| char.is_ascii_uppercase());
-        let extension = self.word("Extension-Name").or(title).filter(is_group);
-        whole.or(bundle).or(extension).map(str::to_owned)
+        let extension = self.single_word_attribute("Extension-Name").or(title).filter(is_group);
+        gradle_group.or(bundle).or(extension).map(str::to_owned)
     }
 }
 
-/// A version as Maven Central has it. That of `zookeeper` has a commit after it, Derby's manifest
-/// says `10.14.2000000.1828579` for 10.14.2.0.
-fn released(version: &str) -> String {
-    let is_commit = |end: &str| end.len() == 40 && end.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let version = version.rsplit_once('-').filter(|(_, end)| is_commit(end)).map_or(version, |(own, _)| own);
-    if let [major, minor, both, _] = version.split('.').collect::<Vec<_>>()[..]
-        && let Ok(both @ 1_000_000..) = both.parse::<u32>()
+/// Converts a version to its form on Maven Central. `ZooKeeper` appends a commit hash, and Derby's manifest
+/// has `10.14.2000000.1828579` for 10.14.2.0.
+fn normalize_version(version: &str) -> String {
+    let is_commit = |suffix: &str| suffix.len() == 40 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let version =
+        version.rsplit_once('-').filter(|(_, suffix)| is_commit(suffix)).map_or(version, |(base, _)| base);
+    if let [major, minor, packed, _] = version.split('.').collect::<Vec<_>>()[..]
+        && let Ok(packed @ 1_000_000..) = packed.parse::<u32>()
     {
-        return format!("{major}.{minor}.{}.{}", both / 1_000_000, both % 1_000_000);
+        return format!("{major}.{minor}.{}.{}", packed / 1_000_000, packed % 1_000_000);
     }
     version.to_owned()
 }
 
-/// The group of one of Spring's artifacts.
-fn spring(artifact: &str) -> Option<String> {
+/// Returns the group ID of a Spring artifact.
+fn spring_group(artifact: &str) -> Option<String> {
     let name = artifact.strip_prefix("spring-")?;
     let project = name.split('-').next().unwrap_or(name);
-    let is_framework = SPRING.contains(&project);
+    let is_framework = SPRING_FRAMEWORK_MODULES.contains(&project);
     Some(if is_framework {
         "org.springframework".to_owned()
     } else {
@@ -249,17 +275,19 @@ fn spring(artifact: &str) -> Option<String> {
     })
 }
 
-/// `org/apache/derby` is of `org.apache.derby`; but old parts of Commons have groups of their own.
-fn group_of_classes(folder: &str) -> Option<String> {
-    let is_domain = ["org/", "com/", "net/", "io/", "de/"].iter().any(|domain| folder.starts_with(domain));
-    (is_domain && folder != "org/apache/commons").then(|| folder.replace('/', "."))
+/// Derives a group ID from a class directory: `org.apache.derby` from `org/apache/derby`. Apache Commons is
+/// excluded, because its old components have their own groups.
+fn group_from_class_dir(dir: &str) -> Option<String> {
+    let is_domain = ["org/", "com/", "net/", "io/", "de/"].iter().any(|domain| dir.starts_with(domain));
+    (is_domain && dir != "org/apache/commons").then(|| dir.replace('/', "."))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// File, manifest and classes as they are on Maven Central or in products, and the artifact.
+    /// File name, manifest and class directory of real archives from Maven Central or products, with the
+    /// expected coordinates.
     const ARCHIVES: &str = "
 hsqldb | Implementation-Version: 2.5.0, Bundle-SymbolicName: org.hsqldb.hsqldb | org/hsqldb/lib | org.hsqldb:hsqldb@2.5.0
 db | Implementation-Title: H2 Database Engine, Implementation-Version: 1.4.200 | org/h2/mvstore | com.h2database:h2@1.4.200
@@ -286,17 +314,17 @@ commons-io-1.4 | Implementation-Vendor-Id: org.apache | org/apache/commons/io | 
 reactor-netty-http-1.0.10 | | reactor/netty/http | io.projectreactor.netty:reactor-netty-http@1.0.10";
 
     #[test]
-    fn archives_of_gradle_and_ant_are_known() {
+    fn identifies_archives_built_by_gradle_and_ant() {
         for line in ARCHIVES.lines().skip(1) {
-            let [file, manifest, classes, want] = line.split('|').map(str::trim).collect::<Vec<_>>()[..]
+            let [file, manifest, classes, expected] = line.split('|').map(str::trim).collect::<Vec<_>>()[..]
             else {
                 panic!("{line}")
             };
-            let mut clues = Clues::default();
-            clues.manifest(&manifest.replace(", ", "\n"));
-            clues.class(&format!("{classes}/A.class"));
-            let guess = clues.guess(file, &[]);
-            assert_eq!(format!("{}@{}", guess.name, guess.version.unwrap()), want, "{file}");
+            let mut hints = IdentityHints::default();
+            hints.set_manifest(&manifest.replace(", ", "\n"));
+            hints.add_class(&format!("{classes}/A.class"));
+            let guess = hints.guess(file, &[]);
+            assert_eq!(format!("{}@{}", guess.name, guess.version.unwrap()), expected, "{file}");
         }
     }
 }

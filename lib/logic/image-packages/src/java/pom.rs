@@ -1,41 +1,42 @@
-//! `META-INF/maven/GROUP/ARTIFACT/pom.xml`, where there are no properties beside it.
+//! Parser for `META-INF/maven/GROUP/ARTIFACT/pom.xml`, for archives without `pom.properties`.
 
 use xml::Node;
 
 /// A POM in an archive.
 pub(super) struct Pom {
-    /// The group, by its place.
+    /// The group ID from the POM's path.
     pub(super) group: String,
-    /// The artifact, by its place.
+    /// The artifact ID from the POM's path.
     pub(super) artifact: String,
-    /// The document.
+    /// The XML document.
     pub(super) text: Vec<u8>,
 }
 
-/// Group and artifact by the place of a POM.
-pub(super) fn place(name: &str) -> Option<(&str, &str)> {
+/// Returns the group and artifact in the path of a POM; `None` for other paths.
+pub(super) fn parse_path(name: &str) -> Option<(&str, &str)> {
     name.strip_prefix("META-INF/maven/")?.strip_suffix("/pom.xml")?.split_once('/')
 }
 
 impl Pom {
-    /// `GROUP:ARTIFACT` and version; `None` if it leaves the version to others.
-    pub(super) fn says(&self) -> Option<(String, String)> {
+    /// Returns `GROUP:ARTIFACT` and the version; `None` if the version cannot be resolved from this POM
+    /// alone.
+    pub(super) fn coordinates(&self) -> Option<(String, String)> {
         let text = String::from_utf8_lossy(&self.text);
         let document = xml::parse(text.trim_start_matches('\u{feff}')).ok()?;
         let project = document.root_element();
         let parent = child(project, "parent");
-        let own = |name: &str| said(project, name).or_else(|| said(parent?, name));
-        let artifact = said(project, "artifactId").unwrap_or(&self.artifact);
-        let group = own("groupId").filter(|group| !group.contains("${")).unwrap_or(&self.group);
-        let mut version = own("version")?.to_owned();
-        // A property may name another one.
+        let own_or_inherited = |name: &str| child_text(project, name).or_else(|| child_text(parent?, name));
+        let artifact = child_text(project, "artifactId").unwrap_or(&self.artifact);
+        let group = own_or_inherited("groupId").filter(|group| !group.contains("${")).unwrap_or(&self.group);
+        let mut version = own_or_inherited("version")?.to_owned();
+        // A property may refer to another property.
         for _ in 0..4 {
-            let Some((before, name, after)) = blank(&version) else {
+            let Some((before, name, after)) = split_placeholder(&version) else {
                 return (!version.is_empty()).then(|| (format!("{group}:{artifact}"), version));
             };
             let value = match name {
-                "project.parent.version" | "parent.version" => said(parent?, "version")?,
-                _ => said(child(project, "properties")?, name)?,
+                "project.parent.version" | "parent.version" => child_text(parent?, "version")?,
+                _ => child_text(child(project, "properties")?, name)?,
             };
             version = format!("{before}{value}{after}");
         }
@@ -43,8 +44,8 @@ impl Pom {
     }
 }
 
-/// The first `${NAME}` of a text, with what stands around it.
-fn blank(text: &str) -> Option<(&str, &str, &str)> {
+/// Splits a text at its first `${NAME}` into the prefix, the name and the suffix.
+fn split_placeholder(text: &str) -> Option<(&str, &str, &str)> {
     let (before, rest) = text.split_once("${")?;
     let (name, after) = rest.split_once('}')?;
     Some((before, name, after))
@@ -54,7 +55,7 @@ fn child<'a, 'b>(node: Node<'a, 'b>, name: &str) -> Option<Node<'a, 'b>> {
     node.children().find(|child| child.tag_name().name() == name)
 }
 
-fn said<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
+fn child_text<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
     child(node, name)?.text().map(str::trim).filter(|text| !text.is_empty())
 }
 
@@ -63,8 +64,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_project_leaves_open_its_parent_or_properties_say() {
-        for (text, want) in [
+    fn resolves_coordinates_from_the_parent_and_properties() {
+        for (text, expected) in [
             ("<groupId>a</groupId><artifactId>b</artifactId><version>1</version>", Some("a:b@1")),
             (
                 "<parent><groupId>p</groupId><version>2</version></parent><artifactId>b</artifactId>",
@@ -81,8 +82,8 @@ mod tests {
         ] {
             let text = format!("<project xmlns='http://maven.apache.org/POM/4.0.0'>{text}</project>");
             let pom = Pom { group: "g".into(), artifact: "b".into(), text: text.clone().into_bytes() };
-            let says = pom.says().map(|(name, version)| format!("{name}@{version}"));
-            assert_eq!(says.as_deref(), want, "{text}");
+            let actual = pom.coordinates().map(|(name, version)| format!("{name}@{version}"));
+            assert_eq!(actual.as_deref(), expected, "{text}");
         }
     }
 }

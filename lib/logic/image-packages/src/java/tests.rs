@@ -1,8 +1,9 @@
+//! Tests of the Java archive scanner.
 use std::io::Write;
 
 use super::*;
 
-/// An archive of Java, entries compressed or as they are.
+/// Builds a Java archive with deflated or stored entries.
 fn jar(entries: &[(&str, &[u8])], compressed: bool) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut archive = rawzip::ZipArchiveWriter::new(&mut bytes);
@@ -33,26 +34,26 @@ fn properties(group: &str, artifact: &str, version: &str) -> (String, Vec<u8>) {
     (format!("META-INF/maven/{group}/{artifact}/pom.properties"), text.into_bytes())
 }
 
-fn maven(group: &str, artifact: &str, version: &str) -> Vec<u8> {
+fn maven_jar(group: &str, artifact: &str, version: &str) -> Vec<u8> {
     let (name, text) = properties(group, artifact, version);
     jar(&[("META-INF/MANIFEST.MF", b"Manifest-Version: 1.0\n"), (&name, &text)], true)
 }
 
-fn seen(told: &Told) -> Vec<(String, &str, bool)> {
+fn summarize(scan: &FileScan) -> Vec<(String, &str, bool)> {
     let package = |package: &image_records::Package| format!("{}@{}", package.name, package.version);
-    told.packages.iter().map(|p| (package(p), p.location.as_str(), p.confidence == Confidence::Low)).collect()
+    scan.packages.iter().map(|p| (package(p), p.location.as_str(), p.confidence == Confidence::Low)).collect()
 }
 
 #[test]
-fn archives_in_archives_say_where_they_are() {
-    let inner = maven("org.slf4j", "slf4j-api", "2.0.9");
+fn reports_the_location_of_nested_archives() {
+    let inner = maven_jar("org.slf4j", "slf4j-api", "2.0.9");
     for compressed in [false, true] {
         let (name, text) = properties("com.example", "app", "1.0");
         let war = jar(&[("WEB-INF/lib/slf4j-api-2.0.9.jar", &inner)], compressed);
         let ear = jar(&[(&name, &text), ("web.war", &war), ("lib/slf4j-api-2.0.9.jar", &inner)], compressed);
-        let told = packages("opt/app.ear", &ear);
+        let scan = scan_archive("opt/app.ear", &ear);
         assert_eq!(
-            seen(&told),
+            summarize(&scan),
             [
                 ("com.example:app@1.0".to_owned(), "opt/app.ear", false),
                 (
@@ -63,20 +64,20 @@ fn archives_in_archives_say_where_they_are() {
                 ("org.slf4j:slf4j-api@2.0.9".to_owned(), "opt/app.ear!/lib/slf4j-api-2.0.9.jar", false),
             ]
         );
-        assert_eq!(told.unread, []);
+        assert_eq!(scan.unread, []);
     }
 }
 
 #[test]
-fn a_shaded_archive_has_all_it_swallowed_and_itself() {
-    let swallowed =
+fn lists_a_shaded_archive_and_its_bundled_artifacts() {
+    let bundled =
         [properties("com.google.guava", "guava", "31.1-jre"), properties("org.ow2.asm", "asm", "9.4")];
     let manifest = b"Manifest-Version: 1.0\nImplementation-Vendor-Id: com.example\n";
-    let mut entries: Vec<_> = swallowed.iter().map(|(name, text)| (name.as_str(), text.as_slice())).collect();
+    let mut entries: Vec<_> = bundled.iter().map(|(name, text)| (name.as_str(), text.as_slice())).collect();
     entries.push(("META-INF/MANIFEST.MF", manifest));
-    let told = packages("lib/tool-1.2.jar", &jar(&entries, true));
+    let scan = scan_archive("lib/tool-1.2.jar", &jar(&entries, true));
     assert_eq!(
-        seen(&told),
+        summarize(&scan),
         [
             ("com.google.guava:guava@31.1-jre".to_owned(), "lib/tool-1.2.jar", false),
             ("org.ow2.asm:asm@9.4".to_owned(), "lib/tool-1.2.jar", false),
@@ -86,8 +87,8 @@ fn a_shaded_archive_has_all_it_swallowed_and_itself() {
 }
 
 #[test]
-fn without_properties_the_manifest_and_the_name_are_guessed_by() {
-    for (path, manifest, want) in [
+fn guesses_from_the_manifest_and_file_name_without_properties() {
+    for (path, manifest, expected) in [
         ("commons-io-1.4.jar", "Implementation-Version: 1.4\n", Some("commons-io:commons-io@1.4")),
         (
             "servlet.jar",
@@ -110,117 +111,120 @@ fn without_properties_the_manifest_and_the_name_are_guessed_by() {
         ("app.jar", "Implementation-Version: ${project.version}\n", None),
         ("app.jar", "Main-Class: x.Y\n\nName: a/\nImplementation-Version: 9\n", None),
     ] {
-        let told = packages(path, &jar(&[("META-INF/MANIFEST.MF", manifest.as_bytes())], false));
-        let found: Vec<_> = told.packages.iter().map(|p| format!("{}@{}", p.name, p.version)).collect();
-        assert_eq!(found, want.into_iter().collect::<Vec<_>>(), "{path}");
-        assert!(told.packages.iter().all(|package| package.confidence == Confidence::Low));
+        let scan = scan_archive(path, &jar(&[("META-INF/MANIFEST.MF", manifest.as_bytes())], false));
+        let actual: Vec<_> = scan.packages.iter().map(|p| format!("{}@{}", p.name, p.version)).collect();
+        assert_eq!(actual, expected.into_iter().collect::<Vec<_>>(), "{path}");
+        assert!(scan.packages.iter().all(|package| package.confidence == Confidence::Low));
     }
 }
 
 #[test]
-fn a_pom_without_properties_tells_the_group() {
+fn takes_the_group_from_the_pom_path() {
     let entries = [("META-INF/maven/io.micronaut/micronaut-core/pom.xml", &b"<project/>"[..])];
-    let told = packages("micronaut-core-3.2.1.jar", &jar(&entries, true));
-    assert_eq!(told.packages[0].name, "io.micronaut:micronaut-core");
+    let scan = scan_archive("micronaut-core-3.2.1.jar", &jar(&entries, true));
+    assert_eq!(scan.packages[0].name, "io.micronaut:micronaut-core");
 }
 
 #[test]
-fn a_pom_alone_says_what_properties_would() {
+fn reads_coordinates_from_a_pom_without_properties() {
     let pom = b"<project><groupId>org.yaml</groupId><artifactId>snakeyaml</artifactId><version>1.30</version></project>";
-    let told = packages("lib/config.jar", &jar(&[("META-INF/maven/org.yaml/snakeyaml/pom.xml", pom)], true));
-    assert_eq!(seen(&told), [("org.yaml:snakeyaml@1.30".to_owned(), "lib/config.jar", false)]);
+    let scan =
+        scan_archive("lib/config.jar", &jar(&[("META-INF/maven/org.yaml/snakeyaml/pom.xml", pom)], true));
+    assert_eq!(summarize(&scan), [("org.yaml:snakeyaml@1.30".to_owned(), "lib/config.jar", false)]);
 }
 
 #[test]
-fn an_archive_that_swallowed_one_library_is_still_itself() {
+fn distinguishes_a_shaded_archive_from_a_renamed_one() {
     let (name, text) = properties("com.google.guava", "guava", "30.0-jre");
     let jar = |manifest: &str| jar(&[("META-INF/MANIFEST.MF", manifest.as_bytes()), (&name, &text)], true);
-    let names = |told: &Told| told.packages.iter().map(|package| package.name.clone()).collect::<Vec<_>>();
+    let names =
+        |scan: &FileScan| scan.packages.iter().map(|package| package.name.clone()).collect::<Vec<_>>();
     let shaded = jar("Bundle-SymbolicName: graphql-java\nBundle-Version: 17.0.0\n");
-    let told = packages("graphql-java-17.0.jar", &shaded);
-    assert_eq!(names(&told), ["com.google.guava:guava", "com.graphql-java:graphql-java"]);
-    // Somebody gave it another name.
+    let scan = scan_archive("graphql-java-17.0.jar", &shaded);
+    assert_eq!(names(&scan), ["com.google.guava:guava", "com.graphql-java:graphql-java"]);
+    // The library's own archive, renamed.
     for manifest in ["", "Implementation-Version: 30.0-jre\n"] {
-        assert_eq!(names(&packages("collections.jar", &jar(manifest))), ["com.google.guava:guava"]);
+        assert_eq!(names(&scan_archive("collections.jar", &jar(manifest))), ["com.google.guava:guava"]);
     }
 }
 
 #[test]
-fn a_known_product_without_a_version_is_said() {
-    let told = packages("h2.jar", &jar(&[("org/h2/Driver.class", b"")], true));
-    assert_eq!((told.packages.len(), told.unread.len()), (0, 1));
-    let told = packages("app.jar", &jar(&[("com/example/App.class", b"")], true));
-    assert_eq!(told, Told::default());
+fn reports_a_known_product_without_a_version() {
+    let scan = scan_archive("h2.jar", &jar(&[("org/h2/Driver.class", b"")], true));
+    assert_eq!((scan.packages.len(), scan.unread.len()), (0, 1));
+    let scan = scan_archive("app.jar", &jar(&[("com/example/App.class", b"")], true));
+    assert_eq!(scan, FileScan::default());
 }
 
 /// Spring Boot can put a shell script before an archive.
 #[test]
-fn an_archive_after_a_script_is_one() {
-    let bytes = [b"#!/bin/bash\nexec java -jar \"$0\"\n".as_slice(), &maven("a", "b", "1")].concat();
-    assert_eq!(packages("b.jar", &bytes).packages.len(), 1);
+fn scans_an_archive_with_a_prepended_script() {
+    let bytes = [b"#!/bin/bash\nexec java -jar \"$0\"\n".as_slice(), &maven_jar("a", "b", "1")].concat();
+    assert_eq!(scan_archive("b.jar", &bytes).packages.len(), 1);
 }
 
 #[test]
-fn a_hundred_archives_in_one_another_are_bounded() {
-    let mut bytes = maven("a", "deep", "1");
+fn limits_the_nesting_depth() {
+    let mut bytes = maven_jar("a", "deep", "1");
     for _ in 0..100 {
         bytes = jar(&[("x.jar", &bytes)], true);
     }
-    let told = packages("a.jar", &bytes);
-    assert!(told.packages.is_empty());
-    assert!(told.unread[0].why.contains("deep"), "{:?}", told.unread);
+    let scan = scan_archive("a.jar", &bytes);
+    assert!(scan.packages.is_empty());
+    assert!(scan.unread[0].why.contains("deep"), "{:?}", scan.unread);
 }
 
 #[test]
-fn what_unpacks_to_far_more_is_bounded() {
+fn limits_the_decompressed_size() {
     let bomb = jar(&[("x.jar", &vec![0; 1 << 20])], true);
     let bytes = jar(&(0..10).map(|_| ("x.jar", bomb.as_slice())).collect::<Vec<_>>(), false);
-    let mut reader = Reader { told: Told::default(), left: 5 << 20, stored: usize::MAX };
-    reader.archive("a.jar", &bytes, 1);
-    let unread = reader.told.unread;
+    let mut scanner =
+        ArchiveScanner { result: FileScan::default(), unpack_budget: 5 << 20, stored_budget: usize::MAX };
+    scanner.scan("a.jar", &bytes, 1);
+    let unread = scanner.result.unread;
     assert!(unread.iter().any(|file| file.why.contains("unpacks to more")), "{unread:?}");
 }
 
-/// A list of contents that has its only entry sixty times, each under a name of its own.
-fn overlapping(archive: &[u8]) -> Vec<u8> {
-    let find = |mark: &[u8]| memchr::memmem::rfind(archive, mark).unwrap();
-    let (names, end) = (find(b"PK\x01\x02"), find(b"PK\x05\x06"));
-    let mut copies = archive[names..end].repeat(60);
-    for (first, copy) in (b'0'..).zip(copies.chunks_mut(end - names)) {
+/// Rewrites the central directory so that it lists the archive's only entry 60 times, under different names.
+fn with_overlapping_entries(archive: &[u8]) -> Vec<u8> {
+    let find = |signature: &[u8]| memchr::memmem::rfind(archive, signature).unwrap();
+    let (directory_start, end) = (find(b"PK\x01\x02"), find(b"PK\x05\x06"));
+    let mut copies = archive[directory_start..end].repeat(60);
+    for (first, copy) in (b'0'..).zip(copies.chunks_mut(end - directory_start)) {
         copy[46] = first;
     }
     let mut tail = archive[end..].to_vec();
     tail[8..12].copy_from_slice(&[60, 0, 60, 0]);
     tail[12..16].copy_from_slice(&u32::try_from(copies.len()).unwrap().to_le_bytes());
-    [&archive[..names], &copies, &tail].concat()
+    [&archive[..directory_start], &copies, &tail].concat()
 }
 
 #[test]
-fn entries_that_overlap_come_to_an_end() {
-    let mut bytes = maven("a", "b", "1");
+fn stops_at_overlapping_entries() {
+    let mut bytes = maven_jar("a", "b", "1");
     for _ in 0..3 {
-        bytes = overlapping(&jar(&[("x.jar", &bytes)], false));
+        bytes = with_overlapping_entries(&jar(&[("x.jar", &bytes)], false));
     }
-    let told = packages("a.jar", &bytes);
-    assert!(told.unread.iter().any(|file| file.why.contains("overlap")), "{:?}", told.unread);
+    let scan = scan_archive("a.jar", &bytes);
+    assert!(scan.unread.iter().any(|file| file.why.contains("overlap")), "{:?}", scan.unread);
 }
 
 #[test]
-fn what_is_damaged_is_said_and_the_rest_is_read() {
-    let inner = maven("a", "b", "1");
+fn reports_corrupt_entries_and_scans_the_rest() {
+    let inner = maven_jar("a", "b", "1");
     let bytes = jar(&[("broken.jar", b"no archive"), ("b.jar", &inner)], false);
-    let told = packages("a.jar", &bytes);
-    assert_eq!(told.packages.len(), 1);
-    assert_eq!(told.unread[0].location, "a.jar!/broken.jar");
-    assert_eq!(packages("a.jar", &bytes[..bytes.len() / 2]).unread.len(), 1);
+    let scan = scan_archive("a.jar", &bytes);
+    assert_eq!(scan.packages.len(), 1);
+    assert_eq!(scan.unread[0].location, "a.jar!/broken.jar");
+    assert_eq!(scan_archive("a.jar", &bytes[..bytes.len() / 2]).unread.len(), 1);
 }
 
 proptest::proptest! {
     #[test]
-    fn damage_does_no_harm(place: proptest::sample::Index, byte: u8) {
-        let mut bytes = jar(&[("b.jar", &maven("a", "b", "1"))], false);
-        let place = place.index(bytes.len());
-        bytes[place] = byte;
-        packages("a.jar", &bytes);
+    fn corrupt_archives_do_not_panic(offset: proptest::sample::Index, byte: u8) {
+        let mut bytes = jar(&[("b.jar", &maven_jar("a", "b", "1"))], false);
+        let offset = offset.index(bytes.len());
+        bytes[offset] = byte;
+        scan_archive("a.jar", &bytes);
     }
 }

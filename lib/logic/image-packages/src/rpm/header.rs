@@ -1,14 +1,14 @@
-//! A header: what rpm knows of a package, as tagged values.
+//! Parser for RPM headers, which hold a package's metadata as tagged values.
 //!
 //! ```text
-//! u32 entries, u32 bytes of data
-//! entries times: u32 tag, u32 type, u32 offset into the data, u32 count
-//! data: numbers big end first, texts ending in 0
+//! u32 entry count, u32 data length
+//! each entry: u32 tag, u32 type, u32 offset into the data, u32 count
+//! data: big-endian integers, NUL-terminated strings
 //! ```
 
-use crate::bytes::{Order, part, place_at, u32_at};
+use crate::bytes::{ByteOrder, slice_at, u32_at, usize_at};
 
-/// The tags read here, by rpm's `rpmtag.h`.
+/// The tag numbers that this crate reads, from RPM's `rpmtag.h`.
 pub(super) mod tag {
     pub(in crate::rpm) const NAME: u32 = 1000;
     pub(in crate::rpm) const VERSION: u32 = 1001;
@@ -27,47 +27,52 @@ const STRING: u32 = 6;
 const STRING_ARRAY: u32 = 8;
 const I18N_STRING: u32 = 9;
 
-/// A header, not yet looked into.
+/// An RPM header whose values are decoded on demand.
 pub(super) struct Header<'a> {
     entries: &'a [u8],
     data: &'a [u8],
 }
 
 impl<'a> Header<'a> {
-    /// Finds the two parts; `None` if they are not there.
+    /// Splits a blob into its entries and its data; `None` if it is truncated.
     pub(super) fn parse(blob: &'a [u8]) -> Option<Self> {
-        let entries = place_at(blob, 0, Order::Big)?.checked_mul(16)?;
-        let bytes = place_at(blob, 4, Order::Big)?;
-        Some(Self { entries: part(blob, 8, entries)?, data: part(blob, entries.checked_add(8)?, bytes)? })
+        let index_bytes = usize_at(blob, 0, ByteOrder::Big)?.checked_mul(16)?;
+        let data_len = usize_at(blob, 4, ByteOrder::Big)?;
+        Some(Self {
+            entries: slice_at(blob, 8, index_bytes)?,
+            data: slice_at(blob, index_bytes.checked_add(8)?, data_len)?,
+        })
     }
 
-    /// The data from a value on, and how many there are.
+    /// Returns the data from a tag's first value on, and the number of values. Returns `None` if the tag is
+    /// missing or has another type.
     fn find(&self, tag: u32, types: &[u32]) -> Option<(&'a [u8], usize)> {
-        let entry = self.entries.chunks_exact(16).find(|entry| u32_at(entry, 0, Order::Big) == Some(tag))?;
-        if !types.contains(&u32_at(entry, 4, Order::Big)?) {
+        let entry =
+            self.entries.chunks_exact(16).find(|entry| u32_at(entry, 0, ByteOrder::Big) == Some(tag))?;
+        if !types.contains(&u32_at(entry, 4, ByteOrder::Big)?) {
             return None;
         }
-        Some((self.data.get(place_at(entry, 8, Order::Big)?..)?, place_at(entry, 12, Order::Big)?))
+        Some((self.data.get(usize_at(entry, 8, ByteOrder::Big)?..)?, usize_at(entry, 12, ByteOrder::Big)?))
     }
 
-    /// All texts of a tag.
-    pub(super) fn texts(&self, tag: u32) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    /// Returns all strings of a tag.
+    pub(super) fn strings(&self, tag: u32) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let (data, count) = self.find(tag, &[STRING, STRING_ARRAY, I18N_STRING]).unwrap_or_default();
         data.split(|&byte| byte == 0).take(count)
     }
 
-    /// The text of a tag; `None` if there is none, or an empty one.
-    pub(super) fn text(&self, tag: u32) -> Option<&'a [u8]> {
-        self.texts(tag).next().filter(|text| !text.is_empty())
+    /// Returns the first string of a tag; `None` if it is missing or empty.
+    pub(super) fn string(&self, tag: u32) -> Option<&'a [u8]> {
+        self.strings(tag).next().filter(|text| !text.is_empty())
     }
 
-    /// All numbers of a tag.
+    /// Returns all integers of a tag.
     pub(super) fn numbers(&self, tag: u32) -> impl Iterator<Item = u32> + use<'a> {
         let (data, count) = self.find(tag, &[INT32]).unwrap_or_default();
-        data.chunks_exact(4).take(count).filter_map(|number| u32_at(number, 0, Order::Big))
+        data.chunks_exact(4).take(count).filter_map(|number| u32_at(number, 0, ByteOrder::Big))
     }
 
-    /// The number of a tag.
+    /// Returns the first integer of a tag.
     pub(super) fn number(&self, tag: u32) -> Option<u32> {
         self.numbers(tag).next()
     }

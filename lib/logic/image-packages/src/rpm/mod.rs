@@ -1,7 +1,7 @@
-//! RPM's packages: a database of headers, in one of three forms by the release's age.
+//! Reads installed packages from the RPM database, which has one of three formats.
 //!
-//! `Packages` is a hash of Berkeley DB (to RHEL 8), `rpmdb.sqlite` of `SQLite`
-//! (RHEL 9, Fedora), `Packages.db` rpm's own ndb (SUSE).
+//! `Packages` is a Berkeley DB hash (up to RHEL 8), `rpmdb.sqlite` is `SQLite` (RHEL 9, Fedora), and
+//! `Packages.db` is RPM's own ndb (SUSE).
 
 mod bdb;
 mod header;
@@ -12,50 +12,51 @@ use image_records::{Package, UnreadableFile};
 use records::PackageType;
 use sbom::Purl;
 
-use crate::owners::Owners;
-use crate::told::Told;
+use crate::file_scan::FileScan;
+use crate::owners::FileOwners;
 use header::{Header, tag};
 
-/// The packages that are there, and whose the files are. `log` is what `SQLite`
-/// has not yet written into the database itself.
-pub(crate) fn packages(path: &str, database: &[u8], log: &[u8], owners: &mut Owners) -> Told {
-    let mut told = Told::default();
-    // Headers that overlap would make a small database a large one.
-    let mut left = database.len() + log.len();
-    let mut take = |blob: &[u8]| {
-        left = left.checked_sub(blob.len())?;
+/// Returns the installed packages, and records their files in `owners`. `wal` is the `SQLite` write-ahead
+/// log, or empty.
+pub(crate) fn parse_database(path: &str, database: &[u8], wal: &[u8], owners: &mut FileOwners) -> FileScan {
+    let mut scan = FileScan::default();
+    // Bound the total size of the headers, because overlapping ones could make a small database expand
+    // enormously.
+    let mut byte_budget = database.len() + wal.len();
+    let mut visit = |blob: &[u8]| {
+        byte_budget = byte_budget.checked_sub(blob.len())?;
         let header = Header::parse(blob)?;
-        // Keys that sign packages are kept among them.
-        if header.text(tag::NAME)? != b"gpg-pubkey" {
-            told.packages.push(package(path, &header, owners)?);
+        // RPM stores signing keys as pseudo-packages.
+        if header.string(tag::NAME)? != b"gpg-pubkey" {
+            scan.packages.push(parse_header(path, &header, owners)?);
         }
         Some(())
     };
-    let whole = if ndb::is(database) {
-        ndb::blobs(database, &mut take)
-    } else if bdb::is(database) {
-        bdb::blobs(database, &mut take)
-    } else if sqlite::is(database, log) {
-        sqlite::blobs(database, log, "Packages", &mut take)
+    let outcome = if ndb::has_magic(database) {
+        ndb::for_each_blob(database, &mut visit)
+    } else if bdb::has_magic(database) {
+        bdb::for_each_blob(database, &mut visit)
+    } else if sqlite::has_magic(database, wal) {
+        sqlite::for_each_blob(database, wal, "Packages", &mut visit)
     } else {
-        return Told::unread(path, "not an rpm database: neither SQLite nor Berkeley DB nor ndb");
+        return FileScan::unreadable(path, "not an rpm database: neither SQLite nor Berkeley DB nor ndb");
     };
-    if whole.is_none() {
-        told.unread
+    if outcome.is_none() {
+        scan.unread
             .push(UnreadableFile { location: path.to_owned(), why: "a damaged rpm database".to_owned() });
     }
-    told
+    scan
 }
 
-/// The packages of `container-manifest-2`, which Microsoft's distroless images have instead
-/// of a database. What stands in a line, between tabs, is what rpm's query was for:
+/// Parses `container-manifest-2`, which Microsoft's distroless images have instead of a database. Each line
+/// has these tab-separated RPM query fields:
 ///
 /// ```text
 /// NAME VERSION-RELEASE INSTALLTIME BUILDTIME VENDOR EPOCH SIZE ARCH EPOCHNUM SOURCERPM
 /// ```
-pub(crate) fn list(path: &str, text: &str) -> Told {
+pub(crate) fn parse_manifest(path: &str, text: &str) -> FileScan {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
-    Told::listed(
+    FileScan::from_entries(
         path,
         lines.map(|line| {
             let [name, release, _, _, _, epoch, _, arch, _, source_rpm] =
@@ -64,44 +65,52 @@ pub(crate) fn list(path: &str, text: &str) -> Told {
                 return Err(format!("not an rpm package: `{}`", line.chars().take(80).collect::<String>()));
             };
             let epoch = epoch.parse().ok();
-            Ok(Facts { name, release, epoch, arch, source_rpm: source_rpm.trim_end(), module: "" }
-                .package(path))
+            Ok(PackageFields {
+                name,
+                version_release: release,
+                epoch,
+                arch,
+                source_rpm: source_rpm.trim_end(),
+                module: "",
+            }
+            .to_package(path))
         }),
     )
 }
 
-/// A header's package; `None` if it is no header of one.
-fn package(path: &str, header: &Header<'_>, owners: &mut Owners) -> Option<Package> {
-    let text = |tag| header.text(tag).map(String::from_utf8_lossy);
+/// Converts a header to a package and records its files; `None` if a required tag is missing.
+fn parse_header(path: &str, header: &Header<'_>, owners: &mut FileOwners) -> Option<Package> {
+    let text = |tag| header.string(tag).map(String::from_utf8_lossy);
     let name = text(tag::NAME)?;
-    let facts = Facts {
+    let fields = PackageFields {
         name: &name,
-        release: &format!("{}-{}", text(tag::VERSION)?, text(tag::RELEASE)?),
+        version_release: &format!("{}-{}", text(tag::VERSION)?, text(tag::RELEASE)?),
         epoch: header.number(tag::EPOCH),
         arch: &text(tag::ARCH).unwrap_or_default(),
         source_rpm: &text(tag::SOURCE_RPM).unwrap_or_default(),
         module: &text(tag::MODULARITY_LABEL).unwrap_or_default(),
     };
-    files(&name, header, owners);
-    Some(facts.package(path))
+    record_files(&name, header, owners);
+    Some(fields.to_package(path))
 }
 
-/// What rpm knows of a package.
-struct Facts<'a> {
+/// The RPM metadata from which a [`Package`] is built.
+struct PackageFields<'a> {
     name: &'a str,
-    /// Version and release.
-    release: &'a str,
+    /// `VERSION-RELEASE`.
+    version_release: &'a str,
     epoch: Option<u32>,
     arch: &'a str,
     source_rpm: &'a str,
     module: &'a str,
 }
 
-impl Facts<'_> {
-    fn package(&self, path: &str) -> Package {
+impl PackageFields<'_> {
+    fn to_package(&self, path: &str) -> Package {
         let epoch = self.epoch.filter(|epoch| *epoch > 0).map(|epoch| epoch.to_string());
-        let version =
-            epoch.as_ref().map_or(self.release.to_owned(), |epoch| format!("{epoch}:{}", self.release));
+        let version = epoch
+            .as_ref()
+            .map_or(self.version_release.to_owned(), |epoch| format!("{epoch}:{}", self.version_release));
         let source = self.source_rpm;
         let source = source.strip_suffix(".src.rpm").or_else(|| source.strip_suffix(".nosrc.rpm"));
         let source = source.and_then(|source| {
@@ -109,7 +118,7 @@ impl Facts<'_> {
             Some((name.to_owned(), source[name.len() + 1..].to_owned()))
         });
         let (source, source_version) = source.unwrap_or_else(|| (self.name.to_owned(), version.clone()));
-        let purl = Purl::new(PackageType::Rpm, self.name, self.release)
+        let purl = Purl::new(PackageType::Rpm, self.name, self.version_release)
             .with_qualifier("arch", self.arch)
             .with_qualifier("epoch", &epoch.unwrap_or_default())
             .with_qualifier("rpmmod", self.module)
@@ -122,12 +131,12 @@ impl Facts<'_> {
     }
 }
 
-fn files(name: &str, header: &Header<'_>, owners: &mut Owners) {
-    owners.begin(name);
-    let folders: Vec<_> = header.texts(tag::DIR_NAMES).collect();
-    for (file, folder) in header.texts(tag::BASE_NAMES).zip(header.numbers(tag::DIR_INDEXES)) {
-        if let Some(folder) = folders.get(folder as usize) {
-            owners.add(folder.strip_suffix(b"/").unwrap_or(folder), file);
+fn record_files(name: &str, header: &Header<'_>, owners: &mut FileOwners) {
+    owners.start_package(name);
+    let dirs: Vec<_> = header.strings(tag::DIR_NAMES).collect();
+    for (file, dir_index) in header.strings(tag::BASE_NAMES).zip(header.numbers(tag::DIR_INDEXES)) {
+        if let Some(dir) = dirs.get(dir_index as usize) {
+            owners.add(dir.strip_suffix(b"/").unwrap_or(dir), file);
         }
     }
 }

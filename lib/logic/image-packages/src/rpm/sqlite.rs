@@ -1,32 +1,33 @@
-//! Just enough of [SQLite's file format](https://sqlite.org/fileformat2.html) to
-//! read the blobs of one table, with what its write-ahead log adds.
+//! A minimal reader of the [`SQLite` file format](https://sqlite.org/fileformat2.html): it reads the blobs of
+//! one table, including changes in the write-ahead log (WAL).
 
 use std::collections::HashMap;
 
-use crate::bytes::{Order, part, place_at, u16_at, u32_at};
+use crate::bytes::{ByteOrder, slice_at, u16_at, u32_at, usize_at};
 
 const MAGIC: &[u8] = b"SQLite format 3\0";
-const LOG_MAGIC: u32 = 0x377f_0682;
-const INTERIOR: u8 = 5;
-const LEAF: u8 = 13;
+const WAL_MAGIC: u32 = 0x377f_0682;
+const INTERIOR_PAGE: u8 = 5;
+const LEAF_PAGE: u8 = 13;
 
-/// Whether it is a database, be it that all of it is still in the log.
-pub(super) fn is(database: &[u8], log: &[u8]) -> bool {
-    database.starts_with(MAGIC) || database.is_empty() && log_order(log).is_some()
+/// Whether the data is an `SQLite` database, possibly one whose pages are all still in the WAL.
+pub(super) fn has_magic(database: &[u8], wal: &[u8]) -> bool {
+    database.starts_with(MAGIC) || database.is_empty() && wal_byte_order(wal).is_some()
 }
 
-/// Shows the second column of each row of a table; `None` if the database is damaged.
-pub(super) fn blobs(
+/// Calls `visit` with the second column of each row of a table. Returns `None` if the database is corrupt or
+/// `visit` fails.
+pub(super) fn for_each_blob(
     database: &[u8],
-    log: &[u8],
+    wal: &[u8],
     table: &str,
-    take: &mut impl FnMut(&[u8]) -> Option<()>,
+    visit: &mut impl FnMut(&[u8]) -> Option<()>,
 ) -> Option<()> {
-    let pages = Pages::new(database, log)?;
+    let pages = Pages::new(database, wal)?;
     let mut root = None;
-    // type, name, tbl_name, rootpage, sql
-    pages.rows(1, &mut |row| {
-        let columns = columns(row)?;
+    // Page 1 is the schema table, with the columns type, name, tbl_name, rootpage, sql.
+    pages.for_each_row(1, &mut |row| {
+        let columns = split_columns(row)?;
         if columns.starts_with(&[b"table", table.as_bytes()]) {
             root = columns
                 .get(3)?
@@ -35,62 +36,68 @@ pub(super) fn blobs(
         }
         Some(())
     })?;
-    pages.rows(root?, &mut |row| take(columns(row)?.get(1)?))
+    pages.for_each_row(root?, &mut |row| visit(split_columns(row)?.get(1)?))
 }
 
 struct Pages<'a> {
     database: &'a [u8],
-    /// The pages the log has newer than the database.
-    newer: HashMap<usize, &'a [u8]>,
-    bytes: usize,
-    usable: usize,
+    /// The pages in the WAL, which supersede those in the database file.
+    wal_overrides: HashMap<usize, &'a [u8]>,
+    page_bytes: usize,
+    usable_bytes: usize,
 }
 
 impl<'a> Pages<'a> {
-    fn new(database: &'a [u8], log: &'a [u8]) -> Option<Self> {
-        let newer = newer(log).unwrap_or_default();
-        let first = newer.get(&1).copied().unwrap_or(database);
-        let bytes = match u16_at(first, 16, Order::Big)? {
+    fn new(database: &'a [u8], wal: &'a [u8]) -> Option<Self> {
+        let wal_overrides = committed_pages(wal).unwrap_or_default();
+        let first_page = wal_overrides.get(&1).copied().unwrap_or(database);
+        let page_bytes = match u16_at(first_page, 16, ByteOrder::Big)? {
             1 => 65536,
-            bytes => bytes,
+            page_bytes => page_bytes,
         };
-        let usable = bytes.checked_sub(usize::from(*first.get(20)?)).filter(|&usable| usable >= 480)?;
-        Some(Self { database, newer, bytes, usable })
+        let usable_bytes = page_bytes
+            .checked_sub(usize::from(*first_page.get(20)?))
+            .filter(|&usable_bytes| usable_bytes >= 480)?;
+        Some(Self { database, wal_overrides, page_bytes, usable_bytes })
     }
 
-    /// A page by its number, from 1.
+    /// Returns a page by its 1-based number.
     fn get(&self, number: usize) -> Option<&'a [u8]> {
-        let newer = self.newer.get(&number).copied();
-        newer.or_else(|| part(self.database, number.checked_sub(1)?.checked_mul(self.bytes)?, self.bytes))
+        let wal_page = self.wal_overrides.get(&number).copied();
+        wal_page.or_else(|| {
+            slice_at(self.database, number.checked_sub(1)?.checked_mul(self.page_bytes)?, self.page_bytes)
+        })
     }
 
-    /// Shows each row of the table that begins at a page.
-    fn rows(&self, root: usize, take: &mut impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
-        let mut ahead = vec![root];
-        // No page is there twice: more of them than there are is a loop.
-        let mut left = self.database.len() / self.bytes + self.newer.len();
-        // Nor is a byte in two rows.
-        let mut left_bytes = self.database.len() + self.newer.len() * self.bytes;
+    /// Calls `visit` with each row of the table whose B-tree starts at page `root`.
+    fn for_each_row(&self, root: usize, visit: &mut impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
+        let mut pending = vec![root];
+        // A B-tree has each page once, so visiting more pages than exist means a cycle.
+        let mut page_budget = self.database.len() / self.page_bytes + self.wal_overrides.len();
+        // Rows cannot overlap, so their total size is bounded too.
+        let mut byte_budget = self.database.len() + self.wal_overrides.len() * self.page_bytes;
         let mut row = Vec::new();
-        while let Some(number) = ahead.pop() {
-            left = left.checked_sub(1)?;
+        while let Some(number) = pending.pop() {
+            page_budget = page_budget.checked_sub(1)?;
             let page = self.get(number)?;
-            let head = if number == 1 { 100 } else { 0 };
-            let cells = u16_at(page, head + 3, Order::Big)?;
-            let kind = *page.get(head)?;
-            let pointers = head + if kind == INTERIOR { 12 } else { 8 };
-            if kind == INTERIOR {
-                ahead.push(place_at(page, head + 8, Order::Big)?);
+            let header_offset = if number == 1 { 100 } else { 0 };
+            let cell_count = u16_at(page, header_offset + 3, ByteOrder::Big)?;
+            let kind = *page.get(header_offset)?;
+            let pointers = header_offset + if kind == INTERIOR_PAGE { 12 } else { 8 };
+            if kind == INTERIOR_PAGE {
+                pending.push(usize_at(page, header_offset + 8, ByteOrder::Big)?);
             }
-            // The last one first, so that rows come in their order.
-            for cell in (0..cells).map(|cell| if kind == INTERIOR { cells - 1 - cell } else { cell }) {
-                let cell = page.get(u16_at(page, pointers + 2 * cell, Order::Big)?..)?;
+            // Push child pages in reverse, so that rows are visited in order.
+            for cell in
+                (0..cell_count).map(|cell| if kind == INTERIOR_PAGE { cell_count - 1 - cell } else { cell })
+            {
+                let cell = page.get(u16_at(page, pointers + 2 * cell, ByteOrder::Big)?..)?;
                 match kind {
-                    INTERIOR => ahead.push(place_at(cell, 0, Order::Big)?),
-                    LEAF => {
-                        self.payload(cell, &mut row)?;
-                        left_bytes = left_bytes.checked_sub(row.len())?;
-                        take(&row)?;
+                    INTERIOR_PAGE => pending.push(usize_at(cell, 0, ByteOrder::Big)?),
+                    LEAF_PAGE => {
+                        self.read_payload(cell, &mut row)?;
+                        byte_budget = byte_budget.checked_sub(row.len())?;
+                        visit(&row)?;
                     }
                     _ => return None,
                 }
@@ -99,36 +106,37 @@ impl<'a> Pages<'a> {
         Some(())
     }
 
-    /// The content of a row, which may go on in a chain of pages.
-    fn payload(&self, cell: &[u8], row: &mut Vec<u8>) -> Option<()> {
-        let (bytes, cell) = varint(cell)?;
-        let (_row_number, cell) = varint(cell)?;
-        if bytes > self.database.len() + self.newer.len() * self.bytes {
+    /// Reads a cell's payload into `row`, following the chain of overflow pages.
+    fn read_payload(&self, cell: &[u8], row: &mut Vec<u8>) -> Option<()> {
+        let (payload_len, cell) = read_varint(cell)?;
+        let (_row_number, cell) = read_varint(cell)?;
+        if payload_len > self.database.len() + self.wal_overrides.len() * self.page_bytes {
             return None;
         }
-        let most = self.usable - 35;
-        let least = (self.usable - 12) * 32 / 255 - 23;
-        let here = if bytes <= most {
-            bytes
+        let max_local = self.usable_bytes - 35;
+        let min_local = (self.usable_bytes - 12) * 32 / 255 - 23;
+        let local_len = if payload_len <= max_local {
+            payload_len
         } else {
-            let fitting = least + (bytes - least) % (self.usable - 4);
-            if fitting <= most { fitting } else { least }
+            let candidate = min_local + (payload_len - min_local) % (self.usable_bytes - 4);
+            if candidate <= max_local { candidate } else { min_local }
         };
         row.clear();
-        row.extend_from_slice(cell.get(..here)?);
-        let mut next = if here < bytes { place_at(cell, here, Order::Big)? } else { 0 };
-        while row.len() < bytes {
+        row.extend_from_slice(cell.get(..local_len)?);
+        let mut next = if local_len < payload_len { usize_at(cell, local_len, ByteOrder::Big)? } else { 0 };
+        while row.len() < payload_len {
             let page = self.get(next)?;
-            let rest = (bytes - row.len()).min(self.usable - 4);
-            row.extend_from_slice(part(page, 4, rest)?);
-            next = place_at(page, 0, Order::Big)?;
+            let rest = (payload_len - row.len()).min(self.usable_bytes - 4);
+            row.extend_from_slice(slice_at(page, 4, rest)?);
+            next = usize_at(page, 0, ByteOrder::Big)?;
         }
         Some(())
     }
 }
 
-/// A number of seven bits a byte, at most nine bytes, and what comes after it.
-fn varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
+/// Decodes an `SQLite` varint (seven bits per byte, at most nine bytes), and returns it with the remaining
+/// input.
+fn read_varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
     let mut value = 0_u64;
     for (index, &byte) in bytes.iter().take(9).enumerate() {
         if index == 8 {
@@ -142,63 +150,63 @@ fn varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
     None
 }
 
-/// The columns of a row, as bytes.
-fn columns(row: &[u8]) -> Option<Vec<&[u8]>> {
-    let (head, types) = varint(row)?;
-    let mut types = types.get(..head.checked_sub(row.len() - types.len())?)?;
-    let mut values = row.get(head..)?;
+/// Splits a row into the raw bytes of its columns.
+fn split_columns(row: &[u8]) -> Option<Vec<&[u8]>> {
+    let (header_len, types) = read_varint(row)?;
+    let mut types = types.get(..header_len.checked_sub(row.len() - types.len())?)?;
+    let mut values = row.get(header_len..)?;
     let mut columns = Vec::new();
     while !types.is_empty() {
-        let (kind, rest) = varint(types)?;
+        let (serial_type, rest) = read_varint(types)?;
         types = rest;
-        let bytes = match kind {
+        let length = match serial_type {
             0 | 8 | 9 => 0,
-            1..=4 => kind,
+            1..=4 => serial_type,
             5 => 6,
             6 | 7 => 8,
             10 | 11 => return None,
-            _ => (kind - 12) / 2,
+            _ => (serial_type - 12) / 2,
         };
-        let (value, rest) = values.split_at_checked(bytes)?;
+        let (value, rest) = values.split_at_checked(length)?;
         columns.push(value);
         values = rest;
     }
     Some(columns)
 }
 
-/// The order in which a log's checksums take its bytes; `None` if it is no log.
-fn log_order(log: &[u8]) -> Option<Order> {
-    match u32_at(log, 0, Order::Big)?.checked_sub(LOG_MAGIC)? {
-        0 => Some(Order::Little),
-        1 => Some(Order::Big),
+/// Returns the byte order of a WAL's checksums; `None` if the data is not a WAL.
+fn wal_byte_order(wal: &[u8]) -> Option<ByteOrder> {
+    match u32_at(wal, 0, ByteOrder::Big)?.checked_sub(WAL_MAGIC)? {
+        0 => Some(ByteOrder::Little),
+        1 => Some(ByteOrder::Big),
         _ => None,
     }
 }
 
-/// The pages a log has, to its last whole transaction. What is left of older
-/// ones has another salt; what was not written to its end another checksum.
-fn newer(log: &[u8]) -> Option<HashMap<usize, &[u8]>> {
-    let order = log_order(log)?;
-    let page_bytes = place_at(log, 8, Order::Big)?.max(512);
-    let mut sum = checksum((0, 0), part(log, 0, 24)?, order);
-    let mut written = HashMap::new();
-    let mut whole = HashMap::new();
-    for frame in log.get(32..)?.chunks_exact(24 + page_bytes) {
+/// Returns the pages in a WAL, up to its last committed transaction. Frames left from an earlier WAL have a
+/// different salt, and torn frames have a wrong checksum.
+fn committed_pages(wal: &[u8]) -> Option<HashMap<usize, &[u8]>> {
+    let order = wal_byte_order(wal)?;
+    let page_bytes = usize_at(wal, 8, ByteOrder::Big)?.max(512);
+    let mut sum = checksum((0, 0), slice_at(wal, 0, 24)?, order);
+    let mut uncommitted = HashMap::new();
+    let mut committed = HashMap::new();
+    for frame in wal.get(32..)?.chunks_exact(24 + page_bytes) {
         sum = checksum(checksum(sum, &frame[..8], order), &frame[24..], order);
-        let said = (u32_at(frame, 16, Order::Big)?, u32_at(frame, 20, Order::Big)?);
-        if frame[8..16] != log[16..24] || sum != said {
+        let stored_sum = (u32_at(frame, 16, ByteOrder::Big)?, u32_at(frame, 20, ByteOrder::Big)?);
+        if frame[8..16] != wal[16..24] || sum != stored_sum {
             break;
         }
-        written.insert(place_at(frame, 0, Order::Big)?, &frame[24..]);
-        // The last page of a transaction says how large the database then is.
+        uncommitted.insert(usize_at(frame, 0, ByteOrder::Big)?, &frame[24..]);
+        // Only a commit frame has a nonzero database size.
         if frame[4..8] != [0; 4] {
-            whole.extend(written.drain());
+            committed.extend(uncommitted.drain());
         }
     }
-    Some(whole)
+    Some(committed)
 }
 
-fn checksum(mut sum: (u32, u32), bytes: &[u8], order: Order) -> (u32, u32) {
+fn checksum(mut sum: (u32, u32), bytes: &[u8], order: ByteOrder) -> (u32, u32) {
     for pair in bytes.chunks_exact(8) {
         let word = |offset| u32_at(pair, offset, order).unwrap_or_default();
         sum.0 = sum.0.wrapping_add(word(0)).wrapping_add(sum.1);
@@ -212,20 +220,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_that_overlap_come_to_an_end() {
+    fn stops_at_overlapping_rows() {
         let mut page = vec![0; 512];
         page[..16].copy_from_slice(MAGIC);
-        (page[16], page[100], page[104]) = (2, LEAF, 10);
+        (page[16], page[100], page[104]) = (2, LEAF_PAGE, 10);
         for cell in 0..10 {
-            // All at 200: 100 bytes, in row 0.
+            // Every cell points to offset 200, which holds a 100-byte payload with row ID 0.
             page[108 + 2 * cell + 1] = 200;
         }
         page[200] = 100;
         let mut rows = 0;
-        let whole = Pages::new(&page, &[]).unwrap().rows(1, &mut |_| {
+        let outcome = Pages::new(&page, &[]).unwrap().for_each_row(1, &mut |_| {
             rows += 1;
             Some(())
         });
-        assert_eq!((whole, rows), (None, 5));
+        assert_eq!((outcome, rows), (None, 5));
     }
 }

@@ -1,36 +1,38 @@
-//! `tests/rpm/make` made the databases, but for ndb's: nothing at hand writes one,
-//! so it is built here by the description of its format.
+//! Tests of the RPM database readers.
+//!
+//! `tests/rpm/make` generated the fixtures, except for ndb: no available tool writes that format, so
+//! `build_ndb` builds it from its description.
 
 use super::*;
 
 const BERKELEY: &[u8] = include_bytes!("../../tests/rpm/Packages");
 const SQLITE: &[u8] = include_bytes!("../../tests/rpm/rpmdb.sqlite");
-const LOG: &[u8] = include_bytes!("../../tests/rpm/rpmdb.sqlite-wal");
+const WAL: &[u8] = include_bytes!("../../tests/rpm/rpmdb.sqlite-wal");
 
-fn read(database: &[u8], log: &[u8]) -> Told {
-    packages("var/lib/rpm/db", database, log, &mut Owners::default())
+fn parse(database: &[u8], wal: &[u8]) -> FileScan {
+    parse_database("var/lib/rpm/db", database, wal, &mut FileOwners::default())
 }
 
-/// The headers of a database, as they are.
+/// Returns the raw headers in the `SQLite` fixture.
 fn headers() -> Vec<Vec<u8>> {
     let mut headers = Vec::new();
-    let take = &mut |blob: &[u8]| {
+    let visit = &mut |blob: &[u8]| {
         headers.push(blob.to_vec());
         Some(())
     };
-    sqlite::blobs(SQLITE, &[], "Packages", take).unwrap();
+    sqlite::for_each_blob(SQLITE, &[], "Packages", visit).unwrap();
     headers
 }
 
-fn ndb(headers: &[Vec<u8>]) -> Vec<u8> {
+fn build_ndb(headers: &[Vec<u8>]) -> Vec<u8> {
     let number = |number: usize| u32::try_from(number).unwrap().to_le_bytes();
     let mut database =
         [b"RpmP".as_slice(), &number(0), &number(1), &number(1), &number(99), &[0; 12]].concat();
     let mut blobs = Vec::new();
     for (index, header) in headers.iter().enumerate() {
         let blocks = (16 + header.len() + 12).div_ceil(16);
-        let place = (4096 + blobs.len()) / 16;
-        database.extend([b"Slot".as_slice(), &number(index + 1), &number(place), &number(blocks)].concat());
+        let block = (4096 + blobs.len()) / 16;
+        database.extend([b"Slot".as_slice(), &number(index + 1), &number(block), &number(blocks)].concat());
         let mut blob =
             [b"BlbS".as_slice(), &number(index + 1), &number(0), &number(header.len()), header].concat();
         blob.resize(blocks * 16, 0);
@@ -43,23 +45,23 @@ fn ndb(headers: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
-fn three_databases_tell_the_same() {
-    let told = read(SQLITE, &[]);
-    assert_eq!(told.unread, []);
-    // A key that signs packages is none.
-    assert_eq!(told.packages.len(), 41);
-    let mut berkeley = read(BERKELEY, &[]).packages;
-    let mut sqlite = told.packages.clone();
+fn all_three_formats_yield_the_same_packages() {
+    let scan = parse(SQLITE, &[]);
+    assert_eq!(scan.unread, []);
+    // The signing key is not counted as a package.
+    assert_eq!(scan.packages.len(), 41);
+    let mut berkeley = parse(BERKELEY, &[]).packages;
+    let mut sqlite = scan.packages.clone();
     berkeley.sort_unstable();
     sqlite.sort_unstable();
     assert_eq!(berkeley, sqlite);
-    assert_eq!(read(&ndb(&headers()), &[]), told);
+    assert_eq!(parse(&build_ndb(&headers()), &[]), scan);
 }
 
 #[test]
-fn epoch_release_and_source_are_said() {
-    let told = read(SQLITE, &[]);
-    let big = told.packages.iter().find(|package| package.name == "big").unwrap();
+fn parses_epoch_release_and_source() {
+    let scan = parse(SQLITE, &[]);
+    let big = scan.packages.iter().find(|package| package.name == "big").unwrap();
     assert_eq!(big.version, "32:2.5-1.el9");
     assert_eq!(big.purl, "pkg:rpm/big@2.5-1.el9?arch=x86_64&epoch=32&upstream=large-2.5-1.el9.src.rpm");
     assert_eq!(
@@ -69,14 +71,14 @@ fn epoch_release_and_source_are_said() {
 }
 
 #[test]
-fn a_list_tells_what_a_database_would() {
+fn parses_the_distroless_manifest() {
     let text = "openssl\t1.1.1k-15.cm2\t1\t1\tx\t(none)\t1\tx86_64\t0\topenssl-1.1.1k-15.cm2.src.rpm\n\
         bind-libs\t9.16.44-1.cm2\t1\t1\tx\t32\t1\tx86_64\t32\tbind-9.16.44-1.cm2.src.rpm\nhello\n";
-    let told = list("container-manifest-2", text);
-    let seen: Vec<_> =
-        told.packages.iter().map(|package| (package.version.as_str(), package.purl.as_str())).collect();
+    let scan = parse_manifest("container-manifest-2", text);
+    let actual: Vec<_> =
+        scan.packages.iter().map(|package| (package.version.as_str(), package.purl.as_str())).collect();
     assert_eq!(
-        seen,
+        actual,
         [
             (
                 "1.1.1k-15.cm2",
@@ -88,49 +90,49 @@ fn a_list_tells_what_a_database_would() {
             ),
         ]
     );
-    assert_eq!(told.unread.len(), 1);
+    assert_eq!(scan.unread.len(), 1);
 }
 
 #[test]
-fn files_know_their_package() {
-    let mut owners = Owners::default();
-    packages("x", BERKELEY, &[], &mut owners);
-    assert_eq!(owners.of(b"usr/lib/big/file299"), Some("big"));
+fn records_the_owner_of_each_file() {
+    let mut owners = FileOwners::default();
+    parse_database("x", BERKELEY, &[], &mut owners);
+    assert_eq!(owners.owner_of(b"usr/lib/big/file299"), Some("big"));
 }
 
 #[test]
-fn what_sqlite_s_log_has_counts() {
-    let late = |told: &Told| told.packages.iter().any(|package| package.name == "late");
-    assert!(!late(&read(SQLITE, &[])));
-    let with_log = read(SQLITE, LOG);
-    assert!(late(&with_log) && with_log.packages.len() == 42);
-    // A transaction that was not written to its end did not happen.
-    let cut = &LOG[..LOG.len() - 512];
-    assert!(!late(&read(SQLITE, cut)));
-    let mut torn = LOG.to_vec();
+fn applies_committed_wal_transactions() {
+    let has_late_package = |scan: &FileScan| scan.packages.iter().any(|package| package.name == "late");
+    assert!(!has_late_package(&parse(SQLITE, &[])));
+    let with_wal = parse(SQLITE, WAL);
+    assert!(has_late_package(&with_wal) && with_wal.packages.len() == 42);
+    // An incomplete transaction is ignored.
+    let truncated = &WAL[..WAL.len() - 512];
+    assert!(!has_late_package(&parse(SQLITE, truncated)));
+    let mut torn = WAL.to_vec();
     *torn.last_mut().unwrap() ^= 1;
-    assert!(!late(&read(SQLITE, &torn)));
+    assert!(!has_late_package(&parse(SQLITE, &torn)));
 }
 
 #[test]
-fn what_is_cut_off_is_said() {
-    let ndb = ndb(&headers());
+fn reports_truncated_databases() {
+    let ndb = build_ndb(&headers());
     for database in [SQLITE, BERKELEY, &ndb] {
         for part in 1..16 {
-            let told = read(&database[..database.len() * part / 16], &[]);
-            assert_eq!(told.unread.len(), 1, "{part}/16 of {}", database.len());
+            let scan = parse(&database[..database.len() * part / 16], &[]);
+            assert_eq!(scan.unread.len(), 1, "{part}/16 of {}", database.len());
         }
     }
 }
 
 proptest::proptest! {
     #[test]
-    fn damage_does_no_harm(which in 0..3_usize, place: proptest::sample::Index, byte: u8, many in 1..40_usize) {
-        let mut database = [SQLITE.to_vec(), BERKELEY.to_vec(), ndb(&headers())][which].clone();
-        for step in 0..many {
-            let place = (place.index(database.len()) + step * 37) % database.len();
-            database[place] = byte.wrapping_add(u8::try_from(step).unwrap());
+    fn corrupt_databases_do_not_panic(format in 0..3_usize, offset: proptest::sample::Index, byte: u8, count in 1..40_usize) {
+        let mut database = [SQLITE.to_vec(), BERKELEY.to_vec(), build_ndb(&headers())][format].clone();
+        for step in 0..count {
+            let offset = (offset.index(database.len()) + step * 37) % database.len();
+            database[offset] = byte.wrapping_add(u8::try_from(step).unwrap());
         }
-        read(&database, LOG);
+        parse(&database, WAL);
     }
 }

@@ -1,7 +1,7 @@
-//! Lists of packages that are not read here. An image that has one is not clean for that.
+//! Recognizes package lists in unsupported formats, so that an image with one is not reported as clean.
 
-/// Lock files by their names, and whose they are.
-const LOCKS: [(&str, &str); 18] = [
+/// The names of unsupported lock files, each with its package manager.
+const LOCK_FILES: [(&str, &str); 18] = [
     ("Cartfile.resolved", "Carthage"),
     ("Gopkg.lock", "dep for Go"),
     ("Package.resolved", "Swift"),
@@ -22,13 +22,13 @@ const LOCKS: [(&str, &str); 18] = [
     ("stack.yaml.lock", "Stack for Haskell"),
 ];
 
-/// Whose lock file this is.
-pub(crate) fn lock(name: &str) -> Option<&'static str> {
-    LOCKS.iter().find(|(known, _)| *known == name).map(|(_, whose)| *whose)
+/// Returns the package manager that writes an unsupported lock file of this name.
+pub(crate) fn lock_file_tool(name: &str) -> Option<&'static str> {
+    LOCK_FILES.iter().find(|(file_name, _)| *file_name == name).map(|(_, tool)| *tool)
 }
 
-/// Who has installed packages and keeps a file of this path beside their list.
-pub(crate) fn installer(path: &str) -> Option<&'static str> {
-    // One in each environment, beside a file for each package.
+/// Returns the unsupported package manager whose installation database contains this path.
+pub(crate) fn database_tool(path: &str) -> Option<&'static str> {
+    // Each conda environment has one such file, next to one file per package.
     path.ends_with("conda-meta/history").then_some("conda")
 }

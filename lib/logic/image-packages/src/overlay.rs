@@ -1,0 +1,303 @@
+//! Combines the scans of all layers into the packages that are visible in the final file system.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use image_records::{Package, PackageLayer, PackageList, UnreadableFile};
+use oci::{Image, Overlay, Result};
+use records::PackageType;
+use sbom::{Bom, Purl};
+
+use crate::file_scan::FileScan;
+use crate::format::Format;
+use crate::layer::{FileInfo, LayerScan, lossy_path, scan_files};
+use crate::release;
+
+/// The visible files by path, each with the index of its layer.
+type VisibleFiles = BTreeMap<Vec<u8>, (usize, FileInfo)>;
+
+/// Returns the packages that a container started from the image would see.
+pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> Result<Bom> {
+    let stack = LayerStack::new(scans);
+    let files = stack.visible_files(image)?;
+    let distro = stack.detect_distro(&files);
+    let mut list = PackageList {
+        target: target.to_owned(),
+        digest: image.digest.as_ref().map(ToString::to_string),
+        distro: distro.clone(),
+        ..PackageList::default()
+    };
+    let (mut installed, mut locked, mut unread_locks) = (Vec::new(), Vec::new(), Vec::new());
+    for (path, (layer, info)) in &files {
+        let FileInfo::Packages(scan) = info else { continue };
+        list.harmless.extend(scan.harmless.iter().cloned());
+        let format = Format::from_path(&lossy_path(path));
+        let kind = format.and_then(Format::locked_package_type);
+        if kind.is_some() {
+            unread_locks.extend(scan.unread.iter().map(|file| (kind, file.clone())));
+        } else {
+            list.unread.extend(scan.unread.iter().cloned());
+        }
+        let packages = if kind.is_some() { &mut locked } else { &mut installed };
+        packages.extend(stack.attribute_to_layers(*layer, path, scan).into_iter().map(
+            |(layer, mut package)| {
+                package.layer = describe_layer(image, layer);
+                set_distro(&mut package, distro.as_deref());
+                package
+            },
+        ));
+    }
+    // An unreadable lock file does not matter if its packages are installed next to it.
+    let is_installed = |kind: Option<PackageType>, file: &UnreadableFile| {
+        kind.is_some_and(|kind| has_packages_in(&installed, kind, &install_dir(kind, &file.location)))
+    };
+    list.unread.extend(
+        unread_locks.into_iter().filter(|(kind, file)| !is_installed(*kind, file)).map(|(_, file)| file),
+    );
+    let (unpinned, locked): (Vec<_>, _) =
+        filter_not_installed(locked, &installed).into_iter().partition(|package| package.version.is_empty());
+    list.unread.extend(report_unpinned(&unpinned));
+    installed.extend(locked);
+    let missing_database = stack.check_missing_database(&files, &installed, &list.unread);
+    list.unread.extend(missing_database);
+    list.unread.extend(image.layers.iter().zip(scans).filter_map(|(layer, scan)| {
+        let reason = scan.missing_reason.clone()?;
+        Some(UnreadableFile { location: layer.blob.as_ref()?.digest.to_string(), why: reason })
+    }));
+    list.unread.sort_unstable();
+    list.harmless.sort_unstable();
+    let mut bom = Bom { packages: installed, list };
+    bom.sort_and_count();
+    Ok(bom)
+}
+
+struct LayerStack<'a> {
+    scans: &'a [LayerScan],
+    /// Element `n` is the file system formed by the lowest `n` layers.
+    overlays: Vec<Overlay<'a>>,
+}
+
+impl<'a> LayerStack<'a> {
+    fn new(scans: &'a [LayerScan]) -> Self {
+        let overlays =
+            (0..=scans.len()).map(|count| Overlay::new(scans[..count].iter().map(|scan| &scan.outline)));
+        Self { scans, overlays: overlays.collect() }
+    }
+
+    fn top(&self) -> &Overlay<'a> {
+        &self.overlays[self.scans.len()]
+    }
+
+    /// Returns the visible files that have package information, with links resolved. Link targets that the
+    /// layer scan skipped, because their own paths match no format, are read here.
+    fn visible_files(&self, image: &Image) -> Result<VisibleFiles> {
+        let mut files = VisibleFiles::new();
+        let mut unscanned: BTreeMap<usize, BTreeMap<Vec<u8>, Vec<Vec<u8>>>> = BTreeMap::new();
+        let mut link_layers = BTreeMap::new();
+        for (layer, scan) in self.scans.iter().enumerate() {
+            for (path, info) in scan.files.iter().filter(|(path, _)| self.top().is_visible(layer, path)) {
+                let resolved = match info {
+                    FileInfo::HardLink(target) => self.overlays[layer + 1].resolve_hard_link(layer, target),
+                    FileInfo::Symlink => self.top().find(path),
+                    _ => {
+                        files.insert(path.clone(), (layer, info.clone()));
+                        continue;
+                    }
+                };
+                let Some(resolved) = resolved else { continue };
+                match (self.scans[resolved.layer].files.get(&resolved.path), info) {
+                    // The symlink's target is already listed under its own path.
+                    (Some(FileInfo::Packages(_)), FileInfo::Symlink) => {}
+                    (Some(target_info), _) => {
+                        files.insert(path.clone(), (layer, relocate(target_info, &resolved.path, path)));
+                    }
+                    (None, _) => {
+                        let aliases =
+                            unscanned.entry(resolved.layer).or_default().entry(resolved.path).or_default();
+                        aliases.push(path.clone());
+                        link_layers.insert(path.clone(), layer);
+                    }
+                }
+            }
+        }
+        for (layer, requests) in unscanned {
+            for (path, info) in scan_files(&image.layers[layer], &requests)? {
+                // Attribute the file to the layer that added the link.
+                let link_layer = link_layers.get(&path).copied().unwrap_or(layer);
+                files.insert(path, (link_layer, info));
+            }
+        }
+        Ok(files)
+    }
+
+    fn detect_distro(&self, files: &VisibleFiles) -> Option<String> {
+        release::OS_RELEASE_PATHS.iter().chain(&release::LEGACY_PATHS).find_map(|path| {
+            let found = files.get(path.as_bytes()).or_else(|| {
+                // `etc` itself may be a link.
+                files.get(&self.top().find(path.as_bytes())?.path)
+            });
+            match found {
+                Some((_, FileInfo::Release(release))) => release.clone(),
+                _ => None,
+            }
+        })
+    }
+
+    /// Returns each package of a file with the layer that introduced its current version. Later layers may
+    /// have rewritten the file because of other packages.
+    fn attribute_to_layers(&self, layer: usize, path: &[u8], scan: &FileScan) -> Vec<(usize, Package)> {
+        let mut packages: Vec<_> = scan.packages.iter().map(|package| (layer, package.clone())).collect();
+        let mut unresolved: Vec<_> = (0..packages.len()).collect();
+        let mut current_layer = layer;
+        while let Some((lower, older)) =
+            self.previous_scan(current_layer, path).filter(|_| !unresolved.is_empty())
+        {
+            let key = |package: &'a Package| (&package.purl, &package.location);
+            let older_packages: HashMap<_, _> =
+                older.packages.iter().map(|package| (key(package), package)).collect();
+            unresolved.retain(|&index| {
+                let (origin, package) = &mut packages[index];
+                let unchanged = older_packages.get(&(&package.purl, &package.location)).copied();
+                if let Some(unchanged) = unchanged {
+                    (*origin, *package) = (lower, unchanged.clone());
+                }
+                unchanged.is_some()
+            });
+            current_layer = lower;
+        }
+        packages
+    }
+
+    /// Returns the scan of a file as it was visible below `layer`, and the layer that wrote it.
+    fn previous_scan(&self, layer: usize, path: &[u8]) -> Option<(usize, &'a FileScan)> {
+        let lower = (0..layer).rev().find(|&lower| self.scans[lower].files.contains_key(path))?;
+        match &self.scans[lower].files[path] {
+            FileInfo::Packages(scan) if self.overlays[layer].is_visible(lower, path) => Some((lower, scan)),
+            _ => None,
+        }
+    }
+
+    /// Reports an image without distribution packages whose package database is empty, deleted or
+    /// unsupported. Such an image has packages that cannot be identified.
+    fn check_missing_database(
+        &self,
+        files: &VisibleFiles,
+        packages: &[Package],
+        unread: &[UnreadableFile],
+    ) -> Option<UnreadableFile> {
+        if packages.iter().any(|package| package.kind.is_distro()) {
+            return None;
+        }
+        let is_database =
+            |path: &&Vec<u8>| Format::from_path(&lossy_path(path)).is_some_and(Format::is_database);
+        if let Some(path) = files.keys().find(is_database) {
+            let is_reported = unread.iter().any(|file| file.location == lossy_path(path));
+            return (!is_reported)
+                .then(|| UnreadableFile { location: lossy_path(path), why: "lists no package".to_owned() });
+        }
+        if let Some(deleted) = self.scans.iter().flat_map(|scan| scan.files.keys()).find(is_database) {
+            let reason = "removed by a later layer, but its packages are still there".to_owned();
+            return Some(UnreadableFile { location: lossy_path(deleted), why: reason });
+        }
+        files.iter().find_map(|(path, (_, info))| {
+            let FileInfo::Release(Some(release)) = info else { return None };
+            let reason = format!("says {release}, but no supported list of packages was found");
+            Some(UnreadableFile { location: lossy_path(path), why: reason })
+        })
+    }
+}
+
+/// Returns a copy of a file's information with its locations changed from `from` to `to`.
+fn relocate(info: &FileInfo, from: &[u8], to: &[u8]) -> FileInfo {
+    let FileInfo::Packages(scan) = info else { return info.clone() };
+    let (from, to) = (lossy_path(from), lossy_path(to));
+    let mut scan = scan.clone();
+    let package_locations = scan.packages.iter_mut().map(|package| &mut package.location);
+    let problem_locations = scan.unread.iter_mut().chain(&mut scan.harmless).map(|file| &mut file.location);
+    for location in package_locations.chain(problem_locations) {
+        if let Some(suffix) = location.strip_prefix(&from) {
+            *location = format!("{to}{suffix}");
+        }
+    }
+    FileInfo::Packages(scan)
+}
+
+fn describe_layer(image: &Image, layer: usize) -> Option<PackageLayer> {
+    let layer = &image.layers[layer];
+    Some(PackageLayer {
+        index: u32::try_from(layer.index).ok()?,
+        diff_id: layer.diff_id.as_ref()?.to_string(),
+        created_by: layer.created_by.clone(),
+    })
+}
+
+/// Adds the distribution to a distribution package and to its package URL.
+fn set_distro(package: &mut Package, distro: Option<&str>) {
+    let (Some(distro), true) = (distro, package.kind.is_distro()) else { return };
+    let Ok(mut purl) = package.purl.parse::<Purl>() else { return };
+    sbom::vendor(distro).clone_into(&mut purl.namespace);
+    package.purl = purl.with_qualifier("distro", distro).to_string();
+    package.distro = Some(distro.to_owned());
+}
+
+/// Returns the directory next to a lock file in which its packages would be installed.
+fn install_dir(kind: PackageType, lock: &str) -> String {
+    let dir = &lock[..lock.rfind('/').map_or(0, |slash| slash + 1)];
+    let subdir = match kind {
+        PackageType::Npm => "node_modules/",
+        PackageType::Composer | PackageType::Gem => "vendor/",
+        _ => "",
+    };
+    format!("{dir}{subdir}")
+}
+
+fn has_packages_in(installed: &[Package], kind: PackageType, dir: &str) -> bool {
+    installed.iter().any(|package| package.kind == kind && package.location.starts_with(dir))
+}
+
+/// Returns the locked packages that are not superseded by installed ones.
+///
+/// Drops a package that is installed anywhere, and all packages of a lock file whose install directory has
+/// packages of the same type. Python packages are compared by name only, because one installed version serves
+/// all projects.
+fn filter_not_installed(locked: Vec<Package>, installed: &[Package]) -> Vec<Package> {
+    let installed_purls: HashSet<_> = installed.iter().map(|package| package.purl.as_str()).collect();
+    let python_name = |package: &Package| {
+        (package.kind == PackageType::Pypi).then(|| package.name.to_lowercase().replace(['_', '.'], "-"))
+    };
+    let installed_python_names: HashSet<_> = installed.iter().filter_map(python_name).collect();
+    let destination = |package: &Package| (package.kind, install_dir(package.kind, &package.location));
+    let mut populated_dirs: BTreeSet<_> = locked.iter().map(destination).collect();
+    populated_dirs.retain(|(kind, dir)| has_packages_in(installed, *kind, dir));
+    // `go.mod` selects the version in use, whereas `go.sum` lists everything that was ever downloaded.
+    let module_key = |package: &Package, file: &str| {
+        Some((package.location.strip_suffix(file)?.to_owned(), package.name.clone()))
+    };
+    let selected_modules: HashSet<_> =
+        locked.iter().filter_map(|package| module_key(package, "go.mod")).collect();
+    locked
+        .into_iter()
+        .filter(|package| {
+            !installed_purls.contains(package.purl.as_str())
+                && !populated_dirs.contains(&destination(package))
+                && python_name(package).is_none_or(|name| !installed_python_names.contains(&name))
+                && module_key(package, "go.sum").is_none_or(|module| !selected_modules.contains(&module))
+        })
+        .collect()
+}
+
+/// Reports, per file, the required packages that are neither pinned nor installed.
+fn report_unpinned(unpinned: &[Package]) -> Vec<UnreadableFile> {
+    let mut files: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for package in unpinned {
+        files.entry(&package.location).or_default().push(&package.name);
+    }
+    let to_unread = |(file, names): (&str, Vec<&str>)| {
+        let more = if names.len() > 5 { format!(" and {} more", names.len() - 5) } else { String::new() };
+        let names = names[..names.len().min(5)].join(", ");
+        UnreadableFile {
+            location: file.to_owned(),
+            why: format!("requires {names}{more} in any version, but none is installed"),
+        }
+    };
+    files.into_iter().map(to_unread).collect()
+}
