@@ -7,7 +7,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         assert!(!error.to_string().contains("fedcba9876543210"));
     }
     let token: kubeadm::Token = "abcdef.fedcba9876543210".parse().expect("it is a token");
-    let _ = kubeadm::cluster_info::judge(text, &token, None);
+    let _ = kubeadm::cluster_info::verify(text, &token, None);
     let _ = kubeadm::ca_pin(text.as_bytes());
     assert!(kubeadm::environment_flags(text, "ARGS").keys().all(|flag| flag.starts_with("--")));
 });

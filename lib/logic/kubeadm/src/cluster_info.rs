@@ -1,9 +1,8 @@
-//! cluster-info: what a cluster says of itself to those who do not trust it yet.
+//! Fetches and verifies cluster-info, which a joining node uses to discover the cluster.
 //!
-//! The `ConfigMap` kube-public/cluster-info holds a kubeconfig with the
-//! cluster's CA, and for every bootstrap token that may sign a detached JWS
-//! (RFC 7515 appendix F, HS256) of it: whoever knows the token's secret can
-//! tell that the kubeconfig is genuine.
+//! The `ConfigMap` kube-public/cluster-info holds a kubeconfig with the cluster's CA, and one detached JWS
+//! (RFC 7515 appendix F, HS256) of that kubeconfig for each bootstrap token that may sign. A client that has
+//! the token's secret can therefore verify the kubeconfig.
 
 use std::time::Instant;
 
@@ -11,106 +10,112 @@ use data_encoding::{BASE64, BASE64URL_NOPAD};
 use ring::hmac;
 use serde_json::Value;
 
-use crate::credentials::judge_pin;
+use crate::credentials::validate_ca_pin;
 use crate::{Result, Token};
 
-/// What is wrong with a cluster-info.
+/// The reason why a cluster-info failed verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Distrust {
-    /// It is no such `ConfigMap`.
+pub enum VerifyError {
+    /// The input is not a cluster-info `ConfigMap`.
     #[error("this is not a cluster-info: {0}")]
-    Unreadable(String),
-    /// Nobody signed it with this token: it expired, or the cluster never had it.
+    Malformed(String),
+    /// There is no signature for the token: it expired, or belongs to another cluster.
     #[error("no signature for token {0}: it expired, or belongs to another cluster")]
     Unsigned(String),
-    /// The signature is not that of this token's secret.
+    /// The signature does not match the token's secret.
     #[error("the signature for token {0} is wrong: another secret, or an attacker in between")]
-    Forged(String),
-    /// The CA is not the pinned one.
+    BadSignature(String),
+    /// The cluster's CA does not match the pin.
     #[error("the cluster's CA is {found}, not {pinned}")]
-    OtherCa {
-        /// The pin of the CA in it.
+    CaMismatch {
+        /// The pin of the CA in the cluster-info.
         found: String,
-        /// The pin that was expected.
+        /// The expected pin.
         pinned: String,
     },
 }
 
-/// A cluster-info that is genuine.
+/// The contents of a verified cluster-info.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Genuine {
-    /// Where it says the API is, a URL.
+pub struct ClusterInfo {
+    /// URL of the API server.
     pub server: String,
-    /// The cluster's CA, PEM.
+    /// The cluster's CA certificate, in PEM format.
     pub ca: Vec<u8>,
-    /// Its pin.
+    /// The pin of the CA's public key: `sha256:` and 64 hex digits.
     pub ca_pin: String,
 }
 
-/// Judges a cluster-info (the `ConfigMap` as JSON) by a token, and by a pin if there is one.
+/// Verifies a cluster-info (the `ConfigMap` as JSON) against a token and, if given, a CA pin.
 ///
 /// # Errors
-/// Says what is wrong with it.
-pub fn judge(config_map: &str, token: &Token, pin: Option<&str>) -> std::result::Result<Genuine, Distrust> {
-    let unreadable = |why: &str| Distrust::Unreadable(why.to_owned());
-    let map: Value = serde_json::from_str(config_map).map_err(|_| unreadable("no JSON"))?;
+/// Fails if the input is malformed, the signature is missing or invalid, or the CA does not match.
+pub fn verify(
+    config_map: &str,
+    token: &Token,
+    pin: Option<&str>,
+) -> std::result::Result<ClusterInfo, VerifyError> {
+    let malformed = |reason: &str| VerifyError::Malformed(reason.to_owned());
+    let map: Value = serde_json::from_str(config_map).map_err(|_| malformed("no JSON"))?;
     let data = &map["data"];
-    let kubeconfig = data["kubeconfig"].as_str().ok_or_else(|| unreadable("no data.kubeconfig"))?;
+    let kubeconfig = data["kubeconfig"].as_str().ok_or_else(|| malformed("no data.kubeconfig"))?;
     let name = format!("jws-kubeconfig-{}", token.id());
-    let signature = data[&name].as_str().ok_or_else(|| Distrust::Unsigned(token.id().to_owned()))?;
-    if !is_signed(kubeconfig, signature, token) {
-        return Err(Distrust::Forged(token.id().to_owned()));
+    let signature = data[&name].as_str().ok_or_else(|| VerifyError::Unsigned(token.id().to_owned()))?;
+    if !has_valid_signature(kubeconfig, signature, token) {
+        return Err(VerifyError::BadSignature(token.id().to_owned()));
     }
-    let genuine = cluster(kubeconfig).map_err(|why| unreadable(&why))?;
-    // There are two while one replaces the other; kubeadm takes the pin of either.
-    let authorities = x509::parse_certificates(&genuine.ca).unwrap_or_default();
+    let info = parse_kubeconfig(kubeconfig).map_err(|reason| malformed(&reason))?;
+    // There are two CAs during a rotation, and kubeadm accepts the pin of either.
+    let authorities = x509::parse_certificates(&info.ca).unwrap_or_default();
     match pin.filter(|pinned| authorities.iter().all(|ca| ca.public_key_pin() != *pinned)) {
-        Some(pinned) => Err(Distrust::OtherCa { found: genuine.ca_pin, pinned: pinned.to_owned() }),
-        None => Ok(genuine),
+        Some(pinned) => Err(VerifyError::CaMismatch { found: info.ca_pin, pinned: pinned.to_owned() }),
+        None => Ok(info),
     }
 }
 
-/// Where the `ConfigMap` is, for everybody to read.
+/// API path of the `ConfigMap`, which is readable without authentication.
 const PATH: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
-/// The most of it that is read.
-const LIMIT_BYTES: u64 = 1 << 20;
+const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
-/// Asks an API server (HOST:PORT) for its cluster-info. Nobody is trusted
-/// here: [`judge`] says whether what came is genuine.
+/// Fetches the cluster-info from an API server (HOST:PORT) without verifying its TLS certificate. The caller
+/// must pass the result to [`verify`].
 ///
 /// # Errors
-/// Fails if there is no such answer by the deadline.
+/// Fails if there is no successful response by the deadline.
 pub fn fetch(endpoint: &str, deadline: Instant) -> http_client::Result<String> {
     let client = http_client::Client::new(&http_client::Options {
         trust: http_client::Trust::Insecure,
         ..http_client::Options::default()
     })?;
-    let answer = client.get(&format!("https://{endpoint}{PATH}"), deadline)?.error_for_status()?;
-    Ok(String::from_utf8_lossy(&answer.bytes(LIMIT_BYTES)?).into_owned())
+    let response = client.get(&format!("https://{endpoint}{PATH}"), deadline)?.error_for_status()?;
+    Ok(String::from_utf8_lossy(&response.bytes(MAX_RESPONSE_BYTES)?).into_owned())
 }
 
-/// Whether a detached JWS `header..signature` is the token's over this text.
-fn is_signed(text: &str, jws: &str, token: &Token) -> bool {
+/// Returns whether the detached JWS `header..signature` is the token's signature of `text`.
+fn has_valid_signature(text: &str, jws: &str, token: &Token) -> bool {
     let mut parts = jws.split('.');
     let (Some(header), Some(""), Some(signature), None) =
         (parts.next(), parts.next(), parts.next(), parts.next())
     else {
         return false;
     };
-    let said = BASE64URL_NOPAD.decode(header.as_bytes()).ok();
-    let said: Option<Value> = said.and_then(|said| serde_json::from_slice(&said).ok());
-    // Another algorithm (`none` among them) is no signature.
-    if !said.is_some_and(|said| said["alg"] == "HS256" && said["kid"] == token.id()) {
+    let jose_header = BASE64URL_NOPAD.decode(header.as_bytes()).ok();
+    let jose_header: Option<Value> =
+        jose_header.and_then(|jose_header| serde_json::from_slice(&jose_header).ok());
+    // Reject every other algorithm, including `none`.
+    if !jose_header
+        .is_some_and(|jose_header| jose_header["alg"] == "HS256" && jose_header["kid"] == token.id())
+    {
         return false;
     }
     let Ok(signature) = BASE64URL_NOPAD.decode(signature.as_bytes()) else { return false };
-    let signed = format!("{header}.{}", BASE64URL_NOPAD.encode(text.as_bytes()));
+    let signing_input = format!("{header}.{}", BASE64URL_NOPAD.encode(text.as_bytes()));
     let key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
-    hmac::verify(&key, signed.as_bytes(), &signature).is_ok()
+    hmac::verify(&key, signing_input.as_bytes(), &signature).is_ok()
 }
 
-/// The cluster of a kubeconfig as kubeadm writes it: one `server`, one CA.
-fn cluster(kubeconfig: &str) -> std::result::Result<Genuine, String> {
+/// Parses a kubeconfig as kubeadm writes it, with exactly one `server` and one CA entry.
+fn parse_kubeconfig(kubeconfig: &str) -> std::result::Result<ClusterInfo, String> {
     let value = |name: &str| {
         let line = kubeconfig.lines().map(|line| line.trim().trim_start_matches("- "));
         let mut lines = line.filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -122,15 +127,15 @@ fn cluster(kubeconfig: &str) -> std::result::Result<Genuine, String> {
     let ca = value("certificate-authority-data")?;
     let ca = BASE64.decode(ca.as_bytes()).map_err(|_| "its CA is not base64".to_owned())?;
     let ca_pin = crate::ca_pin(&ca).map_err(|error| error.to_string())?;
-    Ok(Genuine { server: value("server")?, ca, ca_pin })
+    Ok(ClusterInfo { server: value("server")?, ca, ca_pin })
 }
 
-/// The pin, if it is one.
+/// Returns `pin` if it is a valid CA pin.
 ///
 /// # Errors
-/// Says what it is instead.
-pub fn pinned(pin: &str) -> Result<&str> {
-    judge_pin(pin).map(|()| pin)
+/// Fails if the pin is malformed.
+pub fn parse_pin(pin: &str) -> Result<&str> {
+    validate_ca_pin(pin).map(|()| pin)
 }
 
 #[cfg(test)]
@@ -139,7 +144,7 @@ mod tests {
     use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
     use serde_json::json;
 
-    fn ca() -> String {
+    fn generate_ca() -> String {
         let mut ca = CertificateParams::new(Vec::new()).unwrap();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.self_signed(&KeyPair::generate().unwrap()).unwrap().pem()
@@ -152,7 +157,7 @@ mod tests {
         )
     }
 
-    fn signed(text: &str, token: &Token, header: &Value) -> String {
+    fn sign(text: &str, token: &Token, header: &Value) -> String {
         let header = BASE64URL_NOPAD.encode(header.to_string().as_bytes());
         let key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
         let tag =
@@ -160,42 +165,45 @@ mod tests {
         format!("{header}..{}", BASE64URL_NOPAD.encode(tag.as_ref()))
     }
 
-    fn map(text: &str, jws: &str) -> String {
+    fn config_map(text: &str, jws: &str) -> String {
         json!({"data": {"kubeconfig": text, "jws-kubeconfig-abcdef": jws}}).to_string()
     }
 
     #[test]
-    fn what_the_token_signed_is_genuine_and_nothing_else() {
+    fn accepts_only_a_valid_signature_by_the_token() {
         let token: Token = "abcdef.0123456789abcdef".parse().unwrap();
-        let other: Token = "abcdef.ffffffffffffffff".parse().unwrap();
+        let wrong_secret: Token = "abcdef.ffffffffffffffff".parse().unwrap();
         let unknown: Token = "zzzzzz.0123456789abcdef".parse().unwrap();
-        let text = kubeconfig(&ca());
+        let text = kubeconfig(&generate_ca());
         let header = json!({"alg": "HS256", "kid": "abcdef"});
-        let good = map(&text, &signed(&text, &token, &header));
-        let genuine = judge(&good, &token, None).unwrap();
-        assert_eq!(genuine.server, "https://10.77.0.100:6443");
-        assert!(judge(&good, &token, Some(&genuine.ca_pin)).is_ok());
+        let valid = config_map(&text, &sign(&text, &token, &header));
+        let info = verify(&valid, &token, None).unwrap();
+        assert_eq!(info.server, "https://10.77.0.100:6443");
+        assert!(verify(&valid, &token, Some(&info.ca_pin)).is_ok());
         let pin = format!("sha256:{}", "1".repeat(64));
-        assert!(matches!(judge(&good, &token, Some(&pin)), Err(Distrust::OtherCa { .. })));
-        assert_eq!(judge(&good, &other, None), Err(Distrust::Forged("abcdef".into())));
-        assert_eq!(judge(&good, &unknown, None), Err(Distrust::Unsigned("zzzzzz".into())));
-        let changed = map(&text.replace("10.77.0.100", "10.77.0.66"), &signed(&text, &token, &header));
-        assert_eq!(judge(&changed, &token, None), Err(Distrust::Forged("abcdef".into())));
+        assert!(matches!(verify(&valid, &token, Some(&pin)), Err(VerifyError::CaMismatch { .. })));
+        assert_eq!(verify(&valid, &wrong_secret, None), Err(VerifyError::BadSignature("abcdef".into())));
+        assert_eq!(verify(&valid, &unknown, None), Err(VerifyError::Unsigned("zzzzzz".into())));
+        let tampered = config_map(&text.replace("10.77.0.100", "10.77.0.66"), &sign(&text, &token, &header));
+        assert_eq!(verify(&tampered, &token, None), Err(VerifyError::BadSignature("abcdef".into())));
         for header in [json!({"alg": "none", "kid": "abcdef"}), json!({"alg": "HS256", "kid": "ffffff"})] {
-            let jws = signed(&text, &token, &header);
-            assert_eq!(judge(&map(&text, &jws), &token, None), Err(Distrust::Forged("abcdef".into())));
+            let jws = sign(&text, &token, &header);
+            assert_eq!(
+                verify(&config_map(&text, &jws), &token, None),
+                Err(VerifyError::BadSignature("abcdef".into()))
+            );
         }
     }
 
     #[test]
-    fn while_a_ca_is_replaced_the_pin_of_either_will_do() {
+    fn accepts_the_pin_of_either_ca_during_a_rotation() {
         let token: Token = "abcdef.0123456789abcdef".parse().unwrap();
-        let (old, new) = (ca(), ca());
+        let (old, new) = (generate_ca(), generate_ca());
         let text = kubeconfig(&format!("{old}\n{new}"));
-        let good = map(&text, &signed(&text, &token, &json!({"alg": "HS256", "kid": "abcdef"})));
+        let valid = config_map(&text, &sign(&text, &token, &json!({"alg": "HS256", "kid": "abcdef"})));
         for ca in [old, new] {
             let pin = crate::ca_pin(ca.as_bytes()).unwrap();
-            assert!(judge(&good, &token, Some(&pin)).is_ok(), "{pin}");
+            assert!(verify(&valid, &token, Some(&pin)).is_ok(), "{pin}");
         }
     }
 }

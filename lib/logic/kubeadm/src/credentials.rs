@@ -1,4 +1,4 @@
-//! All that a joining node needs, as kept in a private file.
+//! The credentials that a node needs to join a cluster, and the private file that stores them.
 
 use std::fs;
 use std::path::Path;
@@ -7,36 +7,35 @@ use std::time::SystemTime;
 use files::Attributes;
 use serde::{Deserialize, Serialize};
 
-use crate::error::value;
+use crate::error::invalid;
 use crate::{CertificateKey, Error, Result, Token};
 
-/// The most a credentials file holds.
-const LIMIT_BYTES: u64 = 64 << 10;
-/// The newest form of the file.
-const VERSION: u64 = 1;
-/// SHA-256 of no bytes at all: what a pipe prints whose first command failed.
-const OF_NOTHING: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+const MAX_FILE_BYTES: u64 = 64 << 10;
+/// The newest supported version of the file format.
+const FORMAT_VERSION: u64 = 1;
+/// SHA-256 of empty input, which a shell pipeline prints if its first command fails.
+const EMPTY_SHA256: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
-/// What a cluster lets a node in with.
+/// The endpoint, CA pin and secrets that a node needs to join a cluster.
 #[derive(Clone, Debug)]
 pub struct Credentials {
-    /// The API, HOST:PORT.
+    /// The API endpoint, as HOST:PORT.
     pub endpoint: String,
     /// The pin of the cluster's certificate authority: `sha256:` and 64 hex digits.
     pub ca_cert_hash: String,
     /// The bootstrap token.
     pub token: Option<Token>,
-    /// When the token expires; none if never or unknown.
+    /// Expiry time of the token; `None` if it never expires or the time is unknown.
     pub token_expires: Option<SystemTime>,
-    /// The key the control plane's certificates are kept under.
+    /// The key that encrypts the uploaded control plane certificates.
     pub certificate_key: Option<CertificateKey>,
-    /// When the certificates kept under it are deleted; none if unknown.
+    /// Time at which the uploaded certificates are deleted; `None` if unknown.
     pub certificate_key_expires: Option<SystemTime>,
 }
 
-/// The file's form.
+/// The JSON format of a credentials file.
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct CredentialsFile {
     endpoint: String,
     ca_cert_hash: String,
     token: Option<String>,
@@ -46,67 +45,67 @@ struct Kept {
 }
 
 impl Credentials {
-    /// Reads them from a file.
+    /// Reads credentials from a file.
     ///
     /// # Errors
-    /// Fails if it cannot be read, or is no such file.
+    /// Fails if the file cannot be read or is not a credentials file.
     pub fn load(path: &Path) -> Result<Self> {
-        let broken = |why: String| Error::Value(format!("{}: {why}", path.display()));
-        let text = files::read_versioned(path, LIMIT_BYTES, VERSION)?;
-        // What serde says of a value it dislikes could quote a secret.
-        let kept: Kept = serde_json::from_slice(&text).map_err(|error| {
-            broken(format!("no credentials (line {} column {})", error.line(), error.column()))
+        let invalid_file = |reason: String| Error::Invalid(format!("{}: {reason}", path.display()));
+        let text = files::read_versioned(path, MAX_FILE_BYTES, FORMAT_VERSION)?;
+        // serde's error message could quote a secret, so report only the position.
+        let stored: CredentialsFile = serde_json::from_slice(&text).map_err(|error| {
+            invalid_file(format!("no credentials (line {} column {})", error.line(), error.column()))
         })?;
-        let time = |text: Option<String>| {
+        let parse_time = |text: Option<String>| {
             text.map(|text| {
                 values::time::parse_system_time(&text)
-                    .ok_or_else(|| broken(format!("`{text}` is not a time")))
+                    .ok_or_else(|| invalid_file(format!("`{text}` is not a time")))
             })
             .transpose()
         };
-        judge_pin(&kept.ca_cert_hash)?;
+        validate_ca_pin(&stored.ca_cert_hash)?;
         Ok(Self {
-            endpoint: kept.endpoint,
-            ca_cert_hash: kept.ca_cert_hash,
-            token: kept.token.map(|text| text.parse()).transpose()?,
-            token_expires: time(kept.token_expires)?,
-            certificate_key: kept.certificate_key.map(|text| text.parse()).transpose()?,
-            certificate_key_expires: time(kept.certificate_key_expires)?,
+            endpoint: stored.endpoint,
+            ca_cert_hash: stored.ca_cert_hash,
+            token: stored.token.map(|text| text.parse()).transpose()?,
+            token_expires: parse_time(stored.token_expires)?,
+            certificate_key: stored.certificate_key.map(|text| text.parse()).transpose()?,
+            certificate_key_expires: parse_time(stored.certificate_key_expires)?,
         })
     }
 
-    /// What of them may be shown, with what is left of them at `now`.
-    pub fn record(&self, path: Option<&Path>, now: SystemTime) -> cluster_records::Credentials {
-        let left = |time: SystemTime| match time.duration_since(now) {
-            Ok(left) => i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
-            Err(over) => -i64::try_from(over.duration().as_secs()).unwrap_or(i64::MAX),
+    /// Returns a record without secrets, with the remaining lifetimes as of `now`.
+    pub fn to_record(&self, path: Option<&Path>, now: SystemTime) -> cluster_records::Credentials {
+        let remaining_seconds = |time: SystemTime| match time.duration_since(now) {
+            Ok(remaining) => i64::try_from(remaining.as_secs()).unwrap_or(i64::MAX),
+            Err(expired) => -i64::try_from(expired.duration().as_secs()).unwrap_or(i64::MAX),
         };
         cluster_records::Credentials {
             endpoint: self.endpoint.clone(),
             ca_cert_hash: self.ca_cert_hash.clone(),
             token_id: self.token.as_ref().map(|token| token.id().to_owned()),
             token_expires: self.token_expires.map(rfc3339),
-            token_remaining_seconds: self.token_expires.map(left),
+            token_remaining_seconds: self.token_expires.map(remaining_seconds),
             certificate_key: self.certificate_key.is_some(),
             certificate_key_expires: self.certificate_key_expires.map(rfc3339),
-            certificate_key_remaining_seconds: self.certificate_key_expires.map(left),
+            certificate_key_remaining_seconds: self.certificate_key_expires.map(remaining_seconds),
             path: path.map(|path| path.display().to_string()),
         }
     }
 
-    /// The secrets in them, for whoever must not repeat them.
+    /// Returns the secret strings, so that the caller can redact them.
     pub fn secrets(&self) -> Vec<String> {
         let token = self.token.iter().map(|token| token.secret().to_owned());
         token.chain(self.certificate_key.iter().map(|key| key.reveal().to_owned())).collect()
     }
 
-    /// Writes them to a file only its owner can read, in a folder that is made if
-    /// need be: by now the cluster has a token that is known nowhere else.
+    /// Writes the credentials to a file that only its owner can read. Creates the directory if necessary,
+    /// because the cluster already has the token and there is no other copy of it.
     ///
     /// # Errors
-    /// Fails if it cannot be written.
+    /// Fails if the file cannot be written.
     pub fn store(&self, path: &Path) -> Result<()> {
-        let kept = Kept {
+        let stored = CredentialsFile {
             endpoint: self.endpoint.clone(),
             ca_cert_hash: self.ca_cert_hash.clone(),
             token: self.token.as_ref().map(Token::reveal),
@@ -114,11 +113,12 @@ impl Credentials {
             certificate_key: self.certificate_key.as_ref().map(|key| key.reveal().to_owned()),
             certificate_key_expires: self.certificate_key_expires.map(rfc3339),
         };
-        let mut text = serde_json::to_vec_pretty(&kept).map_err(|error| Error::Value(error.to_string()))?;
+        let mut text =
+            serde_json::to_vec_pretty(&stored).map_err(|error| Error::Invalid(error.to_string()))?;
         text.push(b'\n');
-        if let Some(folder) = path.parent() {
-            let io = |source| files::Error::Io { path: folder.to_owned(), source };
-            fs::create_dir_all(folder).map_err(io)?;
+        if let Some(directory) = path.parent() {
+            let io_error = |source| files::Error::Io { path: directory.to_owned(), source };
+            fs::create_dir_all(directory).map_err(io_error)?;
         }
         Ok(files::replace(path, &text, &Attributes::mode(0o600))?)
     }
@@ -128,97 +128,99 @@ fn rfc3339(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-/// Whether a text is the pin of a certificate authority.
+/// Validates a CA pin: `sha256:` and 64 lower-case hex digits.
 ///
 /// # Errors
-/// Says what it is instead.
-pub fn judge_pin(pin: &str) -> Result<()> {
+/// Fails if the pin is malformed or is the hash of empty input.
+pub fn validate_ca_pin(pin: &str) -> Result<()> {
     let Some(hash) = pin.strip_prefix("sha256:") else {
-        return value(format!("{pin}: a CA hash begins with sha256:"));
+        return invalid(format!("{pin}: a CA hash begins with sha256:"));
     };
-    if hash == OF_NOTHING {
-        return value(
+    if hash == EMPTY_SHA256 {
+        return invalid(
             "this is the hash of empty input: the command that read the CA's key failed (as `openssl rsa` does with an ECDSA key); use `kubeadm-join ca-hash ca.crt`",
         );
     }
     if hash.len() != 64 || !hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')) {
-        return value(format!("{pin}: a CA hash has 64 lower-case hexadecimal digits"));
+        return invalid(format!("{pin}: a CA hash has 64 lower-case hexadecimal digits"));
     }
     Ok(())
 }
 
-/// The pin of the certificate authority in a PEM text, or in a kubeconfig.
+/// Returns the pin of the first CA certificate in a PEM text or a kubeconfig.
 ///
 /// # Errors
-/// Fails if there is none.
+/// Fails if there is no CA certificate.
 pub fn ca_pin(text: &[u8]) -> Result<String> {
-    let found = x509::parse_certificates(text).or_else(|error| match of_kubeconfig(text) {
-        found if found.is_empty() => Err(error),
-        found => Ok(found),
-    })?;
-    match found.iter().find(|certificate| certificate.is_ca) {
+    let certificates =
+        x509::parse_certificates(text).or_else(|error| match kubeconfig_certificates(text) {
+            embedded if embedded.is_empty() => Err(error),
+            embedded => Ok(embedded),
+        })?;
+    match certificates.iter().find(|certificate| certificate.is_ca) {
         Some(ca) => Ok(ca.public_key_pin()),
-        None => value(format!("{} is not a certificate authority", found[0].subject)),
+        None => invalid(format!("{} is not a certificate authority", certificates[0].subject)),
     }
 }
 
-/// The certificates inside a kubeconfig; none if it is none.
-fn of_kubeconfig(text: &[u8]) -> Vec<x509::Certificate> {
-    let held = x509::kubeconfig_certificates(&String::from_utf8_lossy(text)).unwrap_or_default();
-    let inside = held.into_iter().filter_map(|held| match held.source {
-        x509::CertificateSource::Embedded(found) => Some(found),
+/// Returns the certificates embedded in a kubeconfig; empty if `text` is not a kubeconfig.
+fn kubeconfig_certificates(text: &[u8]) -> Vec<x509::Certificate> {
+    let entries = x509::kubeconfig_certificates(&String::from_utf8_lossy(text)).unwrap_or_default();
+    let embedded = entries.into_iter().filter_map(|entry| match entry.source {
+        x509::CertificateSource::Embedded(certificates) => Some(certificates),
         x509::CertificateSource::File(_) => None,
     });
-    inside.flatten().collect()
+    embedded.flatten().collect()
 }
 
-/// The flags of `kubeadm join` no value follows.
-const SWITCHES: [&str; 3] = ["--control-plane", "--discovery-token-unsafe-skip-ca-verification", "--dry-run"];
+/// The flags of `kubeadm join` that take no value.
+const BOOLEAN_FLAGS: [&str; 3] =
+    ["--control-plane", "--discovery-token-unsafe-skip-ca-verification", "--dry-run"];
 
-/// Finds the join commands in what `kubeadm init` or `kubeadm token create
-/// --print-join-command` printed, wherever lines are broken.
+/// Parses the join commands in the output of `kubeadm init` or `kubeadm token create --print-join-command`.
+/// Lines may be continued with a backslash.
 ///
 /// # Errors
-/// Fails if there is none, or one of its values is no good.
+/// Fails if there is no join command, or one of its values is missing or invalid.
 pub fn parse_join_command(text: &str) -> Result<Credentials> {
     let text = text.replace("\\\n", " ").replace("\\\r\n", " ");
-    let mut found: Option<Credentials> = None;
+    let mut credentials: Option<Credentials> = None;
     for line in text.lines() {
-        let mut words = line.split_whitespace().skip_while(|word| *word != "kubeadm").skip(1);
-        if words.next() != Some("join") {
+        let mut args = line.split_whitespace().skip_while(|arg| *arg != "kubeadm").skip(1);
+        if args.next() != Some("join") {
             continue;
         }
         let (mut endpoint, mut token, mut pin, mut key) = (None, None, None, None);
-        while let Some(word) = words.next() {
-            let (word, value) = match word.split_once('=') {
+        while let Some(arg) = args.next() {
+            let (arg, value) = match arg.split_once('=') {
                 Some((flag, value)) => (flag, Some(value)),
-                None if word.starts_with('-') && !SWITCHES.contains(&word) => (word, words.next()),
-                None => (word, None),
+                None if arg.starts_with('-') && !BOOLEAN_FLAGS.contains(&arg) => (arg, args.next()),
+                None => (arg, None),
             };
-            match word {
+            match arg {
                 "--token" => token = value,
                 "--discovery-token-ca-cert-hash" => pin = value,
                 "--certificate-key" => key = value,
-                word if !word.starts_with('-') => endpoint = endpoint.or(Some(word)),
+                arg if !arg.starts_with('-') => endpoint = endpoint.or(Some(arg)),
                 _ => {}
             }
         }
         let (Some(endpoint), Some(token), Some(pin)) = (endpoint, token, pin) else {
-            return value("a join command without endpoint, --token or --discovery-token-ca-cert-hash");
+            return invalid("a join command without endpoint, --token or --discovery-token-ca-cert-hash");
         };
-        judge_pin(pin)?;
+        validate_ca_pin(pin)?;
         let key = key.map(str::parse).transpose()?;
-        let known = found.take().and_then(|found| found.certificate_key);
-        found = Some(Credentials {
+        let previous_key = credentials.take().and_then(|previous| previous.certificate_key);
+        credentials = Some(Credentials {
             endpoint: endpoint.to_owned(),
             ca_cert_hash: pin.to_owned(),
             token: Some(token.parse()?),
             token_expires: None,
-            certificate_key: key.or(known),
+            certificate_key: key.or(previous_key),
             certificate_key_expires: None,
         });
     }
-    found.ok_or_else(|| Error::Value("no `kubeadm join` command in it".into()))
+    credentials.ok_or_else(|| Error::Invalid("no `kubeadm join` command in it".into()))
 }
 
 #[cfg(test)]
@@ -226,7 +228,7 @@ mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
 
-    const PRINTED: &str = "Your Kubernetes control-plane has initialized successfully!\n\n\
+    const INIT_OUTPUT: &str = "Your Kubernetes control-plane has initialized successfully!\n\n\
         You can now join any number of control-plane nodes running the following command on each as root:\n\n  \
         kubeadm join 10.77.0.100:6443 --token abcdef.0123456789abcdef \\\n\t\
         --discovery-token-ca-cert-hash sha256:1111111111111111111111111111111111111111111111111111111111111111 \\\n\t\
@@ -236,25 +238,28 @@ mod tests {
         --discovery-token-ca-cert-hash sha256:1111111111111111111111111111111111111111111111111111111111111111 \n";
 
     #[test]
-    fn both_commands_of_kubeadm_init_are_one_set_of_credentials() {
-        let found = parse_join_command(PRINTED).unwrap();
-        assert_eq!(found.endpoint, "10.77.0.100:6443");
-        assert_eq!(found.token.unwrap().id(), "abcdef");
-        assert_eq!(found.certificate_key.unwrap().reveal(), "cd".repeat(32));
+    fn merges_both_join_commands_of_kubeadm_init() {
+        let credentials = parse_join_command(INIT_OUTPUT).unwrap();
+        assert_eq!(credentials.endpoint, "10.77.0.100:6443");
+        assert_eq!(credentials.token.unwrap().id(), "abcdef");
+        assert_eq!(credentials.certificate_key.unwrap().reveal(), "cd".repeat(32));
     }
 
     #[test]
-    fn a_line_of_print_join_command_is_enough() {
+    fn parses_the_output_of_print_join_command() {
         let line = format!(
             "kubeadm join [fd77::100]:6443 --token=abcdef.0123456789abcdef --discovery-token-ca-cert-hash sha256:{} \n",
             "1".repeat(64)
         );
-        let found = parse_join_command(&line).unwrap();
-        assert_eq!((found.endpoint.as_str(), found.certificate_key.is_none()), ("[fd77::100]:6443", true));
+        let credentials = parse_join_command(&line).unwrap();
+        assert_eq!(
+            (credentials.endpoint.as_str(), credentials.certificate_key.is_none()),
+            ("[fd77::100]:6443", true)
+        );
     }
 
     #[test]
-    fn the_value_of_another_flag_is_no_endpoint() {
+    fn does_not_take_a_flag_value_for_the_endpoint() {
         let line = format!(
             "kubeadm join --node-name cp2 --dry-run --v=5 --control-plane 10.77.0.100:6443 \
              --token abcdef.0123456789abcdef --discovery-token-ca-cert-hash sha256:{}",
@@ -264,26 +269,26 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_join_command_is_said() {
+    fn rejects_a_missing_or_incomplete_join_command() {
         assert!(parse_join_command("hello\n").unwrap_err().to_string().contains("no `kubeadm join`"));
         assert!(parse_join_command("kubeadm join 10.0.0.1:6443 --token abcdef.0123456789abcdef\n").is_err());
     }
 
     #[test]
-    fn they_survive_a_file_nobody_else_can_read() {
+    fn round_trips_through_a_private_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("not/there/credentials.json");
-        let mut known = parse_join_command(PRINTED).unwrap();
-        known.token_expires = values::time::parse_system_time("2026-11-24T00:00:00Z");
-        known.store(&path).unwrap();
+        let mut credentials = parse_join_command(INIT_OUTPUT).unwrap();
+        credentials.token_expires = values::time::parse_system_time("2026-11-24T00:00:00Z");
+        credentials.store(&path).unwrap();
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-        let read = Credentials::load(&path).unwrap();
-        assert_eq!(read.token, known.token);
-        assert_eq!(read.token_expires, known.token_expires);
+        let loaded = Credentials::load(&path).unwrap();
+        assert_eq!(loaded.token, credentials.token);
+        assert_eq!(loaded.token_expires, credentials.token_expires);
     }
 
     #[test]
-    fn a_broken_file_is_named_and_its_secrets_are_not() {
+    fn reports_an_invalid_file_without_its_secrets() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("c.json");
         std::fs::write(&path, r#"{"endpoint":"a:1","token":["abcdef.0123456789abcdef"]}"#).unwrap();
@@ -292,14 +297,14 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// Words as kubeadm prints them, in any order, cut anywhere.
+        /// The input consists of fragments of a join command, in any order.
         #[test]
-        fn whatever_was_printed_is_read_or_refused(
+        fn arbitrary_output_is_parsed_or_rejected(
             text in "(kubeadm join |--token |--token=|abcdef\\.0123456789abcdef |10\\.0\\.0\\.1:6443 |--discovery-token-ca-cert-hash |sha256:[0-9a-f]{0,64} |\\\\\n|\n){0,12}"
         ) {
-            if let Ok(found) = parse_join_command(&text) {
-                proptest::prop_assert!(judge_pin(&found.ca_cert_hash).is_ok());
-                proptest::prop_assert_eq!(found.token.unwrap().reveal(), "abcdef.0123456789abcdef");
+            if let Ok(credentials) = parse_join_command(&text) {
+                proptest::prop_assert!(validate_ca_pin(&credentials.ca_cert_hash).is_ok());
+                proptest::prop_assert_eq!(credentials.token.unwrap().reveal(), "abcdef.0123456789abcdef");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What the documents have in common.
+//! Helpers shared by the init and join configurations.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -8,20 +8,20 @@ use platform::{Host, Platform};
 use records::{Action, Change};
 use serde_json::{Map, Value, json};
 
-use crate::error::value;
-use crate::{Result, written};
+use crate::error::invalid;
+use crate::{Result, yaml_writer};
 
-/// The version of kubeadm's configuration.
+/// The `apiVersion` of kubeadm's configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Api {
-    /// kubeadm 1.22 to 1.35 or so.
+pub enum ApiVersion {
+    /// Supported by kubeadm 1.22 to about 1.35.
     V1Beta3,
-    /// kubeadm 1.31 and later.
+    /// Supported by kubeadm 1.31 and later.
     #[default]
     V1Beta4,
 }
 
-impl Api {
+impl ApiVersion {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::V1Beta3 => "kubeadm.k8s.io/v1beta3",
@@ -29,8 +29,8 @@ impl Api {
         }
     }
 
-    /// Arguments of a component: a list since v1beta4, a map before.
-    pub(crate) fn arguments(self, arguments: &[(&str, String)]) -> Value {
+    /// Encodes a component's `extraArgs`: a list since v1beta4, a map before.
+    pub(crate) fn extra_args(self, arguments: &[(&str, String)]) -> Value {
         match self {
             Self::V1Beta3 => arguments
                 .iter()
@@ -44,19 +44,20 @@ impl Api {
     }
 }
 
-/// A time of an option in whole hours.
+/// Converts the duration of a command-line option to hours.
 ///
 /// # Errors
-/// Fails if it is none, or less than one.
-pub fn hours(time: Duration) -> Result<u32> {
-    match u32::try_from(time.as_secs() / 3600) {
-        Ok(hours) if hours > 0 && time.as_secs().is_multiple_of(3600) => Ok(hours),
-        _ => value("not a whole number of hours, at least one"),
+/// Fails unless the duration is a positive whole number of hours.
+pub fn whole_hours(duration: Duration) -> Result<u32> {
+    match u32::try_from(duration.as_secs() / 3600) {
+        Ok(hours) if hours > 0 && duration.as_secs().is_multiple_of(3600) => Ok(hours),
+        _ => invalid("not a whole number of hours, at least one"),
     }
 }
 
-/// What becomes of a host's /etc/kubernetes: the document is all it is made from.
-pub fn change(host: &Host, document: Option<&str>) -> Change {
+/// Returns the change record for creating a host's /etc/kubernetes. The diff shows the configuration, from
+/// which kubeadm generates all of it.
+pub fn change_record(host: &Host, document: Option<&str>) -> Change {
     Change {
         target: host.name.clone(),
         path: Some("/etc/kubernetes".into()),
@@ -67,8 +68,8 @@ pub fn change(host: &Host, document: Option<&str>) -> Change {
     }
 }
 
-/// Fields of a map that are there, in their order.
-pub(crate) fn map<const N: usize>(fields: [(&str, Option<Value>); N]) -> Value {
+/// Builds a JSON object from the fields that are `Some`, in order.
+pub(crate) fn object<const N: usize>(fields: [(&str, Option<Value>); N]) -> Value {
     fields
         .into_iter()
         .filter_map(|(name, value)| Some((name.to_owned(), value?)))
@@ -76,51 +77,59 @@ pub(crate) fn map<const N: usize>(fields: [(&str, Option<Value>); N]) -> Value {
         .into()
 }
 
-/// Several documents in one file.
-pub(crate) fn documents(values: &[Value]) -> String {
-    values.iter().map(written::document).collect::<Vec<_>>().join("---\n")
+/// Serializes values as a multi-document YAML file.
+pub(crate) fn to_yaml_documents(values: &[Value]) -> String {
+    values.iter().map(yaml_writer::to_yaml).collect::<Vec<_>>().join("---\n")
 }
 
-/// The family a node's API server and kubelet speak first: that of the
-/// services' first network.
-pub(crate) fn family(platform: &Platform) -> Family {
+/// Returns the primary address family of API servers and kubelets: that of the first service network.
+pub(crate) fn primary_family(platform: &Platform) -> Family {
     if platform.network.service_cidr.is_some() { Family::V4 } else { Family::V6 }
 }
 
-/// The address a host's API server advertises and its kubelet registers.
-pub(crate) fn address(platform: &Platform, host: &Host) -> Result<IpAddr> {
-    let family = family(platform);
+/// Returns the address that a host's API server advertises and its kubelet registers.
+pub(crate) fn node_address(platform: &Platform, host: &Host) -> Result<IpAddr> {
+    let family = primary_family(platform);
     let Some(address) = host.address(family) else {
-        return value(format!("{} has no {family} address for the cluster's services", host.name));
+        return invalid(format!("{} has no {family} address for the cluster's services", host.name));
     };
     if platform.network.vips.contains(&address) {
-        return value(format!("{}: {address} is a virtual address, which moves", host.name));
+        return invalid(format!("{}: {address} is a virtual address, which moves", host.name));
     }
     Ok(address)
 }
 
-/// `nodeRegistration`: the name, the runtime's socket, and the node's addresses.
+/// Builds `nodeRegistration`: the node's name, CRI socket and addresses.
 ///
-/// Without node-ip the kubelet takes the address of the default route, which
-/// may be the virtual one.
-pub(crate) fn registration(platform: &Platform, host: &Host, socket: &str, api: Api) -> Result<Value> {
-    let first = address(platform, host)?;
-    let dual = platform.network.service_cidr.is_some() && platform.network.service_cidr6.is_some();
-    let second =
-        host.addresses().find(|other| dual && Family::from_address(*other) != Family::from_address(first));
-    let node_ip =
-        [Some(first), second].into_iter().flatten().map(|ip| ip.to_string()).collect::<Vec<_>>().join(",");
+/// Without node-ip the kubelet uses the address of the default route, which may be the VIP.
+pub(crate) fn node_registration(
+    platform: &Platform,
+    host: &Host,
+    socket: &str,
+    api: ApiVersion,
+) -> Result<Value> {
+    let primary = node_address(platform, host)?;
+    let is_dual_stack = platform.network.service_cidr.is_some() && platform.network.service_cidr6.is_some();
+    let secondary = host
+        .addresses()
+        .find(|ip| is_dual_stack && Family::from_address(*ip) != Family::from_address(primary));
+    let node_ip = [Some(primary), secondary]
+        .into_iter()
+        .flatten()
+        .map(|ip| ip.to_string())
+        .collect::<Vec<_>>()
+        .join(",");
     let is_worker_too = host.has_role(platform::Role::ControlPlane) && host.has_role(platform::Role::Worker);
-    Ok(map([
+    Ok(object([
         ("name", Some(json!(host.name))),
         ("criSocket", Some(json!(socket))),
-        // kubeadm taints control planes unless told there is no taint.
+        // kubeadm taints control planes unless the list of taints is explicitly empty.
         ("taints", is_worker_too.then(|| json!([]))),
-        ("kubeletExtraArgs", Some(api.arguments(&[("node-ip", node_ip)]))),
+        ("kubeletExtraArgs", Some(api.extra_args(&[("node-ip", node_ip)]))),
     ]))
 }
 
-/// HOST:PORT, with brackets where they belong.
+/// Formats HOST:PORT, with brackets around an IPv6 address.
 pub(crate) fn authority(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

@@ -1,18 +1,18 @@
-//! Compares a node that has joined with the documents.
+//! Detects configuration drift: differences between a joined node and the documents.
 //!
-//! kubeadm reads its configuration once, so later changes never reach a node. [`Desired`] turns the
-//! documents into flat settings, one map for each [`Source`]. `observed` reads the same settings from
-//! the node's files and from the API. `compare` makes findings of the differences.
+//! kubeadm reads its configuration once, so later changes never reach a node. [`DesiredSettings`] turns the
+//! documents into flat settings, one map for each [`Source`]. `observed` reads the same settings from the
+//! node's files and from the API. `compare` reports the differences as findings.
 //!
-//! Each init or join leaves a `record` of both. It tells a setting that was removed from the documents
-//! from a default of kubeadm, and stands in for sources that cannot be read. Nodes without a record
-//! are compared with the table in `defaults`.
+//! Each init or join stores a `baseline` of the desired and observed settings. The baseline distinguishes a
+//! setting that was removed from the documents from a default of kubeadm, and replaces sources that cannot be
+//! read. Nodes without a baseline are compared with the tables in `defaults`.
 
+mod baseline;
 mod compare;
 mod defaults;
 mod desired;
 mod observed;
-mod record;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -21,14 +21,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use desired::Desired;
-pub use observed::Access;
+pub use desired::DesiredSettings;
+pub use observed::InspectionScope;
 pub use settings::environment_flags;
 
-/// Values by the name of the setting.
+/// Values by setting name.
 type Settings = BTreeMap<String, String>;
 
-/// A place where settings take effect.
+/// A file, component or API object in which settings take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Source {
@@ -42,20 +42,21 @@ enum Source {
     KubeletFlags,
     KubeletConfig,
     KubeProxy,
-    /// The part of the `ClusterConfiguration` that no file of a node shows.
+    /// The part of the `ClusterConfiguration` that is not reflected in a node's files.
     ClusterConfig,
-    /// The cluster's own copy of the other part, which `kubeadm join` and `kubeadm upgrade` read.
+    /// The rest of the `ClusterConfiguration`, as uploaded to the cluster. `kubeadm join` and `kubeadm
+    /// upgrade` read this copy.
     UploadedConfig,
     Node,
-    /// Options that leave no readable trace.
+    /// Options whose effect cannot be read back from the node.
     Options,
 }
 
 impl Source {
     const STATIC_PODS: [Self; 4] = [Self::ApiServer, Self::ControllerManager, Self::Scheduler, Self::Etcd];
 
-    /// The name of the check; for a static pod also that of its manifest and container.
-    fn check(self) -> &'static str {
+    /// Returns the name of the check. For a static pod it is also the name of the manifest and container.
+    fn check_name(self) -> &'static str {
         match self {
             Self::Version => "kubernetes-version",
             Self::Membership => "membership",
@@ -73,13 +74,13 @@ impl Source {
         }
     }
 
-    /// The file that holds the settings, if there is a single one.
+    /// Returns the file that holds the settings, if there is a single one.
     fn file(self) -> Option<String> {
         match self {
             Self::KubeletFlags => Some("/var/lib/kubelet/kubeadm-flags.env".into()),
             Self::KubeletConfig => Some("/var/lib/kubelet/config.yaml".into()),
             _ if Self::STATIC_PODS.contains(&self) => {
-                Some(format!("{}/{}.yaml", crate::site::MANIFESTS, self.check()))
+                Some(format!("{}/{}.yaml", crate::node_root::MANIFESTS_DIR, self.check_name()))
             }
             _ => None,
         }
@@ -93,7 +94,7 @@ impl Source {
 /// The desired settings of one source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct Section {
+struct SourceSettings {
     /// Settings that the documents specify.
     explicit: Settings,
     /// Settings that kubeadm derives or defaults.

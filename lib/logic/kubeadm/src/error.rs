@@ -1,20 +1,20 @@
-//! What can be wrong.
+//! The error type of this crate.
 
 use fault::{Fault, FaultKind};
 
-/// Why a document, secret or signature is no good.
+/// An error in a configuration, secret, certificate or file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A value is not what kubeadm takes; the text says which and why.
+    /// A value is invalid. The message names the value and the reason.
     #[error("{0}")]
-    Value(String),
+    Invalid(String),
     /// A file cannot be read or written.
     #[error(transparent)]
     Files(#[from] files::Error),
     /// A certificate cannot be read.
     #[error(transparent)]
     Certificate(#[from] x509::Error),
-    /// The system has no random numbers to give.
+    /// The system's random number generator failed.
     #[error("no random numbers from the system")]
     Random,
 }
@@ -33,9 +33,9 @@ impl Fault for Error {
     }
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-pub(crate) fn value<T>(text: impl Into<String>) -> Result<T> {
-    Err(Error::Value(text.into()))
+pub(crate) fn invalid<T>(message: impl Into<String>) -> Result<T> {
+    Err(Error::Invalid(message.into()))
 }

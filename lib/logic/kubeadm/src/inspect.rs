@@ -1,37 +1,38 @@
-//! Reads from a node's files which cluster it belongs to, its name and its versions.
+//! Reads a node's CA, name and component versions from its files.
 
 use std::path::Path;
 
 use serde_json::Value;
 
-use crate::judge::version;
-use crate::site::{KUBELET_CONF, MANIFESTS, image_parts};
-use crate::{Error, Result, Site};
+use crate::node_root::{KUBELET_CONF, MANIFESTS_DIR, image_repository_and_tag};
+use crate::preflight::program_version;
+use crate::{Error, NodeRoot, Result};
 
-/// A component of Kubernetes on a node.
+/// A Kubernetes component that is installed on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Installed {
-    /// Such as `kubelet` or `kube-apiserver`.
+pub struct InstalledComponent {
+    /// The component's name, such as `kubelet` or `kube-apiserver`.
     pub component: &'static str,
-    /// Such as `1.36.3`.
+    /// The component's version, such as `1.36.3`.
     pub version: String,
 }
 
-impl Installed {
-    /// Whether it has the host's version. Static pods may have the cluster's: they are upgraded first.
-    pub fn is_at(&self, host: &str, cluster: &str) -> bool {
-        self.version == host || (self.component != "kubelet" && self.version == cluster)
+impl InstalledComponent {
+    /// Returns whether the component has the host's version. Static pods may have the cluster's version
+    /// instead, because they are upgraded first.
+    pub fn has_expected_version(&self, host_version: &str, cluster_version: &str) -> bool {
+        self.version == host_version || (self.component != "kubelet" && self.version == cluster_version)
     }
 }
 
-impl Site {
-    /// The versions of the kubelet and the control plane's static pods, as far as they can be found.
-    /// On a live machine the kubelet is run; in a tree dpkg's database is read.
+impl NodeRoot {
+    /// Returns the versions of the kubelet and the control plane's static pods, where they can be found. Runs
+    /// the kubelet on a live host, and falls back to dpkg's database.
     ///
     /// # Errors
     /// Fails if a file cannot be read or parsed.
-    pub fn versions(&self, is_live: bool) -> Result<Vec<Installed>> {
-        let reported = if is_live { version(Path::new("kubelet"), &["--version"]) } else { None };
+    pub fn versions(&self, is_live: bool) -> Result<Vec<InstalledComponent>> {
+        let reported = if is_live { program_version(Path::new("kubelet"), &["--version"]) } else { None };
         let kubelet = match reported {
             Some(version) => Some(version),
             None => conf::dpkg::parse_packages(&self.read("/var/lib/dpkg/status")?.unwrap_or_default())
@@ -40,27 +41,32 @@ impl Site {
                     package.version.rsplit_once('-').map_or(&*package.version, |parts| parts.0).to_owned()
                 }),
         };
-        let mut found: Vec<_> =
-            kubelet.map(|version| Installed { component: "kubelet", version }).into_iter().collect();
+        let mut components: Vec<_> =
+            kubelet.map(|version| InstalledComponent { component: "kubelet", version }).into_iter().collect();
         for component in ["kube-apiserver", "kube-controller-manager", "kube-scheduler"] {
-            let pod = self.document(&format!("{MANIFESTS}/{component}.yaml"))?.unwrap_or_default();
-            if let Some((_, tag)) = pod["spec"]["containers"][0]["image"].as_str().and_then(image_parts) {
+            let pod = self.read_yaml(&format!("{MANIFESTS_DIR}/{component}.yaml"))?.unwrap_or_default();
+            if let Some((_, tag)) =
+                pod["spec"]["containers"][0]["image"].as_str().and_then(image_repository_and_tag)
+            {
                 // A tag cannot contain the `+` of a build suffix.
-                found.push(Installed { component, version: tag.trim_start_matches('v').replace('_', "+") });
+                components.push(InstalledComponent {
+                    component,
+                    version: tag.trim_start_matches('v').replace('_', "+"),
+                });
             }
         }
-        Ok(found)
+        Ok(components)
     }
 
-    /// The pins of the CAs that the node trusts; there are two during a rotation.
+    /// Returns the pins of the CAs that the node trusts. There are two during a rotation.
     pub(crate) fn ca_pins(&self) -> Result<Vec<String>> {
         let Some(pem) = self.read("/etc/kubernetes/pki/ca.crt")? else { return Ok(Vec::new()) };
         Ok(x509::parse_certificates(pem.as_bytes())?.iter().map(x509::Certificate::public_key_pin).collect())
     }
 
-    /// The name in the kubelet's client certificate.
+    /// Returns the node name in the kubelet's client certificate.
     pub(crate) fn node_name(&self) -> Result<Option<String>> {
-        let kubeconfig = self.document(KUBELET_CONF)?.unwrap_or_default();
+        let kubeconfig = self.read_yaml(KUBELET_CONF)?.unwrap_or_default();
         let user = &kubeconfig["users"][0]["user"];
         let pem = match (user["client-certificate-data"].as_str(), user["client-certificate"].as_str()) {
             (Some(data), _) => data_encoding::BASE64.decode(data.as_bytes()).ok(),
@@ -73,25 +79,27 @@ impl Site {
         Ok(name.map(|(_, rest)| rest.split(',').next().unwrap_or(rest).to_owned()))
     }
 
-    /// Whether the kubelet has its credentials. It writes kubelet.conf before it has requested the
-    /// certificate that this file names.
+    /// Returns whether the kubelet has its credentials. kubelet.conf alone is not enough: the kubelet writes
+    /// it before it requests the certificate that the file names.
     pub(crate) fn is_registered(&self) -> Result<bool> {
-        if !self.has(KUBELET_CONF)? {
+        if !self.exists(KUBELET_CONF)? {
             return Ok(false);
         }
-        let kubeconfig = self.document(KUBELET_CONF).ok().flatten().unwrap_or_default();
-        kubeconfig["users"][0]["user"]["client-certificate"].as_str().map_or(Ok(true), |path| self.has(path))
+        let kubeconfig = self.read_yaml(KUBELET_CONF).ok().flatten().unwrap_or_default();
+        kubeconfig["users"][0]["user"]["client-certificate"]
+            .as_str()
+            .map_or(Ok(true), |path| self.exists(path))
     }
 
-    /// A YAML file of the machine; `None` if it is missing or empty.
-    pub(crate) fn document(&self, path: &str) -> Result<Option<Value>> {
+    /// Reads a YAML file of the node; `None` if it is missing or empty.
+    pub(crate) fn read_yaml(&self, path: &str) -> Result<Option<Value>> {
         let Some(text) = self.read(path)? else { return Ok(None) };
         match yaml::parse_all(&text) {
             Ok(documents) => Ok(documents.first().map(|document| document.value.to_json())),
-            // The message could quote a key.
+            // The parser's message could quote a private key, so report only the line.
             Err(problems) => {
                 let line = problems.first().map_or(1, |problem| problem.line);
-                Err(Error::Value(format!("{path}: line {line}: invalid YAML")))
+                Err(Error::Invalid(format!("{path}: line {line}: invalid YAML")))
             }
         }
     }

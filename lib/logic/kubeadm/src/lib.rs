@@ -1,41 +1,45 @@
-//! kubeadm's documents, tokens and signatures.
+//! Configures and runs kubeadm, and checks nodes before and after they join a cluster.
 //!
-//! [`init`] and [`join`] turn the platform document into what `kubeadm init`
-//! and `kubeadm join` read (kubeadm-config v1beta4, or v1beta3). [`Token`] and
-//! [`CertificateKey`] are its two secrets, [`Credentials`] all that a joining
-//! node needs, as kept in a private file. [`cluster_info`] judges what a
-//! cluster says of itself to those who do not trust it yet. [`Site`] tells how far
-//! kubeadm has come on a machine, [`Judge`] what speaks against going on, and
-//! [`Call`] runs it. On a node that has joined, [`Judge::compare`] finds the settings that
-//! differ from the [`Desired`] ones.
+//! - [`render_init_config`] and [`render_join_config`] turn the platform document into the configuration of
+//!   `kubeadm init` and `kubeadm join` (kubeadm-config v1beta4 or v1beta3).
+//! - [`Token`] and [`CertificateKey`] are kubeadm's two secrets. [`Credentials`] holds everything that a
+//!   joining node needs, and stores it in a private file.
+//! - [`cluster_info`] fetches and verifies the `ConfigMap` that token-based discovery uses.
+//! - [`NodeRoot`] reads a node's files to find its [`Stage`], and [`NodeChecker`] runs preflight checks.
+//! - [`Invocation`] runs kubeadm.
+//! - On a node that has joined, [`NodeChecker::check_drift`] reports the settings that differ from the
+//!   [`DesiredSettings`].
+//!
+//! The same input always renders the same configuration. Secrets reach kubeadm through a pipe, never as
+//! arguments, and are redacted from errors and `Debug` output of the secret types.
 
-mod call;
 pub mod cluster_info;
 mod credentials;
 mod document;
 mod drift;
 mod error;
-mod extra;
+mod extra_config;
 mod init;
 mod inspect;
+mod invocation;
 mod join;
-mod judge;
+mod node_root;
+mod preflight;
 mod secret;
-mod site;
-mod written;
+mod yaml_writer;
 
-pub use call::{Call, Failure};
-pub use credentials::{Credentials, ca_pin, judge_pin, parse_join_command};
-pub use document::{Api, change, hours};
-pub use drift::{Access, Desired, environment_flags};
+pub use credentials::{Credentials, ca_pin, parse_join_command, validate_ca_pin};
+pub use document::{ApiVersion, change_record, whole_hours};
+pub use drift::{DesiredSettings, InspectionScope, environment_flags};
 pub use error::{Error, Result};
-pub use extra::Extra;
-pub use init::{Etcd, Init, endpoint, init};
-pub use inspect::Installed;
-pub use join::{Join, join};
-pub use judge::{Judge, connects};
-pub use secret::{CertificateKey, Token, token_secret};
-pub use site::{Site, Stage, Verb};
+pub use extra_config::ExtraConfig;
+pub use init::{EtcdTlsFiles, InitOptions, control_plane_endpoint, render_init_config};
+pub use inspect::InstalledComponent;
+pub use invocation::{Invocation, RunError};
+pub use join::{JoinOptions, render_join_config};
+pub use node_root::{NodeRoot, Operation, Stage};
+pub use preflight::{NodeChecker, wait_for_endpoint};
+pub use secret::{CertificateKey, Token, token_secret_manifest};
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]

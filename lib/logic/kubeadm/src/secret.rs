@@ -7,10 +7,10 @@ use std::time::SystemTime;
 use data_encoding::HEXLOWER;
 use ring::rand::{SecureRandom, SystemRandom};
 
-use crate::error::value;
-use crate::{Error, Result, written};
+use crate::error::invalid;
+use crate::{Error, Result, yaml_writer};
 
-/// A bootstrap token: six characters that name it, a dot, sixteen that are secret.
+/// A bootstrap token: a public ID of six characters, a dot, and a secret of sixteen characters.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token {
     id: String,
@@ -18,25 +18,25 @@ pub struct Token {
 }
 
 impl Token {
-    /// A new one, from the system's random numbers.
+    /// Generates a random token.
     ///
     /// # Errors
-    /// Fails if the system has none.
-    pub fn mint() -> Result<Self> {
-        Ok(Self { id: random_word(6)?, secret: random_word(16)? })
+    /// Fails if the system's random number generator fails.
+    pub fn generate() -> Result<Self> {
+        Ok(Self { id: random_alphanumeric(6)?, secret: random_alphanumeric(16)? })
     }
 
-    /// The half that is no secret.
+    /// Returns the token's public ID.
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// The half that is.
+    /// Returns the token's secret part.
     pub(crate) fn secret(&self) -> &str {
         &self.secret
     }
 
-    /// All of it, for where it must be written.
+    /// Returns the full token, including its secret.
     pub fn reveal(&self) -> String {
         format!("{}.{}", self.id, self.secret)
     }
@@ -46,15 +46,15 @@ impl FromStr for Token {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let is_word = |word: &str, length| {
-            word.len() == length && word.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
+        let is_valid_part = |part: &str, length| {
+            part.len() == length && part.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit())
         };
         match text.trim().split_once('.') {
-            Some((id, secret)) if is_word(id, 6) && is_word(secret, 16) => {
+            Some((id, secret)) if is_valid_part(id, 6) && is_valid_part(secret, 16) => {
                 Ok(Self { id: id.to_owned(), secret: secret.to_owned() })
             }
-            // What it is instead might be a secret.
-            _ => value("a bootstrap token is [a-z0-9]{6}.[a-z0-9]{16}"),
+            // Do not quote the input, which might be a secret.
+            _ => invalid("a bootstrap token is [a-z0-9]{6}.[a-z0-9]{16}"),
         }
     }
 }
@@ -65,38 +65,38 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Characters of `[a-z0-9]`, each as likely as any other.
-fn random_word(length: usize) -> Result<String> {
-    const LETTERS: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
+/// Generates a string of uniformly distributed characters from `[a-z0-9]`.
+fn random_alphanumeric(length: usize) -> Result<String> {
+    const ALPHABET: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
     let random = SystemRandom::new();
-    let mut word = String::with_capacity(length);
-    while word.len() < length {
+    let mut text = String::with_capacity(length);
+    while text.len() < length {
         let mut bytes = [0; 32];
         random.fill(&mut bytes).map_err(|_| Error::Random)?;
-        // 252 is the largest multiple of 36 below 256: beyond it the first letters would be likelier.
-        let even =
-            bytes.iter().filter(|byte| **byte < 252).map(|byte| char::from(LETTERS[usize::from(byte % 36)]));
-        word.extend(even.take(length - word.len()));
+        // Reject bytes from 252, the largest multiple of 36 below 256, to avoid modulo bias.
+        let unbiased =
+            bytes.iter().filter(|byte| **byte < 252).map(|byte| char::from(ALPHABET[usize::from(byte % 36)]));
+        text.extend(unbiased.take(length - text.len()));
     }
-    Ok(word)
+    Ok(text)
 }
 
-/// The key that the control plane's certificates are kept under: AES-256.
+/// The AES-256 key that encrypts the uploaded control plane certificates.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CertificateKey(String);
 
 impl CertificateKey {
-    /// A new one, from the system's random numbers.
+    /// Generates a random key.
     ///
     /// # Errors
-    /// Fails if the system has none.
-    pub fn mint() -> Result<Self> {
+    /// Fails if the system's random number generator fails.
+    pub fn generate() -> Result<Self> {
         let mut bytes = [0; 32];
         SystemRandom::new().fill(&mut bytes).map_err(|_| Error::Random)?;
         Ok(Self(HEXLOWER.encode(&bytes)))
     }
 
-    /// All of it, for where it must be written.
+    /// Returns the key in hex.
     pub fn reveal(&self) -> &str {
         &self.0
     }
@@ -109,7 +109,7 @@ impl FromStr for CertificateKey {
         let text = text.trim().to_lowercase();
         match HEXLOWER.decode(text.as_bytes()) {
             Ok(bytes) if bytes.len() == 32 => Ok(Self(text)),
-            _ => value("a certificate key is 64 hexadecimal digits"),
+            _ => invalid("a certificate key is 64 hexadecimal digits"),
         }
     }
 }
@@ -120,9 +120,9 @@ impl fmt::Debug for CertificateKey {
     }
 }
 
-/// The Secret that makes a token known to a cluster (for `kubectl apply`).
-/// `expires` is none for a token that never does.
-pub fn token_secret(token: &Token, expires: Option<SystemTime>) -> String {
+/// Renders the Secret manifest that registers a bootstrap token, for `kubectl apply`. `expires` is `None` for
+/// a token that never expires.
+pub fn token_secret_manifest(token: &Token, expires: Option<SystemTime>) -> String {
     let mut data = serde_json::json!({
         "description": "made by kubeadm-join mint-token",
         "token-id": token.id(),
@@ -134,7 +134,7 @@ pub fn token_secret(token: &Token, expires: Option<SystemTime>) -> String {
     if let Some(expires) = expires {
         data["expiration"] = humantime::format_rfc3339_seconds(expires).to_string().into();
     }
-    written::document(&serde_json::json!({
+    yaml_writer::to_yaml(&serde_json::json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {"name": format!("bootstrap-token-{}", token.id()), "namespace": "kube-system"},
@@ -148,16 +148,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minted_token_is_one_and_no_two_are_the_same() {
-        let (one, two) = (Token::mint().unwrap(), Token::mint().unwrap());
-        assert_eq!(one.reveal().parse::<Token>().unwrap(), one);
-        assert_ne!(one, two);
-        let key = CertificateKey::mint().unwrap();
+    fn generated_secrets_are_valid_and_unique() {
+        let (first, second) = (Token::generate().unwrap(), Token::generate().unwrap());
+        assert_eq!(first.reveal().parse::<Token>().unwrap(), first);
+        assert_ne!(first, second);
+        let key = CertificateKey::generate().unwrap();
         assert_eq!(key.reveal().parse::<CertificateKey>().unwrap(), key);
     }
 
     #[test]
-    fn what_is_no_token_is_refused_without_being_repeated() {
+    fn rejects_an_invalid_token_without_quoting_it() {
         for text in
             ["", "abcdef", "abcdef.0123456789abcde", "ABCDEF.0123456789abcdef", "abcdef.0123456789abcdefg"]
         {
@@ -169,17 +169,17 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_not_shown_by_accident() {
+    fn debug_output_redacts_secrets() {
         let token: Token = "abcdef.0123456789abcdef".parse().unwrap();
         assert_eq!(format!("{token:?}"), "Token(abcdef.****************)");
-        assert_eq!(format!("{:?}", CertificateKey::mint().unwrap()), "CertificateKey(****)");
+        assert_eq!(format!("{:?}", CertificateKey::generate().unwrap()), "CertificateKey(****)");
     }
 
     #[test]
-    fn every_letter_of_a_word_is_as_likely_as_another() {
-        let word = random_word(36_000).unwrap();
+    fn random_characters_are_uniformly_distributed() {
+        let text = random_alphanumeric(36_000).unwrap();
         for letter in ('a'..='z').chain('0'..='9') {
-            let count = word.matches(letter).count();
+            let count = text.matches(letter).count();
             // 1000 are expected; the standard deviation is 31.
             assert!((800..1200).contains(&count), "{letter}: {count}");
         }

@@ -96,7 +96,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out, StepReporter};
-use kubeadm::{Access, Call, CertificateKey, Credentials, Judge, Stage, Token, Verb, cluster_info};
+use kubeadm::{
+    CertificateKey, Credentials, InspectionScope, Invocation, NodeChecker, Operation, Stage, Token,
+    cluster_info,
+};
 use records::Status;
 
 use crate::options::{Job, Looked};
@@ -152,10 +155,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let stage = looked.stage()?;
             let mut judge = judge(&looked, stage)?;
             match stage {
-                Stage::ControlPlane => judge.findings.extend(looked.compare(Access::Cluster)?.findings),
-                Stage::Begun { verb: Verb::Init, .. } => {
+                Stage::ControlPlane => {
+                    judge.findings.extend(looked.compare(InspectionScope::Cluster)?.findings)
+                }
+                Stage::Unfinished { operation: Operation::Init, .. } => {
                     let why = "the control plane was not set up completely";
-                    judge.add("unfinished-change", Status::Fail, why).fix("`kubeadm-init apply` continues");
+                    judge
+                        .add_finding("unfinished-change", Status::Fail, why)
+                        .fix("`kubeadm-init apply` continues");
                 }
                 _ => {}
             }
@@ -163,17 +170,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Command::Plan(job) => {
             let looked = job.look()?;
-            let change = kubeadm::change(looked.host(), Some(&looked.document(None)?));
+            let change = kubeadm::change_record(looked.host(), Some(&looked.document(None)?));
             let stage = looked.stage()?;
             if stage == Stage::ControlPlane {
-                return report(&looked.compare(Access::Cluster)?, out);
+                return report(&looked.compare(InspectionScope::Cluster)?, out);
             }
             let judge = judge(&looked, stage)?;
-            if judge.is_occupied() {
+            if judge.has_conflicting_state() {
                 return report(&judge, out);
             }
-            judge.reservations().for_each(cli::warn_finding);
-            cli::verbose(format!("would run: {}", looked.call(stage, String::new(), ANSWER).line()));
+            judge.failures_and_warnings().for_each(cli::warn_finding);
+            cli::verbose(format!("would run: {}", looked.call(stage, String::new(), ANSWER).command_line()));
             out.emit(&change)?;
             Ok(Answer::No)
         }
@@ -183,63 +190,63 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let stage = looked.stage()?;
             if stage == Stage::ControlPlane {
                 if *force {
-                    looked.desired()?.accept_untraceable(&looked.site).context("recording the settings")?;
+                    looked.desired()?.accept_unobservable(&looked.site).context("recording the settings")?;
                 }
-                return report(&looked.compare(Access::Cluster)?, out);
+                return report(&looked.compare(InspectionScope::Cluster)?, out);
             }
             let judge = judge(&looked, stage)?;
-            if judge.refuses() && !force {
-                judge.reasons().try_for_each(|one| out.emit(one))?;
+            if judge.has_failures() && !force {
+                judge.failures().try_for_each(|one| out.emit(one))?;
                 StepReporter::new(out).failed("check", "guard")?;
                 return Ok(Answer::No);
             }
-            judge.reservations().for_each(cli::warn_finding);
+            judge.failures_and_warnings().for_each(cli::warn_finding);
             apply(&looked, stage, credentials.clone(), **timeout, out)
         }
     }
 }
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
-fn report(judge: &Judge, out: &mut Out) -> cli::Result {
+fn report(judge: &NodeChecker, out: &mut Out) -> cli::Result {
     judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
     let remaining: Vec<_> = judge.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
     plan_apply::report_remaining(0, &remaining, out)
 }
 
 /// Everything that can be told before anything is changed.
-fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
+fn judge(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
     let mut judge = looked.judge();
     let (status, why) = match stage {
-        Stage::Bare => (Status::Pass, "no kubeadm files yet"),
+        Stage::Uninitialized => (Status::Pass, "no kubeadm files yet"),
         Stage::ControlPlane => (Status::Pass, "this is a control plane already"),
-        Stage::Begun { verb: Verb::Init, .. } => {
+        Stage::Unfinished { operation: Operation::Init, .. } => {
             (Status::Warn, "an unfinished init is here: it will be continued")
         }
-        Stage::Begun { verb: Verb::Join, .. } => (Status::Fail, "an unfinished join is here"),
+        Stage::Unfinished { operation: Operation::Join, .. } => (Status::Fail, "an unfinished join is here"),
         Stage::Worker => (Status::Fail, "this machine is already a worker of a cluster"),
-        Stage::Litter => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
+        Stage::Inconsistent => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
     };
-    let found = judge.add("stage", status, why);
+    let found = judge.add_finding("stage", status, why);
     found.file = Some("/etc/kubernetes".into());
     if status == Status::Fail {
         found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
     let is_reset = looked.site.is_reset().context("looking at /etc/kubernetes")?;
-    if matches!(stage, Stage::Begun { verb: Verb::Init, .. }) && !is_reset {
+    if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) && !is_reset {
         // kubeadm would continue with the certificates and etcd data of the earlier document.
-        judge.findings.extend(looked.compare(Access::Tree)?.critical().cloned());
+        judge.findings.extend(looked.compare(InspectionScope::Tree)?.critical_failures().cloned());
     }
     if !looked.live {
-        judge.add(
+        judge.add_finding(
             "machine",
             Status::NotApplicable,
             "an image tree has no addresses, no runtime and no network",
         );
         return Ok(judge);
     }
-    judge.address();
-    judge.versions(&looked.kubeadm);
-    judge.runtime(&looked.init.socket);
+    judge.check_address();
+    judge.check_versions(&looked.kubeadm);
+    judge.check_runtime(&looked.init.cri_socket);
     if is_reset {
         cluster(&looked.endpoint()?, &mut judge);
     }
@@ -248,17 +255,17 @@ fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
 
 /// Whether a cluster is there already. Nobody at all is no fault: balancers
 /// hold the address only while they have an API server to send clients to.
-fn cluster(endpoint: &str, judge: &mut Judge) {
+fn cluster(endpoint: &str, judge: &mut NodeChecker) {
     let there = cluster_info::fetch(endpoint, Instant::now() + ANSWER)
         .is_ok_and(|info| info.contains("cluster-info"));
     let found = if there {
         let why = "a cluster already answers at this address: a second one would hide it";
-        let found = judge.add("cluster", Status::Fail, why);
+        let found = judge.add_finding("cluster", Status::Fail, why);
         found.fix =
             Some("`kubeadm-join renew` on one of its control planes, then `kubeadm-join apply` here".into());
         found
     } else {
-        judge.add("cluster", Status::Pass, "no cluster answers at its address yet")
+        judge.add_finding("cluster", Status::Pass, "no cluster answers at its address yet")
     };
     found.current = Some(endpoint.to_owned());
 }
@@ -273,21 +280,21 @@ fn apply(
     let mut credentials = Credentials {
         endpoint: looked.endpoint()?,
         ca_cert_hash: String::new(),
-        token: Some(Token::mint().context("creating a token")?),
-        token_expires: Some(SystemTime::now() + Duration::from_hours(looked.init.token_hours.into())),
-        certificate_key: Some(CertificateKey::mint().context("creating a certificate key")?),
+        token: Some(Token::generate().context("creating a token")?),
+        token_expires: Some(SystemTime::now() + Duration::from_hours(looked.init.token_ttl_hours.into())),
+        certificate_key: Some(CertificateKey::generate().context("creating a certificate key")?),
         certificate_key_expires: None,
     };
     let document = looked.document(Some(&credentials))?;
-    let change = kubeadm::change(looked.host(), Some(&looked.document(None)?));
+    let change = kubeadm::change_record(looked.host(), Some(&looked.document(None)?));
     let mut call = looked.call(stage, document, timeout);
     call.secrets = credentials.secrets();
     let desired = looked.desired()?;
-    let _lock = looked.site.begin(Verb::Init).context("beginning")?;
+    let _lock = looked.site.start_run(Operation::Init).context("beginning")?;
     let mut steps = StepReporter::new(out);
     if let Err(failure) = call.run() {
-        looked.site.fail(Verb::Init, stage, &failure).context("ending")?;
-        steps.failed("kubeadm-init", failure.word())?;
+        looked.site.fail_run(Operation::Init, stage, &failure).context("ending")?;
+        steps.failed("kubeadm-init", failure.code())?;
         return refused(failure, &call);
     }
     steps.done("kubeadm-init")?;
@@ -298,20 +305,20 @@ fn apply(
     credentials.ca_cert_hash = kubeadm::ca_pin(&ca).context("reading the cluster's CA")?;
     let path = kept.unwrap_or_else(|| looked.site.path("/var/lib/bareplane/kubeadm/credentials.json"));
     credentials.store(&path).context("keeping the credentials")?;
-    desired.record(&looked.judge(), &looked.site).context("recording the settings")?;
-    looked.site.end(Verb::Init).context("ending")?;
+    desired.store_baseline(&looked.judge(), &looked.site).context("recording the settings")?;
+    looked.site.finish_run(Operation::Init).context("ending")?;
     out.emit(&change)?;
-    out.emit(&credentials.record(Some(&path), SystemTime::now()))?;
-    report(&looked.compare(Access::Machine)?, out)
+    out.emit(&credentials.to_record(Some(&path), SystemTime::now()))?;
+    report(&looked.compare(InspectionScope::Host)?, out)
 }
 
 /// What kubeadm's own checks refuse is an answer; the rest is none.
-fn refused(failure: kubeadm::Failure, call: &Call) -> cli::Result {
+fn refused(failure: kubeadm::RunError, call: &Invocation) -> cli::Result {
     match failure {
-        kubeadm::Failure::Preflight(reasons) => {
+        kubeadm::RunError::Preflight(reasons) => {
             reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
             Ok(Answer::No)
         }
-        failure => Err(failure).context(format!("running {}", call.line())),
+        failure => Err(failure).context(format!("running {}", call.command_line())),
     }
 }

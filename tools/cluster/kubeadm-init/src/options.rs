@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
-use kubeadm::{Access, Api, Call, Credentials, Desired, Etcd, Extra, Init, Judge, Site, Stage, Verb};
+use kubeadm::{
+    ApiVersion, Credentials, DesiredSettings, EtcdTlsFiles, ExtraConfig, InitOptions, InspectionScope,
+    Invocation, NodeChecker, NodeRoot, Operation, Stage,
+};
 use plan_apply::RootArgs;
 use platform::{Host, Platform};
 
@@ -84,10 +87,10 @@ enum Version {
 pub(crate) struct Looked {
     pub(crate) platform: Platform,
     at: usize,
-    pub(crate) site: Site,
+    pub(crate) site: NodeRoot,
     /// Whether this is the running machine.
     pub(crate) live: bool,
-    pub(crate) init: Init,
+    pub(crate) init: InitOptions,
     pub(crate) kubeadm: PathBuf,
     words: Vec<String>,
 }
@@ -103,40 +106,45 @@ impl Job {
         if !place.is_live() {
             words.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
-        let init = Init {
-            api: match self.config_version {
-                Version::V1beta3 => Api::V1Beta3,
-                Version::V1beta4 => Api::V1Beta4,
+        let init = InitOptions {
+            api_version: match self.config_version {
+                Version::V1beta3 => ApiVersion::V1Beta3,
+                Version::V1beta4 => ApiVersion::V1Beta4,
             },
             endpoint: self.endpoint.clone(),
-            names: self.san.clone(),
-            socket: self.cri_socket.clone(),
+            extra_sans: self.san.clone(),
+            cri_socket: self.cri_socket.clone(),
             image_repository: self.image_repository.clone(),
-            algorithm: self.encryption_algorithm.clone(),
-            certificate_hours: self
+            key_algorithm: self.encryption_algorithm.clone(),
+            certificate_validity_hours: self
                 .certificate_validity
-                .map(|time| kubeadm::hours(*time).context("reading arguments: --certificate-validity"))
+                .map(|time| kubeadm::whole_hours(*time).context("reading arguments: --certificate-validity"))
                 .transpose()?,
-            ca_hours: self
+            ca_validity_hours: self
                 .ca_validity
-                .map(|time| kubeadm::hours(*time).context("reading arguments: --ca-validity"))
+                .map(|time| kubeadm::whole_hours(*time).context("reading arguments: --ca-validity"))
                 .transpose()?,
             patches: self.patches.clone(),
             skip_phases: self.skip_phases.clone(),
-            etcd: Etcd { ca: self.etcd_ca.clone(), cert: self.etcd_cert.clone(), key: self.etcd_key.clone() },
-            token_hours: kubeadm::hours(*self.token_ttl).context("reading arguments: --token-ttl")?,
+            etcd: EtcdTlsFiles {
+                ca: self.etcd_ca.clone(),
+                cert: self.etcd_cert.clone(),
+                key: self.etcd_key.clone(),
+            },
+            token_ttl_hours: kubeadm::whole_hours(*self.token_ttl)
+                .context("reading arguments: --token-ttl")?,
             token: None,
             certificate_key: None,
-            extra: self
+            extra_configs: self
                 .extra
                 .iter()
-                .map(|file| file.parse_document(Extra::parse))
+                .map(|file| file.parse_document(ExtraConfig::parse))
                 .collect::<cli::Result<_>>()?,
-            blank: true,
+            redact_secrets: true,
         };
         Ok(Looked {
             at,
-            site: Site::new(root),
+            site: NodeRoot::new(root),
             live: place.is_live(),
             init,
             kubeadm: self.kubeadm.clone(),
@@ -157,45 +165,51 @@ impl Looked {
         if let Some(secrets) = secrets {
             init.token.clone_from(&secrets.token);
             init.certificate_key.clone_from(&secrets.certificate_key);
-            init.blank = false;
+            init.redact_secrets = false;
         }
-        kubeadm::init(&self.platform, self.host(), &init)
+        kubeadm::render_init_config(&self.platform, self.host(), &init)
             .context(format!("rendering for {}", self.host().name))
     }
 
     pub(crate) fn stage(&self) -> cli::Result<Stage> {
-        self.site.stage_for(Verb::Init).context("looking at /etc/kubernetes")
+        self.site.stage_for(Operation::Init).context("looking at /etc/kubernetes")
     }
 
-    pub(crate) fn judge(&self) -> Judge<'_> {
-        Judge::new("kubeadm-init", &self.platform, self.host())
+    pub(crate) fn judge(&self) -> NodeChecker<'_> {
+        NodeChecker::new("kubeadm-init", &self.platform, self.host())
     }
 
-    pub(crate) fn desired(&self) -> cli::Result<Desired> {
-        Desired::of_init(&self.platform, self.host(), &self.init, &self.site)
+    pub(crate) fn desired(&self) -> cli::Result<DesiredSettings> {
+        DesiredSettings::for_init(&self.platform, self.host(), &self.init, &self.site)
             .context("comparing the settings")
     }
 
     /// Compares the node with the documents; `access` applies if it is this machine.
-    pub(crate) fn compare(&self, access: Access) -> cli::Result<Judge<'_>> {
+    pub(crate) fn compare(&self, access: InspectionScope) -> cli::Result<NodeChecker<'_>> {
         let mut judge = self.judge();
-        let access = if self.live { access } else { Access::Tree };
-        judge.compare(&self.site, &self.desired()?, access).context("comparing the settings")?;
+        let access = if self.live { access } else { InspectionScope::Tree };
+        judge.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
         Ok(judge)
     }
 
     pub(crate) fn endpoint(&self) -> cli::Result<String> {
-        kubeadm::endpoint(&self.platform, &self.init).context("reading the platform")
+        kubeadm::control_plane_endpoint(&self.platform, &self.init).context("reading the platform")
     }
 
     /// `kubeadm init`; a run that was begun left files its checks would stumble over.
-    pub(crate) fn call(&self, stage: Stage, document: String, timeout: Duration) -> Call {
+    pub(crate) fn call(&self, stage: Stage, document: String, timeout: Duration) -> Invocation {
         let mut words: Vec<_> =
             ["init", "--config", "/dev/stdin", "--upload-certs"].map(str::to_owned).into();
-        if matches!(stage, Stage::Begun { verb: Verb::Init, .. }) {
-            words.extend(Call::past_what_is_left(self.platform.network.api_port, &self.words));
+        if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) {
+            words.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.words));
         }
         words.extend(self.words.iter().cloned());
-        Call { program: self.kubeadm.clone(), words, document, secrets: Vec::new(), timeout }
+        Invocation {
+            program: self.kubeadm.clone(),
+            args: words,
+            config: document,
+            secrets: Vec::new(),
+            timeout,
+        }
     }
 }

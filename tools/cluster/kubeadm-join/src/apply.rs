@@ -4,8 +4,8 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context, Out, StepReporter};
-use kubeadm::cluster_info::Distrust;
-use kubeadm::{Credentials, Failure, Judge, Stage, Verb, cluster_info};
+use kubeadm::cluster_info::VerifyError;
+use kubeadm::{Credentials, NodeChecker, Operation, RunError, Stage, cluster_info};
 use records::Status;
 
 use crate::options::Looked;
@@ -20,7 +20,7 @@ const STUMBLE: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Everything that can be told before anything is changed.
-pub(crate) fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
+pub(crate) fn judge(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
     let mut judge = machine(looked, stage)?;
     if let Some(known) = looked.known().filter(|_| looked.live && !looked.is_in(stage)) {
         cluster(known, &mut judge);
@@ -29,20 +29,20 @@ pub(crate) fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
 }
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
-pub(crate) fn report(judge: &Judge, out: &mut Out) -> cli::Result {
+pub(crate) fn report(judge: &NodeChecker, out: &mut Out) -> cli::Result {
     judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
-    plan_apply::report_remaining(0, &judge.reasons().cloned().collect::<Vec<_>>(), out)
+    plan_apply::report_remaining(0, &judge.failures().cloned().collect::<Vec<_>>(), out)
 }
 
 /// The same for somebody who is going to join: a cluster's address is waited for.
-fn judge_patiently(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
+fn judge_patiently(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
     let mut judge = machine(looked, stage)?;
     if let Some(known) = looked.known().filter(|_| looked.live) {
         let endpoint = &known.endpoint;
-        if !judge.refuses() && kubeadm::connects(endpoint, ANSWER).is_err() {
+        if !judge.has_failures() && kubeadm::wait_for_endpoint(endpoint, ANSWER).is_err() {
             cli::verbose(format!("no service listens at {endpoint}: waiting up to {} s", STUMBLE.as_secs()));
             // The finding says what came of it.
-            kubeadm::connects(endpoint, STUMBLE).ok();
+            kubeadm::wait_for_endpoint(endpoint, STUMBLE).ok();
         }
         cluster(known, &mut judge);
     }
@@ -50,56 +50,58 @@ fn judge_patiently(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
 }
 
 /// What can be told without the cluster.
-fn machine(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
+fn machine(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
     let mut judge = looked.judge();
     let (status, why) = match (stage, looked.control_plane) {
-        (Stage::Bare, _) => (Status::Pass, "no kubeadm files yet"),
+        (Stage::Uninitialized, _) => (Status::Pass, "no kubeadm files yet"),
         (Stage::ControlPlane, true) | (Stage::Worker, false) => (Status::Pass, "this machine has joined"),
-        (Stage::Begun { verb: Verb::Join, .. }, _) => {
+        (Stage::Unfinished { operation: Operation::Join, .. }, _) => {
             (Status::Warn, "an unfinished join is here: it will be continued")
         }
-        (Stage::Begun { verb: Verb::Init, .. }, _) => (Status::Fail, "an unfinished init is here"),
+        (Stage::Unfinished { operation: Operation::Init, .. }, _) => {
+            (Status::Fail, "an unfinished init is here")
+        }
         (Stage::ControlPlane, false) => {
             (Status::Fail, "this machine is already a control plane of a cluster")
         }
         (Stage::Worker, true) => (Status::Fail, "this machine is already a worker of a cluster"),
-        (Stage::Litter, _) => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
+        (Stage::Inconsistent, _) => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
     };
-    let found = judge.add("stage", status, why);
+    let found = judge.add_finding("stage", status, why);
     found.file = Some("/etc/kubernetes".into());
     if status == Status::Fail {
         found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
-    if matches!(stage, Stage::Begun { verb: Verb::Join, .. })
+    if matches!(stage, Stage::Unfinished { operation: Operation::Join, .. })
         && !looked.site.is_reset().context("looking at /etc/kubernetes")?
     {
         // The unfinished join may have been one to another cluster.
-        judge.findings.extend(looked.compare()?.critical().cloned());
+        judge.findings.extend(looked.compare()?.critical_failures().cloned());
     }
     let needs_credentials = !looked.is_in(stage);
     if let Some(known) = looked.known().filter(|_| needs_credentials) {
         credentials(known, looked.control_plane, &mut judge);
     } else if needs_credentials {
         let why = "no credentials given, so they cannot be checked";
-        let found = judge.add("token", Status::Unknown, why);
+        let found = judge.add_finding("token", Status::Unknown, why);
         found.fix = Some("`kubeadm-join renew` on a control plane, then --credentials".into());
     }
     if !looked.live {
-        judge.add(
+        judge.add_finding(
             "machine",
             Status::NotApplicable,
             "an image tree has no addresses, no runtime and no network",
         );
         return Ok(judge);
     }
-    judge.address();
-    judge.versions(&looked.kubeadm);
-    judge.runtime(&looked.socket);
+    judge.check_address();
+    judge.check_versions(&looked.kubeadm);
+    judge.check_runtime(&looked.socket);
     Ok(judge)
 }
 
 /// Whether the token and the key still hold, as far as their times are known.
-fn credentials(known: &Credentials, control_plane: bool, judge: &mut Judge) {
+fn credentials(known: &Credentials, control_plane: bool, judge: &mut NodeChecker) {
     let key = known.certificate_key_expires.filter(|_| control_plane);
     for (check, what, expires) in
         [("token", "the token", known.token_expires), ("certificate-key", "the certificate key", key)]
@@ -107,12 +109,14 @@ fn credentials(known: &Credentials, control_plane: bool, judge: &mut Judge) {
         let Some(expires) = expires else { continue };
         let at = cli::rfc3339(expires).to_string();
         let found = match expires.duration_since(SystemTime::now()) {
-            Ok(left) => {
-                judge.add(check, Status::Pass, format!("{what} is valid for {}", crate::secrets::rough(left)))
-            }
+            Ok(left) => judge.add_finding(
+                check,
+                Status::Pass,
+                format!("{what} is valid for {}", crate::secrets::rough(left)),
+            ),
             Err(over) => {
                 let ago = crate::secrets::rough(over.duration());
-                let found = judge.add(check, Status::Fail, format!("{what} expired {ago} ago"));
+                let found = judge.add_finding(check, Status::Fail, format!("{what} expired {ago} ago"));
                 found.fix = Some("`kubeadm-join renew` on a control plane".into());
                 found
             }
@@ -124,15 +128,15 @@ fn credentials(known: &Credentials, control_plane: bool, judge: &mut Judge) {
 /// Whether the cluster is the one the credentials are for. A new token takes
 /// its controllers a moment to sign with, and so does an address on its way
 /// from one balancer to the other.
-fn cluster(known: &Credentials, judge: &mut Judge) {
-    judge.endpoint(&known.endpoint, ANSWER);
+fn cluster(known: &Credentials, judge: &mut NodeChecker) {
+    judge.check_endpoint(&known.endpoint, ANSWER);
     let Some(token) = &known.token else { return };
     // What is refused anyway is not waited for.
-    let deadline = Instant::now() + if judge.refuses() { ANSWER } else { STUMBLE };
+    let deadline = Instant::now() + if judge.has_failures() { ANSWER } else { STUMBLE };
     let verdict = loop {
         let verdict = cluster_info::fetch(&known.endpoint, Instant::now() + ANSWER)
-            .map(|info| cluster_info::judge(&info, token, Some(&known.ca_cert_hash)));
-        let may_change = matches!(verdict, Ok(Err(Distrust::Unsigned(_))) | Err(_));
+            .map(|info| cluster_info::verify(&info, token, Some(&known.ca_cert_hash)));
+        let may_change = matches!(verdict, Ok(Err(VerifyError::Unsigned(_))) | Err(_));
         if !may_change || Instant::now() + PAUSE > deadline {
             break verdict;
         }
@@ -140,15 +144,15 @@ fn cluster(known: &Credentials, judge: &mut Judge) {
     };
     let found = match verdict {
         Ok(Ok(_)) => {
-            judge.add("cluster-info", Status::Pass, "the cluster is the one the credentials are for")
+            judge.add_finding("cluster-info", Status::Pass, "the cluster is the one the credentials are for")
         }
         Ok(Err(distrust)) => {
-            let found = judge.add("cluster-info", Status::Fail, distrust.to_string());
+            let found = judge.add_finding("cluster-info", Status::Fail, distrust.to_string());
             found.fix = Some("run `kubeadm-join renew` on a control plane, and check the address".into());
             found
         }
         Err(error) => {
-            let found = judge.add(
+            let found = judge.add_finding(
                 "cluster-info",
                 Status::Fail,
                 format!("the cluster does not identify itself: {error}"),
@@ -165,41 +169,41 @@ pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut O
     let desired = looked.desired()?;
     if looked.is_in(stage) {
         if force {
-            desired.accept_untraceable(&looked.site).context("recording the settings")?;
+            desired.accept_unobservable(&looked.site).context("recording the settings")?;
         }
         return report(&looked.compare()?, out);
     }
-    let change = kubeadm::change(looked.host(), Some(&looked.document(true)?));
+    let change = kubeadm::change_record(looked.host(), Some(&looked.document(true)?));
     // Registering is the last thing a worker does.
-    let is_done =
-        !looked.control_plane && matches!(stage, Stage::Begun { verb: Verb::Join, registered: true });
-    if !is_done || looked.compare()?.critical().next().is_some() {
+    let is_done = !looked.control_plane
+        && matches!(stage, Stage::Unfinished { operation: Operation::Join, is_registered: true });
+    if !is_done || looked.compare()?.critical_failures().next().is_some() {
         let judge = if force { judge(looked, stage)? } else { judge_patiently(looked, stage)? };
-        if judge.refuses() && !force {
-            judge.reasons().try_for_each(|one| out.emit(one))?;
+        if judge.has_failures() && !force {
+            judge.failures().try_for_each(|one| out.emit(one))?;
             StepReporter::new(out).failed("check", "guard")?;
             return Ok(Answer::No);
         }
-        judge.reservations().for_each(cli::warn_finding);
+        judge.failures_and_warnings().for_each(cli::warn_finding);
     }
     let call = looked.call(stage, looked.document(false)?, timeout);
-    let _lock = looked.site.begin(Verb::Join).context("beginning")?;
+    let _lock = looked.site.start_run(Operation::Join).context("beginning")?;
     let mut steps = StepReporter::new(out);
     if !is_done && let Err(failure) = call.run() {
-        looked.site.fail(Verb::Join, stage, &failure).context("ending")?;
-        steps.failed("kubeadm-join", failure.word())?;
+        looked.site.fail_run(Operation::Join, stage, &failure).context("ending")?;
+        steps.failed("kubeadm-join", failure.code())?;
         return match failure {
             // What its own checks refuse is an answer; the rest is none.
-            Failure::Preflight(reasons) => {
+            RunError::Preflight(reasons) => {
                 reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
                 Ok(Answer::No)
             }
-            failure => Err(failure).context(format!("running {}", call.line())),
+            failure => Err(failure).context(format!("running {}", call.command_line())),
         };
     }
     steps.done("kubeadm-join")?;
-    desired.record(&looked.judge(), &looked.site).context("recording the settings")?;
-    looked.site.end(Verb::Join).context("ending")?;
+    desired.store_baseline(&looked.judge(), &looked.site).context("recording the settings")?;
+    looked.site.finish_run(Operation::Join).context("ending")?;
     out.emit(&change)?;
     report(&looked.compare()?, out)
 }

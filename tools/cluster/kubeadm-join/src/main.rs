@@ -90,7 +90,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out};
-use kubeadm::{Stage, Verb};
+use kubeadm::{Operation, Stage};
 use records::Status;
 
 use crate::options::Job;
@@ -151,9 +151,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let mut judge = apply::judge(&looked, stage)?;
             if looked.is_in(stage) {
                 judge.findings.extend(looked.compare()?.findings);
-            } else if matches!(stage, Stage::Begun { verb: Verb::Join, .. }) {
+            } else if matches!(stage, Stage::Unfinished { operation: Operation::Join, .. }) {
                 let why = "the node has not joined completely";
-                judge.add("unfinished-change", Status::Fail, why).fix("`kubeadm-join apply` continues");
+                judge
+                    .add_finding("unfinished-change", Status::Fail, why)
+                    .fix("`kubeadm-join apply` continues");
             }
             out.emit_findings(judge.findings)
         }
@@ -165,12 +167,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 return apply::report(&looked.compare()?, out);
             }
             let judge = apply::judge(&looked, stage)?;
-            if judge.is_occupied() {
+            if judge.has_conflicting_state() {
                 return apply::report(&judge, out);
             }
-            judge.reservations().for_each(cli::warn_finding);
-            cli::verbose(format!("would run: {}", looked.call(stage, String::new(), apply::ANSWER).line()));
-            out.emit(&kubeadm::change(looked.host(), document.as_deref()))?;
+            judge.failures_and_warnings().for_each(cli::warn_finding);
+            cli::verbose(format!(
+                "would run: {}",
+                looked.call(stage, String::new(), apply::ANSWER).command_line()
+            ));
+            out.emit(&kubeadm::change_record(looked.host(), document.as_deref()))?;
             Ok(Answer::No)
         }
         Command::Apply { job, timeout, force } => apply::apply(&job.look()?, **timeout, *force, out),
@@ -185,7 +190,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl options::Looked {
     fn stage(&self) -> cli::Result<Stage> {
-        self.site.stage_for(Verb::Join).context("looking at /etc/kubernetes")
+        self.site.stage_for(Operation::Join).context("looking at /etc/kubernetes")
     }
 
     /// Whether the host is in the cluster as what it should be.

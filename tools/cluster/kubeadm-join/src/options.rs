@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use cli::{Context, Error, Input};
-use kubeadm::{Access, Api, Call, Credentials, Desired, Extra, Init, Join, Judge, Site, Stage, Verb};
+use kubeadm::{
+    ApiVersion, Credentials, DesiredSettings, ExtraConfig, InitOptions, InspectionScope, Invocation,
+    JoinOptions, NodeChecker, NodeRoot, Operation, Stage,
+};
 use plan_apply::RootArgs;
 use platform::{Host, Platform, Role};
 
@@ -63,7 +66,7 @@ pub(crate) enum Version {
     V1beta4,
 }
 
-impl From<Version> for Api {
+impl From<Version> for ApiVersion {
     fn from(version: Version) -> Self {
         match version {
             Version::V1beta3 => Self::V1Beta3,
@@ -76,17 +79,17 @@ impl From<Version> for Api {
 pub(crate) struct Looked {
     pub(crate) platform: Platform,
     at: usize,
-    pub(crate) site: Site,
+    pub(crate) site: NodeRoot,
     /// Whether this is the running machine.
     pub(crate) live: bool,
     credentials: Option<Credentials>,
     pub(crate) control_plane: bool,
     pub(crate) socket: String,
     pub(crate) kubeadm: PathBuf,
-    api: Api,
+    api: ApiVersion,
     patches: Option<String>,
     endpoint: Option<String>,
-    extra: Vec<Extra>,
+    extra: Vec<ExtraConfig>,
     words: Vec<String>,
 }
 
@@ -107,7 +110,7 @@ impl Job {
         }
         Ok(Looked {
             at: platform.hosts.iter().position(|host| host.name == name).unwrap_or_default(),
-            site: Site::new(root),
+            site: NodeRoot::new(root),
             live: place.is_live(),
             credentials: self
                 .credentials
@@ -123,7 +126,7 @@ impl Job {
             extra: self
                 .extra
                 .iter()
-                .map(|file| file.parse_document(Extra::parse))
+                .map(|file| file.parse_document(ExtraConfig::parse))
                 .collect::<cli::Result<_>>()?,
             words,
             platform,
@@ -148,56 +151,56 @@ impl Looked {
         self.credentials.as_ref()
     }
 
-    pub(crate) fn judge(&self) -> Judge<'_> {
-        Judge::new("kubeadm-join", &self.platform, self.host())
+    pub(crate) fn judge(&self) -> NodeChecker<'_> {
+        NodeChecker::new("kubeadm-join", &self.platform, self.host())
     }
 
-    pub(crate) fn desired(&self) -> cli::Result<Desired> {
-        let cluster = Init {
-            api: self.api,
+    pub(crate) fn desired(&self) -> cli::Result<DesiredSettings> {
+        let cluster = InitOptions {
+            api_version: self.api,
             endpoint: self.endpoint.clone(),
-            socket: self.socket.clone(),
+            cri_socket: self.socket.clone(),
             patches: self.patches.clone(),
-            extra: self.extra.clone(),
-            ..Init::default()
+            extra_configs: self.extra.clone(),
+            ..InitOptions::default()
         };
-        Desired::of_join(&self.platform, self.host(), &cluster, self.known(), &self.site)
+        DesiredSettings::for_join(&self.platform, self.host(), &cluster, self.known(), &self.site)
             .context("comparing the settings")
     }
 
     /// Compares the node with the documents and the credentials.
-    pub(crate) fn compare(&self) -> cli::Result<Judge<'_>> {
+    pub(crate) fn compare(&self) -> cli::Result<NodeChecker<'_>> {
         let mut judge = self.judge();
-        let access = if self.live { Access::Machine } else { Access::Tree };
-        judge.compare(&self.site, &self.desired()?, access).context("comparing the settings")?;
+        let access = if self.live { InspectionScope::Host } else { InspectionScope::Tree };
+        judge.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
         Ok(judge)
     }
 
     pub(crate) fn document(&self, blank: bool) -> cli::Result<String> {
-        let join = Join {
-            api: self.api,
+        let join = JoinOptions {
+            api_version: self.api,
             credentials: self.credentials()?,
-            socket: self.socket.clone(),
+            cri_socket: self.socket.clone(),
             patches: self.patches.clone(),
             control_plane: self.control_plane,
-            blank,
+            redact_secrets: blank,
         };
-        kubeadm::join(&self.platform, self.host(), &join)
+        kubeadm::render_join_config(&self.platform, self.host(), &join)
             .context(format!("rendering for {}", self.host().name))
     }
 
     /// `kubeadm join`; what a killed run has done is not done again.
-    pub(crate) fn call(&self, stage: Stage, document: String, timeout: Duration) -> Call {
+    pub(crate) fn call(&self, stage: Stage, document: String, timeout: Duration) -> Invocation {
         let mut words: Vec<_> = ["join", "--config", "/dev/stdin"].map(str::to_owned).into();
-        if let Stage::Begun { verb: Verb::Join, registered } = stage {
-            words.extend(Call::past_what_is_left(self.platform.network.api_port, &self.words));
+        if let Stage::Unfinished { operation: Operation::Join, is_registered } = stage {
+            words.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.words));
             // A node that is registered must not ask to be registered again.
-            if registered {
+            if is_registered {
                 words.push("--skip-phases=kubelet-start".into());
             }
         }
         words.extend(self.words.iter().cloned());
         let secrets = self.credentials.as_ref().map(Credentials::secrets).unwrap_or_default();
-        Call { program: self.kubeadm.clone(), words, document, secrets, timeout }
+        Invocation { program: self.kubeadm.clone(), args: words, config: document, secrets, timeout }
     }
 }

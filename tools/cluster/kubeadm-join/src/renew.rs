@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
-use kubeadm::{Call, CertificateKey, Credentials, Init, Site, Stage, Token};
+use kubeadm::{CertificateKey, Credentials, InitOptions, Invocation, NodeRoot, Stage, Token};
 use plan_apply::RootArgs;
 
 use crate::options::Version;
@@ -49,39 +49,42 @@ pub(crate) struct Renew {
 
 impl Renew {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let token_hours = kubeadm::hours(*self.token_ttl).context("reading arguments: --token-ttl")?;
+        let token_hours = kubeadm::whole_hours(*self.token_ttl).context("reading arguments: --token-ttl")?;
         let platform = self.file.parse_document(platform::parse)?;
         let place = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
         let host = place.find_host(&platform)?;
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
-        let site = Site::new(&root);
+        let site = NodeRoot::new(&root);
         if site.stage().context("looking at /etc/kubernetes")? != Stage::ControlPlane {
             let why = format!("{} is not a running control plane", host.name);
             return Err(Error::invalid("looking at /etc/kubernetes", why).hint("run it on one that does"));
         }
         let ca = files::read(&site.path("/etc/kubernetes/pki/ca.crt"), 1 << 20)
             .context("reading the cluster's CA")?;
-        let key =
-            if self.no_certificates { None } else { Some(CertificateKey::mint().context("creating a key")?) };
-        let init = Init {
-            api: self.config_version.into(),
+        let key = if self.no_certificates {
+            None
+        } else {
+            Some(CertificateKey::generate().context("creating a key")?)
+        };
+        let init = InitOptions {
+            api_version: self.config_version.into(),
             endpoint: self.endpoint.clone(),
-            token_hours,
-            token: Some(Token::mint().context("creating a token")?),
+            token_ttl_hours: token_hours,
+            token: Some(Token::generate().context("creating a token")?),
             certificate_key: key,
-            blank: false,
-            ..Init::default()
+            redact_secrets: false,
+            ..InitOptions::default()
         };
         let mut credentials = Credentials {
-            endpoint: kubeadm::endpoint(&platform, &init).context("reading the platform")?,
+            endpoint: kubeadm::control_plane_endpoint(&platform, &init).context("reading the platform")?,
             ca_cert_hash: kubeadm::ca_pin(&ca).context("reading the cluster's CA")?,
             token: init.token.clone(),
             token_expires: None,
             certificate_key: init.certificate_key.clone(),
             certificate_key_expires: None,
         };
-        let document =
-            kubeadm::init(&platform, host, &init).context(format!("rendering for {}", host.name))?;
+        let document = kubeadm::render_init_config(&platform, host, &init)
+            .context(format!("rendering for {}", host.name))?;
         let mut steps = StepReporter::new(out);
         let mut call = |step: &str, words: &[&str]| {
             let mut words: Vec<_> = words.iter().map(|word| (*word).to_owned()).collect();
@@ -89,18 +92,18 @@ impl Renew {
                 words.extend(["--rootfs".to_owned(), root.display().to_string()]);
             }
             let secrets = credentials.secrets();
-            let call = Call {
+            let call = Invocation {
                 program: self.kubeadm.clone(),
-                words,
-                document: document.clone(),
+                args: words,
+                config: document.clone(),
                 secrets,
                 timeout: CALL,
             };
             match call.run() {
                 Ok(_) => steps.done(step),
                 Err(failure) => {
-                    steps.failed(step, failure.word())?;
-                    Err(failure).context(format!("running {}", call.line()))
+                    steps.failed(step, failure.code())?;
+                    Err(failure).context(format!("running {}", call.command_line()))
                 }
             }
         };
@@ -116,7 +119,7 @@ impl Renew {
         credentials.certificate_key_expires =
             credentials.certificate_key.as_ref().map(|_| now + CERTIFICATES);
         credentials.store(&self.out).context("keeping the credentials")?;
-        out.emit(&credentials.record(Some(&self.out), now))?;
+        out.emit(&credentials.to_record(Some(&self.out), now))?;
         Ok(Answer::Yes)
     }
 }

@@ -36,7 +36,7 @@ impl Mint {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let now = SystemTime::now();
         let ca = files::read(&self.ca, LIMIT_BYTES).context("reading the cluster's CA")?;
-        let token = Token::mint().context("creating a token")?;
+        let token = Token::generate().context("creating a token")?;
         let expires = (!self.ttl.is_zero()).then(|| now + *self.ttl);
         let credentials = Credentials {
             endpoint: self.endpoint.to_string(),
@@ -46,7 +46,7 @@ impl Mint {
             certificate_key: None,
             certificate_key_expires: None,
         };
-        let manifest = kubeadm::token_secret(&token, expires);
+        let manifest = kubeadm::token_secret_manifest(&token, expires);
         files::replace(&self.secret, manifest.as_bytes(), &Attributes::mode(0o600))
             .context("writing the Secret")?;
         keep(&credentials, &self.out, now, out)
@@ -74,7 +74,7 @@ impl Parse {
 
 fn keep(credentials: &Credentials, path: &std::path::Path, now: SystemTime, out: &mut Out) -> cli::Result {
     credentials.store(path).context("keeping the credentials")?;
-    out.emit(&credentials.record(Some(path), now))?;
+    out.emit(&credentials.to_record(Some(path), now))?;
     Ok(Answer::Yes)
 }
 
@@ -120,7 +120,7 @@ impl Verify {
             None => cluster_info::fetch(&known.endpoint, Instant::now() + *self.timeout)
                 .context(format!("asking {} for cluster-info", known.endpoint))?,
         };
-        let verdict = cluster_info::judge(&info, token, Some(&known.ca_cert_hash));
+        let verdict = cluster_info::verify(&info, token, Some(&known.ca_cert_hash));
         let (status, severity, why, current) = match &verdict {
             Ok(genuine) => (
                 Status::Pass,
@@ -167,7 +167,7 @@ impl Remaining {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let now = SystemTime::now();
         let known = Credentials::load(&self.credentials).context("reading the credentials")?;
-        out.emit(&known.record(Some(&self.credentials), now))?;
+        out.emit(&known.to_record(Some(&self.credentials), now))?;
         let key = known.certificate_key_expires.filter(|_| !self.worker);
         let mut enough = true;
         for (what, expires) in [("the token", known.token_expires), ("the certificate key", key)] {

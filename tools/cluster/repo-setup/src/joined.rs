@@ -2,7 +2,7 @@
 
 use cli::Context;
 use file_transaction::InspectionReport;
-use kubeadm::{Site, Stage};
+use kubeadm::{NodeRoot, Stage};
 use plan_apply::RootArgs;
 use records::Severity;
 
@@ -20,14 +20,14 @@ pub(crate) fn is_other_version(
     report: &mut InspectionReport,
 ) -> cli::Result<bool> {
     const DOING: &str = "looking for the node's version";
-    let site = Site::new(&place.root);
-    if site.stage().context(DOING)? == Stage::Bare || site.is_reset().context(DOING)? {
+    let site = NodeRoot::new(&place.root);
+    if site.stage().context(DOING)? == Stage::Uninitialized || site.is_reset().context(DOING)? {
         return Ok(false);
     }
     let installed = site.versions(place.is_live()).context(DOING)?;
     // `1.36.3-*`, or `1.36.*` with --minor.
     let differing = installed.iter().find(|found| match want.version.strip_suffix("-*") {
-        Some(version) => !found.is_at(version, cluster_version),
+        Some(version) => !found.has_expected_version(version, cluster_version),
         None => !found.version.starts_with(want.version.trim_end_matches('*')),
     });
     // rpm's database is not read: in such a tree, a worker's repository is the only evidence.

@@ -1,21 +1,23 @@
-//! Makes findings of the differences between desired and observed settings.
+//! Reports the differences between desired and observed settings as findings.
 
 use std::collections::BTreeSet;
 
 use records::{Severity, Status};
 
+use super::baseline::Baseline;
 use super::defaults::{is_default, is_incidental};
 use super::desired::API_CERTIFICATE;
-use super::observed::Observed;
-use super::record::Record;
-use super::settings::{certificate_name, is_same};
-use super::{Access, Desired, Section, Settings, Source};
-use crate::{Judge, Result, Site, Verb};
+use super::observed::ObservedSettings;
+use super::settings::{is_equivalent, san_setting};
+use super::{DesiredSettings, InspectionScope, Settings, Source, SourceSettings};
+use crate::{NodeChecker, NodeRoot, Operation, Result};
 
-const RECONFIGURE: &str = "https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-reconfigure/";
-const UPGRADE: &str = "https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/";
-/// Settings that identify the cluster or the node. Other commands do harm if they go on from another value.
-const IDENTITY: [&str; 9] = [
+const RECONFIGURE_DOCS_URL: &str =
+    "https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-reconfigure/";
+const UPGRADE_DOCS_URL: &str = "https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/";
+/// Settings that identify the cluster or the node. A mismatch is critical, because other commands would do
+/// harm by assuming the documented value.
+const IDENTITY_SETTINGS: [&str; 9] = [
     "--advertise-address",
     "--cluster-cidr",
     "--cluster-name",
@@ -30,48 +32,56 @@ const IDENTITY: [&str; 9] = [
 struct Difference {
     name: String,
     current: Option<String>,
-    want: Option<String>,
+    expected: Option<String>,
     /// False if the difference may come from documents or patches that are not known here.
     is_certain: bool,
 }
 
-impl Judge<'_> {
+impl NodeChecker<'_> {
     /// Adds a finding for each setting of a joined node that differs from the documents. Those that
     /// identify the cluster, the node or its version are critical.
     ///
     /// # Errors
     /// Fails if one of the node's files cannot be read or parsed.
-    pub fn compare(&mut self, site: &Site, desired: &Desired, access: Access) -> Result<()> {
-        let record = Record::load(site)?;
-        let record = record.as_ref();
-        let observed = Observed::read(self, site, desired, access)?;
+    pub fn check_drift(
+        &mut self,
+        node: &NodeRoot,
+        desired: &DesiredSettings,
+        access: InspectionScope,
+    ) -> Result<()> {
+        let baseline = Baseline::load(node)?;
+        let baseline = baseline.as_ref();
+        let observed = ObservedSettings::read(self, node, desired, access)?;
         if let Some(error) = &observed.api_error {
-            let why = "the API server does not answer, so the cluster's own settings cannot be compared";
-            self.add("api", Status::Unknown, why).current(error);
+            let message = "the API server does not answer, so the cluster's own settings cannot be compared";
+            self.add_finding("api", Status::Unknown, message).current(error);
         }
         for (&source, section) in &desired.sections {
             let differences = match (source, observed.sections.get(&source)) {
                 (Source::Version, _) => {
-                    self.compare_version(site, &section.explicit["version"], access)?;
+                    self.compare_version(node, &section.explicit["version"], access)?;
                     continue;
                 }
-                (Source::Membership, Some(found)) => membership(desired, section, found),
-                (_, Some(found)) => differences(source, section, found, desired, record),
+                (Source::Membership, Some(actual)) => membership_differences(desired, section, actual),
+                (_, Some(actual)) => setting_differences(source, section, actual, desired, baseline),
                 (_, None) => {
                     let is_file = !source.is_in_api() && source != Source::Options;
-                    let existed = record.is_some_and(|record| record.observed.contains_key(&source));
-                    if is_file && (access != Access::Tree || existed) {
-                        let why = "a file that kubeadm writes is missing or empty";
-                        self.add(source.check(), Status::Fail, why).fix(fix(source)).file = source.file();
+                    let existed_at_setup =
+                        baseline.is_some_and(|baseline| baseline.observed.contains_key(&source));
+                    if is_file && (access != InspectionScope::Tree || existed_at_setup) {
+                        let message = "a file that kubeadm writes is missing or empty";
+                        self.add_finding(source.check_name(), Status::Fail, message)
+                            .fix(fix_hint(source))
+                            .file = source.file();
                         continue;
                     }
-                    let Some(differences) = changes_since(record, source, section, desired) else {
-                        if access == Access::Tree
+                    let Some(differences) = changes_since_baseline(baseline, source, section, desired) else {
+                        if access == InspectionScope::Tree
                             && matches!(source, Source::KubeProxy | Source::ClusterConfig)
                             && !section.explicit.is_empty()
                         {
-                            let why = "these settings are only in the API, which a tree does not have";
-                            self.add(source.check(), Status::Unknown, why)
+                            let message = "these settings are only in the API, which a tree does not have";
+                            self.add_finding(source.check_name(), Status::Unknown, message)
                                 .fix("compare them on the running node");
                         }
                         continue;
@@ -83,156 +93,179 @@ impl Judge<'_> {
                 && observed.sections.contains_key(&source)
                 && source != Source::UploadedConfig
             {
-                self.add(source.check(), Status::Pass, "the settings are as in the documents").file =
-                    source.file();
+                self.add_finding(source.check_name(), Status::Pass, "the settings are as in the documents")
+                    .file = source.file();
             }
-            differences.into_iter().for_each(|difference| self.report(source, difference));
+            differences.into_iter().for_each(|difference| self.report_difference(source, difference));
         }
-        if let Some(found) = observed.sections.get(&Source::Certificates) {
-            self.compare_host_names(desired, found);
+        if let Some(actual) = observed.sections.get(&Source::Certificates) {
+            self.compare_host_names(desired, actual);
         }
         Ok(())
     }
 
-    fn compare_version(&mut self, site: &Site, want: &str, access: Access) -> Result<()> {
-        let check = Source::Version.check();
-        let running = site.versions(access != Access::Tree)?;
+    fn compare_version(&mut self, node: &NodeRoot, expected: &str, access: InspectionScope) -> Result<()> {
+        let check = Source::Version.check_name();
+        let running = node.versions(access != InspectionScope::Tree)?;
         let cluster = &self.platform.cluster.kubernetes;
-        let differing: Vec<_> = running.iter().filter(|found| !found.is_at(want, cluster)).collect();
+        let differing: Vec<_> =
+            running.iter().filter(|installed| !installed.has_expected_version(expected, cluster)).collect();
         if differing.is_empty() && !running.is_empty() {
-            self.add(check, Status::Pass, "the node runs the platform's version").current(want);
+            self.add_finding(check, Status::Pass, "the node runs the platform's version").current(expected);
         }
-        for found in differing {
-            let why = format!("{} has another version, and the node is not upgraded here", found.component);
-            let finding = self.add(check, Status::Fail, why).current(&found.version).want(want);
-            finding.fix(fix(Source::Version)).reference(UPGRADE).severity = Severity::Critical;
+        for installed in differing {
+            let message =
+                format!("{} has another version, and the node is not upgraded here", installed.component);
+            let finding =
+                self.add_finding(check, Status::Fail, message).current(&installed.version).want(expected);
+            finding.fix(fix_hint(Source::Version)).reference(UPGRADE_DOCS_URL).severity = Severity::Critical;
         }
         Ok(())
     }
 
-    /// Warns of names that a new certificate would have or lack, though no client depends on them.
-    fn compare_host_names(&mut self, desired: &Desired, found: &Settings) {
+    /// Warns of control plane names that a new API server certificate would have but the current one lacks.
+    /// No client depends on them.
+    fn compare_host_names(&mut self, desired: &DesiredSettings, actual: &Settings) {
         let Some(section) = desired.sections.get(&Source::Certificates) else { return };
         let is_missing = |name: &&String| {
-            let (setting, _) = certificate_name(API_CERTIFICATE, name);
-            !found.contains_key(&setting) && !section.explicit.contains_key(&setting)
+            let (setting, _) = san_setting(API_CERTIFICATE, name);
+            !actual.contains_key(&setting) && !section.explicit.contains_key(&setting)
         };
         let missing: Vec<_> =
             desired.certificate_names.iter().filter(is_missing).map(String::as_str).collect();
         if !missing.is_empty() {
-            let why = format!("{API_CERTIFICATE} lacks names of control planes: {}", missing.join(", "));
-            self.add(Source::Certificates.check(), Status::Warn, why).fix(fix(Source::Certificates));
+            let message = format!("{API_CERTIFICATE} lacks names of control planes: {}", missing.join(", "));
+            self.add_finding(Source::Certificates.check_name(), Status::Warn, message)
+                .fix(fix_hint(Source::Certificates));
         }
     }
 
-    fn report(&mut self, source: Source, Difference { name, current, want, is_certain }: Difference) {
-        let is_identity = current.is_some() && want.is_some() && IDENTITY.contains(&name.as_str());
-        let why = match (&current, &want) {
+    fn report_difference(
+        &mut self,
+        source: Source,
+        Difference { name, current, expected, is_certain }: Difference,
+    ) {
+        let is_identity =
+            current.is_some() && expected.is_some() && IDENTITY_SETTINGS.contains(&name.as_str());
+        let message = match (&current, &expected) {
             (Some(_), Some(_)) if name == "CA" => "this machine is a node of another cluster".to_owned(),
             (Some(_), Some(_)) => format!("{name} has another value than in the documents"),
             (None, _) => format!("{name} is in the documents, but not in effect"),
             (_, None) => format!("{name} is in effect, but not in the documents"),
         };
-        let finding = self.add(source.check(), if is_certain { Status::Fail } else { Status::Warn }, why);
-        (finding.file, finding.current, finding.want) = (source.file(), current, want);
+        let finding = self.add_finding(
+            source.check_name(),
+            if is_certain { Status::Fail } else { Status::Warn },
+            message,
+        );
+        (finding.file, finding.current, finding.want) = (source.file(), current, expected);
         if is_identity && is_certain {
             finding.severity = Severity::Critical;
-            finding.fix(fix(Source::Membership));
+            finding.fix(fix_hint(Source::Membership));
         } else {
-            finding.fix(fix(source)).reference(RECONFIGURE);
+            finding.fix(fix_hint(source)).reference(RECONFIGURE_DOCS_URL);
         }
     }
 }
 
-fn membership(desired: &Desired, section: &Section, found: &Settings) -> Vec<Difference> {
-    let differing = section.explicit.iter().filter_map(|(name, want)| {
-        let current = found.get(name)?;
-        let is_equal = current.split(',').any(|value| value.eq_ignore_ascii_case(want))
+fn membership_differences(
+    desired: &DesiredSettings,
+    section: &SourceSettings,
+    actual: &Settings,
+) -> Vec<Difference> {
+    let differing = section.explicit.iter().filter_map(|(name, expected)| {
+        let current = actual.get(name)?;
+        let is_equal = current.split(',').any(|value| value.eq_ignore_ascii_case(expected))
             || (name == "endpoint" && desired.endpoint_aliases.contains(current));
-        // A cluster may have been created with a DNS name that this join was not told.
-        let may_be_alias = desired.verb == Verb::Join
+        // The cluster may have been created with a DNS name that was not passed to this join.
+        let may_be_alias = desired.operation == Operation::Join
             && name == "endpoint"
             && current.parse::<std::net::SocketAddr>().is_err()
-            && want.parse::<std::net::SocketAddr>().is_ok();
-        let (current, want) = (Some(current.clone()), Some(want.clone()));
-        (!is_equal).then(|| Difference { name: name.clone(), current, want, is_certain: !may_be_alias })
+            && expected.parse::<std::net::SocketAddr>().is_ok();
+        let (current, expected) = (Some(current.clone()), Some(expected.clone()));
+        (!is_equal).then(|| Difference { name: name.clone(), current, expected, is_certain: !may_be_alias })
     });
     differing.collect()
 }
 
-fn differences(
+fn setting_differences(
     source: Source,
-    section: &Section,
-    found: &Settings,
-    desired: &Desired,
-    record: Option<&Record>,
+    section: &SourceSettings,
+    actual: &Settings,
+    desired: &DesiredSettings,
+    baseline: Option<&Baseline>,
 ) -> Vec<Difference> {
-    let empty = Section::default();
-    let before = record.and_then(|record| record.desired.get(&source)).unwrap_or(&empty);
-    let written = record.and_then(|record| record.observed.get(&source));
-    let is_init = record.is_some_and(|record| record.is_init);
+    let empty = SourceSettings::default();
+    let desired_at_setup = baseline.and_then(|baseline| baseline.desired.get(&source)).unwrap_or(&empty);
+    let written_at_setup = baseline.and_then(|baseline| baseline.observed.get(&source));
+    let is_init = baseline.is_some_and(|baseline| baseline.is_init);
     // kubeadm-join does not know the options that kubeadm-init was given.
-    let knows_removals = desired.verb == Verb::Init || !is_init;
+    let knows_removals = desired.operation == Operation::Init || !is_init;
     let names: BTreeSet<_> =
-        section.explicit.keys().chain(section.implied.keys()).chain(found.keys()).collect();
+        section.explicit.keys().chain(section.implied.keys()).chain(actual.keys()).collect();
     let differing = names.into_iter().filter_map(|name| {
-        let current = found.get(name);
+        let current = actual.get(name);
         let (explicit, implied) = (section.explicit.get(name), section.implied.get(name));
-        let want = explicit.or(implied);
-        let was_explicit = knows_removals && before.explicit.contains_key(name);
-        // kubeadm itself wrote this, for the same documents.
+        let expected = explicit.or(implied);
+        let was_explicit = knows_removals && desired_at_setup.explicit.contains_key(name);
+        // kubeadm itself wrote this value, and the documents have not changed since.
         let is_as_written = !was_explicit
-            && before.implied.get(name) == implied
-            && written.is_some_and(|written| written.get(name) == current);
-        let is_known = desired.is_complete && !desired.has_patches;
-        let is_certain = match (current, want) {
-            (Some(current), Some(want)) if is_same(current, want) => return None,
-            (None, Some(want)) if is_default(source, name, want) => return None,
+            && desired_at_setup.implied.get(name) == implied
+            && written_at_setup.is_some_and(|written_at_setup| written_at_setup.get(name) == current);
+        let are_all_inputs_known = desired.is_complete && !desired.has_patches;
+        let is_certain = match (current, expected) {
+            (Some(current), Some(expected)) if is_equivalent(current, expected) => return None,
+            (None, Some(expected)) if is_default(source, name, expected) => return None,
             (_, Some(_)) if explicit.is_some() => true,
             (_, Some(_)) if is_as_written => return None,
-            (None, _) if written.is_none() => return None,
-            (_, Some(_)) => written.is_some() || is_known,
+            (None, _) if written_at_setup.is_none() => return None,
+            (_, Some(_)) => written_at_setup.is_some() || are_all_inputs_known,
             (None, None) => return None,
             (Some(current), None) => {
-                let is_left_over = was_explicit && is_same(&before.explicit[name], current);
+                let is_left_over = was_explicit && is_equivalent(&desired_at_setup.explicit[name], current);
                 let is_expected = is_incidental(source, name, current) || is_default(source, name, current);
                 let is_unchanged = is_as_written && (is_init || !desired.is_complete);
                 if !is_left_over
-                    && (is_expected || is_unchanged || (written.is_none() && !desired.is_complete))
+                    && (is_expected || is_unchanged || (written_at_setup.is_none() && !desired.is_complete))
                 {
                     return None;
                 }
-                is_left_over || is_known || (written.is_some() && desired.is_complete)
+                is_left_over || are_all_inputs_known || (written_at_setup.is_some() && desired.is_complete)
             }
         };
-        Some(Difference { name: name.clone(), current: current.cloned(), want: want.cloned(), is_certain })
+        Some(Difference {
+            name: name.clone(),
+            current: current.cloned(),
+            expected: expected.cloned(),
+            is_certain,
+        })
     });
     differing.collect()
 }
 
-/// For a source that cannot be read, compares with the documents that the node was set up with.
-fn changes_since(
-    record: Option<&Record>,
+/// Compares a source that cannot be read with the documents that the node was set up with.
+fn changes_since_baseline(
+    baseline: Option<&Baseline>,
     source: Source,
-    section: &Section,
-    desired: &Desired,
+    section: &SourceSettings,
+    desired: &DesiredSettings,
 ) -> Option<Vec<Difference>> {
-    let record = record.filter(|record| record.is_init == (desired.verb == Verb::Init))?;
+    let baseline = baseline.filter(|baseline| baseline.is_init == (desired.operation == Operation::Init))?;
     // These settings are compared in the node's files.
     if source == Source::UploadedConfig {
         return None;
     }
-    let before = &record.desired.get(&source)?.explicit;
-    let names: BTreeSet<_> = before.keys().chain(section.explicit.keys()).collect();
+    let desired_at_setup = &baseline.desired.get(&source)?.explicit;
+    let names: BTreeSet<_> = desired_at_setup.keys().chain(section.explicit.keys()).collect();
     let changed = names.into_iter().filter_map(|name| {
-        let (current, want) = (before.get(name).cloned(), section.explicit.get(name).cloned());
-        let is_equal = current.as_ref().zip(want.as_ref()).is_some_and(|(a, b)| is_same(a, b));
-        (!is_equal).then(|| Difference { name: name.clone(), current, want, is_certain: true })
+        let (current, expected) = (desired_at_setup.get(name).cloned(), section.explicit.get(name).cloned());
+        let is_equal = current.as_ref().zip(expected.as_ref()).is_some_and(|(a, b)| is_equivalent(a, b));
+        (!is_equal).then(|| Difference { name: name.clone(), current, expected, is_certain: true })
     });
     Some(changed.collect())
 }
 
-fn fix(source: Source) -> &'static str {
+fn fix_hint(source: Source) -> &'static str {
     match source {
         Source::Version => {
             "restore the version in the platform document, or drain the node and run `kubeadm upgrade`"

@@ -4,13 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde_json::Value;
 
-use super::settings::{extra_args, is_zero, items, text};
+use super::settings::{array_items, is_zero, parse_extra_args, value_text};
 use super::{Settings, Source};
 
-pub(super) const PKI: &str = "/etc/kubernetes/pki";
+pub(super) const DEFAULT_PKI_DIR: &str = "/etc/kubernetes/pki";
 
 // `{pki}` stands for `certificatesDir`.
-const API_SERVER: &[(&str, &str)] = &[
+const API_SERVER_DEFAULTS: &[(&str, &str)] = &[
     ("--allow-privileged", "true"),
     ("--authorization-mode", "Node,RBAC"),
     ("--client-ca-file", "{pki}/ca.crt"),
@@ -34,7 +34,7 @@ const API_SERVER: &[(&str, &str)] = &[
     ("--tls-cert-file", "{pki}/apiserver.crt"),
     ("--tls-private-key-file", "{pki}/apiserver.key"),
 ];
-const CONTROLLER_MANAGER: &[(&str, &str)] = &[
+const CONTROLLER_MANAGER_DEFAULTS: &[(&str, &str)] = &[
     ("--allocate-node-cidrs", "true"),
     ("--authentication-kubeconfig", "/etc/kubernetes/controller-manager.conf"),
     ("--authorization-kubeconfig", "/etc/kubernetes/controller-manager.conf"),
@@ -48,14 +48,14 @@ const CONTROLLER_MANAGER: &[(&str, &str)] = &[
     ("--service-account-private-key-file", "{pki}/sa.key"),
     ("--use-service-account-credentials", "true"),
 ];
-const SCHEDULER: &[(&str, &str)] = &[
+const SCHEDULER_DEFAULTS: &[(&str, &str)] = &[
     ("--authentication-kubeconfig", "/etc/kubernetes/scheduler.conf"),
     ("--authorization-kubeconfig", "/etc/kubernetes/scheduler.conf"),
     ("--bind-address", "127.0.0.1"),
     ("--kubeconfig", "/etc/kubernetes/scheduler.conf"),
     ("--leader-elect", "true"),
 ];
-const ETCD: &[(&str, &str)] = &[
+const ETCD_DEFAULTS: &[(&str, &str)] = &[
     ("--cert-file", "{pki}/etcd/server.crt"),
     ("--client-cert-auth", "true"),
     ("--data-dir", "/var/lib/etcd"),
@@ -67,7 +67,7 @@ const ETCD: &[(&str, &str)] = &[
     ("--snapshot-count", "10000"),
     ("--trusted-ca-file", "{pki}/etcd/ca.crt"),
 ];
-const KUBELET: &[(&str, &str)] = &[
+const KUBELET_DEFAULTS: &[(&str, &str)] = &[
     ("authentication.anonymous.enabled", "false"),
     ("authentication.webhook.enabled", "true"),
     ("authentication.x509.clientCAFile", "{pki}/ca.crt"),
@@ -77,58 +77,62 @@ const KUBELET: &[(&str, &str)] = &[
     ("rotateCertificates", "true"),
     ("staticPodPath", "/etc/kubernetes/manifests"),
 ];
-const CLUSTER: &[(&str, &str)] = &[
+const CLUSTER_DEFAULTS: &[(&str, &str)] = &[
     ("caCertificateValidityPeriod", "87600h0m0s"),
     ("certificateValidityPeriod", "8760h0m0s"),
-    ("certificatesDir", PKI),
+    ("certificatesDir", DEFAULT_PKI_DIR),
 ];
 
-/// The settings that kubeadm defaults, or derives from a `ClusterConfiguration` and the node's address.
-pub(super) fn implied(source: Source, cluster: &Value, address: IpAddr) -> Settings {
+/// Returns the settings that kubeadm defaults, or derives from a `ClusterConfiguration` and the node's
+/// address.
+pub(super) fn implied_settings(source: Source, cluster: &Value, address: IpAddr) -> Settings {
     let table = match source {
-        Source::ApiServer => API_SERVER,
-        Source::ControllerManager => CONTROLLER_MANAGER,
-        Source::Scheduler => SCHEDULER,
-        Source::Etcd => ETCD,
-        Source::KubeletConfig => KUBELET,
-        Source::ClusterConfig => CLUSTER,
+        Source::ApiServer => API_SERVER_DEFAULTS,
+        Source::ControllerManager => CONTROLLER_MANAGER_DEFAULTS,
+        Source::Scheduler => SCHEDULER_DEFAULTS,
+        Source::Etcd => ETCD_DEFAULTS,
+        Source::KubeletConfig => KUBELET_DEFAULTS,
+        Source::ClusterConfig => CLUSTER_DEFAULTS,
         _ => &[],
     };
-    let pki = cluster["certificatesDir"].as_str().unwrap_or(PKI);
+    let pki = cluster["certificatesDir"].as_str().unwrap_or(DEFAULT_PKI_DIR);
     let mut settings: Settings =
         table.iter().map(|(name, value)| ((*name).to_owned(), value.replace("{pki}", pki))).collect();
-    let derived = derived(source, cluster, address).into_iter();
+    let derived = derived_settings(source, cluster, address).into_iter();
     settings.extend(derived.map(|(name, value)| (name.to_owned(), value)));
-    if extra_args(&cluster["apiServer"]["extraArgs"]).contains_key("--authorization-config") {
+    if parse_extra_args(&cluster["apiServer"]["extraArgs"]).contains_key("--authorization-config") {
         settings.remove("--authorization-mode");
     }
     settings
 }
 
-fn derived(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'static str, String)> {
+fn derived_settings(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'static str, String)> {
     let loopback: IpAddr =
         if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
     let url = |address: IpAddr, port: u16| format!("https://{}", SocketAddr::new(address, port));
     let (networking, etcd) = (&cluster["networking"], &cluster["etcd"]);
     match source {
         Source::ApiServer => {
-            let issuer = format!("https://kubernetes.default.svc.{}", text(&networking["dnsDomain"]));
+            let issuer = format!("https://kubernetes.default.svc.{}", value_text(&networking["dnsDomain"]));
             let mut flags = vec![("--service-account-issuer", issuer)];
             if let Some(external) = etcd.get("external") {
-                let servers: Vec<_> = items(&external["endpoints"]).iter().map(text).collect();
+                let servers: Vec<_> = array_items(&external["endpoints"]).iter().map(value_text).collect();
                 flags.extend([
                     ("--etcd-servers", servers.join(",")),
-                    ("--etcd-cafile", text(&external["caFile"])),
-                    ("--etcd-certfile", text(&external["certFile"])),
-                    ("--etcd-keyfile", text(&external["keyFile"])),
+                    ("--etcd-cafile", value_text(&external["caFile"])),
+                    ("--etcd-certfile", value_text(&external["certFile"])),
+                    ("--etcd-keyfile", value_text(&external["keyFile"])),
                 ]);
             } else {
-                let advertised = extra_args(&etcd["local"]["extraArgs"]).remove("--advertise-client-urls");
+                let advertised =
+                    parse_extra_args(&etcd["local"]["extraArgs"]).remove("--advertise-client-urls");
                 flags.push(("--etcd-servers", advertised.unwrap_or_else(|| url(loopback, 2379))));
             }
             flags
         }
-        Source::ControllerManager => vec![("--service-cluster-ip-range", text(&networking["serviceSubnet"]))],
+        Source::ControllerManager => {
+            vec![("--service-cluster-ip-range", value_text(&networking["serviceSubnet"]))]
+        }
         Source::Etcd => vec![
             ("--advertise-client-urls", url(address, 2379)),
             ("--initial-advertise-peer-urls", url(address, 2380)),
@@ -137,16 +141,16 @@ fn derived(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'static st
             ("--listen-peer-urls", url(address, 2380)),
         ],
         Source::KubeletConfig => {
-            let dns =
-                cluster_dns(&text(&networking["serviceSubnet"])).map(|dns| ("clusterDNS", dns.to_string()));
-            dns.into_iter().chain([("clusterDomain", text(&networking["dnsDomain"]))]).collect()
+            let dns = cluster_dns(&value_text(&networking["serviceSubnet"]))
+                .map(|dns| ("clusterDNS", dns.to_string()));
+            dns.into_iter().chain([("clusterDomain", value_text(&networking["dnsDomain"]))]).collect()
         }
-        Source::KubeProxy => vec![("clusterCIDR", text(&networking["podSubnet"]))],
+        Source::KubeProxy => vec![("clusterCIDR", value_text(&networking["podSubnet"]))],
         _ => Vec::new(),
     }
 }
 
-/// The tenth address of the first service network.
+/// Returns the cluster DNS address: the tenth address of the first service network.
 fn cluster_dns(service_subnets: &str) -> Option<IpAddr> {
     let first: cidr::Cidr = service_subnets.split(',').next()?.parse().ok()?;
     Some(match first.address() {
@@ -155,10 +159,10 @@ fn cluster_dns(service_subnets: &str) -> Option<IpAddr> {
     })
 }
 
-/// Whether a setting that the documents do not specify is expected all the same: kubeadm writes it
-/// depending on its version or the machine, or it belongs to others.
+/// Returns whether a setting is expected although the documents do not specify it: kubeadm writes it
+/// depending on its version or the host, or another component owns it.
 pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
-    const VOLUMES: [&str; 11] = [
+    const BUILTIN_VOLUMES: [&str; 11] = [
         "ca-certs",
         "etc-ca-certificates",
         "etc-pki",
@@ -172,14 +176,14 @@ pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
         "usr-share-ca-certificates",
     ];
     if let Some(volume) = name.strip_prefix("volume ") {
-        return VOLUMES.contains(&volume) || volume.starts_with("etcd-certs");
+        return BUILTIN_VOLUMES.contains(&volume) || volume.starts_with("etcd-certs");
     }
     if let Some(variable) = name.strip_prefix("env ") {
         return variable.to_lowercase().ends_with("_proxy");
     }
     match source {
         Source::ApiServer | Source::Scheduler => name.starts_with("image"),
-        // Both are empty if the CA's key is kept elsewhere.
+        // Both flags are empty if the CA's key is stored elsewhere.
         Source::ControllerManager => {
             name.starts_with("image")
                 || matches!(name, "--cluster-signing-cert-file" | "--cluster-signing-key-file")
@@ -212,9 +216,9 @@ pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
     }
 }
 
-/// Whether a setting has this value while it is absent.
+/// Returns whether `value` is the value that a setting has when it is absent.
 pub(super) fn is_default(source: Source, name: &str, value: &str) -> bool {
-    // Fields that are no pointers in Go: kubeadm omits their zero value.
+    // These fields are not pointers in Go, so kubeadm omits their zero value.
     const OMITTED_IF_ZERO: [&str; 11] = [
         "enableContentionProfiling",
         "eventBurst",

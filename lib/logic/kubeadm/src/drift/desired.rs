@@ -1,4 +1,4 @@
-//! The settings that the documents ask of one node.
+//! Computes the settings that the documents specify for one node.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,59 +6,66 @@ use std::net::IpAddr;
 use platform::{Host, Platform, Role};
 use serde_json::Value;
 
-use super::settings::{self, PRESENT, certificate_name, flatten, items, text};
-use super::{Section, Settings, Source, defaults};
-use crate::document::{address, authority};
-use crate::{Credentials, Extra, Init, Result, Site, Verb, init};
+use super::settings::{self, PRESENT, array_items, flatten, san_setting, value_text};
+use super::{Settings, Source, SourceSettings, defaults};
+use crate::document::{authority, node_address};
+use crate::{Credentials, ExtraConfig, InitOptions, NodeRoot, Operation, Result, init};
 
 pub(super) const API_CERTIFICATE: &str = "apiserver.crt";
 
-/// The settings that the documents ask of one node.
+/// The settings that the documents specify for one node.
 #[derive(Clone, Debug)]
-pub struct Desired {
-    /// The command that compares.
-    pub(super) verb: Verb,
-    pub(super) sections: BTreeMap<Source, Section>,
+pub struct DesiredSettings {
+    /// The kubeadm subcommand that these settings are for.
+    pub(super) operation: Operation,
+    pub(super) sections: BTreeMap<Source, SourceSettings>,
     /// False if the cluster may have been created with more settings than these documents have.
     pub(super) is_complete: bool,
     pub(super) has_patches: bool,
-    /// Endpoints that are as good as the configured one.
+    /// Endpoints that are equivalent to the configured one.
     pub(super) endpoint_aliases: Vec<String>,
     /// All names that a new API server certificate would be issued for.
     pub(super) certificate_names: Vec<String>,
     pub(super) certificates_dir: String,
 }
 
-impl Desired {
-    /// The settings of a control plane, as `kubeadm init` would make them.
+impl DesiredSettings {
+    /// Returns the settings that `kubeadm init` would give a control plane.
     ///
     /// # Errors
     /// Fails if the documents contradict each other, or the node's files cannot be read.
-    pub fn of_init(platform: &Platform, host: &Host, options: &Init, site: &Site) -> Result<Self> {
-        // The other control planes never saw the first one's own configuration.
-        let options = if site.was_joined()? { cluster_wide(options) } else { options.clone() };
-        Self::new(Verb::Init, platform, host, &options, site)
-    }
-
-    /// The settings of a node, as `kubeadm join` would make them in a cluster created with `options`.
-    ///
-    /// # Errors
-    /// Fails if the documents contradict each other, or the node's files cannot be read.
-    pub fn of_join(
+    pub fn for_init(
         platform: &Platform,
         host: &Host,
-        options: &Init,
-        credentials: Option<&Credentials>,
-        site: &Site,
+        options: &InitOptions,
+        node: &NodeRoot,
     ) -> Result<Self> {
-        let mut options = cluster_wide(options);
-        // Several control planes without a virtual address are behind a balancer that only the cluster knows.
-        let is_endpoint_known = options.endpoint.is_some() || init::endpoint(platform, &options).is_ok();
+        // Control planes that joined never received the first one's `InitConfiguration`.
+        let options = if node.was_joined()? { cluster_wide_options(options) } else { options.clone() };
+        Self::new(Operation::Init, platform, host, &options, node)
+    }
+
+    /// Returns the settings that `kubeadm join` would give a node of a cluster created with `options`.
+    ///
+    /// # Errors
+    /// Fails if the documents contradict each other, or the node's files cannot be read.
+    pub fn for_join(
+        platform: &Platform,
+        host: &Host,
+        options: &InitOptions,
+        credentials: Option<&Credentials>,
+        node: &NodeRoot,
+    ) -> Result<Self> {
+        let mut options = cluster_wide_options(options);
+        // Several control planes without a VIP are behind an external balancer, whose address is not in the
+        // documents.
+        let is_endpoint_known =
+            options.endpoint.is_some() || init::control_plane_endpoint(platform, &options).is_ok();
         if !is_endpoint_known {
             options.endpoint = Some(host.name.clone());
         }
-        let mut desired = Self::new(Verb::Join, platform, host, &options, site)?;
-        desired.is_complete = !options.extra.is_empty();
+        let mut desired = Self::new(Operation::Join, platform, host, &options, node)?;
+        desired.is_complete = !options.extra_configs.is_empty();
         desired.sections.retain(|source, _| !source.is_in_api());
         let membership = &mut desired.sections.entry(Source::Membership).or_default().explicit;
         if !is_endpoint_known {
@@ -77,87 +84,103 @@ impl Desired {
         Ok(desired)
     }
 
-    fn new(verb: Verb, platform: &Platform, host: &Host, options: &Init, site: &Site) -> Result<Self> {
-        let documents = init::configurations(platform, host, options)?;
-        let of_kind =
-            |kind: &str| documents.iter().find(|found| found["kind"] == kind).unwrap_or(&Value::Null);
-        let (node, cluster) = (of_kind("InitConfiguration"), of_kind("ClusterConfiguration"));
-        let registration = &node["nodeRegistration"];
-        let address = address(platform, host)?;
+    fn new(
+        operation: Operation,
+        platform: &Platform,
+        host: &Host,
+        options: &InitOptions,
+        node: &NodeRoot,
+    ) -> Result<Self> {
+        let documents = init::build_documents(platform, host, options)?;
+        let find_kind =
+            |kind: &str| documents.iter().find(|document| document["kind"] == kind).unwrap_or(&Value::Null);
+        let (init_config, cluster) = (find_kind("InitConfiguration"), find_kind("ClusterConfiguration"));
+        let registration = &init_config["nodeRegistration"];
+        let address = node_address(platform, host)?;
 
         let version = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
-        let mut kubelet_flags = settings::extra_args(&registration["kubeletExtraArgs"]);
-        kubelet_flags.insert("--container-runtime-endpoint".into(), socket(&options.socket));
+        let mut kubelet_flags = settings::parse_extra_args(&registration["kubeletExtraArgs"]);
+        kubelet_flags
+            .insert("--container-runtime-endpoint".into(), normalize_socket_url(&options.cri_socket));
         let membership =
             [("endpoint", &cluster["controlPlaneEndpoint"]), ("node name", &registration["name"])];
         let mut explicit = BTreeMap::from([
             (Source::Version, Settings::from([("version".into(), version.clone())])),
-            (Source::Membership, present(membership)),
+            (Source::Membership, non_null_settings(membership)),
             (Source::KubeletFlags, kubelet_flags),
-            (Source::KubeletConfig, flatten(of_kind("KubeletConfiguration"))),
-            (Source::Options, untraceable(node, site)?),
+            (Source::KubeletConfig, flatten(find_kind("KubeletConfiguration"))),
+            (Source::Options, unobservable_settings(init_config, node)?),
         ]);
         if host.has_role(Role::ControlPlane) {
-            let (uploaded, others) = settings::cluster_configuration(cluster);
-            explicit.extend(static_pods(node, cluster));
+            let (uploaded, api_only) = settings::split_cluster_configuration(cluster);
+            explicit.extend(static_pod_settings(init_config, cluster));
             explicit.extend([
-                (Source::Certificates, certificates(platform, cluster, address)),
-                (Source::KubeProxy, flatten(of_kind("KubeProxyConfiguration"))),
-                (Source::ClusterConfig, others),
+                (Source::Certificates, certificate_settings(platform, cluster, address)),
+                (Source::KubeProxy, flatten(find_kind("KubeProxyConfiguration"))),
+                (Source::ClusterConfig, api_only),
                 (Source::UploadedConfig, uploaded),
-                (Source::Node, node_object(registration)),
+                (Source::Node, node_object_settings(registration)),
             ]);
         }
         let section = |(source, explicit)| {
-            (source, Section { explicit, implied: defaults::implied(source, cluster, address) })
+            (
+                source,
+                SourceSettings { explicit, implied: defaults::implied_settings(source, cluster, address) },
+            )
         };
         let mut sections: BTreeMap<_, _> = explicit.into_iter().map(section).collect();
         if let Some(certificates) = sections.get_mut(&Source::Certificates) {
-            let own = platform.hosts_lines(host).flat_map(|line| line.names);
-            certificates.implied.extend(own.map(|name| certificate_name(API_CERTIFICATE, &name)));
+            let own_names = platform.hosts_lines(host).flat_map(|line| line.names);
+            certificates.implied.extend(own_names.map(|name| san_setting(API_CERTIFICATE, &name)));
         }
         let api_names =
             platform.api_hosts_lines().flat_map(|line| line.names).filter(|_| options.endpoint.is_none());
         Ok(Self {
-            verb,
+            operation,
             sections,
             is_complete: true,
-            has_patches: node["patches"]["directory"].is_string(),
+            has_patches: init_config["patches"]["directory"].is_string(),
             endpoint_aliases: api_names.map(|name| authority(&name, platform.balanced_port())).collect(),
-            certificate_names: items(&cluster["apiServer"]["certSANs"]).iter().map(text).collect(),
-            certificates_dir: cluster["certificatesDir"].as_str().unwrap_or(defaults::PKI).to_owned(),
+            certificate_names: array_items(&cluster["apiServer"]["certSANs"])
+                .iter()
+                .map(value_text)
+                .collect(),
+            certificates_dir: cluster["certificatesDir"]
+                .as_str()
+                .unwrap_or(defaults::DEFAULT_PKI_DIR)
+                .to_owned(),
         })
     }
 }
 
-fn cluster_wide(options: &Init) -> Init {
-    let extra: Vec<Extra> =
-        options.extra.iter().filter(|extra| !extra.is("InitConfiguration")).cloned().collect();
-    Init { extra, skip_phases: Vec::new(), ..options.clone() }
+fn cluster_wide_options(options: &InitOptions) -> InitOptions {
+    let extra: Vec<ExtraConfig> =
+        options.extra_configs.iter().filter(|extra| !extra.has_kind("InitConfiguration")).cloned().collect();
+    InitOptions { extra_configs: extra, skip_phases: Vec::new(), ..options.clone() }
 }
 
-/// The settings whose value is not null.
-fn present<const N: usize>(settings: [(&str, &Value); N]) -> Settings {
+/// Collects the settings whose value is not null.
+fn non_null_settings<const N: usize>(settings: [(&str, &Value); N]) -> Settings {
     let present = settings.into_iter().filter(|(_, value)| !value.is_null());
-    present.map(|(name, value)| (name.to_owned(), text(value))).collect()
+    present.map(|(name, value)| (name.to_owned(), value_text(value))).collect()
 }
 
-/// kubeadm adds the scheme to a bare path, and /var/run is a link to /run.
-fn socket(url: &str) -> String {
+/// Normalizes a CRI socket URL. kubeadm adds the scheme to a bare path, and /var/run is a link to /run.
+fn normalize_socket_url(url: &str) -> String {
     let url = if url.contains("://") { url.to_owned() } else { format!("unix://{url}") };
     url.replace("unix:///var/run/", "unix:///run/")
 }
 
-fn static_pods(node: &Value, cluster: &Value) -> Vec<(Source, Settings)> {
-    let (endpoint, networking) = (&node["localAPIEndpoint"], &cluster["networking"]);
+fn static_pod_settings(init_config: &Value, cluster: &Value) -> Vec<(Source, Settings)> {
+    let (endpoint, networking) = (&init_config["localAPIEndpoint"], &cluster["networking"]);
     let (repository, etcd) = (&cluster["imageRepository"], &cluster["etcd"]["local"]);
-    let api_server = present([
+    let api_server = non_null_settings([
         ("image repository", repository),
         ("--advertise-address", &endpoint["advertiseAddress"]),
         ("--secure-port", &endpoint["bindPort"]),
         ("--service-cluster-ip-range", &networking["serviceSubnet"]),
     ]);
-    let controller_manager = present([
+    let controller_manager = non_null_settings([
         ("image repository", repository),
         ("--cluster-cidr", &networking["podSubnet"]),
         ("--cluster-name", &cluster["clusterName"]),
@@ -165,10 +188,10 @@ fn static_pods(node: &Value, cluster: &Value) -> Vec<(Source, Settings)> {
     let mut pods = vec![
         (Source::ApiServer, api_server, &cluster["apiServer"]),
         (Source::ControllerManager, controller_manager, &cluster["controllerManager"]),
-        (Source::Scheduler, present([("image repository", repository)]), &cluster["scheduler"]),
+        (Source::Scheduler, non_null_settings([("image repository", repository)]), &cluster["scheduler"]),
     ];
     if cluster["etcd"]["external"].is_null() {
-        let settings = present([
+        let settings = non_null_settings([
             ("image repository", etcd.get("imageRepository").unwrap_or(repository)),
             ("image tag", &etcd["imageTag"]),
             ("--data-dir", &etcd["dataDir"]),
@@ -176,24 +199,27 @@ fn static_pods(node: &Value, cluster: &Value) -> Vec<(Source, Settings)> {
         pods.push((Source::Etcd, settings, etcd));
     }
     let with_extras = |(source, mut settings, component): (Source, Settings, &Value)| {
-        settings.extend(settings::component(component));
+        settings.extend(settings::component_settings(component));
         (source, settings)
     };
     pods.into_iter().map(with_extras).collect()
 }
 
-/// The names of other control planes are not required: no client reaches this node by them.
-fn certificates(platform: &Platform, cluster: &Value, address: IpAddr) -> Settings {
+/// Returns the required names and key type of the certificates. The names of other control planes are not
+/// required, because no client reaches this node by them.
+fn certificate_settings(platform: &Platform, cluster: &Value, address: IpAddr) -> Settings {
     let lines = platform.control_planes().flat_map(|host| platform.hosts_lines(host));
-    let of_hosts: Vec<_> =
+    let control_plane_names: Vec<_> =
         lines.flat_map(|line| line.names.into_iter().chain([line.address.to_string()])).collect();
-    let names =
-        items(&cluster["apiServer"]["certSANs"]).iter().map(text).filter(|name| !of_hosts.contains(name));
+    let names = array_items(&cluster["apiServer"]["certSANs"])
+        .iter()
+        .map(value_text)
+        .filter(|name| !control_plane_names.contains(name));
     let names = names.chain([address.to_string()]);
-    let mut settings: Settings = names.map(|name| certificate_name(API_CERTIFICATE, &name)).collect();
+    let mut settings: Settings = names.map(|name| san_setting(API_CERTIFICATE, &name)).collect();
     for (file, field) in [("etcd/server.crt", "serverCertSANs"), ("etcd/peer.crt", "peerCertSANs")] {
-        let names = items(&cluster["etcd"]["local"][field]).iter();
-        settings.extend(names.map(|name| certificate_name(file, &text(name))));
+        let names = array_items(&cluster["etcd"]["local"][field]).iter();
+        settings.extend(names.map(|name| san_setting(file, &value_text(name))));
     }
     if let Some(algorithm) = cluster["encryptionAlgorithm"].as_str() {
         settings.insert(format!("{API_CERTIFICATE} key"), algorithm.to_lowercase());
@@ -201,27 +227,31 @@ fn certificates(platform: &Platform, cluster: &Value, address: IpAddr) -> Settin
     settings
 }
 
-/// The taints and labels that a control plane registers with.
-fn node_object(registration: &Value) -> Settings {
+/// Returns the taints and labels that a control plane registers with.
+fn node_object_settings(registration: &Value) -> Settings {
     let mut settings: Settings = match registration.get("taints") {
-        Some(taints) => items(taints).iter().map(settings::taint).collect(),
+        Some(taints) => array_items(taints).iter().map(settings::taint_setting).collect(),
         None => [("taint node-role.kubernetes.io/control-plane:NoSchedule".into(), PRESENT.into())].into(),
     };
-    let flags = settings::extra_args(&registration["kubeletExtraArgs"]);
+    let flags = settings::parse_extra_args(&registration["kubeletExtraArgs"]);
     let labels = flags.get("--node-labels").into_iter().flat_map(|labels| labels.split(','));
     let labels = labels.filter_map(|label| label.split_once('='));
     settings.extend(labels.map(|(key, value)| (format!("label {key}"), value.to_owned())));
     settings
 }
 
-/// Skipped add-ons, and the digest of each patch.
-fn untraceable(node: &Value, site: &Site) -> Result<Settings> {
-    let skipped = items(&node["skipPhases"]).iter().map(text).filter(|phase| phase.starts_with("addon"));
+/// Returns the settings that cannot be read back from the node: skipped add-ons, and the digest of each
+/// patch.
+fn unobservable_settings(init_config: &Value, node: &NodeRoot) -> Result<Settings> {
+    let skipped = array_items(&init_config["skipPhases"])
+        .iter()
+        .map(value_text)
+        .filter(|phase| phase.starts_with("addon"));
     let mut settings: Settings =
         skipped.map(|phase| (format!("--skip-phases {phase}"), PRESENT.into())).collect();
-    if let Some(directory) = node["patches"]["directory"].as_str() {
-        for name in site.list(directory)? {
-            if let Some(patch) = site.read(&format!("{directory}/{name}"))? {
+    if let Some(directory) = init_config["patches"]["directory"].as_str() {
+        for name in node.list(directory)? {
+            if let Some(patch) = node.read(&format!("{directory}/{name}"))? {
                 let digest = files::sha256_hex(patch.as_bytes());
                 settings.insert(format!("patch {name}"), format!("sha256:{}", &digest[..12]));
             }

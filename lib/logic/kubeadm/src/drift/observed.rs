@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::desired::API_CERTIFICATE;
-use super::settings::{self, PRESENT, certificate_name, flatten, items, text};
-use super::{Desired, Settings, Source};
-use crate::document::address;
-use crate::site::{ADMIN_CONF, KUBELET_CONF, MANIFESTS, image_parts};
-use crate::{Judge, Result, Site};
+use super::settings::{self, PRESENT, array_items, flatten, san_setting, value_text};
+use super::{DesiredSettings, Settings, Source};
+use crate::document::node_address;
+use crate::node_root::{ADMIN_CONF, KUBELET_CONF, MANIFESTS_DIR, image_repository_and_tag};
+use crate::{NodeChecker, NodeRoot, Result};
 
-/// The time limit for all requests to the API.
+/// Total timeout for all requests to the API server.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 /// Flags that override a field of the kubelet's configuration file.
-const OVERRIDES: [(&str, &str); 6] = [
+const KUBELET_FLAG_OVERRIDES: [(&str, &str); 6] = [
     ("--cgroup-driver", "cgroupDriver"),
     ("--cluster-dns", "clusterDNS"),
     ("--cluster-domain", "clusterDomain"),
@@ -25,47 +25,55 @@ const OVERRIDES: [(&str, &str); 6] = [
     ("--read-only-port", "readOnlyPort"),
 ];
 
-/// How much of a node can be inspected.
+/// The parts of a node that a drift check can inspect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// A directory tree: only its files.
+pub enum InspectionScope {
+    /// Only the files of a directory tree.
     Tree,
-    /// This machine: its files and programs.
-    Machine,
-    /// This machine, and its API server if it has one.
+    /// The files and programs of the local host.
+    Host,
+    /// The local host, and its API server if it has one.
     Cluster,
 }
 
 /// The settings in effect. A source whose file does not exist has no entry.
 #[derive(Debug, Default)]
-pub(super) struct Observed {
+pub(super) struct ObservedSettings {
     pub(super) sections: BTreeMap<Source, Settings>,
-    /// Why the API could not be read.
+    /// The error from reading the API, if that failed.
     pub(super) api_error: Option<String>,
 }
 
-impl Observed {
-    pub(super) fn read(judge: &Judge, site: &Site, desired: &Desired, access: Access) -> Result<Self> {
-        let node_name = site.node_name()?;
-        let mut membership = membership(site)?;
+impl ObservedSettings {
+    pub(super) fn read(
+        checker: &NodeChecker,
+        node: &NodeRoot,
+        desired: &DesiredSettings,
+        scope: InspectionScope,
+    ) -> Result<Self> {
+        let node_name = node.node_name()?;
+        let mut membership = read_membership(node)?;
         if let Some(name) = &node_name {
-            // A full name is as good as the short one.
-            let is_host = judge.platform.matches_node_name(judge.host, name);
-            membership.insert("node name".into(), if is_host { &judge.host.name } else { name }.clone());
+            // The fully qualified name is equivalent to the short one.
+            let is_host = checker.platform.matches_node_name(checker.host, name);
+            membership.insert("node name".into(), if is_host { &checker.host.name } else { name }.clone());
         }
         let mut sections = BTreeMap::from([(Source::Membership, membership)]);
         for source in Source::STATIC_PODS {
-            sections.extend(static_pod(site, source)?.map(|settings| (source, settings)));
+            sections.extend(read_static_pod(node, source)?.map(|settings| (source, settings)));
         }
         sections.extend(
-            certificates(site, &desired.certificates_dir)?.map(|found| (Source::Certificates, found)),
+            read_certificates(node, &desired.certificates_dir)?
+                .map(|settings| (Source::Certificates, settings)),
         );
-        sections.extend(kubelet(site, desired)?);
+        sections.extend(read_kubelet(node, desired)?);
         let mut observed = Self { sections, api_error: None };
-        if access == Access::Cluster && desired.sections.keys().any(|source| source.is_in_api()) {
-            let server =
-                SocketAddr::new(address(judge.platform, judge.host)?, judge.platform.network.api_port);
-            match api(site, server, node_name.as_deref().unwrap_or(&judge.host.name)) {
+        if scope == InspectionScope::Cluster && desired.sections.keys().any(|source| source.is_in_api()) {
+            let server = SocketAddr::new(
+                node_address(checker.platform, checker.host)?,
+                checker.platform.network.api_port,
+            );
+            match read_api_objects(node, server, node_name.as_deref().unwrap_or(&checker.host.name)) {
                 Ok(sections) => observed.sections.extend(sections),
                 Err(error) => observed.api_error = Some(format!("{server}: {error}")),
             }
@@ -74,11 +82,12 @@ impl Observed {
     }
 }
 
-/// The endpoint and the CA. A control plane's kubelet may use its local API server, so admin.conf comes first.
-fn membership(site: &Site) -> Result<Settings> {
+/// Reads the endpoint and the CA pins. admin.conf takes precedence, because a control plane's kubelet may use
+/// its local API server.
+fn read_membership(node: &NodeRoot) -> Result<Settings> {
     let mut settings = Settings::new();
     for path in [KUBELET_CONF, ADMIN_CONF] {
-        let Some(kubeconfig) = site.document(path)? else { continue };
+        let Some(kubeconfig) = node.read_yaml(path)? else { continue };
         if let Some(server) = kubeconfig["clusters"][0]["cluster"]["server"].as_str() {
             settings.insert(
                 "endpoint".into(),
@@ -86,77 +95,80 @@ fn membership(site: &Site) -> Result<Settings> {
             );
         }
     }
-    let pins = site.ca_pins()?;
+    let pins = node.ca_pins()?;
     if !pins.is_empty() {
         settings.insert("CA".into(), pins.join(","));
     }
     Ok(settings)
 }
 
-fn static_pod(site: &Site, source: Source) -> Result<Option<Settings>> {
-    let Some(pod) = site.document(&source.file().unwrap_or_default())? else { return Ok(None) };
-    let containers = items(&pod["spec"]["containers"]);
-    let Some(container) = containers.iter().find(|container| container["name"] == source.check()) else {
+fn read_static_pod(node: &NodeRoot, source: Source) -> Result<Option<Settings>> {
+    let Some(pod) = node.read_yaml(&source.file().unwrap_or_default())? else { return Ok(None) };
+    let containers = array_items(&pod["spec"]["containers"]);
+    let Some(container) = containers.iter().find(|container| container["name"] == source.check_name()) else {
         return Ok(Some(Settings::new()));
     };
-    let words = items(&container["command"]).iter().chain(items(&container["args"]));
-    let mut settings = settings::command_line(words.filter_map(Value::as_str));
-    if let Some((repository, tag)) = container["image"].as_str().and_then(image_parts) {
+    let args = array_items(&container["command"]).iter().chain(array_items(&container["args"]));
+    let mut settings = settings::parse_flags(args.filter_map(Value::as_str));
+    if let Some((repository, tag)) = container["image"].as_str().and_then(image_repository_and_tag) {
         settings.extend([("image repository".into(), repository.into()), ("image tag".into(), tag.into())]);
     }
-    for mount in items(&container["volumeMounts"]) {
-        let volume = items(&pod["spec"]["volumes"]).iter().find(|volume| volume["name"] == mount["name"]);
+    for mount in array_items(&container["volumeMounts"]) {
+        let volume =
+            array_items(&pod["spec"]["volumes"]).iter().find(|volume| volume["name"] == mount["name"]);
         let host_path = volume.map_or(&Value::Null, |volume| &volume["hostPath"]);
-        settings.extend([settings::volume(mount, &host_path["path"], &host_path["type"])]);
+        settings.extend([settings::volume_setting(mount, &host_path["path"], &host_path["type"])]);
     }
-    settings.extend(items(&container["env"]).iter().map(settings::variable));
+    settings.extend(array_items(&container["env"]).iter().map(settings::env_setting));
     // The kubelet reads every file that is not hidden, so a backup copy may run instead.
-    let own = format!("{}.yaml", source.check());
-    for name in site.list(MANIFESTS)?.into_iter().filter(|name| *name != own && !name.starts_with('.')) {
-        let other = site.document(&format!("{MANIFESTS}/{name}")).ok().flatten();
-        if other.is_some_and(|other| other["metadata"]["name"] == source.check()) {
+    let manifest_name = format!("{}.yaml", source.check_name());
+    for name in
+        node.list(MANIFESTS_DIR)?.into_iter().filter(|name| *name != manifest_name && !name.starts_with('.'))
+    {
+        let manifest = node.read_yaml(&format!("{MANIFESTS_DIR}/{name}")).ok().flatten();
+        if manifest.is_some_and(|manifest| manifest["metadata"]["name"] == source.check_name()) {
             settings.insert(format!("second manifest {name}"), PRESENT.into());
         }
     }
     Ok(Some(settings))
 }
 
-fn certificates(site: &Site, directory: &str) -> Result<Option<Settings>> {
+fn read_certificates(node: &NodeRoot, directory: &str) -> Result<Option<Settings>> {
     let mut settings = Settings::new();
     for file in [API_CERTIFICATE, "etcd/server.crt", "etcd/peer.crt"] {
-        let Some(pem) = site.read(&format!("{directory}/{file}"))? else { continue };
+        let Some(pem) = node.read(&format!("{directory}/{file}"))? else { continue };
         for certificate in x509::parse_certificates(pem.as_bytes())?.into_iter().take(1) {
             let names = certificate
                 .dns_names
                 .into_iter()
                 .chain(certificate.ip_addresses.iter().map(ToString::to_string));
-            settings.extend(names.map(|name| certificate_name(file, &name)));
+            settings.extend(names.map(|name| san_setting(file, &name)));
             settings.insert(format!("{file} key"), certificate.key_type);
         }
     }
     Ok(Some(settings).filter(|settings| !settings.is_empty()))
 }
 
-/// The kubelet's flags and configuration. The administrator's `KUBELET_EXTRA_ARGS` count where they
-/// override a setting of the documents.
-fn kubelet(site: &Site, desired: &Desired) -> Result<Vec<(Source, Settings)>> {
+/// Reads the kubelet's flags and configuration. The administrator's `KUBELET_EXTRA_ARGS` are included where
+/// they override a setting of the documents.
+fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Source, Settings)>> {
     let mut overrides = Settings::new();
     for path in ["/etc/default/kubelet", "/etc/sysconfig/kubelet"] {
         overrides
-            .extend(settings::environment_flags(&site.read(path)?.unwrap_or_default(), "KUBELET_EXTRA_ARGS"));
+            .extend(settings::environment_flags(&node.read(path)?.unwrap_or_default(), "KUBELET_EXTRA_ARGS"));
     }
     let is_desired = |source: Source, name: &str| {
         let section = desired.sections.get(&source);
         section
             .is_some_and(|section| section.explicit.contains_key(name) || section.implied.contains_key(name))
     };
-    let mut config = site.document(&Source::KubeletConfig.file().unwrap_or_default())?.as_ref().map(flatten);
-    // A flag until Kubernetes 1.33, a field since.
+    let mut config = node.read_yaml(&Source::KubeletConfig.file().unwrap_or_default())?.as_ref().map(flatten);
+    // The runtime endpoint is a flag until Kubernetes 1.33, and a configuration field after that.
     let socket = config.as_mut().and_then(|config| config.remove("containerRuntimeEndpoint"));
     let mut sections = Vec::new();
     if let Some(mut config) = config {
         for (flag, field) in
-            OVERRIDES.into_iter().filter(|(_, field)| is_desired(Source::KubeletConfig, field))
+            KUBELET_FLAG_OVERRIDES.into_iter().filter(|(_, field)| is_desired(Source::KubeletConfig, field))
         {
             config.extend(overrides.get(flag).map(|value| (field.to_owned(), value.clone())));
         }
@@ -165,7 +177,7 @@ fn kubelet(site: &Site, desired: &Desired) -> Result<Vec<(Source, Settings)>> {
         }
         sections.push((Source::KubeletConfig, config));
     }
-    if let Some(file) = site.read(&Source::KubeletFlags.file().unwrap_or_default())? {
+    if let Some(file) = node.read(&Source::KubeletFlags.file().unwrap_or_default())? {
         let mut flags: Settings =
             socket.map(|url| ("--container-runtime-endpoint".into(), url)).into_iter().collect();
         flags.extend(settings::environment_flags(&file, "KUBELET_KUBEADM_ARGS"));
@@ -178,9 +190,13 @@ fn kubelet(site: &Site, desired: &Desired) -> Result<Vec<(Source, Settings)>> {
     Ok(sections)
 }
 
-/// Reads the cluster's objects from the node's own API server, which answers without the balancers.
-fn api(site: &Site, server: SocketAddr, node: &str) -> kubernetes::Result<Vec<(Source, Settings)>> {
-    let config = kubernetes::Config::load(&site.path(ADMIN_CONF))?;
+/// Reads the cluster's objects from the node's own API server, which is reachable without the balancers.
+fn read_api_objects(
+    node_root: &NodeRoot,
+    server: SocketAddr,
+    node: &str,
+) -> kubernetes::Result<Vec<(Source, Settings)>> {
+    let config = kubernetes::Config::load(&node_root.path(ADMIN_CONF))?;
     let client = kubernetes::Client::new(&config.with_server(&format!("https://{server}")))?;
     let deadline = Instant::now() + API_TIMEOUT;
     let get = |path: &str| match client.get::<Value>(path, deadline) {
@@ -192,15 +208,16 @@ fn api(site: &Site, server: SocketAddr, node: &str) -> kubernetes::Result<Vec<(S
         let Some(document) = map["data"][key].as_str() else { return Ok(Value::Null) };
         Ok(yaml::parse(document).map_err(kubernetes::Error::Config)?.value.to_json())
     };
-    let (uploaded, others) =
-        settings::cluster_configuration(&config_map("kubeadm-config", "ClusterConfiguration")?);
+    let (uploaded, api_only) =
+        settings::split_cluster_configuration(&config_map("kubeadm-config", "ClusterConfiguration")?);
     let node = get(&kubernetes::Node::path(node))?;
-    let mut registered: Settings = items(&node["spec"]["taints"]).iter().map(settings::taint).collect();
+    let mut registered: Settings =
+        array_items(&node["spec"]["taints"]).iter().map(settings::taint_setting).collect();
     let labels = node["metadata"]["labels"].as_object().into_iter().flatten();
-    registered.extend(labels.map(|(key, value)| (format!("label {key}"), text(value))));
+    registered.extend(labels.map(|(key, value)| (format!("label {key}"), value_text(value))));
     Ok(vec![
         (Source::KubeProxy, flatten(&config_map("kube-proxy", "config.conf")?)),
-        (Source::ClusterConfig, others),
+        (Source::ClusterConfig, api_only),
         (Source::UploadedConfig, uploaded),
         (Source::Node, registered),
     ])

@@ -4,16 +4,16 @@ use serde_json::Value;
 
 use super::Settings;
 
-/// A scalar without quotes, anything else as JSON.
-pub(super) fn text(value: &Value) -> String {
+/// Formats a string without quotes, and any other value as JSON.
+pub(super) fn value_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-pub(super) fn items(value: &Value) -> &[Value] {
+pub(super) fn array_items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// The leaves of a configuration document by their paths. A list of scalars is one leaf.
+/// Returns the leaves of a configuration document by path. A list of scalars is one leaf.
 pub(super) fn flatten(document: &Value) -> Settings {
     let mut settings = Settings::new();
     flatten_into(document, "", &mut settings);
@@ -34,15 +34,15 @@ fn flatten_into(value: &Value, path: &str, settings: &mut Settings) {
             }
         }
         Value::Array(list) => {
-            settings.insert(path.to_owned(), list.iter().map(text).collect::<Vec<_>>().join(","));
+            settings.insert(path.to_owned(), list.iter().map(value_text).collect::<Vec<_>>().join(","));
         }
         scalar => {
-            settings.insert(path.to_owned(), text(scalar));
+            settings.insert(path.to_owned(), value_text(scalar));
         }
     }
 }
 
-/// Collects flags; the values of a repeated one are sorted, as kubeadm sorts them.
+/// Collects flags into settings. The values of a repeated flag are sorted, as kubeadm sorts them.
 fn collect_flags(mut flags: Vec<(String, String)>) -> Settings {
     flags.sort();
     let mut settings = Settings::new();
@@ -53,75 +53,76 @@ fn collect_flags(mut flags: Vec<(String, String)>) -> Settings {
     settings
 }
 
-/// `extraArgs`: a list since v1beta4, a map before.
-pub(super) fn extra_args(arguments: &Value) -> Settings {
+/// Parses `extraArgs`: a list since v1beta4, a map before.
+pub(super) fn parse_extra_args(arguments: &Value) -> Settings {
     collect_flags(match arguments {
-        Value::Object(map) => map.iter().map(|(name, value)| (name.clone(), text(value))).collect(),
+        Value::Object(map) => map.iter().map(|(name, value)| (name.clone(), value_text(value))).collect(),
         list => {
-            let value = |flag: &Value| flag.get("value").map(text).unwrap_or_default();
-            items(list).iter().map(|flag| (text(&flag["name"]), value(flag))).collect()
+            let value = |flag: &Value| flag.get("value").map(value_text).unwrap_or_default();
+            array_items(list).iter().map(|flag| (value_text(&flag["name"]), value(flag))).collect()
         }
     })
 }
 
-/// The flags of a command line: `--name=value`, `--name value` or `--name`.
-pub(super) fn command_line<'a>(words: impl IntoIterator<Item = &'a str>) -> Settings {
-    let mut words = words.into_iter().peekable();
+/// Parses the flags of a command line: `--name=value`, `--name value` or `--name`.
+pub(super) fn parse_flags<'a>(args: impl IntoIterator<Item = &'a str>) -> Settings {
+    let mut args = args.into_iter().peekable();
     let mut flags = Vec::new();
-    while let Some(word) = words.next() {
-        if !word.starts_with('-') {
+    while let Some(arg) = args.next() {
+        if !arg.starts_with('-') {
             continue;
         }
-        let flag = word.trim_start_matches('-');
+        let flag = arg.trim_start_matches('-');
         let (name, value) = flag
             .split_once('=')
-            .unwrap_or_else(|| (flag, words.next_if(|next| !next.starts_with('-')).unwrap_or("true")));
+            .unwrap_or_else(|| (flag, args.next_if(|next| !next.starts_with('-')).unwrap_or("true")));
         flags.push((name.to_owned(), value.to_owned()));
     }
     collect_flags(flags)
 }
 
-/// The flags in the last assignment to `variable` in one of systemd's environment files.
+/// Parses the flags in the last assignment to `variable` in a systemd environment file.
 pub fn environment_flags(file: &str, variable: &str) -> Settings {
     let file = file.replace("\\\n", " ");
     let mut assignments =
         file.lines().filter_map(|line| line.trim().strip_prefix(variable)?.strip_prefix('='));
     let value = assignments.next_back().unwrap_or_default().replace(['"', '\''], "");
-    command_line(value.split_whitespace())
+    parse_flags(value.split_whitespace())
 }
 
-/// A host path as a pod mounts it. `mount` has the fields `name`, `mountPath` and `readOnly`.
-pub(super) fn volume(mount: &Value, host_path: &Value, path_type: &Value) -> (String, String) {
-    let mut value = format!("{}:{}", text(host_path), text(&mount["mountPath"]));
+/// Returns the setting for a mounted host path. `mount` has the fields `name`, `mountPath` and `readOnly`.
+pub(super) fn volume_setting(mount: &Value, host_path: &Value, path_type: &Value) -> (String, String) {
+    let mut value = format!("{}:{}", value_text(host_path), value_text(&mount["mountPath"]));
     if mount["readOnly"] == true {
         value.push_str(":ro");
     }
     if let Some(path_type) = path_type.as_str().filter(|path_type| !path_type.is_empty()) {
         value.push_str(&format!(" ({path_type})"));
     }
-    (format!("volume {}", text(&mount["name"])), value)
+    (format!("volume {}", value_text(&mount["name"])), value)
 }
 
-/// An environment variable. Its value may be a secret, so only a digest is kept and shown.
-pub(super) fn variable(variable: &Value) -> (String, String) {
-    let value = variable.get("valueFrom").or(variable.get("value")).map(text).unwrap_or_default();
+/// Returns the setting for an environment variable. Its value may be a secret, so only a digest is stored and
+/// shown.
+pub(super) fn env_setting(variable: &Value) -> (String, String) {
+    let value = variable.get("valueFrom").or(variable.get("value")).map(value_text).unwrap_or_default();
     let digest = files::sha256_hex(value.as_bytes());
-    (format!("env {}", text(&variable["name"])), format!("sha256:{}", &digest[..12]))
+    (format!("env {}", value_text(&variable["name"])), format!("sha256:{}", &digest[..12]))
 }
 
-/// The flags, volumes and variables that a `ClusterConfiguration` adds to one component.
-pub(super) fn component(component: &Value) -> Settings {
-    let mut settings = extra_args(&component["extraArgs"]);
-    let volumes = items(&component["extraVolumes"]).iter();
-    settings.extend(volumes.map(|mount| volume(mount, &mount["hostPath"], &mount["pathType"])));
-    settings.extend(items(&component["extraEnvs"]).iter().map(variable));
+/// Returns the flags, volumes and variables that a `ClusterConfiguration` adds to one component.
+pub(super) fn component_settings(component: &Value) -> Settings {
+    let mut settings = parse_extra_args(&component["extraArgs"]);
+    let volumes = array_items(&component["extraVolumes"]).iter();
+    settings.extend(volumes.map(|mount| volume_setting(mount, &mount["hostPath"], &mount["pathType"])));
+    settings.extend(array_items(&component["extraEnvs"]).iter().map(env_setting));
     settings
 }
 
-/// Splits a `ClusterConfiguration` into the settings that a node's files show too, and the others.
-/// The version and the certificates' names are left out: they differ between nodes.
-pub(super) fn cluster_configuration(cluster: &Value) -> (Settings, Settings) {
-    const ON_NODES: [&str; 9] = [
+/// Splits a `ClusterConfiguration` into the settings that a node's files reflect, and those that exist only
+/// in the API. The version and the certificates' names are omitted, because they differ between nodes.
+pub(super) fn split_cluster_configuration(cluster: &Value) -> (Settings, Settings) {
+    const KEYS_ON_NODES: [&str; 9] = [
         "apiServer",
         "clusterName",
         "controlPlaneEndpoint",
@@ -132,36 +133,36 @@ pub(super) fn cluster_configuration(cluster: &Value) -> (Settings, Settings) {
         "networking",
         "scheduler",
     ];
-    const LEFT_OUT: [&str; 4] = ["kubernetesVersion", "SANs", ".extra", "timeoutForControlPlane"];
-    let (mut on_nodes, others): (Settings, Settings) = flatten(cluster)
+    const IGNORED_PATHS: [&str; 4] = ["kubernetesVersion", "SANs", ".extra", "timeoutForControlPlane"];
+    let (mut on_nodes, api_only): (Settings, Settings) = flatten(cluster)
         .into_iter()
-        .filter(|(path, _)| !LEFT_OUT.iter().any(|part| path.contains(part)))
-        .partition(|(path, _)| ON_NODES.contains(&path.split('.').next().unwrap_or_default()));
+        .filter(|(path, _)| !IGNORED_PATHS.iter().any(|part| path.contains(part)))
+        .partition(|(path, _)| KEYS_ON_NODES.contains(&path.split('.').next().unwrap_or_default()));
     for path in ["apiServer", "controllerManager", "scheduler", "etcd/local"] {
-        let settings = cluster.pointer(&format!("/{path}")).map(component).unwrap_or_default();
+        let settings = cluster.pointer(&format!("/{path}")).map(component_settings).unwrap_or_default();
         let prefix = path.replace('/', ".");
         on_nodes.extend(settings.into_iter().map(|(name, value)| (format!("{prefix} {name}"), value)));
     }
-    (on_nodes, others)
+    (on_nodes, api_only)
 }
 
-pub(super) fn taint(taint: &Value) -> (String, String) {
+pub(super) fn taint_setting(taint: &Value) -> (String, String) {
     let value = taint["value"].as_str().filter(|value| !value.is_empty()).unwrap_or(PRESENT);
-    (format!("taint {}:{}", text(&taint["key"]), text(&taint["effect"])), value.to_owned())
+    (format!("taint {}:{}", value_text(&taint["key"]), value_text(&taint["effect"])), value.to_owned())
 }
 
-/// The value of a setting that only exists or not, such as a name in a certificate.
+/// The value of a setting that is either present or absent, such as a name in a certificate.
 pub(super) const PRESENT: &str = "present";
 
-/// A name or address in a certificate, in canonical form.
-pub(super) fn certificate_name(certificate: &str, name: &str) -> (String, String) {
+/// Returns the setting for a subject alternative name of a certificate, in canonical form.
+pub(super) fn san_setting(certificate: &str, name: &str) -> (String, String) {
     let name = name.parse::<std::net::IpAddr>().map_or_else(|_| name.to_lowercase(), |ip| ip.to_string());
     (format!("{certificate} name {name}"), PRESENT.to_owned())
 }
 
 /// Whether two values are equal. kubeadm rewrites durations (`5m` as `5m0s`, or in nanoseconds) and
 /// numbers.
-pub(super) fn is_same(a: &str, b: &str) -> bool {
+pub(super) fn is_equivalent(a: &str, b: &str) -> bool {
     let canonical = |value: &str| match value.parse::<f64>() {
         Ok(number) => Some(number.to_string()),
         Err(_) => humantime::parse_duration(value).ok().map(|time| time.as_nanos().to_string()),
@@ -169,9 +170,9 @@ pub(super) fn is_same(a: &str, b: &str) -> bool {
     a == b || canonical(a).is_some_and(|a| Some(a) == canonical(b))
 }
 
-/// Whether Go writes this value for a field that is not set.
+/// Returns whether `value` is Go's zero value, which is written for an unset field.
 pub(super) fn is_zero(value: &str) -> bool {
-    value.is_empty() || is_same(value, "0")
+    value.is_empty() || is_equivalent(value, "0")
 }
 
 #[cfg(test)]
@@ -180,23 +181,23 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn every_spelling_of_a_flag_gives_the_same_setting() {
-        let wanted =
-            extra_args(&json!([{"name": "v", "value": "2"}, {"name": "profiling", "value": "true"}]));
-        assert_eq!(extra_args(&json!({"v": "2", "profiling": "true"})), wanted);
-        assert_eq!(command_line(["kubelet", "--profiling", "-v", "2"]), wanted);
+    fn parses_every_flag_syntax_to_the_same_setting() {
+        let expected =
+            parse_extra_args(&json!([{"name": "v", "value": "2"}, {"name": "profiling", "value": "true"}]));
+        assert_eq!(parse_extra_args(&json!({"v": "2", "profiling": "true"})), expected);
+        assert_eq!(parse_flags(["kubelet", "--profiling", "-v", "2"]), expected);
         let file = "# ARGS=--v=9\nARGS=--v=1\nARGS=\"--v=2 \\\n --profiling=true\"\nARGS_TOO=--v=3\n";
-        assert_eq!(environment_flags(file, "ARGS"), wanted);
-        assert_eq!(command_line(["--key=b", "--key=a"])["--key"], "a,b");
+        assert_eq!(environment_flags(file, "ARGS"), expected);
+        assert_eq!(parse_flags(["--key=b", "--key=a"])["--key"], "a,b");
     }
 
     #[test]
     fn durations_and_numbers_are_compared_by_value() {
         for (a, b) in [("5m", "5m0s"), ("90s", "1m30s"), ("5s", "5000000000"), ("0.90", "0.9"), ("0s", "0")] {
-            assert!(is_same(a, b), "{a} {b}");
+            assert!(is_equivalent(a, b), "{a} {b}");
         }
         for (a, b) in [("5m", "5s"), ("1.34.3", "1.34.4"), ("", "0"), ("ipvs", "iptables")] {
-            assert!(!is_same(a, b), "{a} {b}");
+            assert!(!is_equivalent(a, b), "{a} {b}");
         }
     }
 }

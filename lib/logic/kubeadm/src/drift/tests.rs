@@ -1,57 +1,62 @@
-//! Comparisons on small trees. The conformance plug-ins compare the files that kubeadm itself writes.
+//! Drift checks on small directory trees. The conformance plug-ins cover the files that kubeadm itself
+//! writes.
 
 use std::fs;
 
 use platform::Platform;
 use records::Status;
 
-use super::{Access, Desired};
-use crate::{Extra, Init, Judge, Site};
+use super::{DesiredSettings, InspectionScope};
+use crate::{ExtraConfig, InitOptions, NodeChecker, NodeRoot};
 
 const EXAMPLE: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
-const SCHEDULER: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
+const SCHEDULER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
 
-struct Node {
+struct TestNode {
     _dir: tempfile::TempDir,
-    site: Site,
+    root: NodeRoot,
     platform: Platform,
-    options: Init,
+    options: InitOptions,
 }
 
-impl Node {
-    /// cp1, with a scheduler and nothing else.
+impl TestNode {
+    /// Creates the node cp1 with only a scheduler manifest.
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let site = Site::new(dir.path());
-        let node =
-            Self { _dir: dir, site, platform: platform::parse(EXAMPLE).unwrap(), options: Init::default() };
+        let root = NodeRoot::new(dir.path());
+        let node = Self {
+            _dir: dir,
+            root,
+            platform: platform::parse(EXAMPLE).unwrap(),
+            options: InitOptions::default(),
+        };
         node.write("/var/lib/bareplane/kubeadm/lock", "");
-        node.write(SCHEDULER, &scheduler("--leader-elect=true"));
+        node.write(SCHEDULER_MANIFEST, &scheduler_manifest("--leader-elect=true"));
         node
     }
 
     fn write(&self, path: &str, content: &str) {
-        let path = self.site.path(path);
+        let path = self.root.path(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();
     }
 
-    fn judge(&self) -> (Judge<'_>, Desired) {
+    fn checker_and_desired(&self) -> (NodeChecker<'_>, DesiredSettings) {
         let host = self.platform.host("cp1").unwrap();
-        let desired = Desired::of_init(&self.platform, host, &self.options, &self.site).unwrap();
-        (Judge::new("test", &self.platform, host), desired)
+        let desired = DesiredSettings::for_init(&self.platform, host, &self.options, &self.root).unwrap();
+        (NodeChecker::new("test", &self.platform, host), desired)
     }
 
-    fn record(&self) {
-        let (judge, desired) = self.judge();
-        desired.record(&judge, &self.site).unwrap();
+    fn store_baseline(&self) {
+        let (checker, desired) = self.checker_and_desired();
+        desired.store_baseline(&checker, &self.root).unwrap();
     }
 
-    fn found(&self, status: Status) -> Vec<String> {
-        let (mut judge, desired) = self.judge();
-        judge.compare(&self.site, &desired, Access::Tree).unwrap();
-        judge
+    fn messages(&self, status: Status) -> Vec<String> {
+        let (mut checker, desired) = self.checker_and_desired();
+        checker.check_drift(&self.root, &desired, InspectionScope::Tree).unwrap();
+        checker
             .findings
             .into_iter()
             .filter(|finding| finding.status == status)
@@ -60,53 +65,53 @@ impl Node {
     }
 
     fn failures(&self) -> Vec<String> {
-        self.found(Status::Fail)
+        self.messages(Status::Fail)
     }
 }
 
-fn scheduler(flags: &str) -> String {
+fn scheduler_manifest(flags: &str) -> String {
     format!(
         "metadata: {{name: kube-scheduler}}\nspec: {{containers: [{{name: kube-scheduler, command: [kube-scheduler, {flags}]}}]}}"
     )
 }
 
 #[test]
-fn a_default_flag_or_a_manifest_that_was_deleted_is_missed() {
-    let node = Node::new();
-    node.record();
+fn reports_a_deleted_default_flag_or_manifest() {
+    let node = TestNode::new();
+    node.store_baseline();
     assert!(node.failures().is_empty());
-    node.write(SCHEDULER, &scheduler(""));
+    node.write(SCHEDULER_MANIFEST, &scheduler_manifest(""));
     assert_eq!(node.failures(), ["--leader-elect is in the documents, but not in effect"]);
-    fs::remove_file(node.site.path(SCHEDULER)).unwrap();
+    fs::remove_file(node.root.path(SCHEDULER_MANIFEST)).unwrap();
     assert_eq!(node.failures(), ["a file that kubeadm writes is missing or empty"]);
 }
 
 #[test]
-fn a_flag_that_kubeadm_wrote_is_accepted_though_the_table_lacks_it() {
-    let node = Node::new();
-    node.write(SCHEDULER, &scheduler("--new-default=1"));
+fn accepts_an_unknown_flag_that_kubeadm_wrote() {
+    let node = TestNode::new();
+    node.write(SCHEDULER_MANIFEST, &scheduler_manifest("--new-default=1"));
     assert_eq!(node.failures(), ["--new-default is in effect, but not in the documents"]);
-    node.record();
+    node.store_baseline();
     assert!(node.failures().is_empty());
 }
 
 #[test]
-fn a_change_that_was_made_by_hand_too_passes() {
-    let mut node = Node::new();
-    node.record();
+fn accepts_a_document_change_that_was_applied_by_hand() {
+    let mut node = TestNode::new();
+    node.store_baseline();
     let extra = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nscheduler: {extraArgs: [{name: v, value: '4'}]}";
-    node.options.extra.push(Extra::parse(extra).unwrap());
+    node.options.extra_configs.push(ExtraConfig::parse(extra).unwrap());
     assert_eq!(node.failures(), ["--v is in the documents, but not in effect"]);
-    node.write(SCHEDULER, &scheduler("--leader-elect=true, --v=4"));
+    node.write(SCHEDULER_MANIFEST, &scheduler_manifest("--leader-elect=true, --v=4"));
     assert!(node.failures().is_empty());
 }
 
 #[test]
-fn a_backup_beside_a_manifest_is_reported_unless_it_is_hidden() {
-    let node = Node::new();
-    node.write("/etc/kubernetes/manifests/.kube-scheduler.yaml", &scheduler(""));
+fn reports_a_manifest_backup_unless_it_is_hidden() {
+    let node = TestNode::new();
+    node.write("/etc/kubernetes/manifests/.kube-scheduler.yaml", &scheduler_manifest(""));
     assert!(node.failures().is_empty());
-    node.write(&format!("{SCHEDULER}.bak"), &scheduler(""));
+    node.write(&format!("{SCHEDULER_MANIFEST}.bak"), &scheduler_manifest(""));
     assert_eq!(
         node.failures(),
         ["second manifest kube-scheduler.yaml.bak is in effect, but not in the documents"]
@@ -114,20 +119,20 @@ fn a_backup_beside_a_manifest_is_reported_unless_it_is_hidden() {
 }
 
 #[test]
-fn a_changed_patch_is_reported_until_it_is_accepted() {
-    let mut node = Node::new();
+fn reports_a_changed_patch_until_it_is_accepted() {
+    let mut node = TestNode::new();
     node.options.patches = Some("/patches".into());
     node.write("/patches/etcd.yaml", "old");
-    node.record();
+    node.store_baseline();
     node.write("/patches/etcd.yaml", "new");
     assert_eq!(node.failures(), ["patch etcd.yaml has another value than in the documents"]);
-    node.judge().1.accept_untraceable(&node.site).unwrap();
+    node.checker_and_desired().1.accept_unobservable(&node.root).unwrap();
     assert!(node.failures().is_empty());
 }
 
 #[test]
-fn extra_arguments_of_the_kubelet_override_its_configuration() {
-    let node = Node::new();
+fn kubelet_extra_args_override_its_config_file() {
+    let node = TestNode::new();
     node.write("/var/lib/kubelet/config.yaml", "cgroupDriver: systemd\nmaxPods: 110\n");
     assert!(node.failures().is_empty());
     node.write("/etc/sysconfig/kubelet", "KUBELET_EXTRA_ARGS=--v=2 --max-pods 30\n");
@@ -135,8 +140,8 @@ fn extra_arguments_of_the_kubelet_override_its_configuration() {
 }
 
 #[test]
-fn a_certificate_needs_the_virtual_address_but_not_the_names_of_new_control_planes() {
-    let node = Node::new();
+fn certificate_needs_the_vip_but_not_the_names_of_new_control_planes() {
+    let node = TestNode::new();
     let issue = |names: &[&str]| {
         let names: Vec<_> = names.iter().map(ToString::to_string).collect();
         node.write(
@@ -146,19 +151,19 @@ fn a_certificate_needs_the_virtual_address_but_not_the_names_of_new_control_plan
     };
     issue(&["10.77.0.100", "cp1", "10.77.0.21", "cp2", "10.77.0.22"]);
     assert!(node.failures().is_empty());
-    assert_eq!(node.found(Status::Warn), ["apiserver.crt lacks names of control planes: cp3, 10.77.0.23"]);
+    assert_eq!(node.messages(Status::Warn), ["apiserver.crt lacks names of control planes: cp3, 10.77.0.23"]);
     issue(&["cp1", "10.77.0.21"]);
     assert_eq!(node.failures(), ["apiserver.crt name 10.77.0.100 is in the documents, but not in effect"]);
 }
 
 #[test]
-fn the_proxy_mode_is_unknown_in_a_tree_without_a_record() {
-    let mut node = Node::new();
-    assert!(node.found(Status::Unknown).is_empty());
+fn proxy_mode_is_unknown_in_a_tree_without_a_baseline() {
+    let mut node = TestNode::new();
+    assert!(node.messages(Status::Unknown).is_empty());
     node.options
-        .extra
-        .push(Extra::parse("apiVersion: v1alpha1\nkind: KubeProxyConfiguration\nmode: ipvs").unwrap());
-    assert_eq!(node.found(Status::Unknown).len(), 1);
-    node.record();
-    assert!(node.found(Status::Unknown).is_empty());
+        .extra_configs
+        .push(ExtraConfig::parse("apiVersion: v1alpha1\nkind: KubeProxyConfiguration\nmode: ipvs").unwrap());
+    assert_eq!(node.messages(Status::Unknown).len(), 1);
+    node.store_baseline();
+    assert!(node.messages(Status::Unknown).is_empty());
 }
