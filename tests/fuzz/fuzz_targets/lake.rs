@@ -7,8 +7,8 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         assert_eq!(lake::Commit::parse(&again, 1).as_ref(), Ok(&commit));
     }
     let rows = || bytes.split(|byte| *byte == b'\n');
-    let mut sample = lake::Sample::default();
-    let known: Vec<_> = rows().take(2).filter(|row| sample.row(row).is_ok()).collect();
+    let mut sample = lake::SchemaSampler::default();
+    let known: Vec<_> = rows().take(2).filter(|row| sample.add_row(row).is_ok()).collect();
     let Ok(schema) = sample.schema() else { return };
     let table = lake::Table::new(schema.clone(), Vec::new()).expect("columns that were found");
     let (_, count) = table.encode(known.iter().copied()).expect("a file");

@@ -1,4 +1,4 @@
-//! From a value of JSON to what a column holds.
+//! Converts JSON values to typed column values.
 
 use std::borrow::Cow;
 
@@ -6,14 +6,14 @@ use ndjson::Value;
 use values::{number, time};
 
 use crate::decimal;
-use crate::schema::Type;
+use crate::schema::ColumnType;
 
-/// A value as its column holds it.
+/// A value converted to the type of its column.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Cell<'a> {
     Null,
     Bool(bool),
-    /// Whole numbers, times, days.
+    /// An integer, a timestamp in microseconds or a date in days.
     Int(i64),
     Double(f64),
     Decimal(i128),
@@ -21,57 +21,59 @@ pub(crate) enum Cell<'a> {
 }
 
 impl<'a> Cell<'a> {
-    /// The value in a column of that type; why it does not fit.
+    /// Converts a JSON value to `column_type`, or returns the reason why it does not fit.
     #[inline]
-    pub(crate) fn of(value: Value<'a>, of: Type) -> Result<Self, String> {
+    pub(crate) fn column_type(value: Value<'a>, column_type: ColumnType) -> Result<Self, String> {
         if matches!(value, Value::Missing | Value::Null) {
             return Ok(Self::Null);
         }
-        match (of, value) {
-            (Type::Bool, Value::Bool(yes)) => Ok(Self::Bool(yes)),
-            (Type::Bool, Value::Number(text)) => {
+        match (column_type, value) {
+            (ColumnType::Bool, Value::Bool(flag)) => Ok(Self::Bool(flag)),
+            (ColumnType::Bool, Value::Number(text)) => {
                 values::parse_boolean(text).map(Self::Bool).ok_or_else(|| "neither true nor false".to_owned())
             }
-            (Type::Int, Value::Number(text)) => int(text).map(Self::Int),
-            (Type::Double, Value::Number(text)) => match text.parse() {
+            (ColumnType::Int, Value::Number(text)) => parse_int(text).map(Self::Int),
+            (ColumnType::Double, Value::Number(text)) => match text.parse() {
                 Ok(value) if number::fits_float(text, false) => Ok(Self::Double(value)),
                 _ => Err("more digits than a double can store".to_owned()),
             },
-            (Type::Decimal { precision, scale }, Value::Number(text)) => {
-                decimal::unscaled(text, precision, scale)
+            (ColumnType::Decimal { precision, scale }, Value::Number(text)) => {
+                decimal::parse_unscaled(text, precision, scale)
                     .map(Self::Decimal)
-                    .ok_or_else(|| format!("does not fit into {of}"))
+                    .ok_or_else(|| format!("does not fit into {column_type}"))
             }
-            (Type::Text, Value::Text(text)) => Ok(Self::Text(text.decode())),
-            (Type::Timestamp, Value::Text(text)) => match text.as_plain_str() {
-                Some(text) => micros(text).map(Self::Int),
-                None => micros(&text.decode()).map(Self::Int),
+            (ColumnType::Text, Value::Text(text)) => Ok(Self::Text(text.decode())),
+            (ColumnType::Timestamp, Value::Text(text)) => match text.as_plain_str() {
+                Some(text) => parse_timestamp_us(text).map(Self::Int),
+                None => parse_timestamp_us(&text.decode()).map(Self::Int),
             },
-            (Type::Date, Value::Text(text)) => time::parse_days(&text.decode())
+            (ColumnType::Date, Value::Text(text)) => time::parse_days(&text.decode())
                 .map(|days| Self::Int(i64::from(days)))
                 .ok_or_else(|| "not a day such as 2026-01-31".to_owned()),
-            (Type::Json, value) => Ok(Self::Text(Cow::Borrowed(match value {
+            (ColumnType::Json, value) => Ok(Self::Text(Cow::Borrowed(match value {
                 Value::Number(text) | Value::Array(text) | Value::Object(text) => text,
                 Value::Text(text) => text.quoted(),
                 Value::Bool(true) => "true",
                 Value::Bool(false) => "false",
                 Value::Missing | Value::Null => "null",
             }))),
-            (of, value) => Err(format!("the column has {of}, this is {}", value.type_name())),
+            (column_type, value) => {
+                Err(format!("the column has {column_type}, this is {}", value.type_name()))
+            }
         }
     }
 }
 
-/// A whole number, even if it is written with a point or an exponent.
-fn int(text: &str) -> Result<i64, String> {
+/// Parses an integer, even if it is written with a decimal point or an exponent.
+fn parse_int(text: &str) -> Result<i64, String> {
     text.parse().or_else(|_| {
-        let whole = decimal::unscaled(text, 38, 0).and_then(|whole| i64::try_from(whole).ok());
-        whole.ok_or_else(|| "not a whole number of 64 bits".to_owned())
+        let integer = decimal::parse_unscaled(text, 38, 0).and_then(|integer| i64::try_from(integer).ok());
+        integer.ok_or_else(|| "not a whole number of 64 bits".to_owned())
     })
 }
 
-/// A time, if no digit of it is lost.
-pub(crate) fn micros(text: &str) -> Result<i64, String> {
+/// Parses a timestamp into microseconds. Fails if precision would be lost.
+pub(crate) fn parse_timestamp_us(text: &str) -> Result<i64, String> {
     if time::has_submicrosecond_digits(text) {
         return Err("finer than a microsecond".to_owned());
     }
@@ -82,19 +84,20 @@ pub(crate) fn micros(text: &str) -> Result<i64, String> {
 mod tests {
     use super::*;
 
-    fn cell(json: &str, of: &str) -> Result<String, String> {
+    fn cell(json: &str, column_type: &str) -> Result<String, String> {
         let line = format!("{{\"a\":{json}}}");
-        let mut told = None;
+        let mut result = None;
         ndjson::for_each_field(line.as_bytes(), |_, value| {
-            told = Some(Cell::of(value, of.parse().unwrap()).map(|cell| format!("{cell:?}")));
+            result =
+                Some(Cell::column_type(value, column_type.parse().unwrap()).map(|cell| format!("{cell:?}")));
         })
         .unwrap();
-        told.unwrap()
+        result.unwrap()
     }
 
     #[test]
-    fn values_become_what_their_column_holds() {
-        for (json, of, want) in [
+    fn converts_values_to_the_column_type() {
+        for (json, column_type, expected) in [
             ("null", "int", "Null"),
             ("-7", "int", "Int(-7)"),
             ("1e3", "int", "Int(1000)"),
@@ -111,13 +114,13 @@ mod tests {
             ("true", "bool", "Bool(true)"),
             ("0", "bool", "Bool(false)"),
         ] {
-            assert_eq!(cell(json, of).as_deref(), Ok(want), "{json}");
+            assert_eq!(cell(json, column_type).as_deref(), Ok(expected), "{json}");
         }
     }
 
     #[test]
-    fn what_does_not_fit_is_told() {
-        for (json, of, why) in [
+    fn explains_why_a_value_does_not_fit() {
+        for (json, column_type, reason) in [
             (r#""1""#, "int", "the column has int, this is a string"),
             ("1.5", "int", "not a whole number of 64 bits"),
             ("9223372036854775808", "int", "not a whole number of 64 bits"),
@@ -129,7 +132,7 @@ mod tests {
             (r#""2026-1-1""#, "date", "not a day such as 2026-01-31"),
             ("{}", "string", "the column has string, this is an object"),
         ] {
-            assert_eq!(cell(json, of).unwrap_err(), why, "{json}");
+            assert_eq!(cell(json, column_type).unwrap_err(), reason, "{json}");
         }
     }
 }

@@ -1,134 +1,142 @@
-//! Whether the log and the files of a lake agree.
+//! Checks that a lake's commit log and data files are consistent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 
-use crate::log::{Commit, File, Lake};
+use crate::log::{Commit, DataFile, Lake};
 use crate::{Error, Result};
 
-/// Something that is not as the log says.
+/// An inconsistency in the log, or between the log and the files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wrong {
-    /// What was looked at, in one word.
+pub struct Inconsistency {
+    /// The ID of the failed check, such as `file-missing`.
     pub check: &'static str,
-    /// The file, or the topic and partition.
+    /// The affected file, or topic and partition.
     pub target: String,
-    /// What is there; `None` if nothing is.
+    /// The actual value, or `None` if there is none.
     pub current: Option<String>,
-    /// What ought to be.
+    /// The expected value.
     pub want: Option<String>,
-    /// Whether it may be on its way still.
-    pub passing: bool,
+    /// Whether a commit that is still in progress may explain the inconsistency.
+    pub may_be_transient: bool,
 }
 
-impl Wrong {
+impl Inconsistency {
     fn new(check: &'static str, target: impl Into<String>) -> Self {
-        Self { check, target: target.into(), current: None, want: None, passing: false }
+        Self { check, target: target.into(), current: None, want: None, may_be_transient: false }
     }
 
-    fn current(self, current: impl Into<String>) -> Self {
-        Self { current: Some(current.into()), ..self }
+    fn with_current(self, with_current: impl Into<String>) -> Self {
+        Self { current: Some(with_current.into()), ..self }
     }
 
-    fn want(self, want: impl Into<String>) -> Self {
+    fn with_want(self, want: impl Into<String>) -> Self {
         Self { want: Some(want.into()), ..self }
     }
 }
 
-/// What was looked at, and what is wrong with it.
+/// The result of [`Lake::check`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checked {
-    /// Entries of the log.
+pub struct CheckReport {
+    /// The number of log entries.
     pub commits: u64,
-    /// Files they name.
+    /// The number of files that the entries list.
     pub files: u64,
-    /// Rows these have.
+    /// The number of rows in those files.
     pub rows: u64,
-    /// What is wrong.
-    pub wrong: Vec<Wrong>,
+    /// The inconsistencies found.
+    pub inconsistencies: Vec<Inconsistency>,
 }
 
 impl Lake {
-    /// Holds every entry of the log and every file against each other.
+    /// Checks every log entry and every data file against each other.
     ///
     /// # Errors
-    /// Fails if the place cannot be read.
-    pub fn check(&self) -> Result<Checked> {
-        let mut checked = Checked::default();
+    /// Fails if the store cannot be read.
+    pub fn check(&self) -> Result<CheckReport> {
+        let mut report = CheckReport::default();
         let mut commits = Vec::new();
         for entry in self.entries() {
             match entry {
                 Ok(commit) => commits.push(commit),
-                Err(Error::Log { name, why }) => {
-                    checked.wrong.push(Wrong::new("log-damaged", name).current(why));
+                Err(Error::Corrupt { name, reason }) => {
+                    report.inconsistencies.push(Inconsistency::new("log-damaged", name).with_current(reason));
                 }
                 Err(error) => return Err(error),
             }
         }
-        checked.commits = commits.len() as u64;
-        checked.wrong.extend(offsets(&commits));
-        let mut there: BTreeMap<String, u64> = self.store.files()?.into_iter().collect();
-        let mut known = BTreeSet::new();
+        report.commits = commits.len() as u64;
+        report.inconsistencies.extend(check_continuity(&commits));
+        let mut stored_sizes: BTreeMap<String, u64> = self.store.list_data_files()?.into_iter().collect();
+        let mut committed = BTreeSet::new();
         for file in commits.iter().flat_map(|commit| &commit.files) {
-            if !known.insert(&file.file) {
-                checked.wrong.push(Wrong::new("file-twice", &*file.file));
+            if !committed.insert(&file.file) {
+                report.inconsistencies.push(Inconsistency::new("file-twice", &*file.file));
                 continue;
             }
-            checked.files += 1;
-            checked.rows += file.rows;
-            let wrong = match there.remove(&file.file) {
-                None => Some(Wrong::new("file-missing", &*file.file).want(format!("{} rows", file.rows))),
-                Some(bytes) if bytes != file.bytes => Some(
-                    Wrong::new("file-size", &*file.file)
-                        .current(bytes.to_string())
-                        .want(file.bytes.to_string()),
+            report.files += 1;
+            report.rows += file.rows;
+            let inconsistency = match stored_sizes.remove(&file.file) {
+                None => Some(
+                    Inconsistency::new("file-missing", &*file.file).with_want(format!("{} rows", file.rows)),
                 ),
-                Some(_) => self.rows(file)?,
+                Some(bytes) if bytes != file.bytes => Some(
+                    Inconsistency::new("file-size", &*file.file)
+                        .with_current(bytes.to_string())
+                        .with_want(file.bytes.to_string()),
+                ),
+                Some(_) => self.check_row_count(file)?,
             };
-            checked.wrong.extend(wrong);
+            report.inconsistencies.extend(inconsistency);
         }
-        let passing = self.intended()?;
-        for (name, bytes) in there {
-            let wrong = Wrong::new("file-unknown", &*name).current(format!("{bytes} bytes"));
-            checked.wrong.push(Wrong { passing: passing.contains(&name), ..wrong });
+        let pending_files = self.pending_files()?;
+        for (name, bytes) in stored_sizes {
+            let inconsistency =
+                Inconsistency::new("file-unknown", &*name).with_current(format!("{bytes} bytes"));
+            report
+                .inconsistencies
+                .push(Inconsistency { may_be_transient: pending_files.contains(&name), ..inconsistency });
         }
-        Ok(checked)
+        Ok(report)
     }
 
-    /// Whether a file has the rows the log says.
-    fn rows(&self, file: &File) -> Result<Option<Wrong>> {
+    /// Checks that a file has the number of rows recorded in the log.
+    fn check_row_count(&self, file: &DataFile) -> Result<Option<Inconsistency>> {
         let rows =
-            self.footer(file)?.and_then(|footer| u64::try_from(footer.file_metadata().num_rows()).ok());
+            self.read_footer(file)?.and_then(|footer| u64::try_from(footer.file_metadata().num_rows()).ok());
         Ok(match rows {
             Some(rows) if rows == file.rows => None,
             Some(rows) => Some(
-                Wrong::new("file-rows", &*file.file).current(rows.to_string()).want(file.rows.to_string()),
+                Inconsistency::new("file-rows", &*file.file)
+                    .with_current(rows.to_string())
+                    .with_want(file.rows.to_string()),
             ),
             None => Some(
-                Wrong::new("file-rows", &*file.file)
-                    .current("not a Parquet file")
-                    .want(file.rows.to_string()),
+                Inconsistency::new("file-rows", &*file.file)
+                    .with_current("not a Parquet file")
+                    .with_want(file.rows.to_string()),
             ),
         })
     }
 
-    /// What a file's end says of it; `None` if it is no Parquet.
-    pub(crate) fn footer(&self, file: &File) -> Result<Option<ParquetMetaData>> {
-        let tail = self.store.tail(&file.file, file.bytes, 64 << 10)?;
-        Ok(match footer(&tail) {
+    /// Reads a file's Parquet footer. Returns `None` if the file is not Parquet.
+    pub(crate) fn read_footer(&self, file: &DataFile) -> Result<Option<ParquetMetaData>> {
+        let tail = self.store.read_tail(&file.file, file.bytes, 64 << 10)?;
+        Ok(match parse_footer(&tail) {
             Ok(footer) => Some(footer),
-            // That of many columns and row groups is longer.
+            // The footer of a file with many columns and row groups exceeds the first read.
             Err(Some(bytes)) if bytes <= file.bytes && bytes <= 256 << 20 => {
-                footer(&self.store.tail(&file.file, file.bytes, bytes)?).ok()
+                parse_footer(&self.store.read_tail(&file.file, file.bytes, bytes)?).ok()
             }
             Err(_) => None,
         })
     }
 }
 
-/// The footer of a file whose end this is; how long that must be if it is too short.
-fn footer(tail: &[u8]) -> std::result::Result<ParquetMetaData, Option<u64>> {
+/// Parses the Parquet footer from the last bytes of a file. If `tail` is too short, the error holds the
+/// length needed.
+fn parse_footer(tail: &[u8]) -> std::result::Result<ParquetMetaData, Option<u64>> {
     let Some((rest, [a, b, c, d, b'P', b'A', b'R', b'1'])) = tail.split_last_chunk::<8>() else {
         return Err(None);
     };
@@ -138,49 +146,56 @@ fn footer(tail: &[u8]) -> std::result::Result<ParquetMetaData, Option<u64>> {
     ParquetMetaDataReader::decode_metadata(&rest[start..]).map_err(|_| None)
 }
 
-/// Whether the entries follow each other: their numbers, and the offsets of each partition.
-fn offsets(commits: &[Commit]) -> Vec<Wrong> {
-    let mut wrong = Vec::new();
+/// Checks that the entry numbers, and the offsets of each partition, are contiguous.
+fn check_continuity(commits: &[Commit]) -> Vec<Inconsistency> {
+    let mut inconsistencies = Vec::new();
     let mut ends: BTreeMap<(&str, &str), u64> = BTreeMap::new();
-    for (before, commit) in std::iter::once(None).chain(commits.iter().map(Some)).zip(commits) {
-        let expected = before.map_or(1, |before| before.number + 1);
+    for (previous, commit) in std::iter::once(None).chain(commits.iter().map(Some)).zip(commits) {
+        let expected = previous.map_or(1, |previous| previous.number + 1);
         if commit.number != expected {
-            wrong.push(
-                Wrong::new("log-gap", format!("commit {expected}"))
-                    .want(format!("there are commits before it and after it, up to {}", commit.number)),
+            inconsistencies.push(
+                Inconsistency::new("log-gap", format!("commit {expected}"))
+                    .with_want(format!("there are commits before it and after it, up to {}", commit.number)),
             );
         }
         let partition = format!("{} {}", commit.topic, commit.partition);
         let end = ends.insert((&commit.topic, &commit.partition), commit.to);
         let end = end.unwrap_or(commit.from);
         if commit.from > end {
-            wrong.push(
-                Wrong::new("offsets-gap", &*partition).current(commit.from.to_string()).want(end.to_string()),
+            inconsistencies.push(
+                Inconsistency::new("offsets-gap", &*partition)
+                    .with_current(commit.from.to_string())
+                    .with_want(end.to_string()),
             );
         }
         if commit.from < end {
-            wrong.push(
-                Wrong::new("offsets-overlap", &*partition)
-                    .current(commit.from.to_string())
-                    .want(end.to_string()),
+            inconsistencies.push(
+                Inconsistency::new("offsets-overlap", &*partition)
+                    .with_current(commit.from.to_string())
+                    .with_want(end.to_string()),
             );
         }
-        let held = commit.held.get(&commit.topic).and_then(|held| held.get(&commit.partition));
-        if held.is_none_or(|held| held.to != commit.to) {
-            let held = held.map_or_else(|| "nothing".to_owned(), |held| held.to.to_string());
-            wrong.push(Wrong::new("offsets-held", partition).current(held).want(commit.to.to_string()));
+        let committed = commit.held.get(&commit.topic).and_then(|committed| committed.get(&commit.partition));
+        if committed.is_none_or(|committed| committed.to != commit.to) {
+            let committed =
+                committed.map_or_else(|| "nothing".to_owned(), |committed| committed.to.to_string());
+            inconsistencies.push(
+                Inconsistency::new("offsets-held", partition)
+                    .with_current(committed)
+                    .with_want(commit.to.to_string()),
+            );
         }
     }
-    wrong
+    inconsistencies
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::Held;
+    use crate::log::CommittedOffsets;
 
     fn commit(number: u64, partition: &str, from: u64, to: u64) -> Commit {
-        let held = Held { to, ..Held::default() };
+        let committed = CommittedOffsets { to, ..CommittedOffsets::default() };
         Commit {
             version: 1,
             number,
@@ -190,30 +205,33 @@ mod tests {
             to,
             rejected: 0,
             files: Vec::new(),
-            held: [("P".to_owned(), [(partition.to_owned(), held)].into())].into(),
+            held: [("P".to_owned(), [(partition.to_owned(), committed)].into())].into(),
             schemas: BTreeMap::new(),
             folders: BTreeMap::new(),
         }
     }
 
-    fn told(commits: &[Commit]) -> Vec<String> {
-        offsets(commits).iter().map(|wrong| format!("{} {}", wrong.check, wrong.target)).collect()
+    fn failed_checks(commits: &[Commit]) -> Vec<String> {
+        check_continuity(commits)
+            .iter()
+            .map(|inconsistency| format!("{} {}", inconsistency.check, inconsistency.target))
+            .collect()
     }
 
     #[test]
-    fn offsets_of_each_partition_follow_each_other() {
-        let fine = [commit(1, "0", 5, 9), commit(2, "1", 0, 3), commit(3, "0", 9, 10)];
-        assert_eq!(told(&fine), [""; 0]);
-        assert_eq!(told(&[commit(1, "0", 0, 5), commit(2, "0", 6, 7)]), ["offsets-gap P 0"]);
-        assert_eq!(told(&[commit(1, "0", 0, 5), commit(2, "0", 4, 7)]), ["offsets-overlap P 0"]);
-        assert_eq!(told(&[commit(1, "0", 0, 5), commit(3, "0", 5, 7)]), ["log-gap commit 2"]);
-        assert_eq!(told(&[commit(2, "0", 0, 5)]), ["log-gap commit 1"]);
+    fn reports_gaps_and_overlaps() {
+        let contiguous = [commit(1, "0", 5, 9), commit(2, "1", 0, 3), commit(3, "0", 9, 10)];
+        assert_eq!(failed_checks(&contiguous), [""; 0]);
+        assert_eq!(failed_checks(&[commit(1, "0", 0, 5), commit(2, "0", 6, 7)]), ["offsets-gap P 0"]);
+        assert_eq!(failed_checks(&[commit(1, "0", 0, 5), commit(2, "0", 4, 7)]), ["offsets-overlap P 0"]);
+        assert_eq!(failed_checks(&[commit(1, "0", 0, 5), commit(3, "0", 5, 7)]), ["log-gap commit 2"]);
+        assert_eq!(failed_checks(&[commit(2, "0", 0, 5)]), ["log-gap commit 1"]);
     }
 
     #[test]
-    fn what_is_no_parquet_is_told() {
-        assert_eq!(footer(b""), Err(None));
-        assert_eq!(footer(b"\x10\x00\x00\x00PAR1"), Err(Some(24)));
-        assert_eq!(footer(b"xxxx\x04\x00\x00\x00PAR1"), Err(None));
+    fn rejects_an_invalid_or_truncated_footer() {
+        assert_eq!(parse_footer(b""), Err(None));
+        assert_eq!(parse_footer(b"\x10\x00\x00\x00PAR1"), Err(Some(24)));
+        assert_eq!(parse_footer(b"xxxx\x04\x00\x00\x00PAR1"), Err(None));
     }
 }

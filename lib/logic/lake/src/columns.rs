@@ -1,4 +1,4 @@
-//! Rows turned into columns, until a row group is written.
+//! Buffers rows column by column until they are written as a Parquet row group.
 
 use std::io::Write;
 
@@ -11,72 +11,75 @@ use parquet::file::writer::SerializedFileWriter;
 
 use crate::Result;
 use crate::cell::Cell;
-use crate::schema::{Schema, Type};
+use crate::schema::{ColumnType, Schema};
 
-/// The columns of rows that are not written yet.
+/// The rows of the next row group, stored by column.
 #[derive(Debug)]
-pub(crate) struct Columns {
-    each: Vec<Column>,
+pub(crate) struct RowGroupBuffer {
+    columns: Vec<ColumnBuffer>,
     pub(crate) rows: u64,
     pub(crate) bytes: usize,
 }
 
 #[derive(Debug)]
-struct Column {
+struct ColumnBuffer {
     values: Values,
-    /// 1 where there is a value, 0 where there is none.
-    levels: Vec<i16>,
+    /// Parquet definition levels: 1 for a value, 0 for a null.
+    definition_levels: Vec<i16>,
 }
 
 #[derive(Debug)]
 enum Values {
     Bool(Vec<bool>),
-    Long(Vec<i64>),
-    Short(Vec<i32>),
+    Int64(Vec<i64>),
+    Int32(Vec<i32>),
     Double(Vec<f64>),
-    Wide(Vec<i128>),
+    Int128(Vec<i128>),
     Text { bytes: Vec<u8>, ends: Vec<usize> },
 }
 
-impl Columns {
+impl RowGroupBuffer {
     pub(crate) fn new(schema: &Schema) -> Self {
-        let column = |of: Type| Column { values: Values::of(of), levels: Vec::new() };
-        Self { each: schema.columns().iter().map(|c| column(c.of)).collect(), rows: 0, bytes: 0 }
+        let column = |column_type: ColumnType| ColumnBuffer {
+            values: Values::column_type(column_type),
+            definition_levels: Vec::new(),
+        };
+        Self { columns: schema.columns().iter().map(|c| column(c.data_type)).collect(), rows: 0, bytes: 0 }
     }
 
-    /// Takes a row, one cell a column.
+    /// Appends a row with one cell for each column.
     #[inline]
     pub(crate) fn push(&mut self, cells: &[Cell]) {
-        for (column, cell) in self.each.iter_mut().zip(cells) {
-            column.levels.push(i16::from(!matches!(cell, Cell::Null)));
+        for (column, cell) in self.columns.iter_mut().zip(cells) {
+            column.definition_levels.push(i16::from(!matches!(cell, Cell::Null)));
             self.bytes += 2 + column.values.push(cell);
         }
         self.rows += 1;
     }
 
-    /// Writes all rows as one row group and forgets them.
-    pub(crate) fn write<W: Write + Send>(&mut self, to: &mut SerializedFileWriter<W>) -> Result<()> {
-        let mut group = to.next_row_group()?;
-        for column in &mut self.each {
+    /// Writes all rows as one row group and clears the buffer.
+    pub(crate) fn write<W: Write + Send>(&mut self, file_writer: &mut SerializedFileWriter<W>) -> Result<()> {
+        let mut group = file_writer.next_row_group()?;
+        for column in &mut self.columns {
             if let Some(mut writer) = group.next_column()? {
-                let levels = Some(&*column.levels);
+                let levels = Some(&*column.definition_levels);
                 match &mut column.values {
                     Values::Bool(values) => writer.typed::<BoolType>().write_batch(values, levels, None),
-                    Values::Long(values) => writer.typed::<Int64Type>().write_batch(values, levels, None),
-                    Values::Short(values) => writer.typed::<Int32Type>().write_batch(values, levels, None),
+                    Values::Int64(values) => writer.typed::<Int64Type>().write_batch(values, levels, None),
+                    Values::Int32(values) => writer.typed::<Int32Type>().write_batch(values, levels, None),
                     Values::Double(values) => writer.typed::<DoubleType>().write_batch(values, levels, None),
-                    Values::Wide(values) => {
-                        let wide = |value: &i128| {
+                    Values::Int128(values) => {
+                        let to_fixed_bytes = |value: &i128| {
                             FixedLenByteArray::from(ByteArray::from(value.to_be_bytes().to_vec()))
                         };
-                        let values: Vec<_> = values.iter().map(wide).collect();
+                        let values: Vec<_> = values.iter().map(to_fixed_bytes).collect();
                         writer.typed::<FixedLenByteArrayType>().write_batch(&values, levels, None)
                     }
                     Values::Text { bytes, ends } => {
-                        let all = Bytes::from(std::mem::take(bytes));
+                        let buffer = Bytes::from(std::mem::take(bytes));
                         let mut start = 0;
                         let text = |end: &usize| {
-                            let text = all.slice(start..*end);
+                            let text = buffer.slice(start..*end);
                             start = *end;
                             ByteArray::from(text)
                         };
@@ -86,7 +89,7 @@ impl Columns {
                 }?;
                 writer.close()?;
             }
-            column.levels.clear();
+            column.definition_levels.clear();
             column.values.clear();
         }
         group.close()?;
@@ -96,35 +99,40 @@ impl Columns {
 }
 
 impl Values {
-    fn of(of: Type) -> Self {
-        match of {
-            Type::Bool => Self::Bool(Vec::new()),
-            Type::Int | Type::Timestamp | Type::Decimal { precision: ..=18, .. } => Self::Long(Vec::new()),
-            Type::Date => Self::Short(Vec::new()),
-            Type::Double => Self::Double(Vec::new()),
-            Type::Decimal { .. } => Self::Wide(Vec::new()),
-            Type::Text | Type::Json => Self::Text { bytes: Vec::new(), ends: Vec::new() },
+    fn column_type(column_type: ColumnType) -> Self {
+        match column_type {
+            ColumnType::Bool => Self::Bool(Vec::new()),
+            ColumnType::Int | ColumnType::Timestamp | ColumnType::Decimal { precision: ..=18, .. } => {
+                Self::Int64(Vec::new())
+            }
+            ColumnType::Date => Self::Int32(Vec::new()),
+            ColumnType::Double => Self::Double(Vec::new()),
+            ColumnType::Decimal { .. } => Self::Int128(Vec::new()),
+            ColumnType::Text | ColumnType::Json => Self::Text { bytes: Vec::new(), ends: Vec::new() },
         }
     }
 
-    /// Takes a value if there is one; how many bytes that are.
+    /// Appends a cell unless it is null, and returns the number of bytes added.
     #[inline]
-    #[expect(clippy::cast_possible_truncation, reason = "a cell fits its column: Cell::of saw to it")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "Cell::from_json checked that the cell fits its column"
+    )]
     fn push(&mut self, cell: &Cell) -> usize {
         match (self, cell) {
             (Self::Bool(values), Cell::Bool(value)) => {
                 values.push(*value);
                 1
             }
-            (Self::Long(values), Cell::Int(value)) => {
+            (Self::Int64(values), Cell::Int(value)) => {
                 values.push(*value);
                 8
             }
-            (Self::Long(values), Cell::Decimal(value)) => {
+            (Self::Int64(values), Cell::Decimal(value)) => {
                 values.push(*value as i64);
                 8
             }
-            (Self::Short(values), Cell::Int(value)) => {
+            (Self::Int32(values), Cell::Int(value)) => {
                 values.push(*value as i32);
                 4
             }
@@ -132,7 +140,7 @@ impl Values {
                 values.push(*value);
                 8
             }
-            (Self::Wide(values), Cell::Decimal(value)) => {
+            (Self::Int128(values), Cell::Decimal(value)) => {
                 values.push(*value);
                 16
             }
@@ -148,10 +156,10 @@ impl Values {
     fn clear(&mut self) {
         match self {
             Self::Bool(values) => values.clear(),
-            Self::Long(values) => values.clear(),
-            Self::Short(values) => values.clear(),
+            Self::Int64(values) => values.clear(),
+            Self::Int32(values) => values.clear(),
             Self::Double(values) => values.clear(),
-            Self::Wide(values) => values.clear(),
+            Self::Int128(values) => values.clear(),
             Self::Text { bytes, ends } => {
                 bytes.clear();
                 ends.clear();

@@ -1,59 +1,67 @@
-//! What makes a topic known to Athena: a table in the dialect of Hive.
+//! Generates the Hive DDL that registers a topic as an Athena table.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use crate::schema::Type;
+use crate::schema::ColumnType;
 use crate::topic::Topic;
 
 impl Topic {
-    /// The statements that make a table of the topic, and all its folders, known
-    /// to Athena, Glue or Hive; `url` is the lake's.
-    pub fn athena(&self, url: &str, database: &str) -> String {
+    /// Returns the statements that create the topic's table and all its partitions in Athena, Glue or Hive.
+    /// `url` is the URL of the lake.
+    pub fn athena_ddl(&self, url: &str, database: &str) -> String {
         let url = url.trim_end_matches('/');
-        let there: BTreeSet<_> = self.files.iter().map(|file| folder(&file.file)).collect();
-        let place = match there.first().filter(|_| self.has_own_folder()) {
-            Some(folder) => format!("{url}/{}/", folder.split('/').next().unwrap_or_default()),
+        let directories: BTreeSet<_> = self.files.iter().map(|file| parent_directory(&file.file)).collect();
+        let location = match directories.first().filter(|_| self.has_topic_directory()) {
+            Some(directory) => format!("{url}/{}/", directory.split('/').next().unwrap_or_default()),
             None => format!("{url}/"),
         };
-        let name = format!("{}.{}", quoted(database), quoted(&self.table()));
-        let columns =
-            self.columns().map(|column| format!("  {} {}", quoted(&column.name), column.of.in_hive()));
+        let name = format!("{}.{}", quote_identifier(database), quote_identifier(&self.table_name()));
+        let columns = self
+            .data_columns()
+            .map(|column| format!("  {} {}", quote_identifier(&column.name), column.data_type.hive_name()));
         let columns: Vec<_> = columns.collect();
         let mut text = format!("CREATE EXTERNAL TABLE IF NOT EXISTS {name} (\n{}\n)\n", columns.join(",\n"));
-        let folders: Vec<_> = self.partitions().iter().map(|folder| quoted(&folder.name)).collect();
-        if !folders.is_empty() {
-            let _ = writeln!(text, "PARTITIONED BY ({} string)", folders.join(" string, "));
+        let partition_columns: Vec<_> =
+            self.partition_columns().iter().map(|partition| quote_identifier(&partition.name)).collect();
+        if !partition_columns.is_empty() {
+            let _ = writeln!(text, "PARTITIONED BY ({} string)", partition_columns.join(" string, "));
         }
         let _ = writeln!(
             text,
             "STORED AS PARQUET\nLOCATION {}\nTBLPROPERTIES ('parquet.compression'='ZSTD');",
-            literal(&place)
+            quote_literal(&location)
         );
-        // Hive keeps the name of the folder of nulls for itself: nobody can add it, but it finds it.
-        let finds = |folder: &&&str| self.values_in(folder).contains(&None);
-        if !folders.is_empty() && there.iter().any(|folder| finds(&folder)) {
+        // Hive reserves the name of the null partition: `ALTER TABLE` cannot add it, but `MSCK REPAIR`
+        // discovers it.
+        let has_null_value = |directory: &&&str| self.partition_values_in(directory).contains(&None);
+        if !partition_columns.is_empty() && directories.iter().any(|directory| has_null_value(&directory)) {
             let _ = writeln!(text, "MSCK REPAIR TABLE {name};");
         }
-        for folder in there.iter().filter(|folder| !folders.is_empty() && !finds(folder)) {
-            let values = self.values_in(folder);
-            let value = |value: Option<String>| literal(&value.unwrap_or_default());
-            let parts: Vec<_> =
-                folders.iter().zip(values).map(|(name, of)| format!("{name}={}", value(of))).collect();
+        for directory in
+            directories.iter().filter(|directory| !partition_columns.is_empty() && !has_null_value(directory))
+        {
+            let values = self.partition_values_in(directory);
+            let value = |value: Option<String>| quote_literal(&value.unwrap_or_default());
+            let assignments: Vec<_> = partition_columns
+                .iter()
+                .zip(values)
+                .map(|(name, partition_value)| format!("{name}={}", value(partition_value)))
+                .collect();
             let _ = writeln!(
                 text,
                 "ALTER TABLE {name} ADD IF NOT EXISTS PARTITION ({}) LOCATION {};",
-                parts.join(", "),
-                literal(&format!("{url}/{folder}/"))
+                assignments.join(", "),
+                quote_literal(&format!("{url}/{directory}/"))
             );
         }
         text
     }
 }
 
-impl Type {
-    /// The type's name in Hive's dialect.
-    pub fn in_hive(&self) -> String {
+impl ColumnType {
+    /// Returns the type's name in Hive DDL.
+    pub fn hive_name(&self) -> String {
         match self {
             Self::Bool => "boolean".to_owned(),
             Self::Int => "bigint".to_owned(),
@@ -63,38 +71,38 @@ impl Type {
     }
 }
 
-fn folder(file: &str) -> &str {
-    file.rsplit_once('/').map_or("", |(folder, _)| folder)
+fn parent_directory(file: &str) -> &str {
+    file.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
-/// A name; a back-tick in it stands twice.
-fn quoted(name: &str) -> String {
+/// Quotes an identifier, doubling any backticks in it.
+fn quote_identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// A text, as Hive reads it: with escapes by backslash.
-fn literal(text: &str) -> String {
+/// Quotes a Hive string literal, with backslash escapes.
+fn quote_literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "\\'"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::File;
+    use crate::DataFile;
 
     #[test]
-    fn hostile_names_stay_names() {
-        let there = ["topic=P.x/c=it%27s%2Fa%5C/f", "topic=P.x/c=__HIVE_DEFAULT_PARTITION__/f"];
+    fn quotes_special_characters_in_names() {
+        let file_names = ["topic=P.x/c=it%27s%2Fa%5C/f", "topic=P.x/c=__HIVE_DEFAULT_PARTITION__/f"];
         let topic = Topic {
             name: "P.x".to_owned(),
             schema: serde_json::from_str(r#"{"a`b":"int","it's":"json","C":"string","x":"decimal(10,2)"}"#)
                 .unwrap(),
-            folders: vec!["topic".parse().unwrap(), "c=C".parse().unwrap()],
-            files: there.map(|name| File { file: name.to_owned(), rows: 1, bytes: 1 }).into(),
-            newest: Vec::new(),
+            partitioning: vec!["topic".parse().unwrap(), "c=C".parse().unwrap()],
+            files: file_names.map(|name| DataFile { file: name.to_owned(), rows: 1, bytes: 1 }).into(),
+            latest_files: Vec::new(),
         };
         assert_eq!(
-            topic.athena("s3://b/it's", "my`db"),
+            topic.athena_ddl("s3://b/it's", "my`db"),
             "CREATE EXTERNAL TABLE IF NOT EXISTS `my``db`.`P_x` (\n  `a``b` bigint,\n  `it's` string,\n  `x` decimal(10,2)\n)\n\
              PARTITIONED BY (`c` string)\nSTORED AS PARQUET\nLOCATION 's3://b/it\\'s/topic=P.x/'\n\
              TBLPROPERTIES ('parquet.compression'='ZSTD');\n\

@@ -1,20 +1,20 @@
-//! Decimals as whole numbers of their last digit.
+//! Converts between JSON numbers and Parquet's unscaled decimals.
 
-/// How many digits a number of JSON without exponent has before and after the point, zeros at
-/// either end left out.
-pub(crate) fn digits(text: &str) -> (usize, usize) {
+/// Counts the digits before and after the point of a JSON number without an exponent, ignoring leading and
+/// trailing zeros.
+pub(crate) fn count_digits(text: &str) -> (usize, usize) {
     let text = text.strip_prefix('-').unwrap_or(text);
-    let (whole, part) = text.split_once('.').unwrap_or((text, ""));
-    (whole.trim_start_matches('0').len(), part.trim_end_matches('0').len())
+    let (integer, fraction) = text.split_once('.').unwrap_or((text, ""));
+    (integer.trim_start_matches('0').len(), fraction.trim_end_matches('0').len())
 }
 
-/// A number of JSON in units of its `scale`th digit after the point; `None` if it has more digits
-/// there, or more than `precision` in all.
-pub(crate) fn unscaled(text: &str, precision: u8, scale: u8) -> Option<i128> {
-    if let Some(short) = short(text.as_bytes(), precision, scale) {
+/// Parses a JSON number and returns it multiplied by 10^`scale`. Returns `None` if it has more than `scale`
+/// decimal places or needs more than `precision` digits.
+pub(crate) fn parse_unscaled(text: &str, precision: u8, scale: u8) -> Option<i128> {
+    if let Some(short) = parse_short(text.as_bytes(), precision, scale) {
         return Some(short);
     }
-    let (negative, text) = match text.strip_prefix('-') {
+    let (is_negative, text) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text),
     };
@@ -22,17 +22,17 @@ pub(crate) fn unscaled(text: &str, precision: u8, scale: u8) -> Option<i128> {
         Some((text, exponent)) => (text, exponent.parse::<i64>().ok()?),
         None => (text, 0),
     };
-    let (whole, part) = text.split_once('.').unwrap_or((text, ""));
-    let digits = [whole, part].concat();
+    let (integer, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let digits = [integer, fraction].concat();
     let digits = digits.trim_start_matches('0');
     let significant = digits.trim_end_matches('0');
     if significant.is_empty() {
         return Some(0);
     }
     let zeros = i64::try_from(digits.len() - significant.len()).ok()?;
-    // Zeros to put after the significant digits.
+    // The number of zeros to append to the significant digits.
     let shift = exponent
-        .checked_sub(i64::try_from(part.len()).ok()?)?
+        .checked_sub(i64::try_from(fraction.len()).ok()?)?
         .checked_add(zeros)?
         .checked_add(i64::from(scale))?;
     let shift = usize::try_from(shift).ok()?;
@@ -40,22 +40,22 @@ pub(crate) fn unscaled(text: &str, precision: u8, scale: u8) -> Option<i128> {
         return None;
     }
     let value = significant.parse::<i128>().ok()? * 10_i128.pow(u32::try_from(shift).ok()?);
-    Some(if negative { -value } else { value })
+    Some(if is_negative { -value } else { value })
 }
 
-/// Most numbers: up to 17 digits, no exponent.
+/// Parses the common case quickly: up to 17 digits and no exponent.
 #[inline]
-fn short(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
-    const TENS: [i64; 18] = {
-        let mut tens = [1; 18];
-        let mut at = 1;
-        while at < 18 {
-            tens[at] = tens[at - 1] * 10;
-            at += 1;
+fn parse_short(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
+    const POWERS_OF_TEN: [i64; 18] = {
+        let mut powers = [1; 18];
+        let mut i = 1;
+        while i < 18 {
+            powers[i] = powers[i - 1] * 10;
+            i += 1;
         }
-        tens
+        powers
     };
-    let (negative, digits) = match text.split_first() {
+    let (is_negative, digits) = match text.split_first() {
         Some((b'-', rest)) => (true, rest),
         _ => (false, text),
     };
@@ -64,28 +64,28 @@ fn short(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
     }
     let mut value = 0_i64;
     let mut point = digits.len();
-    for (at, byte) in digits.iter().enumerate() {
+    for (index, byte) in digits.iter().enumerate() {
         match byte {
             b'0'..=b'9' => value = value * 10 + i64::from(byte - b'0'),
-            b'.' => point = at + 1,
+            b'.' => point = index + 1,
             _ => return None,
         }
     }
-    let missing = usize::from(scale).checked_sub(digits.len() - point)?;
-    let value = i128::from(value) * i128::from(*TENS.get(missing)?);
-    if digits.len() + missing > usize::from(precision) && value >= 10_i128.pow(u32::from(precision)) {
+    let padding = usize::from(scale).checked_sub(digits.len() - point)?;
+    let value = i128::from(value) * i128::from(*POWERS_OF_TEN.get(padding)?);
+    if digits.len() + padding > usize::from(precision) && value >= 10_i128.pow(u32::from(precision)) {
         return None;
     }
-    Some(if negative { -value } else { value })
+    Some(if is_negative { -value } else { value })
 }
 
-/// The number as JSON writes it.
-pub(crate) fn written(unscaled: i128, scale: u8) -> String {
+/// Formats an unscaled decimal as a JSON number.
+pub(crate) fn format_unscaled(unscaled: i128, scale: u8) -> String {
     let scale = usize::from(scale);
     let digits = format!("{:0>width$}", unscaled.unsigned_abs(), width = scale + 1);
     let sign = if unscaled < 0 { "-" } else { "" };
-    let (whole, part) = digits.split_at(digits.len() - scale);
-    if part.is_empty() { format!("{sign}{whole}") } else { format!("{sign}{whole}.{part}") }
+    let (integer, fraction) = digits.split_at(digits.len() - scale);
+    if fraction.is_empty() { format!("{sign}{integer}") } else { format!("{sign}{integer}.{fraction}") }
 }
 
 #[cfg(test)]
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_keep_their_value_or_are_refused() {
+    fn parses_exactly_or_rejects() {
         for (text, unscaled_value) in [
             ("0", Some(0)),
             ("-0.00", Some(0)),
@@ -111,18 +111,18 @@ mod tests {
             ("1e99999999999999999999", None),
             ("0000", Some(0)),
         ] {
-            assert_eq!(unscaled(text, 10, 2), unscaled_value, "{text}");
+            assert_eq!(parse_unscaled(text, 10, 2), unscaled_value, "{text}");
         }
         let long = "12345678901234567890123456789012345678";
-        assert_eq!(unscaled(long, 38, 0), long.parse().ok());
-        assert_eq!(unscaled(&format!("{long}9"), 38, 0), None);
+        assert_eq!(parse_unscaled(long, 38, 0), long.parse().ok());
+        assert_eq!(parse_unscaled(&format!("{long}9"), 38, 0), None);
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn formatting_round_trips() {
         for text in ["0.00", "-0.05", "12.50", "-123456789.01"] {
-            assert_eq!(written(unscaled(text, 38, 2).unwrap(), 2), text);
+            assert_eq!(format_unscaled(parse_unscaled(text, 38, 2).unwrap(), 2), text);
         }
-        assert_eq!(written(-7, 0), "-7");
+        assert_eq!(format_unscaled(-7, 0), "-7");
     }
 }

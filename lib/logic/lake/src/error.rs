@@ -1,65 +1,65 @@
-//! What goes wrong with a lake.
+//! The crate's error type.
 
 use fault::{Fault, FaultKind};
 
-/// Why something could not be done.
+/// An error from reading or writing a lake.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file or folder.
+    /// A file system operation failed.
     #[error(transparent)]
     Files(#[from] files::Error),
-    /// Encoding a file failed.
+    /// Parquet encoding failed.
     #[error("encoding: {0}")]
     Parquet(#[from] parquet::errors::ParquetError),
-    /// An entry of the log is not one.
-    #[error("{name}: {why}")]
-    Log {
-        /// The entry.
+    /// A log entry is invalid, or a data file does not match its entry.
+    #[error("{name}: {reason}")]
+    Corrupt {
+        /// The name of the entry or file.
         name: String,
-        /// What is wrong with it.
-        why: String,
+        /// The description of the problem.
+        reason: String,
     },
-    /// What should be new is there, and is something else.
+    /// A data file to be created already exists with different content.
     #[error("{0} already exists with other content")]
-    Taken(String),
-    /// Somebody else has committed these offsets meanwhile.
-    #[error("{topic} partition {partition}: another writer has committed up to offset {to}")]
+    FileExists(String),
+    /// Another writer has committed these offsets in the meantime.
+    #[error("{topic} partition {partition}: another writer has committed up to offset {end_offset}")]
     Fenced {
         /// The topic.
         topic: String,
-        /// Its partition.
+        /// The partition.
         partition: String,
-        /// Where the lake's rows of it end now.
-        to: u64,
+        /// The offset after the partition's last committed row.
+        end_offset: u64,
     },
-    /// Somebody else gave a topic other columns meanwhile.
+    /// Another writer has changed the topic's schema incompatibly in the meantime.
     #[error("{0}: another writer has changed its columns")]
-    Columns(String),
-    /// The bucket's server refused, or was not there.
-    #[error("{what}: {source}")]
+    SchemaConflict(String),
+    /// An S3 request failed or was rejected.
+    #[error("{url}: {source}")]
     S3 {
-        /// What was asked for.
-        what: String,
-        /// What happened.
+        /// The URL of the request.
+        url: String,
+        /// The HTTP error.
         source: http_client::Error,
     },
-    /// The bucket's server said something else than was hoped for.
-    #[error("{what}: {why}")]
-    Store {
-        /// What was asked for.
-        what: String,
-        /// What it said.
-        why: String,
+    /// The S3 server sent an unexpected response.
+    #[error("{url}: {reason}")]
+    UnexpectedResponse {
+        /// The URL of the request.
+        url: String,
+        /// The S3 error code, or a description of the problem.
+        reason: String,
     },
-    /// The address of the bucket's server is none.
+    /// The S3 endpoint is invalid.
     #[error("the endpoint is not https://HOST:PORT or http://HOST:PORT")]
-    Endpoint,
-    /// The URL is of no kind there is.
+    InvalidEndpoint,
+    /// The lake's URL is invalid or has an unsupported scheme.
     #[error("`{0}` is neither file:PATH nor s3://BUCKET/PREFIX")]
-    Url(String),
-    /// A folder cannot be made from that column.
+    InvalidUrl(String),
+    /// The table cannot be partitioned by the given column.
     #[error("{0}")]
-    Partition(String),
+    InvalidPartitioning(String),
 }
 
 impl Fault for Error {
@@ -67,17 +67,19 @@ impl Fault for Error {
         match self {
             Self::Files(error) => error.kind(),
             Self::S3 { source, .. } => source.kind(),
-            // What it says with 404 stays so.
-            Self::Store { why, .. } if why.starts_with("NoSuch") => FaultKind::Invalid,
-            // What it says late, or makes no sense, may not. What is encoded goes to a file of ours,
-            // whose disk is full, mostly.
-            Self::Store { .. } | Self::Parquet(_) | Self::Columns(_) => FaultKind::Unavailable,
-            Self::Log { .. }
-            | Self::Taken(_)
+            // `NoSuch…` errors (HTTP 404) are permanent.
+            Self::UnexpectedResponse { reason, .. } if reason.starts_with("NoSuch") => FaultKind::Invalid,
+            // Delayed errors and malformed responses may be transient. An encoding error mostly means that
+            // the spool's disk is full.
+            Self::UnexpectedResponse { .. } | Self::Parquet(_) | Self::SchemaConflict(_) => {
+                FaultKind::Unavailable
+            }
+            Self::Corrupt { .. }
+            | Self::FileExists(_)
             | Self::Fenced { .. }
-            | Self::Endpoint
-            | Self::Url(_)
-            | Self::Partition(_) => FaultKind::Invalid,
+            | Self::InvalidEndpoint
+            | Self::InvalidUrl(_)
+            | Self::InvalidPartitioning(_) => FaultKind::Invalid,
         }
     }
 
@@ -86,10 +88,10 @@ impl Fault for Error {
     }
 }
 
-/// What this crate's functions return.
+/// A result with this crate's [`Error`].
 pub type Result<T> = std::result::Result<T, Error>;
 
-pub(crate) fn at(path: &std::path::Path) -> impl FnOnce(std::io::Error) -> Error {
+pub(crate) fn io_error(path: &std::path::Path) -> impl FnOnce(std::io::Error) -> Error {
     let path = path.to_owned();
     move |source| Error::Files(files::Error::Io { path, source })
 }

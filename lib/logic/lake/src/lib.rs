@@ -1,21 +1,19 @@
-//! Parquet files in folders and buckets, with a commit log.
+//! A data lake of Parquet files in a local directory or an S3 bucket, with a commit log.
 //!
-//! A [`Lake`] is a place: data files in folders by partition, and `_log`
-//! beside them. A [`Stream`] takes rows of one topic and partition, offset by
-//! offset, and commits them: files are named by the offsets they hold, put
-//! where nothing stands yet, and then made known by one entry of the log. An
-//! entry says which offsets the lake holds after it, so that whoever comes
-//! next knows where to go on; what a crash left behind between the two is
-//! removed before anything else is put.
+//! A [`Lake`] holds data files in Hive-style partition directories, and the log in `_log`. A
+//! [`PartitionWriter`] takes the rows of one topic partition in offset order and commits them. Data files are
+//! named after their offset range, are created only if the name is free, and become visible through a single
+//! log entry. Each entry records the offsets that the lake holds, so the next writer knows where to resume.
+//! Files that a crash left between publishing and committing are reused or removed before any others are
+//! published.
 //!
-//! A [`Topic`] is what others see of it: a table with columns, folders and the
-//! files that are committed, no others.
+//! A [`Topic`] is the reader's view: a table with its columns, its partition directories and exactly the
+//! committed files.
 //!
-//! Nothing here reads the environment, and the clock only signs requests.
+//! The crate reads no environment variables, and what it writes does not depend on the clock.
 //!
-//! S3 is spoken by hand over `http`: it is a signature, a handful of calls and
-//! four elements of XML, where a client library brings an executor, a calendar
-//! and another HTTP stack.
+//! The S3 client is written directly on the HTTP client: it needs only request signing, a few calls and four
+//! XML elements, whereas an SDK would add an async runtime, a date library and a second HTTP stack.
 
 mod cell;
 mod check;
@@ -27,16 +25,16 @@ mod log;
 mod rows;
 mod schema;
 mod store;
-mod stream;
 mod table;
 mod topic;
+mod writer;
 
-pub use check::{Checked, Wrong};
+pub use check::{CheckReport, Inconsistency};
 pub use error::{Error, Result};
-pub use log::{Commit, File, Held, Lake};
-pub use rows::Rows;
-pub use schema::{Column, Sample, Schema, Type};
+pub use log::{Commit, CommittedOffsets, DataFile, Lake};
+pub use rows::RowReader;
+pub use schema::{Column, ColumnType, Schema, SchemaSampler};
 pub use store::{Credentials, S3Options, Store};
-pub use stream::{Bad, Limits, Stream, Taken, hash};
 pub use table::Table;
 pub use topic::Topic;
+pub use writer::{InvalidRow, PartitionWriter, PushOutcome, WriterOptions, row_hash};

@@ -1,18 +1,18 @@
-//! The commit log: one entry after the other, each created where nothing stands.
+//! The commit log: numbered JSON entries, each created only if its number is still free.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::schema::Schema;
-use crate::store::{Put, Store};
+use crate::store::{CreateOutcome, Store};
 use crate::{Error, Result};
 
-/// A place with data files and a log.
+/// A store with data files and a commit log.
 #[derive(Debug)]
 pub struct Lake {
     pub(crate) store: Store,
-    /// The latest entry that was seen.
+    /// The latest log entry that this process has read or written.
     latest: Option<Commit>,
 }
 
@@ -20,83 +20,84 @@ pub struct Lake {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "record", rename = "commit")]
 pub struct Commit {
-    /// The version of this format: 1.
+    /// The format version, which is 1.
     pub version: u32,
-    /// Its number, from 1.
+    /// The entry's sequence number, starting at 1.
     pub number: u64,
-    /// The topic its rows are of.
+    /// The topic of the committed rows.
     pub topic: String,
-    /// The partition of it.
+    /// The topic partition of the committed rows.
     pub partition: String,
-    /// The offset of its first row.
+    /// The offset of the first row.
     pub from: u64,
-    /// The offset after its last row.
+    /// The offset after the last row.
     pub to: u64,
-    /// How many rows of that were put aside.
+    /// The number of rejected rows in the offset range.
     pub rejected: u64,
-    /// The files it adds.
-    pub files: Vec<File>,
-    /// What the lake holds with it, by topic and partition.
-    pub held: BTreeMap<String, BTreeMap<String, Held>>,
-    /// The columns of each topic.
+    /// The data files that the commit adds.
+    pub files: Vec<DataFile>,
+    /// The offsets that the lake holds after this commit, by topic and partition.
+    pub held: BTreeMap<String, BTreeMap<String, CommittedOffsets>>,
+    /// The schema of each topic.
     pub schemas: BTreeMap<String, Schema>,
-    /// The folders of each topic, outermost first.
+    /// The partition directories of each topic, outermost first.
     pub folders: BTreeMap<String, Vec<String>>,
 }
 
-/// A file with rows.
+/// A committed Parquet file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct File {
-    /// Its name below the lake.
+pub struct DataFile {
+    /// The path relative to the lake's root.
     pub file: String,
-    /// How many rows it has.
+    /// The number of rows.
     pub rows: u64,
-    /// How large it is.
+    /// The size in bytes.
     pub bytes: u64,
 }
 
-/// The offsets a lake holds of a partition, without gaps.
+/// The contiguous range of a partition's offsets that the lake holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
-    /// The first.
+pub struct CommittedOffsets {
+    /// The first offset.
     pub from: u64,
-    /// The one after the last.
+    /// The offset after the last row.
     pub to: u64,
-    /// Of an input whose offsets are lines: the SHA-256 of the last line, as far as 4096 bytes
-    /// go; null for others.
+    /// The SHA-256 of the first 4096 bytes of the last line, if the input's offsets are line numbers;
+    /// otherwise null.
     pub last_sha256: Option<String>,
-    /// The batch that was committed last, if a source gives batches.
+    /// The name of the last committed batch, if the source delivers batches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<String>,
 }
 
 const VERSION: u32 = 1;
 
-/// The number of an entry's file.
-pub(crate) fn number(name: &str) -> Option<u64> {
+/// Parses the sequence number from the file name of a log entry.
+pub(crate) fn parse_entry_number(name: &str) -> Option<u64> {
     name.strip_suffix(".json").filter(|digits| digits.len() == 20)?.parse().ok()
 }
 
-fn name(number: u64) -> String {
+fn entry_path(number: u64) -> String {
     format!("_log/{number:020}.json")
 }
 
-/// Refuses what a newer release has written.
+/// Rejects a file that was written by a newer release.
 fn check_version(name: &str, content: &[u8]) -> Result<()> {
-    let known = VERSION.into();
-    match files::unsupported_version(content, known) {
+    let supported = VERSION.into();
+    match files::unsupported_version(content, supported) {
         Some(version) => {
-            Err(files::Error::UnsupportedVersion { path: name.into(), version, max_version: known }.into())
+            Err(files::Error::UnsupportedVersion { path: name.into(), version, max_version: supported }
+                .into())
         }
         None => Ok(()),
     }
 }
 
-fn intent(who: &str) -> String {
-    format!("_log/intent-{who}.json")
+fn intent_path(writer_id: &str) -> String {
+    format!("_log/intent-{writer_id}.json")
 }
 
-/// Files that are about to be put, and what they are made of.
+/// A write-ahead record of the data files that a commit is about to publish, with their offsets and schema.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Intent {
     pub(crate) from: u64,
@@ -108,15 +109,15 @@ pub(crate) struct Intent {
 
 impl Intent {
     fn parse(content: &[u8]) -> std::result::Result<Self, String> {
-        let intent: Self = serde_json::from_slice(content).map_err(|why| why.to_string())?;
+        let intent: Self = serde_json::from_slice(content).map_err(|error| error.to_string())?;
         if intent.to <= intent.from {
             return Err(format!("its offsets end at {}, where they begin", intent.to));
         }
-        // They may be removed: nothing but data files of this lake is.
-        let strange = |file: &&String| {
-            file.starts_with('_') || file.split('/').any(|part| matches!(part, "" | "." | ".."))
+        // Recovery may delete the listed files, so they must be data files inside this lake.
+        let is_unsafe = |file: &&String| {
+            file.starts_with('_') || file.split('/').any(|component| matches!(component, "" | "." | ".."))
         };
-        match intent.files.iter().find(strange) {
+        match intent.files.iter().find(is_unsafe) {
             Some(file) => Err(format!("`{file}` is not a data file")),
             None => Ok(intent),
         }
@@ -124,205 +125,225 @@ impl Intent {
 }
 
 impl Lake {
-    /// Opens a place; an empty one is a lake with nothing in it.
+    /// Opens the lake in `store`. An empty store is an empty lake.
     ///
     /// # Errors
-    /// Fails if it cannot be read, or its log is damaged.
+    /// Fails if the store cannot be read or the latest log entry is corrupt.
     pub fn open(store: Store) -> Result<Self> {
         let mut lake = Self { store, latest: None };
-        lake.latest = match lake.store.newest()? {
+        lake.latest = match lake.store.latest_entry_number()? {
             0 => None,
-            newest => Some(lake.entry(newest)?),
+            newest => Some(lake.read_entry(newest)?),
         };
         Ok(lake)
     }
 
-    /// The same for [`Lake::check`], which itself tells of a damaged entry.
+    /// Opens a lake, skipping corrupt log entries so that [`Lake::check`] can report them.
     ///
     /// # Errors
-    /// Fails if the place cannot be read.
-    pub fn open_damaged(store: Store) -> Result<Self> {
+    /// Fails if the store cannot be read.
+    pub fn open_skipping_corrupt(store: Store) -> Result<Self> {
         let mut lake = Self { store, latest: None };
-        for number in lake.numbers()?.into_iter().rev() {
-            match lake.entry(number) {
+        for number in lake.entry_numbers()?.into_iter().rev() {
+            match lake.read_entry(number) {
                 Ok(entry) => {
                     lake.latest = Some(entry);
                     break;
                 }
-                Err(Error::Log { .. }) => {}
+                Err(Error::Corrupt { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
         Ok(lake)
     }
 
-    /// The numbers of all entries, in order.
-    pub(crate) fn numbers(&self) -> Result<Vec<u64>> {
-        let mut numbers: Vec<u64> = self.store.log("0")?.iter().filter_map(|name| number(name)).collect();
+    /// Returns the numbers of all log entries, in ascending order.
+    pub(crate) fn entry_numbers(&self) -> Result<Vec<u64>> {
+        let mut numbers: Vec<u64> =
+            self.store.list_log("0")?.iter().filter_map(|name| parse_entry_number(name)).collect();
         numbers.sort_unstable();
         Ok(numbers)
     }
 
-    /// All entries, oldest first.
+    /// Returns all log entries, oldest first.
     ///
     /// # Errors
-    /// Fails if one cannot be read, or is none.
+    /// Yields an error for each entry that cannot be read or parsed.
     pub fn entries(&self) -> impl Iterator<Item = Result<Commit>> {
-        let (numbers, failed) = match self.numbers() {
+        let (numbers, list_error) = match self.entry_numbers() {
             Ok(numbers) => (numbers, None),
             Err(error) => (Vec::new(), Some(Err(error))),
         };
-        failed.into_iter().chain(numbers.into_iter().map(|number| self.entry(number)))
+        list_error.into_iter().chain(numbers.into_iter().map(|number| self.read_entry(number)))
     }
 
-    pub(crate) fn entry(&self, number: u64) -> Result<Commit> {
-        let name = name(number);
+    pub(crate) fn read_entry(&self, number: u64) -> Result<Commit> {
+        let name = entry_path(number);
         let content = self.store.read(&name)?.unwrap_or_default();
         check_version(&name, &content)?;
-        Commit::parse(&content, number).map_err(|why| Error::Log { name, why })
+        Commit::parse(&content, number).map_err(|reason| Error::Corrupt { name, reason })
     }
 
-    /// What the lake holds of a partition; `None` if nothing.
-    pub fn held(&self, topic: &str, partition: &str) -> Option<&Held> {
+    /// Returns the committed offsets of a partition, or `None` if it has none.
+    pub fn committed_offsets(&self, topic: &str, partition: &str) -> Option<&CommittedOffsets> {
         self.latest.as_ref().and_then(|latest| latest.held.get(topic)?.get(partition))
     }
 
-    /// All partitions the lake holds something of.
-    pub fn partitions(&self) -> impl Iterator<Item = (&str, &str, &Held)> {
+    /// Returns every topic and partition that has committed offsets.
+    pub fn partitions(&self) -> impl Iterator<Item = (&str, &str, &CommittedOffsets)> {
         let topics = self.latest.iter().flat_map(|latest| &latest.held);
-        topics.flat_map(|(topic, held)| held.iter().map(move |(part, held)| (&**topic, &**part, held)))
+        topics.flat_map(|(topic, offsets)| {
+            offsets.iter().map(move |(partition, offsets)| (&**topic, &**partition, offsets))
+        })
     }
 
-    /// Whether the lake has rows of a topic.
-    pub fn has(&self, topic: &str) -> bool {
+    /// Returns whether the lake has a commit for `topic`.
+    pub fn has_topic(&self, topic: &str) -> bool {
         self.latest.as_ref().is_some_and(|latest| latest.schemas.contains_key(topic))
     }
 
-    /// The columns of a topic, if the lake has any rows of it, and its folders.
+    /// Returns a topic's schema and partition directories, or `None` if the lake has no rows of it.
     ///
     /// # Errors
     /// Fails if the log cannot be read.
-    pub fn table(&self, topic: &str) -> Result<Option<(Schema, Vec<String>)>> {
+    pub fn table_layout(&self, topic: &str) -> Result<Option<(Schema, Vec<String>)>> {
         if let Some(latest) = &self.latest
             && let Some(schema) = latest.schemas.get(topic)
         {
             return Ok(Some((schema.clone(), latest.folders.get(topic).cloned().unwrap_or_default())));
         }
-        // A commit that was broken off has decided on them.
+        // An interrupted commit has already fixed the layout.
         let prefix = format!("intent-{topic}-");
-        for name in self.store.log(&prefix)? {
+        for name in self.store.list_log(&prefix)? {
             let Some(rest) = name.strip_prefix(&prefix) else { continue };
             let Some(partition) = rest.strip_suffix(".json").filter(|rest| !rest.contains('-')) else {
                 continue;
             };
-            if let Some(intent) = self.pending(topic, partition)? {
+            if let Some(intent) = self.pending_intent(topic, partition)? {
                 return Ok(Some((intent.schema, intent.folders)));
             }
         }
         Ok(None)
     }
 
-    /// The commit that a crash broke off, between the first of its files and its entry.
-    pub(crate) fn pending(&self, topic: &str, partition: &str) -> Result<Option<Intent>> {
-        let name = intent(&format!("{topic}-{partition}"));
+    /// Returns the intent of a commit that was interrupted between publishing its files and writing its log
+    /// entry.
+    pub(crate) fn pending_intent(&self, topic: &str, partition: &str) -> Result<Option<Intent>> {
+        let name = intent_path(&format!("{topic}-{partition}"));
         let Some(content) = self.store.read(&name)? else { return Ok(None) };
         check_version(&name, &content)?;
-        let intent = Intent::parse(&content).map_err(|why| Error::Log { name, why })?;
-        let ends = self.held(topic, partition).map_or(intent.from, |held| held.to);
-        Ok((intent.from == ends).then_some(intent))
+        let intent = Intent::parse(&content).map_err(|reason| Error::Corrupt { name, reason })?;
+        let end_offset =
+            self.committed_offsets(topic, partition).map_or(intent.from, |committed| committed.to);
+        Ok((intent.from == end_offset).then_some(intent))
     }
 
-    /// Files that were about to be put when their run was last seen, and are in no entry.
-    pub(crate) fn intended(&self) -> Result<Vec<String>> {
+    /// Returns the files of all pending intents: they may exist, but no log entry lists them.
+    pub(crate) fn pending_files(&self) -> Result<Vec<String>> {
         let mut files = Vec::new();
-        for name in self.store.log("intent-")? {
-            let who = name.strip_prefix("intent-").and_then(|rest| rest.strip_suffix(".json"));
-            let Some((topic, partition)) = who.and_then(|who| who.rsplit_once('-')) else { continue };
-            files.extend(self.pending(topic, partition)?.into_iter().flat_map(|intent| intent.files));
+        for name in self.store.list_log("intent-")? {
+            let writer_id = name.strip_prefix("intent-").and_then(|rest| rest.strip_suffix(".json"));
+            let Some((topic, partition)) = writer_id.and_then(|writer_id| writer_id.rsplit_once('-')) else {
+                continue;
+            };
+            files.extend(self.pending_intent(topic, partition)?.into_iter().flat_map(|intent| intent.files));
         }
         Ok(files)
     }
 
-    /// Whether an entry names a file.
-    pub(crate) fn names(&self, file: &str) -> Result<bool> {
+    /// Returns whether any log entry lists `file`.
+    pub(crate) fn is_committed(&self, file: &str) -> Result<bool> {
         for entry in self.entries() {
-            if entry?.files.iter().any(|known| known.file == file) {
+            if entry?.files.iter().any(|listed| listed.file == file) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Says what is about to be put, so that the next run finds it.
-    pub(crate) fn intend(&self, who: &str, what: &Intent) -> Result<()> {
-        let content =
-            serde_json::to_vec(what).map_err(|why| Error::Log { name: intent(who), why: why.to_string() })?;
-        self.store.replace(&intent(who), &content)
+    /// Records the files about to be published, so that the next run can recover from a crash.
+    pub(crate) fn write_intent(&self, writer_id: &str, intent: &Intent) -> Result<()> {
+        let content = serde_json::to_vec(intent)
+            .map_err(|error| Error::Corrupt { name: intent_path(writer_id), reason: error.to_string() })?;
+        self.store.replace(&intent_path(writer_id), &content)
     }
 
-    /// Writes a small file for programs that are told of the lake's files. Its name begins with
-    /// `_`, so that it is none of them.
+    /// Writes a small metadata file for programs that read the lake. Its name must start with `_`, so that it
+    /// is not taken for a data file.
     ///
     /// # Errors
-    /// Fails if it cannot be written.
-    pub fn put_beside(&self, name: &str, content: &[u8]) -> Result<()> {
+    /// Fails if the file cannot be written.
+    pub fn write_metadata_file(&self, name: &str, content: &[u8]) -> Result<()> {
         debug_assert!(name.starts_with('_') && !name.starts_with("_log/"), "{name}");
         self.store.replace(name, content)
     }
 
-    /// The names of such files in a folder, below it.
+    /// Lists the metadata files in `directory`, by their names relative to it.
     ///
     /// # Errors
-    /// Fails if the place cannot be read.
-    pub fn beside(&self, folder: &str) -> Result<Vec<String>> {
-        self.store.names(folder, "")
+    /// Fails if the store cannot be read.
+    pub fn list_metadata_files(&self, directory: &str) -> Result<Vec<String>> {
+        self.store.list_names(directory, "")
     }
 
-    /// Removes one of those files; one that is gone is no failure.
+    /// Removes a metadata file. A missing file is not an error.
     ///
     /// # Errors
-    /// Fails if it cannot be removed.
-    pub fn remove_beside(&self, name: &str) -> Result<()> {
+    /// Fails if the file cannot be removed.
+    pub fn remove_metadata_file(&self, name: &str) -> Result<()> {
         self.store.remove(name)
     }
 
-    /// Adds an entry; its number, and what it holds of other partitions, come from the log.
-    pub(crate) fn commit(&mut self, mut add: Addition) -> Result<Commit> {
+    /// Appends a log entry, retrying if another writer takes its number first. The number and the offsets of
+    /// other partitions come from the latest entry.
+    pub(crate) fn commit(&mut self, mut request: CommitRequest) -> Result<Commit> {
         loop {
-            // Who writes another partition may have widened the columns.
-            if let Some(there) = self.latest.as_ref().and_then(|latest| latest.schemas.get(&add.topic)) {
-                add.schema = there.joined(&add.schema).ok_or_else(|| Error::Columns(add.topic.clone()))?;
+            // The writer of another partition may have widened the schema.
+            if let Some(latest_schema) =
+                self.latest.as_ref().and_then(|latest| latest.schemas.get(&request.topic))
+            {
+                request.schema = latest_schema
+                    .merged(&request.schema)
+                    .ok_or_else(|| Error::SchemaConflict(request.topic.clone()))?;
             }
-            let held = self.held(&add.topic, &add.partition).map_or(add.from, |held| held.to);
-            if held != add.from {
-                return Err(Error::Fenced { topic: add.topic, partition: add.partition, to: held });
+            let committed = self
+                .committed_offsets(&request.topic, &request.partition)
+                .map_or(request.from, |committed| committed.to);
+            if committed != request.from {
+                return Err(Error::Fenced {
+                    topic: request.topic,
+                    partition: request.partition,
+                    end_offset: committed,
+                });
             }
-            let next = add.after(self.latest.as_ref());
-            let mut content = serde_json::to_vec(&next)
-                .map_err(|why| Error::Log { name: name(next.number), why: why.to_string() })?;
+            let next = request.to_commit(self.latest.as_ref());
+            let mut content = serde_json::to_vec(&next).map_err(|error| Error::Corrupt {
+                name: entry_path(next.number),
+                reason: error.to_string(),
+            })?;
             content.push(b'\n');
-            match self.store.create(&name(next.number), &content)? {
-                Put::New => {
+            match self.store.create(&entry_path(next.number), &content)? {
+                CreateOutcome::Created => {
                     self.latest = Some(next.clone());
                     return Ok(next);
                 }
-                Put::There => {
-                    let there = self.entry(next.number)?;
-                    // The answer to our own put may have been lost.
-                    if there == next {
+                CreateOutcome::AlreadyExists => {
+                    let existing = self.read_entry(next.number)?;
+                    // The entry may be this writer's own, if the response to an earlier attempt was lost.
+                    if existing == next {
                         self.latest = Some(next.clone());
                         return Ok(next);
                     }
-                    self.latest = Some(there);
+                    self.latest = Some(existing);
                 }
             }
         }
     }
 }
 
-/// What an entry adds to the one before it.
+/// The changes that a commit adds to the previous log entry.
 #[derive(Clone, Debug)]
-pub(crate) struct Addition {
+pub(crate) struct CommitRequest {
     pub(crate) topic: String,
     pub(crate) partition: String,
     pub(crate) from: u64,
@@ -330,13 +351,13 @@ pub(crate) struct Addition {
     pub(crate) last_sha256: Option<String>,
     pub(crate) batch: Option<String>,
     pub(crate) rejected: u64,
-    pub(crate) files: Vec<File>,
+    pub(crate) files: Vec<DataFile>,
     pub(crate) schema: Schema,
     pub(crate) folders: Vec<String>,
 }
 
-impl Addition {
-    fn after(&self, latest: Option<&Commit>) -> Commit {
+impl CommitRequest {
+    fn to_commit(&self, latest: Option<&Commit>) -> Commit {
         let (mut held, mut schemas, mut folders) = match latest {
             Some(latest) => (latest.held.clone(), latest.schemas.clone(), latest.folders.clone()),
             None => Default::default(),
@@ -344,9 +365,9 @@ impl Addition {
         schemas.insert(self.topic.clone(), self.schema.clone());
         folders.insert(self.topic.clone(), self.folders.clone());
         let partitions = held.entry(self.topic.clone()).or_default();
-        let from = partitions.get(&self.partition).map_or(self.from, |held| held.from);
+        let from = partitions.get(&self.partition).map_or(self.from, |committed| committed.from);
         let (last_sha256, batch) = (self.last_sha256.clone(), self.batch.clone());
-        partitions.insert(self.partition.clone(), Held { from, to: self.to, last_sha256, batch });
+        partitions.insert(self.partition.clone(), CommittedOffsets { from, to: self.to, last_sha256, batch });
         Commit {
             version: VERSION,
             number: latest.map_or(1, |latest| latest.number + 1),
@@ -364,12 +385,12 @@ impl Addition {
 }
 
 impl Commit {
-    /// Reads an entry.
+    /// Parses and validates the log entry with the given number.
     ///
     /// # Errors
-    /// Tells what is wrong with it.
+    /// Returns a description of the problem.
     pub fn parse(content: &[u8], number: u64) -> std::result::Result<Self, String> {
-        let commit: Self = serde_json::from_slice(content).map_err(|why| why.to_string())?;
+        let commit: Self = serde_json::from_slice(content).map_err(|error| error.to_string())?;
         if commit.version != VERSION {
             return Err(format!("version {} is not supported", commit.version));
         }

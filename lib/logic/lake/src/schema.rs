@@ -1,4 +1,4 @@
-//! The columns of a table: said by somebody, or found in the first rows.
+//! Table schemas: declared by the user, or inferred from a sample of rows.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,87 +11,92 @@ use values::{number, time};
 
 use crate::decimal;
 
-/// What a column holds; every one may hold nulls.
+/// The type of a column. Every column is nullable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Type {
+pub enum ColumnType {
     /// `true` or `false`.
     Bool,
-    /// Whole numbers of 64 bits.
+    /// A 64-bit signed integer.
     Int,
-    /// Doubles.
+    /// A 64-bit floating-point number.
     Double,
-    /// Exact numbers.
+    /// An exact decimal number.
     Decimal {
-        /// Digits in all, up to 38.
+        /// The total number of digits, up to 38.
         precision: u8,
-        /// Digits after the point.
+        /// The number of digits after the point.
         scale: u8,
     },
-    /// Text.
+    /// A string.
     Text,
-    /// Times, in microseconds, in UTC.
+    /// A UTC timestamp with microsecond precision.
     Timestamp,
-    /// Days.
+    /// A calendar date.
     Date,
-    /// Any value of JSON, as text.
+    /// Any JSON value, stored as text.
     Json,
 }
 
-impl Type {
-    /// Digits before and after the point, of exact numbers.
+impl ColumnType {
+    /// Returns the number of digits before and after the point, for integers and decimals.
     fn digits(self) -> Option<(usize, usize)> {
         match self {
-            // Spark reads whole numbers as decimals with room for twenty digits before the point.
+            // Spark reads an integer column as a decimal only if that has 20 digits before the point.
             Self::Int => Some((20, 0)),
             Self::Decimal { precision, scale } => Some(((precision - scale).into(), scale.into())),
             _ => None,
         }
     }
 
-    /// Decimals of so many digits: what was held before still fits, and there is room for more.
-    fn of_digits(whole: usize, part: usize) -> Option<Self> {
-        let precision = u8::try_from((whole + part).max(18)).ok().filter(|precision| *precision <= 38)?;
-        Some(Self::Decimal { precision, scale: u8::try_from(part).ok()? })
+    /// Returns a decimal type with room for the given digits and a precision of at least 18, or `None` if it
+    /// would need more than 38.
+    fn decimal_for_digits(integer_digits: usize, scale: usize) -> Option<Self> {
+        let precision =
+            u8::try_from((integer_digits + scale).max(18)).ok().filter(|precision| *precision <= 38)?;
+        Some(Self::Decimal { precision, scale: u8::try_from(scale).ok()? })
     }
 
-    /// The type that also holds this number.
-    fn with(self, value: &Value) -> Option<Self> {
-        let (Value::Number(text), (whole, part)) = (value, self.digits()?) else { return None };
-        let (more_whole, more_part) = decimal::digits(&number::canonical(text));
-        Self::of_digits(whole.max(more_whole), part.max(more_part))
+    /// Returns a decimal type that holds both this type's values and the number `value`.
+    fn widened_for(self, value: &Value) -> Option<Self> {
+        let (Value::Number(text), (integer_digits, scale)) = (value, self.digits()?) else { return None };
+        let (value_integer_digits, value_scale) = decimal::count_digits(&number::canonical(text));
+        Self::decimal_for_digits(integer_digits.max(value_integer_digits), scale.max(value_scale))
     }
 
-    /// The type that holds what both hold: text, if one of them is, for what is written in one way.
-    fn joined(self, other: Self) -> Option<Self> {
+    /// Returns a type that holds the values of both types. Text absorbs the types that have a canonical text
+    /// form.
+    fn common_type(self, other: Self) -> Option<Self> {
         if self == other {
             return Some(self);
         }
-        let is_text = |of: Self| matches!(of, Self::Text);
-        let has_words = |of: Self| matches!(of, Self::Int | Self::Decimal { .. } | Self::Date);
-        if is_text(self) && has_words(other) || is_text(other) && has_words(self) {
+        let is_text = |column_type: Self| matches!(column_type, Self::Text);
+        let has_canonical_text =
+            |column_type: Self| matches!(column_type, Self::Int | Self::Decimal { .. } | Self::Date);
+        if is_text(self) && has_canonical_text(other) || is_text(other) && has_canonical_text(self) {
             return Some(Self::Text);
         }
-        let ((whole, part), (their_whole, their_part)) = (self.digits()?, other.digits()?);
-        Self::of_digits(whole.max(their_whole), part.max(their_part))
+        let ((integer_digits, scale), (other_integer_digits, other_scale)) =
+            (self.digits()?, other.digits()?);
+        Self::decimal_for_digits(integer_digits.max(other_integer_digits), scale.max(other_scale))
     }
 }
 
-const WORDS: [(&str, Type); 7] = [
-    ("bool", Type::Bool),
-    ("int", Type::Int),
-    ("double", Type::Double),
-    ("string", Type::Text),
-    ("timestamp", Type::Timestamp),
-    ("date", Type::Date),
-    ("json", Type::Json),
+const TYPE_NAMES: [(&str, ColumnType); 7] = [
+    ("bool", ColumnType::Bool),
+    ("int", ColumnType::Int),
+    ("double", ColumnType::Double),
+    ("string", ColumnType::Text),
+    ("timestamp", ColumnType::Timestamp),
+    ("date", ColumnType::Date),
+    ("json", ColumnType::Json),
 ];
 
-impl FromStr for Type {
+impl FromStr for ColumnType {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if let Some((_, known)) = WORDS.iter().find(|(word, _)| *word == text) {
-            return Ok(*known);
+        if let Some((_, column_type)) = TYPE_NAMES.iter().find(|(name, _)| *name == text) {
+            return Ok(*column_type);
         }
         let inner = text.strip_prefix("decimal(").and_then(|rest| rest.strip_suffix(')'));
         let digits = inner.and_then(|inner| inner.split_once(',')).and_then(|(precision, scale)| {
@@ -107,79 +112,83 @@ impl FromStr for Type {
     }
 }
 
-impl fmt::Display for Type {
+impl fmt::Display for ColumnType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Decimal { precision, scale } => write!(f, "decimal({precision},{scale})"),
-            other => f.write_str(WORDS.iter().find(|(_, known)| known == other).map_or("", |(word, _)| word)),
+            other => f.write_str(
+                TYPE_NAMES.iter().find(|(_, column_type)| column_type == other).map_or("", |(name, _)| name),
+            ),
         }
     }
 }
 
-/// A column.
+/// A column of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// Its name: the field's.
+    /// The name, which is that of the JSON field.
     pub name: String,
-    /// What it holds.
-    pub of: Type,
+    /// The type of the values.
+    pub data_type: ColumnType,
 }
 
-/// The columns of a table, in order; written as a mapping of names to types.
+/// The ordered columns of a table, serialized as a map from names to types.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schema {
     columns: Vec<Column>,
 }
 
-/// More columns than this were not meant.
-const COLUMNS: usize = 4096;
+/// The maximum number of columns. More are assumed to be a mistake.
+const MAX_COLUMNS: usize = 4096;
 
 impl Schema {
-    /// These columns.
+    /// Creates a schema.
     ///
     /// # Errors
-    /// Tells what is wrong with them.
+    /// Fails if there are no or too many columns, or if a name is invalid or a duplicate.
     pub fn new(columns: Vec<Column>) -> Result<Self, String> {
-        if columns.is_empty() || columns.len() > COLUMNS {
-            return Err(format!("{} columns; a table has 1 to {COLUMNS}", columns.len()));
+        if columns.is_empty() || columns.len() > MAX_COLUMNS {
+            return Err(format!("{} columns; a table has 1 to {MAX_COLUMNS}", columns.len()));
         }
-        for (at, column) in columns.iter().enumerate() {
+        for (index, column) in columns.iter().enumerate() {
             if column.name.is_empty() || column.name.chars().any(char::is_control) {
                 return Err(format!("`{}` is not a column name", column.name.escape_debug()));
             }
-            // Athena and Hive do not tell upper and lower case apart.
-            let same = |other: &&Column| other.name.to_lowercase() == column.name.to_lowercase();
-            if let Some(other) = columns[..at].iter().find(same) {
+            // Column names are case-insensitive in Athena and Hive.
+            let has_same_name = |other: &&Column| other.name.to_lowercase() == column.name.to_lowercase();
+            if let Some(other) = columns[..index].iter().find(has_same_name) {
                 return Err(format!("the columns `{}` and `{}` get the same name", other.name, column.name));
             }
         }
         Ok(Self { columns })
     }
 
-    /// The columns.
+    /// Returns the columns in order.
     pub fn columns(&self) -> &[Column] {
         &self.columns
     }
 
-    /// The same with room for a row that does not fit: columns for fields that are new, more digits for
-    /// numbers, decimals where whole numbers were. None of these `fixed` columns changes. `None` if that
-    /// is not it: a text among numbers is a mistake until somebody says otherwise.
+    /// Returns the schema widened to hold a row that does not fit: columns for new fields, more digits for
+    /// decimals, and decimals in place of integers. The columns named in `fixed` must not change.
+    ///
+    /// Returns `None` if widening does not help. For example, a string in a numeric column is an error until
+    /// the user changes the schema.
     pub fn widened(&self, line: &[u8], fixed: &[&str]) -> Option<Self> {
         let mut columns = self.columns.clone();
         let mut fits = true;
         ndjson::for_each_field(line, |name, value| {
             let name = name.decode();
             match columns.iter_mut().find(|column| column.name == name) {
-                Some(column) if crate::cell::Cell::of(value, column.of).is_ok() => {}
-                Some(column) => match (column.of.with(&value), fixed.contains(&&*name)) {
-                    (Some(of), false) => column.of = of,
+                Some(column) if crate::cell::Cell::column_type(value, column.data_type).is_ok() => {}
+                Some(column) => match (column.data_type.widened_for(&value), fixed.contains(&&*name)) {
+                    (Some(wider_type), false) => column.data_type = wider_type,
                     _ => fits = false,
                 },
                 None if value == Value::Null => {}
                 None => {
-                    let mut seen = Seen::default();
-                    seen.value(&value);
-                    columns.push(Column { name: name.into_owned(), of: seen.of() });
+                    let mut stats = FieldStats::default();
+                    stats.observe(&value);
+                    columns.push(Column { name: name.into_owned(), data_type: stats.inferred_type() });
                 }
             }
         })
@@ -187,20 +196,20 @@ impl Schema {
         Self::new(columns).ok().filter(|wider| fits && wider != self)
     }
 
-    /// The columns that hold what both hold: those here first, then the others. `None` if a column
-    /// holds things that nothing holds together.
-    pub fn joined(&self, other: &Self) -> Option<Self> {
+    /// Merges two schemas: this one's columns first, then the other's new ones. Returns `None` if a column's
+    /// two types have no common type.
+    pub fn merged(&self, other: &Self) -> Option<Self> {
         let mut columns = self.columns.clone();
-        for theirs in &other.columns {
-            match columns.iter_mut().find(|ours| ours.name == theirs.name) {
-                Some(ours) => ours.of = ours.of.joined(theirs.of)?,
-                None => columns.push(theirs.clone()),
+        for incoming in &other.columns {
+            match columns.iter_mut().find(|existing| existing.name == incoming.name) {
+                Some(existing) => existing.data_type = existing.data_type.common_type(incoming.data_type)?,
+                None => columns.push(incoming.clone()),
             }
         }
         Self::new(columns).ok()
     }
 
-    /// Where the column of that name is.
+    /// Returns the index of the column with this name.
     pub fn position(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|column| column.name == name)
     }
@@ -210,7 +219,7 @@ impl Serialize for Schema {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.columns.len()))?;
         for column in &self.columns {
-            map.serialize_entry(&column.name, &column.of.to_string())?;
+            map.serialize_entry(&column.name, &column.data_type.to_string())?;
         }
         map.end()
     }
@@ -219,31 +228,34 @@ impl Serialize for Schema {
 impl<'de> Deserialize<'de> for Schema {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let map = serde_json::Map::deserialize(deserializer)?;
-        let column = |(name, of): (String, serde_json::Value)| {
-            let of = of.as_str().ok_or_else(|| D::Error::custom(format!("{name}: a type is a text")))?;
-            let of = of.parse().map_err(|why| D::Error::custom(format!("{name}: {why}")))?;
-            Ok(Column { name, of })
+        let column = |(name, data_type): (String, serde_json::Value)| {
+            let data_type =
+                data_type.as_str().ok_or_else(|| D::Error::custom(format!("{name}: a type is a text")))?;
+            let data_type =
+                data_type.parse().map_err(|error| D::Error::custom(format!("{name}: {error}")))?;
+            Ok(Column { name, data_type })
         };
         let columns = map.into_iter().map(column).collect::<Result<_, D::Error>>()?;
         Self::new(columns).map_err(D::Error::custom)
     }
 }
 
-/// What the rows of a sample say about their columns.
+/// Infers a schema from a sample of rows.
 #[derive(Debug, Default)]
-pub struct Sample {
-    columns: Vec<(String, Seen)>,
+pub struct SchemaSampler {
+    columns: Vec<(String, FieldStats)>,
 }
 
-/// What was seen of a field.
+/// Statistics on the sampled values of one field.
 #[derive(Debug, Default)]
-struct Seen {
+struct FieldStats {
+    /// The kinds of values seen, as a bit set of `BOOL`, `INT` and the other flags below.
     kinds: u8,
-    /// Digits of the longest numbers, before and after the point.
-    whole: usize,
-    part: usize,
-    /// Whether a number has more digits than a double keeps.
-    long: bool,
+    /// The most digits seen before the point; `scale` is the most seen after it.
+    integer_digits: usize,
+    scale: usize,
+    /// Whether a number has more digits than a double can store.
+    exceeds_double: bool,
 }
 
 const BOOL: u8 = 1;
@@ -255,60 +267,63 @@ const DAY: u8 = 32;
 const TEXT: u8 = 64;
 const NESTED: u8 = 128;
 
-impl Sample {
-    /// Takes another row into account.
+impl SchemaSampler {
+    /// Adds a row to the sample.
     ///
     /// # Errors
-    /// Fails if it is not one JSON object; it is then left out.
-    pub fn row(&mut self, line: &[u8]) -> Result<(), ndjson::ScanError> {
+    /// Fails, and ignores the row, if it is not a single JSON object.
+    pub fn add_row(&mut self, line: &[u8]) -> Result<(), ndjson::ScanError> {
         ndjson::for_each_field(line, |_, _| ())?;
-        let mut hint = 0;
+        let mut expected_index = 0;
         ndjson::for_each_field(line, |name, value| {
-            // There is no table of so many: the others need not be told apart.
-            if self.columns.len() > COLUMNS {
+            // The schema already has too many columns, so further fields need not be tracked.
+            if self.columns.len() > MAX_COLUMNS {
                 return;
             }
             let name = name.decode();
-            let place = match self.columns.get(hint) {
-                Some((known, _)) if *known == name => Some(hint),
-                _ => self.columns.iter().position(|(known, _)| *known == name),
+            let index = match self.columns.get(expected_index) {
+                Some((column_name, _)) if *column_name == name => Some(expected_index),
+                _ => self.columns.iter().position(|(column_name, _)| *column_name == name),
             };
-            let place = place.unwrap_or_else(|| {
-                self.columns.push((name.into_owned(), Seen::default()));
+            let index = index.unwrap_or_else(|| {
+                self.columns.push((name.into_owned(), FieldStats::default()));
                 self.columns.len() - 1
             });
-            hint = place + 1;
-            self.columns[place].1.value(&value);
+            expected_index = index + 1;
+            self.columns[index].1.observe(&value);
         })
     }
 
-    /// Whether no row had a field.
+    /// Returns whether no sampled row had a field.
     pub fn is_empty(&self) -> bool {
         self.columns.is_empty()
     }
 
-    /// The columns these rows fit into.
+    /// Returns a schema that holds all sampled rows.
     ///
     /// # Errors
-    /// Tells why rows like these make no table.
+    /// Fails if the fields do not form a valid schema.
     pub fn schema(&self) -> Result<Schema, String> {
-        let column = |(name, seen): &(String, Seen)| Column { name: name.clone(), of: seen.of() };
+        let column = |(name, stats): &(String, FieldStats)| Column {
+            name: name.clone(),
+            data_type: stats.inferred_type(),
+        };
         Schema::new(self.columns.iter().map(column).collect())
     }
 }
 
-impl Seen {
-    fn value(&mut self, value: &Value) {
+impl FieldStats {
+    fn observe(&mut self, value: &Value) {
         self.kinds |= match value {
             Value::Missing | Value::Null => 0,
             Value::Bool(_) => BOOL,
             Value::Array(_) | Value::Object(_) => NESTED,
-            Value::Number(text) => self.number(text),
+            Value::Number(text) => self.observe_number(text),
             Value::Text(text) => {
                 let text = text.decode();
                 if time::parse_days(&text).is_some() {
                     DAY
-                } else if crate::cell::micros(&text).is_ok() && text.as_bytes()[10] == b'T' {
+                } else if crate::cell::parse_timestamp_us(&text).is_ok() && text.as_bytes()[10] == b'T' {
                     TIME
                 } else {
                     TEXT
@@ -317,19 +332,20 @@ impl Seen {
         }
     }
 
-    fn number(&mut self, text: &str) -> u8 {
+    fn observe_number(&mut self, text: &str) -> u8 {
         if text.contains(['e', 'E']) {
             return DOUBLE;
         }
-        self.long |= !number::fits_float(text, false);
-        let (whole, mut part) = decimal::digits(text);
-        // 12.50 and 12.00 are money; 7.0 is how some write 7.
-        let written = text.split_once('.').map_or(0, |(_, part)| part.len());
-        if written == 2 {
-            part = written;
+        self.exceeds_double |= !number::fits_float(text, false);
+        let (integer_digits, mut scale) = decimal::count_digits(text);
+        // Keep two written decimal places, as in the amounts 12.50 and 12.00. In contrast, 7.0 is just
+        // another way to write 7.
+        let written_places = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+        if written_places == 2 {
+            scale = written_places;
         }
-        (self.whole, self.part) = (self.whole.max(whole), self.part.max(part));
-        if part > 0 {
+        (self.integer_digits, self.scale) = (self.integer_digits.max(integer_digits), self.scale.max(scale));
+        if scale > 0 {
             DECIMAL
         } else if text.parse::<i64>().is_ok() {
             INT
@@ -339,32 +355,33 @@ impl Seen {
         }
     }
 
-    fn of(&self) -> Type {
+    fn inferred_type(&self) -> ColumnType {
         match self.kinds {
-            BOOL => Type::Bool,
-            INT => Type::Int,
-            TIME => Type::Timestamp,
-            DAY => Type::Date,
-            kinds if kinds & !(TIME | DAY | TEXT) == 0 && kinds != 0 => Type::Text,
-            kinds if kinds & !(INT | DECIMAL | DOUBLE) == 0 && kinds != 0 => self.decimal(),
-            _ => Type::Json,
+            BOOL => ColumnType::Bool,
+            INT => ColumnType::Int,
+            TIME => ColumnType::Timestamp,
+            DAY => ColumnType::Date,
+            kinds if kinds & !(TIME | DAY | TEXT) == 0 && kinds != 0 => ColumnType::Text,
+            kinds if kinds & !(INT | DECIMAL | DOUBLE) == 0 && kinds != 0 => self.numeric_type(),
+            _ => ColumnType::Json,
         }
     }
 
-    /// Decimals while they look like somebody's: with up to 12 digits after the point.
-    fn decimal(&self) -> Type {
-        let scale = u8::try_from(self.part).unwrap_or(u8::MAX);
-        match self.whole + self.part {
-            _ if (self.kinds & DOUBLE != 0 || scale > 12) && !self.long => Type::Double,
-            digits if scale > 12 && digits <= 38 => Type::Decimal { precision: 38, scale },
-            _ if self.kinds & DOUBLE != 0 => Type::Json,
-            // Somebody computed them: the next ones have other digits.
-            0..=26 if scale > 4 => Type::Decimal { precision: 38, scale: 12 },
-            // Room for numbers a thousand times larger, in 64 bits.
-            0..=15 => Type::Decimal { precision: 18, scale },
-            16..=38 => Type::Decimal { precision: 38, scale },
-            // No column holds more digits but text.
-            _ => Type::Json,
+    /// Chooses the type of a numeric field. Numbers with up to 12 decimal places are assumed to be exact
+    /// decimals.
+    fn numeric_type(&self) -> ColumnType {
+        let scale = u8::try_from(self.scale).unwrap_or(u8::MAX);
+        match self.integer_digits + self.scale {
+            _ if (self.kinds & DOUBLE != 0 || scale > 12) && !self.exceeds_double => ColumnType::Double,
+            digits if scale > 12 && digits <= 38 => ColumnType::Decimal { precision: 38, scale },
+            _ if self.kinds & DOUBLE != 0 => ColumnType::Json,
+            // These numbers look computed, so later ones may have more decimal places.
+            0..=26 if scale > 4 => ColumnType::Decimal { precision: 38, scale: 12 },
+            // This leaves room for numbers a thousand times larger and still fits in 64 bits.
+            0..=15 => ColumnType::Decimal { precision: 18, scale },
+            16..=38 => ColumnType::Decimal { precision: 38, scale },
+            // No decimal type holds more than 38 digits.
+            _ => ColumnType::Json,
         }
     }
 }
@@ -373,30 +390,30 @@ impl Seen {
 mod tests {
     use super::*;
 
-    fn found(rows: &[&str]) -> String {
-        let mut sample = Sample::default();
-        rows.iter().for_each(|row| sample.row(row.as_bytes()).unwrap());
+    fn infer(rows: &[&str]) -> String {
+        let mut sample = SchemaSampler::default();
+        rows.iter().for_each(|row| sample.add_row(row.as_bytes()).unwrap());
         serde_json::to_string(&sample.schema().unwrap()).unwrap()
     }
 
     #[test]
-    fn a_sample_says_what_its_columns_hold() {
+    fn infers_column_types_from_a_sample() {
         assert_eq!(
-            found(&[r#"{"a":true,"b":1,"c":"x","d":"2026-01-01T00:00:00Z","e":"2026-01-31"}"#]),
+            infer(&[r#"{"a":true,"b":1,"c":"x","d":"2026-01-01T00:00:00Z","e":"2026-01-31"}"#]),
             r#"{"a":"bool","b":"int","c":"string","d":"timestamp","e":"date"}"#
         );
-        assert_eq!(found(&[r#"{"a":1.25}"#, r#"{"a":100}"#]), r#"{"a":"decimal(18,2)"}"#);
-        assert_eq!(found(&[r#"{"a":123456789012345678901}"#]), r#"{"a":"decimal(38,0)"}"#);
-        assert_eq!(found(&[r#"{"a":1234567890123456789012345678901234567890}"#]), r#"{"a":"json"}"#);
-        assert_eq!(found(&[r#"{"a":1234.56789}"#]), r#"{"a":"decimal(38,12)"}"#);
-        assert_eq!(found(&[r#"{"a":1e5}"#, r#"{"a":0.1}"#]), r#"{"a":"double"}"#);
-        assert_eq!(found(&[r#"{"a":0.30000000000000004}"#]), r#"{"a":"double"}"#);
-        assert_eq!(found(&[r#"{"a":null}"#, r#"{"b":{}}"#]), r#"{"a":"json","b":"json"}"#);
-        assert_eq!(found(&[r#"{"a":null}"#, r#"{"a":1}"#]), r#"{"a":"int"}"#);
+        assert_eq!(infer(&[r#"{"a":1.25}"#, r#"{"a":100}"#]), r#"{"a":"decimal(18,2)"}"#);
+        assert_eq!(infer(&[r#"{"a":123456789012345678901}"#]), r#"{"a":"decimal(38,0)"}"#);
+        assert_eq!(infer(&[r#"{"a":1234567890123456789012345678901234567890}"#]), r#"{"a":"json"}"#);
+        assert_eq!(infer(&[r#"{"a":1234.56789}"#]), r#"{"a":"decimal(38,12)"}"#);
+        assert_eq!(infer(&[r#"{"a":1e5}"#, r#"{"a":0.1}"#]), r#"{"a":"double"}"#);
+        assert_eq!(infer(&[r#"{"a":0.30000000000000004}"#]), r#"{"a":"double"}"#);
+        assert_eq!(infer(&[r#"{"a":null}"#, r#"{"b":{}}"#]), r#"{"a":"json","b":"json"}"#);
+        assert_eq!(infer(&[r#"{"a":null}"#, r#"{"a":1}"#]), r#"{"a":"int"}"#);
     }
 
     #[test]
-    fn columns_widen_for_numbers_and_new_fields_alone() {
+    fn widens_only_for_numbers_and_new_fields() {
         let schema: Schema = serde_json::from_str(r#"{"n":"int","x":"decimal(18,1)","s":"string"}"#).unwrap();
         let wider = |row: &str, fixed: &[&str]| {
             schema.widened(row.as_bytes(), fixed).map(|schema| serde_json::to_string(&schema).unwrap())
@@ -405,45 +422,47 @@ mod tests {
             wider(r#"{"n":7.25,"x":1.255,"shop":"north","none":null}"#, &[]).as_deref(),
             Some(r#"{"n":"decimal(22,2)","x":"decimal(20,3)","s":"string","shop":"string"}"#)
         );
-        assert_eq!(wider(r#"{"x":1.255}"#, &["x"]), None, "folders are named after it");
+        assert_eq!(wider(r#"{"x":1.255}"#, &["x"]), None, "a partition column is fixed");
         for row in [r#"{"n":"x"}"#, r#"{"s":1}"#, r#"{"n":7}"#, r#"{"x":1e-40}"#, "{"] {
             assert_eq!(wider(row, &[]), None, "{row}");
         }
     }
 
     #[test]
-    fn two_sets_of_columns_are_one_if_something_holds_both() {
-        let joined = |one: &str, other: &str| {
-            let read = |of: &str| serde_json::from_str::<Schema>(&format!(r#"{{"a":"{of}"}}"#)).unwrap();
-            read(one).joined(&read(other)).map(|schema| schema.columns[0].of.to_string())
+    fn merges_schemas_whose_columns_have_a_common_type() {
+        let merged = |left: &str, right: &str| {
+            let parse = |column_type: &str| {
+                serde_json::from_str::<Schema>(&format!(r#"{{"a":"{column_type}"}}"#)).unwrap()
+            };
+            parse(left).merged(&parse(right)).map(|schema| schema.columns[0].data_type.to_string())
         };
-        assert_eq!(joined("int", "decimal(18,2)").as_deref(), Some("decimal(22,2)"));
-        assert_eq!(joined("decimal(38,3)", "int").as_deref(), Some("decimal(38,3)"));
-        assert_eq!(joined("string", "int").as_deref(), Some("string"));
-        assert_eq!(joined("bool", "int"), None);
+        assert_eq!(merged("int", "decimal(18,2)").as_deref(), Some("decimal(22,2)"));
+        assert_eq!(merged("decimal(38,3)", "int").as_deref(), Some("decimal(38,3)"));
+        assert_eq!(merged("string", "int").as_deref(), Some("string"));
+        assert_eq!(merged("bool", "int"), None);
     }
 
     #[test]
-    fn what_is_now_this_now_that_is_text_or_json() {
-        assert_eq!(found(&[r#"{"a":"2026-01-01"}"#, r#"{"a":"x"}"#]), r#"{"a":"string"}"#);
-        assert_eq!(found(&[r#"{"a":"1"}"#, r#"{"a":1}"#]), r#"{"a":"json"}"#);
-        assert_eq!(found(&[r#"{"a":"2026-01-01T00:00:00.0000001"}"#]), r#"{"a":"string"}"#);
-        assert_eq!(found(&[r#"{"a":"2026-01-01 00:00:00"}"#]), r#"{"a":"string"}"#);
+    fn infers_text_or_json_for_mixed_values() {
+        assert_eq!(infer(&[r#"{"a":"2026-01-01"}"#, r#"{"a":"x"}"#]), r#"{"a":"string"}"#);
+        assert_eq!(infer(&[r#"{"a":"1"}"#, r#"{"a":1}"#]), r#"{"a":"json"}"#);
+        assert_eq!(infer(&[r#"{"a":"2026-01-01T00:00:00.0000001"}"#]), r#"{"a":"string"}"#);
+        assert_eq!(infer(&[r#"{"a":"2026-01-01 00:00:00"}"#]), r#"{"a":"string"}"#);
     }
 
     #[test]
-    fn of_rows_with_more_fields_than_a_table_has_columns_no_more_are_kept() {
-        let mut sample = Sample::default();
+    fn stops_sampling_fields_at_the_column_limit() {
+        let mut sample = SchemaSampler::default();
         for row in 0..100 {
             let fields: Vec<_> = (0..1000).map(|field| format!("\"{row}-{field}\":1")).collect();
-            sample.row(format!("{{{}}}", fields.join(",")).as_bytes()).unwrap();
+            sample.add_row(format!("{{{}}}", fields.join(",")).as_bytes()).unwrap();
         }
-        assert_eq!(sample.columns.len(), COLUMNS + 1);
+        assert_eq!(sample.columns.len(), MAX_COLUMNS + 1);
         assert!(sample.schema().unwrap_err().contains("columns"));
     }
 
     #[test]
-    fn a_schema_is_written_as_it_is_read() {
+    fn a_schema_round_trips_and_invalid_ones_are_rejected() {
         let text = r#"{"b":"decimal(38,10)","a":"timestamp"}"#;
         let schema: Schema = serde_json::from_str(text).unwrap();
         assert_eq!(serde_json::to_string(&schema).unwrap(), text);

@@ -1,4 +1,4 @@
-//! What rows become: columns, and folders by their values.
+//! Maps rows to a Parquet schema and to Hive-style partition directories.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -12,163 +12,179 @@ use pipeline::{Partition, PartitionSource};
 use values::time;
 
 use crate::cell::Cell;
-use crate::columns::Columns;
+use crate::columns::RowGroupBuffer;
 use crate::decimal;
-use crate::schema::{Schema, Type};
-use crate::stream::Bad;
+use crate::schema::{ColumnType, Schema};
+use crate::writer::InvalidRow;
 use crate::{Error, Result};
 
-/// The columns and folders of a topic.
+/// The schema and partitioning with which a topic is written.
 #[derive(Debug)]
 pub struct Table {
     pub(crate) schema: Schema,
-    pub(crate) folders: Vec<Partition>,
-    /// Where each folder's value comes from; `None` is the topic.
-    sources: Vec<Option<usize>>,
-    pub(crate) node: Arc<Node>,
+    pub(crate) partitioning: Vec<Partition>,
+    /// The column index for each directory level, or `None` if the level is the topic's name.
+    source_columns: Vec<Option<usize>>,
+    pub(crate) parquet_schema: Arc<Node>,
     pub(crate) properties: Arc<WriterProperties>,
 }
 
-/// A folder's value where the row has none.
-pub(crate) const NULL: &str = "__HIVE_DEFAULT_PARTITION__";
+/// The value that Hive uses for null in a directory name.
+pub(crate) const NULL_PARTITION: &str = "__HIVE_DEFAULT_PARTITION__";
 
 impl Table {
-    /// Rows of these columns, in these folders.
+    /// Creates a table with a schema and the directory levels in `partitioning`.
     ///
     /// # Errors
-    /// Fails if a folder is of a column there is not, or of one that makes none.
-    pub fn new(schema: Schema, folders: Vec<Partition>) -> Result<Self> {
-        let sources = folders.iter().map(|folder| source(folder, &schema)).collect::<Result<_>>()?;
-        let fields = schema.columns().iter().map(|column| node(&column.name, column.of));
+    /// Fails if a level refers to a missing column, or to one whose type cannot be partitioned by.
+    pub fn new(schema: Schema, partitioning: Vec<Partition>) -> Result<Self> {
+        let source_columns =
+            partitioning.iter().map(|level| source_column(level, &schema)).collect::<Result<_>>()?;
+        let fields = schema.columns().iter().map(|column| parquet_field(&column.name, column.data_type));
         let fields = fields.collect::<Result<_>>()?;
-        let node = Node::group_type_builder("row").with_fields(fields).build()?;
+        let parquet_schema = Node::group_type_builder("row").with_fields(fields).build()?;
         let properties = WriterProperties::builder()
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(1)?))
             .set_statistics_enabled(EnabledStatistics::Chunk)
             .set_created_by("bareplane".to_owned())
             .build();
-        Ok(Self { schema, folders, sources, node: Arc::new(node), properties: Arc::new(properties) })
+        Ok(Self {
+            schema,
+            partitioning,
+            source_columns,
+            parquet_schema: Arc::new(parquet_schema),
+            properties: Arc::new(properties),
+        })
     }
 
-    /// Its columns.
+    /// Returns the schema.
     pub fn schema(&self) -> &Schema {
         &self.schema
     }
 
-    /// One Parquet file of those of the rows that fit, wherever they belong, and how many these are.
+    /// Encodes the valid rows as one Parquet file, regardless of their partition. Returns the file and its
+    /// row count.
     ///
     /// # Errors
-    /// Fails if they cannot be encoded.
+    /// Fails if Parquet encoding fails.
     pub fn encode<'a>(&self, rows: impl IntoIterator<Item = &'a [u8]>) -> Result<(Vec<u8>, u64)> {
-        let (node, properties) = (Arc::clone(&self.node), Arc::clone(&self.properties));
-        let mut writer = SerializedFileWriter::new(Vec::new(), node, properties)?;
-        let mut columns = Columns::new(&self.schema);
-        let mut folder = String::new();
+        let (parquet_schema, properties) = (Arc::clone(&self.parquet_schema), Arc::clone(&self.properties));
+        let mut writer = SerializedFileWriter::new(Vec::new(), parquet_schema, properties)?;
+        let mut buffer = RowGroupBuffer::new(&self.schema);
+        let mut directory = String::new();
         for row in rows {
-            let mut found = vec![Value::Missing; self.schema.columns().len()];
-            let mut cells = vec![Cell::Null; found.len()];
-            if self.cells(row, &mut found, &mut cells).is_ok()
-                && self.folder("t", &cells, &mut folder).is_ok()
+            let mut values = vec![Value::Missing; self.schema.columns().len()];
+            let mut cells = vec![Cell::Null; values.len()];
+            if self.parse_row(row, &mut values, &mut cells).is_ok()
+                && self.partition_directory("t", &cells, &mut directory).is_ok()
             {
-                columns.push(&cells);
+                buffer.push(&cells);
             }
         }
-        let count = columns.rows;
-        columns.write(&mut writer)?;
+        let count = buffer.rows;
+        buffer.write(&mut writer)?;
         Ok((writer.into_inner()?, count))
     }
 
-    /// The folder of a row, below the lake, with a slash at its end.
-    pub(crate) fn folder(
+    /// Replaces the content of `out` with a row's partition directory, relative to the lake and with a
+    /// trailing slash.
+    pub(crate) fn partition_directory(
         &self,
         topic: &str,
         cells: &[Cell],
-        to: &mut String,
-    ) -> std::result::Result<(), Bad> {
-        to.clear();
-        for (folder, source) in self.folders.iter().zip(&self.sources) {
-            let _ = write!(to, "{}=", folder.name);
-            let start = to.len();
+        out: &mut String,
+    ) -> std::result::Result<(), InvalidRow> {
+        out.clear();
+        for (level, source) in self.partitioning.iter().zip(&self.source_columns) {
+            let _ = write!(out, "{}=", level.name);
+            let start = out.len();
             match source {
-                None => escape(topic, to),
-                Some(at) => value(&folder.source, &cells[*at], self.schema.columns()[*at].of, to),
+                None => escape(topic, out),
+                Some(index) => write_partition_value(
+                    &level.source,
+                    &cells[*index],
+                    self.schema.columns()[*index].data_type,
+                    out,
+                ),
             }
-            // Names of folders end at 255 bytes on most file systems.
-            if to.len() - start > 200 {
-                let field = source.map(|at| self.schema.columns()[at].name.clone());
-                return Err(Bad { field, why: "too long for the name of a folder".to_owned() });
+            // Most file systems limit a directory name to 255 bytes.
+            if out.len() - start > 200 {
+                let field = source.map(|index| self.schema.columns()[index].name.clone());
+                return Err(InvalidRow { field, reason: "too long for the name of a folder".to_owned() });
             }
-            to.push('/');
+            out.push('/');
         }
         Ok(())
     }
 }
 
-fn value(folder: &PartitionSource, cell: &Cell, of: Type, to: &mut String) {
-    match (cell, of) {
-        (Cell::Null, _) => to.push_str(NULL),
-        (Cell::Text(text), _) if text.is_empty() => to.push_str(NULL),
-        (Cell::Text(text), _) => escape(text, to),
-        (Cell::Bool(yes), _) => to.push_str(if *yes { "true" } else { "false" }),
-        (Cell::Int(days), Type::Date) => moment(days * time::MICROS_PER_DAY, false, to),
-        (Cell::Int(micros), Type::Timestamp) => {
-            moment(*micros, matches!(folder, PartitionSource::Hour(_)), to)
+fn write_partition_value(level: &PartitionSource, cell: &Cell, column_type: ColumnType, out: &mut String) {
+    match (cell, column_type) {
+        (Cell::Null, _) => out.push_str(NULL_PARTITION),
+        (Cell::Text(text), _) if text.is_empty() => out.push_str(NULL_PARTITION),
+        (Cell::Text(text), _) => escape(text, out),
+        (Cell::Bool(flag), _) => out.push_str(if *flag { "true" } else { "false" }),
+        (Cell::Int(days), ColumnType::Date) => write_date(days * time::MICROS_PER_DAY, false, out),
+        (Cell::Int(micros), ColumnType::Timestamp) => {
+            write_date(*micros, matches!(level, PartitionSource::Hour(_)), out);
         }
-        (Cell::Decimal(value), Type::Decimal { scale, .. }) => to.push_str(&decimal::written(*value, scale)),
-        (Cell::Int(value), _) => to.push_str(&value.to_string()),
-        // Table::new has refused them.
+        (Cell::Decimal(value), ColumnType::Decimal { scale, .. }) => {
+            out.push_str(&decimal::format_unscaled(*value, scale));
+        }
+        (Cell::Int(value), _) => out.push_str(&value.to_string()),
+        // `Table::new` rejects partitioning by doubles, and a decimal cell is always in a decimal column.
         (Cell::Decimal(_) | Cell::Double(_), _) => {}
     }
 }
 
-/// A time's day, and its hour if that is wanted.
-fn moment(micros: i64, hour: bool, to: &mut String) {
+/// Writes a timestamp's date, followed by its hour if `with_hour` is set.
+fn write_date(micros: i64, with_hour: bool, out: &mut String) {
     let mut text = String::new();
     time::write_rfc3339(micros, &mut text);
     let (day, rest) = text.split_once('T').unwrap_or((&text, ""));
-    to.push_str(day);
-    if hour {
-        let _ = write!(to, "-{}", &rest[..2]);
+    out.push_str(day);
+    if with_hour {
+        let _ = write!(out, "-{}", &rest[..2]);
     }
 }
 
-fn source(folder: &Partition, schema: &Schema) -> Result<Option<usize>> {
-    let field = match &folder.source {
+fn source_column(level: &Partition, schema: &Schema) -> Result<Option<usize>> {
+    let field = match &level.source {
         PartitionSource::Topic => return Ok(None),
         PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => field,
     };
-    let wrong = |why: String| Err(Error::Partition(format!("folders by {folder}: {why}")));
-    let Some(place) = schema.position(field) else {
+    let invalid = |reason: String| Err(Error::InvalidPartitioning(format!("folders by {level}: {reason}")));
+    let Some(index) = schema.position(field) else {
         let names: Vec<_> = schema.columns().iter().map(|column| &*column.name).collect();
-        return wrong(format!("no column {field}; there are: {}", names.join(", ")));
+        return invalid(format!("no column {field}; there are: {}", names.join(", ")));
     };
-    let of = schema.columns()[place].of;
-    let fits = match &folder.source {
-        PartitionSource::Hour(_) => of == Type::Timestamp,
-        PartitionSource::Day(_) => matches!(of, Type::Timestamp | Type::Date),
-        // Times would be folders of a row each; doubles are not exact; JSON has many forms.
-        _ => !matches!(of, Type::Timestamp | Type::Double | Type::Json),
+    let column_type = schema.columns()[index].data_type;
+    let is_supported = match &level.source {
+        PartitionSource::Hour(_) => column_type == ColumnType::Timestamp,
+        PartitionSource::Day(_) => matches!(column_type, ColumnType::Timestamp | ColumnType::Date),
+        // Timestamps would give one directory per row, doubles are inexact, and JSON has no canonical form.
+        _ => !matches!(column_type, ColumnType::Timestamp | ColumnType::Double | ColumnType::Json),
     };
-    if fits { Ok(Some(place)) } else { wrong(format!("{field} holds {of}")) }
+    if is_supported { Ok(Some(index)) } else { invalid(format!("{field} holds {column_type}")) }
 }
 
-fn node(name: &str, of: Type) -> Result<Arc<Node>> {
-    let (physical, logical) = match of {
-        Type::Bool => (Physical::BOOLEAN, None),
-        Type::Int => (Physical::INT64, None),
-        Type::Double => (Physical::DOUBLE, None),
-        Type::Decimal { precision, scale } => (
+fn parquet_field(name: &str, column_type: ColumnType) -> Result<Arc<Node>> {
+    let (physical, logical) = match column_type {
+        ColumnType::Bool => (Physical::BOOLEAN, None),
+        ColumnType::Int => (Physical::INT64, None),
+        ColumnType::Double => (Physical::DOUBLE, None),
+        ColumnType::Decimal { precision, scale } => (
             if precision > 18 { Physical::FIXED_LEN_BYTE_ARRAY } else { Physical::INT64 },
             Some(LogicalType::decimal(i32::from(scale), i32::from(precision))),
         ),
-        Type::Text | Type::Json => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
-        Type::Timestamp => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
-        Type::Date => (Physical::INT32, Some(LogicalType::Date)),
+        ColumnType::Text | ColumnType::Json => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
+        ColumnType::Timestamp => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
+        ColumnType::Date => (Physical::INT32, Some(LogicalType::Date)),
     };
     let mut builder = Node::primitive_type_builder(name, physical)
         .with_repetition(Repetition::OPTIONAL)
         .with_logical_type(logical);
-    if let Type::Decimal { precision, scale } = of {
+    if let ColumnType::Decimal { precision, scale } = column_type {
         builder = builder.with_precision(i32::from(precision)).with_scale(i32::from(scale));
         if precision > 18 {
             builder = builder.with_length(16);
@@ -177,17 +193,17 @@ fn node(name: &str, of: Type) -> Result<Arc<Node>> {
     Ok(Arc::new(builder.build()?))
 }
 
-/// As Hive writes values into the names of folders.
-fn escape(text: &str, to: &mut String) {
+/// Escapes a value for a directory name, as Hive does.
+fn escape(text: &str, out: &mut String) {
     for c in text.chars() {
-        let special = matches!(
+        let is_special = matches!(
             c,
             '"' | '#' | '%' | '\'' | '*' | '/' | ':' | '=' | '?' | '\\' | '{' | '}' | '[' | ']' | '^'
         );
-        if c.is_ascii_control() || special {
-            let _ = write!(to, "%{:02X}", u32::from(c));
+        if c.is_ascii_control() || is_special {
+            let _ = write!(out, "%{:02X}", u32::from(c));
         } else {
-            to.push(c);
+            out.push(c);
         }
     }
 }
@@ -196,25 +212,25 @@ fn escape(text: &str, to: &mut String) {
 mod tests {
     use super::*;
 
-    fn folder(columns: &str, folders: &[&str], row: &str) -> std::result::Result<String, String> {
+    fn directory_for(columns: &str, levels: &[&str], row: &str) -> std::result::Result<String, String> {
         let schema: Schema = serde_json::from_str(columns).unwrap();
-        let folders = folders.iter().map(|text| text.parse().unwrap()).collect();
-        let table = Table::new(schema, folders).map_err(|error| error.to_string())?;
+        let levels = levels.iter().map(|text| text.parse().unwrap()).collect();
+        let table = Table::new(schema, levels).map_err(|error| error.to_string())?;
         let mut cells = vec![Cell::Null; table.schema.columns().len()];
         ndjson::for_each_field(row.as_bytes(), |name, value| {
-            let place = table.schema.position(&name.decode()).unwrap();
-            cells[place] = Cell::of(value, table.schema.columns()[place].of).unwrap();
+            let index = table.schema.position(&name.decode()).unwrap();
+            cells[index] = Cell::column_type(value, table.schema.columns()[index].data_type).unwrap();
         })
         .unwrap();
-        let mut to = String::new();
-        table.folder("P", &cells, &mut to).map(|()| to).map_err(|bad| bad.why)
+        let mut out = String::new();
+        table.partition_directory("P", &cells, &mut out).map(|()| out).map_err(|invalid| invalid.reason)
     }
 
     #[test]
-    fn folders_are_named_as_hive_does() {
+    fn names_directories_like_hive() {
         let columns =
             r#"{"ts":"timestamp","d":"date","c":"string","n":"int","x":"decimal(10,2)","b":"bool"}"#;
-        for (folders, row, want) in [
+        for (levels, row, expected) in [
             (vec!["topic", "dt=day(ts)"], r#"{"ts":"2026-01-31T23:30:00-01:00"}"#, "topic=P/dt=2026-02-01/"),
             (vec!["h=hour(ts)"], r#"{"ts":"2026-01-31T23:30:00Z"}"#, "h=2026-01-31-23/"),
             (vec!["c"], r#"{"c":"a/b=c%é.."}"#, "c=a%2Fb%3Dc%25é../"),
@@ -227,14 +243,14 @@ mod tests {
             (vec!["dt=day(d)", "n"], r"{}", "dt=__HIVE_DEFAULT_PARTITION__/n=__HIVE_DEFAULT_PARTITION__/"),
             (vec![], r"{}", ""),
         ] {
-            assert_eq!(folder(columns, &folders, row).as_deref(), Ok(want), "{row}");
+            assert_eq!(directory_for(columns, &levels, row).as_deref(), Ok(expected), "{row}");
         }
         let long = format!(r#"{{"c":"{}"}}"#, "x".repeat(201));
-        assert!(folder(columns, &["c"], &long).is_err());
+        assert!(directory_for(columns, &["c"], &long).is_err());
     }
 
     #[test]
-    fn parquets_own_reader_finds_what_was_written() {
+    fn the_parquet_reader_reads_back_the_encoded_rows() {
         use parquet::file::reader::{FileReader, SerializedFileReader};
         let columns = r#"{"i":"int","x":"decimal(10,2)","w":"decimal(38,10)","f":"double","b":"bool","s":"string",
             "t":"timestamp","d":"date","j":"json"}"#;
@@ -248,9 +264,10 @@ mod tests {
         let (file, count) = table.encode(rows.map(str::as_bytes)).unwrap();
         assert_eq!(count, 3);
         let reader = SerializedFileReader::new(bytes::Bytes::from(file)).unwrap();
-        let found: Vec<_> = reader.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string()).collect();
-        assert_eq!(found.len(), 3);
-        for part in [
+        let decoded: Vec<_> =
+            reader.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string()).collect();
+        assert_eq!(decoded.len(), 3);
+        for expected in [
             "i: -7",
             "x: -1.50",
             "w: 1234567890123456789.5000000000",
@@ -258,18 +275,22 @@ mod tests {
             "s: \"é\n\"",
             "j: \"[1,{}]\"",
         ] {
-            assert!(found[0].contains(part), "{part} in {}", found[0]);
+            assert!(decoded[0].contains(expected), "{expected} in {}", decoded[0]);
         }
-        assert!(found[1].contains("i: null, x: null"), "{}", found[1]);
-        assert!(found[2].contains("i: 9223372036854775807") && found[2].contains("s: \"\""), "{}", found[2]);
+        assert!(decoded[1].contains("i: null, x: null"), "{}", decoded[1]);
+        assert!(
+            decoded[2].contains("i: 9223372036854775807") && decoded[2].contains("s: \"\""),
+            "{}",
+            decoded[2]
+        );
     }
 
     #[test]
-    fn a_folder_of_what_makes_none_is_refused() {
-        let told =
-            |folder_of: &str| folder(r#"{"ts":"timestamp","s":"string"}"#, &[folder_of], "{}").unwrap_err();
-        assert_eq!(told("x"), "folders by x: no column x; there are: ts, s");
-        assert_eq!(told("dt=day(s)"), "folders by dt=day(s): s holds string");
-        assert_eq!(told("ts"), "folders by ts: ts holds timestamp");
+    fn rejects_partitioning_by_a_missing_or_unsuitable_column() {
+        let error_for =
+            |level: &str| directory_for(r#"{"ts":"timestamp","s":"string"}"#, &[level], "{}").unwrap_err();
+        assert_eq!(error_for("x"), "folders by x: no column x; there are: ts, s");
+        assert_eq!(error_for("dt=day(s)"), "folders by dt=day(s): s holds string");
+        assert_eq!(error_for("ts"), "folders by ts: ts holds timestamp");
     }
 }

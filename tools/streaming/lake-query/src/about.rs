@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Out};
-use lake::{Topic, Type};
+use lake::{ColumnType, Topic};
 use process::StopSignal;
 use serde_json::{Value, json};
 use streaming_records::{LakeColumn, LakeTable};
@@ -43,10 +43,10 @@ impl Known {
         let (_, mut topics) = self.place.open(&url, stop)?;
         let shared = topics.len() > 1;
         if let Some(asked) = &self.table {
-            let names: Vec<_> = topics.iter().map(Topic::table).collect();
+            let names: Vec<_> = topics.iter().map(Topic::table_name).collect();
             let is_name = topics.iter().any(|topic| topic.name == *asked);
             topics.retain(|topic| {
-                if is_name { topic.name == *asked } else { topic.table().eq_ignore_ascii_case(asked) }
+                if is_name { topic.name == *asked } else { topic.table_name().eq_ignore_ascii_case(asked) }
             });
             if topics.is_empty() {
                 let why = format!("there is no table {asked}");
@@ -54,13 +54,13 @@ impl Known {
                     .hint(format!("there are: {}", names.join(", "))));
             }
         }
-        if shared && topics.iter().any(Topic::shares_folders) {
+        if shared && topics.iter().any(Topic::shares_directories) {
             let why = "several topics share its folders, so one table would read them all";
             return Err(Error::invalid(format!("reading the lake {url}"), why)
                 .hint("write them with `lake-sink --partition topic`"));
         }
         // To Athena they are one, with the columns of the first and the files of all.
-        let mut names: Vec<_> = topics.iter().map(|topic| topic.table().to_lowercase()).collect();
+        let mut names: Vec<_> = topics.iter().map(|topic| topic.table_name().to_lowercase()).collect();
         names.sort_unstable();
         if let Some(table) = names.windows(2).find_map(|two| (two[0] == two[1]).then_some(&two[0])) {
             let why = format!("several topics would be the table {table}");
@@ -76,7 +76,7 @@ pub(crate) fn tables(place: &Place, stop: &Arc<StopSignal>, out: &mut Out) -> cl
     let url = place.url()?;
     let (lake, topics) = place.open(&url, stop)?;
     for topic in topics {
-        let newest = lake.latest(&topic).context(format!("reading the lake {url}"))?;
+        let newest = lake.latest_timestamp_us(&topic).context(format!("reading the lake {url}"))?;
         let newest = newest.map(|micros| {
             let mut text = String::new();
             time::write_rfc3339(micros, &mut text);
@@ -84,15 +84,18 @@ pub(crate) fn tables(place: &Place, stop: &Arc<StopSignal>, out: &mut Out) -> cl
         });
         let columns = topic.schema.columns().iter();
         let table = LakeTable {
-            table: topic.table(),
+            table: topic.table_name(),
             rows: topic.files.iter().map(|file| file.rows).sum(),
             files: topic.files.len() as u64,
             bytes: topic.files.iter().map(|file| file.bytes).sum(),
             newest,
             columns: columns
-                .map(|column| LakeColumn { name: column.name.clone(), data_type: column.of.to_string() })
+                .map(|column| LakeColumn {
+                    name: column.name.clone(),
+                    data_type: column.data_type.to_string(),
+                })
                 .collect(),
-            partitions: topic.partitions().iter().map(|folder| folder.name.clone()).collect(),
+            partitions: topic.partition_columns().iter().map(|folder| folder.name.clone()).collect(),
             topic: topic.name,
         };
         if out.is_json() { out.emit(&table)? } else { out.emit(&for_eyes(&table))? }
@@ -113,7 +116,7 @@ fn for_eyes(table: &LakeTable) -> Value {
 pub(crate) fn ddl(known: &Known, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let (url, topics) = known.topics(stop)?;
     for topic in topics {
-        out.write(topic.athena(&url, &known.database).as_bytes())?;
+        out.write(topic.athena_ddl(&url, &known.database).as_bytes())?;
     }
     Ok(Answer::Yes)
 }
@@ -139,12 +142,12 @@ pub(crate) fn data_set(asked: &DataSet, stop: &Arc<StopSignal>, out: &mut Out) -
 }
 
 fn document(topic: &Topic, asked: &DataSet, account: &str) -> Value {
-    let columns = topic.columns().map(|column| (column.name.clone(), in_quicksight(column.of)));
-    let folders = topic.partitions().iter().map(|folder| (folder.name.clone(), "STRING"));
+    let columns = topic.data_columns().map(|column| (column.name.clone(), in_quicksight(column.data_type)));
+    let folders = topic.partition_columns().iter().map(|folder| (folder.name.clone(), "STRING"));
     // Athena knows small letters alone.
     let columns: Vec<_> =
         columns.chain(folders).map(|(name, of)| json!({"Name": name.to_lowercase(), "Type": of})).collect();
-    let table = topic.table().to_lowercase();
+    let table = topic.table_name().to_lowercase();
     json!({
         "AwsAccountId": account,
         "DataSetId": format!("{}-{}", asked.known.database, table).replace('_', "-"),
@@ -164,12 +167,12 @@ fn document(topic: &Topic, asked: &DataSet, account: &str) -> Value {
     })
 }
 
-fn in_quicksight(of: Type) -> &'static str {
+fn in_quicksight(of: ColumnType) -> &'static str {
     match of {
-        Type::Bool => "BOOLEAN",
-        Type::Int => "INTEGER",
-        Type::Double | Type::Decimal { .. } => "DECIMAL",
-        Type::Timestamp | Type::Date => "DATETIME",
-        Type::Text | Type::Json => "STRING",
+        ColumnType::Bool => "BOOLEAN",
+        ColumnType::Int => "INTEGER",
+        ColumnType::Double | ColumnType::Decimal { .. } => "DECIMAL",
+        ColumnType::Timestamp | ColumnType::Date => "DATETIME",
+        ColumnType::Text | ColumnType::Json => "STRING",
     }
 }

@@ -174,7 +174,7 @@ fn session(ask: &Ask, threads: usize, spill: Option<&Path>) -> datafusion::commo
 fn register(session: &SessionContext, tables: &[Arc<Table>]) -> datafusion::common::Result<()> {
     let mut known: BTreeMap<String, Vec<&Arc<Table>>> = BTreeMap::new();
     for table in tables {
-        known.entry(table.topic().table().to_lowercase()).or_default().push(table);
+        known.entry(table.topic().table_name().to_lowercase()).or_default().push(table);
     }
     // Where two would have one name, each keeps its own alone.
     known.retain(|_, tables| tables.len() == 1);
@@ -191,7 +191,7 @@ fn register(session: &SessionContext, tables: &[Arc<Table>]) -> datafusion::comm
 
 /// Whether all tables of a question are there.
 fn known(session: &SessionContext, statement: &Statement, topics: &[Arc<Table>]) -> cli::Result<()> {
-    let names: Vec<_> = topics.iter().map(|table| table.topic().table()).collect();
+    let names: Vec<_> = topics.iter().map(|table| table.topic().table_name()).collect();
     let tables = session.state().resolve_table_references(statement).map_err(|error| plain(&error))?;
     let makes_rows = |name: &str| session.state().table_functions().contains_key(name);
     for table in tables {

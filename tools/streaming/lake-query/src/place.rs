@@ -40,7 +40,7 @@ impl Place {
     pub(crate) fn open(&self, url: &str, stop: &Arc<StopSignal>) -> cli::Result<(Lake, Vec<Topic>)> {
         let doing = format!("opening the lake {url}");
         let access = url.starts_with("s3://").then(|| self.aws.connection("S3")).transpose()?;
-        let store = Store::of(url, access.map(|access| options(access, stop)));
+        let store = Store::from_url(url, access.map(|access| options(access, stop)));
         let lake = Lake::open(store.context(&doing)?).context(&doing)?;
         let topics = lake.topics().context(&doing)?;
         if topics.is_empty() {
@@ -53,16 +53,7 @@ impl Place {
 fn options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
     let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
     let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
-    S3Options {
-        credentials,
-        region,
-        endpoint,
-        trust,
-        spool,
-        attempt: request_timeout,
-        tries: max_attempts,
-        stop,
-    }
+    S3Options { credentials, region, endpoint, trust, spool_dir: spool, request_timeout, max_attempts, stop }
 }
 
 fn of_document(file: &cli::Input, step: &str) -> cli::Result<String> {

@@ -73,7 +73,7 @@ impl ObjectStore for Files {
             stream::empty().boxed()
         } else {
             let (lake, part): (_, Range<u64>) = (self.lake, range.clone());
-            let read = tokio::task::spawn_blocking(move || lake.part(&path, part)).await?;
+            let read = tokio::task::spawn_blocking(move || lake.range(&path, part)).await?;
             let bytes = read.map_err(|why| {
                 let text = why.to_string();
                 let _ = self.failed.set(why);

@@ -21,7 +21,7 @@ use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use datafusion::object_store::path::Path;
 use datafusion::physical_plan::ExecutionPlan;
-use lake::{Topic, Type};
+use lake::{ColumnType, Topic};
 
 /// What a column's field says if its text is JSON.
 pub(crate) const JSON: &str = "json";
@@ -39,11 +39,12 @@ pub(crate) struct Table {
 impl Table {
     pub(crate) fn of(topic: Topic, place: ObjectStoreUrl) -> Self {
         let fields: Vec<_> =
-            topic.schema.columns().iter().map(|column| field(&column.name, column.of)).collect();
+            topic.schema.columns().iter().map(|column| field(&column.name, column.data_type)).collect();
         // A folder that has a column's name says less than the column.
         let is_column =
             |name: &str| topic.schema.columns().iter().any(|column| column.name.eq_ignore_ascii_case(name));
-        let partitions = topic.partitions().iter().enumerate().filter(|(_, folder)| !is_column(&folder.name));
+        let partitions =
+            topic.partition_columns().iter().enumerate().filter(|(_, folder)| !is_column(&folder.name));
         let (folders, parts): (Vec<_>, Vec<_>) = partitions
             .map(|(at, folder)| (at, Arc::new(Field::new(&folder.name, DataType::Utf8View, true))))
             .unzip();
@@ -63,7 +64,7 @@ impl Table {
 
     /// What each file's folders say, a row a file.
     fn values(&self) -> Result<RecordBatch> {
-        let values: Vec<_> = self.topic.files.iter().map(|file| self.topic.values(file)).collect();
+        let values: Vec<_> = self.topic.files.iter().map(|file| self.topic.partition_values(file)).collect();
         let column = |at: &usize| -> ArrayRef {
             Arc::new(values.iter().map(|values| values[*at].as_deref()).collect::<StringViewArray>())
         };
@@ -108,7 +109,7 @@ impl Table {
                 .enumerate()
                 .for_each(|(at, wanted)| *wanted &= holds.is_valid(at) && holds.value(at));
         }
-        let file = |(at, file): (usize, &lake::File)| {
+        let file = |(at, file): (usize, &lake::DataFile)| {
             let mut found = PartitionedFile::new(String::new(), file.bytes);
             found.object_meta.location = Path::parse(&file.file)?;
             found.partition_values = (0..values.num_columns())
@@ -120,20 +121,20 @@ impl Table {
     }
 }
 
-fn field(name: &str, of: Type) -> Field {
+fn field(name: &str, of: ColumnType) -> Field {
     let kind = match of {
-        Type::Bool => DataType::Boolean,
-        Type::Int => DataType::Int64,
-        Type::Double => DataType::Float64,
-        Type::Decimal { precision, scale } => {
+        ColumnType::Bool => DataType::Boolean,
+        ColumnType::Int => DataType::Int64,
+        ColumnType::Double => DataType::Float64,
+        ColumnType::Decimal { precision, scale } => {
             DataType::Decimal128(precision, scale.try_into().unwrap_or(i8::MAX))
         }
-        Type::Text | Type::Json => DataType::Utf8View,
-        Type::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
-        Type::Date => DataType::Date32,
+        ColumnType::Text | ColumnType::Json => DataType::Utf8View,
+        ColumnType::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
+        ColumnType::Date => DataType::Date32,
     };
     let marks: HashMap<_, _> =
-        (of == Type::Json).then(|| (JSON.to_owned(), String::new())).into_iter().collect();
+        (of == ColumnType::Json).then(|| (JSON.to_owned(), String::new())).into_iter().collect();
     Field::new(name, kind, true).with_metadata(marks)
 }
 

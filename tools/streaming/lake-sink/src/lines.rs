@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{BatchId, Context, Error, Input};
-use lake::Bad;
+use lake::InvalidRow;
 use ndjson::{Line, LineReader};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
@@ -25,7 +25,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSign
     let doing = format!("reading {}", args.input);
     let mut known = Known::of(run, args, BatchId::current()?);
     let mut interrupted = false;
-    if let Some(topic) = run.job.topic.as_ref().filter(|topic| run.lake.has(topic)) {
+    if let Some(topic) = run.job.topic.as_ref().filter(|topic| run.lake.has_topic(topic)) {
         // Other columns or folders are told before anything is read.
         run.stream(topic, &known.source)?;
     }
@@ -88,7 +88,7 @@ fn take(run: &mut Run, line: &Line, known: &mut Known) -> cli::Result<()> {
     let row = Row { offset, number: line.number, whole, value: line.bytes };
     if line.is_too_long() {
         run.settle(topic)?;
-        let bad = Bad { field: None, why: "longer than 16 MiB".to_owned() };
+        let bad = InvalidRow { field: None, reason: "longer than 16 MiB".to_owned() };
         return run.rejected(topic, &known.source, &row, line.length_bytes, bad);
     }
     run.row(topic, &known.source, row)
@@ -109,7 +109,11 @@ fn message(run: &mut Run, line: &Line, known: &Known) -> cli::Result<()> {
         return Err(Error::invalid(doing(), "a message without topic, partition or offset"));
     };
     let (partition, offset) = (partition.to_string(), u64::try_from(offset).unwrap_or_default());
-    if run.lake.held(topic, &partition).is_some_and(|held| (held.from..held.to).contains(&offset)) {
+    if run
+        .lake
+        .committed_offsets(topic, &partition)
+        .is_some_and(|held| (held.from..held.to).contains(&offset))
+    {
         run.counts.held += 1;
         return Ok(());
     }
@@ -135,7 +139,7 @@ impl Known {
         let batch = batch.filter(|_| run.job.topic.is_some() && args.input == From::Input(cli::Input::Stdin));
         let said = args.source.as_ref().map(|source| &source.0);
         let source = said.or(batch.as_ref().map(|batch| &batch.stream)).cloned().unwrap_or("0".to_owned());
-        let held = run.job.topic.as_ref().and_then(|topic| run.lake.held(topic, &source));
+        let held = run.job.topic.as_ref().and_then(|topic| run.lake.committed_offsets(topic, &source));
         let to = held.map_or(0, |held| held.to);
         let batch = batch.map(|batch| batch.to_string());
         let is_there = batch.is_some() && held.is_some_and(|held| held.batch == batch);
@@ -156,7 +160,7 @@ impl Known {
         if offset + 1 < self.to {
             return Ok(());
         }
-        if self.last_sha256.as_ref().is_some_and(|known| *known != lake::hash(line)) {
+        if self.last_sha256.as_ref().is_some_and(|known| *known != lake::row_hash(line)) {
             return Err(self.other());
         }
         self.checked = true;

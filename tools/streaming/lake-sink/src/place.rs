@@ -14,8 +14,8 @@ use crate::Place;
 pub(crate) fn open(url: &str, place: &Place, stop: &Arc<StopSignal>, damaged: bool) -> cli::Result<Lake> {
     let doing = format!("opening the lake {url}");
     let access = url.starts_with("s3://").then(|| place.aws.connection("S3")).transpose()?;
-    let store = Store::of(url, access.map(|access| options(access, place, stop))).context(&doing)?;
-    if damaged { Lake::open_damaged(store) } else { Lake::open(store) }.context(doing)
+    let store = Store::from_url(url, access.map(|access| options(access, place, stop))).context(&doing)?;
+    if damaged { Lake::open_skipping_corrupt(store) } else { Lake::open(store) }.context(doing)
 }
 
 fn options(access: AwsConnection, place: &Place, stop: &Arc<StopSignal>) -> S3Options {
@@ -26,9 +26,9 @@ fn options(access: AwsConnection, place: &Place, stop: &Arc<StopSignal>) -> S3Op
         region,
         endpoint,
         trust,
-        spool,
-        attempt: request_timeout,
-        tries: max_attempts,
+        spool_dir: spool,
+        request_timeout,
+        max_attempts,
         stop: Arc::clone(stop),
     }
 }

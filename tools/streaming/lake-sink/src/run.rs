@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, RejectWriter};
 use fault::FaultKind;
-use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
+use lake::{Commit, InvalidRow, Lake, PartitionWriter, PushOutcome, SchemaSampler, Table, WriterOptions};
 use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use pipeline::PartitionSource;
 use process::StopSignal;
@@ -61,11 +61,11 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, ou
         topics: BTreeMap::new(),
         since: None,
         batch: None,
-        limits: Limits {
-            files_bytes: job.roll.size.bytes,
-            rows_bytes: ROWS_BYTES,
-            folders: 1024,
-            keeps_last: !args.messages && !matches!(args.input, From::Topics(_)),
+        limits: WriterOptions {
+            max_commit_bytes: job.roll.size.bytes,
+            max_buffered_bytes: ROWS_BYTES,
+            max_directories: 1024,
+            should_hash_last_row: !args.messages && !matches!(args.input, From::Topics(_)),
         },
         fenced: false,
         plain: job.plain_fields(),
@@ -108,7 +108,7 @@ pub(crate) struct Run<'a> {
     since: Option<Instant>,
     /// The batch the rows are of, if a source gives batches: committed whole.
     pub(crate) batch: Option<String>,
-    limits: Limits,
+    limits: WriterOptions,
     /// Whether somebody else has committed what we were about to.
     fenced: bool,
     plain: PlainRowGuard,
@@ -118,7 +118,7 @@ pub(crate) struct Run<'a> {
 #[derive(Default)]
 struct Topic {
     columns: Columns,
-    streams: BTreeMap<String, Stream>,
+    streams: BTreeMap<String, PartitionWriter>,
 }
 
 /// The progress of determining a topic's columns.
@@ -144,7 +144,7 @@ impl Columns {
 /// The rows from which a schema is inferred. They are written once it is known.
 #[derive(Default)]
 struct SampleBuffer {
-    sample: Sample,
+    sample: SchemaSampler,
     rows: Vec<Waiting>,
     bytes: usize,
 }
@@ -221,7 +221,7 @@ impl<'a> Whole<'a> {
 impl Run<'_> {
     /// So many partitions share the room for rows.
     pub(crate) fn share(&mut self, partitions: usize) {
-        self.limits.rows_bytes = (ROWS_BYTES / partitions.max(1)).max(1 << 20);
+        self.limits.max_buffered_bytes = (ROWS_BYTES / partitions.max(1)).max(1 << 20);
     }
 
     /// How long the first row may still wait; `None` if there is none.
@@ -255,15 +255,15 @@ impl Run<'_> {
         }
         let Some(stream) = self.stream(topic, partition)? else { return self.sample(topic, partition, row) };
         match stream.push(row.offset, row.value).context("writing rows")? {
-            Taken::In if stream.is_full() => self.commit(topic, partition),
-            Taken::In => Ok(()),
-            Taken::Again => {
+            PushOutcome::Accepted if stream.is_full() => self.commit(topic, partition),
+            PushOutcome::Accepted => Ok(()),
+            PushOutcome::Duplicate => {
                 self.counts.held += 1;
                 Ok(())
             }
-            Taken::Bad(_) if self.widen(topic, row.value)? => self.row(topic, partition, row),
-            Taken::Bad(bad) => self.rejected(topic, partition, &row, 0, bad),
-            Taken::Full => {
+            PushOutcome::Invalid(_) if self.widen(topic, row.value)? => self.row(topic, partition, row),
+            PushOutcome::Invalid(bad) => self.rejected(topic, partition, &row, 0, bad),
+            PushOutcome::Full => {
                 self.commit(topic, partition)?;
                 self.row(topic, partition, row)
             }
@@ -289,7 +289,7 @@ impl Run<'_> {
         let doing = format!("writing {topic} to the lake {}", self.job.url);
         let table = Arc::new(Table::new(wider, self.job.folders.clone()).invalid(&doing)?);
         // The files of a commit have the same columns, except where it has to be made whole.
-        let whole = |stream: &Stream| self.batch.is_some() || stream.is_again();
+        let whole = |stream: &PartitionWriter| self.batch.is_some() || stream.is_replaying();
         let due = state.streams.iter().filter(|(_, stream)| !whole(stream));
         let due: Vec<_> = due.map(|(partition, _)| partition.clone()).collect();
         due.iter().try_for_each(|partition| self.commit(topic, partition))?;
@@ -304,7 +304,11 @@ impl Run<'_> {
 
     /// The stream rows of a partition go to; none while the columns are not known.
     #[inline]
-    pub(crate) fn stream(&mut self, topic: &str, partition: &str) -> cli::Result<Option<&mut Stream>> {
+    pub(crate) fn stream(
+        &mut self,
+        topic: &str,
+        partition: &str,
+    ) -> cli::Result<Option<&mut PartitionWriter>> {
         if !self.topics.contains_key(topic) {
             self.topics.insert(topic.to_owned(), Topic::default());
         }
@@ -317,8 +321,9 @@ impl Run<'_> {
         }
         let Columns::Known(table) = &state.columns else { return Ok(None) };
         if !state.streams.contains_key(partition) {
-            let mut stream = Stream::open(&self.lake, topic, partition, 0, Arc::clone(table), self.limits)
-                .context(format!("opening the lake {}", self.job.url))?;
+            let mut stream =
+                PartitionWriter::open(&self.lake, topic, partition, 0, Arc::clone(table), self.limits)
+                    .context(format!("opening the lake {}", self.job.url))?;
             if let Some(batch) = &self.batch {
                 stream.begin_batch(batch);
             }
@@ -333,7 +338,7 @@ impl Run<'_> {
             unreachable!("a topic without a stream is being sampled");
         };
         // What is no row is told when its turn comes.
-        let _ = buffer.sample.row(row.value);
+        let _ = buffer.sample.add_row(row.value);
         buffer.bytes += row.value.len();
         buffer.rows.push(Waiting {
             partition: partition.to_owned(),
@@ -373,7 +378,7 @@ impl Run<'_> {
                 || "a row without fields, and no earlier row had any".to_owned(),
                 |broken| broken.to_string(),
             );
-            self.rejected(topic, &partition, &row, 0, Bad { field: None, why })?;
+            self.rejected(topic, &partition, &row, 0, InvalidRow { field: None, reason: why })?;
         }
         Ok(())
     }
@@ -385,7 +390,7 @@ impl Run<'_> {
             let settled = self.settle(&topic);
             self.whole(settled)?;
             let streams = self.topics.get(&topic).into_iter().flat_map(|state| &state.streams);
-            let due = streams.filter(|(_, stream)| cut == Cut::End || !stream.is_again());
+            let due = streams.filter(|(_, stream)| cut == Cut::End || !stream.is_replaying());
             let due: Vec<_> = due.map(|(partition, _)| partition.clone()).collect();
             for partition in due {
                 self.commit(&topic, &partition)?;
@@ -403,7 +408,7 @@ impl Run<'_> {
             reject.sync()?;
         }
         let Some(stream) = stream else { return Ok(()) };
-        let to = stream.next();
+        let to = stream.next_offset();
         let commit = stream.commit(&mut self.lake, to);
         self.fenced |= matches!(commit, Err(lake::Error::Fenced { .. }));
         let commit = commit.context(format!("committing to the lake {}", self.job.url))?;
@@ -423,22 +428,22 @@ impl Run<'_> {
         partition: &str,
         row: &Row,
         bytes: u64,
-        bad: Bad,
+        bad: InvalidRow,
     ) -> cli::Result<()> {
         self.counts.rejected += 1;
         let Some(reject) = &mut self.reject else {
             let field = bad.field.map(|field| format!("{field}: ")).unwrap_or_default();
-            return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", bad.why))
+            return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", bad.reason))
                 .hint("--reject FILE keeps such rows and continues"));
         };
         let whole = row.whole.bytes();
         reject.write(&Reject {
             rule: bad.field.is_some().then(|| "column".to_owned()),
             field: bad.field,
-            error: bad.why,
+            error: bad.reason,
             ..Reject::new(row.number, &whole, bytes.max(whole.len() as u64))
         })?;
-        if self.stream(topic, partition)?.is_some_and(|stream| stream.ends_before(row.offset)) {
+        if self.stream(topic, partition)?.is_some_and(|stream| stream.must_commit_before(row.offset)) {
             self.commit(topic, partition)?;
         }
         if let Some(stream) = self.stream(topic, partition)? {
@@ -449,7 +454,12 @@ impl Run<'_> {
 }
 
 /// The columns and folders of a topic, if they are known.
-fn table(job: &Job, lake: &Lake, topic: &str, sample: Option<&Sample>) -> cli::Result<Option<Arc<Table>>> {
+fn table(
+    job: &Job,
+    lake: &Lake,
+    topic: &str,
+    sample: Option<&SchemaSampler>,
+) -> cli::Result<Option<Arc<Table>>> {
     let doing = format!("writing {topic} to the lake {}", job.url);
     let changed = |what: &str| {
         Err(Error::invalid(&doing, format!("its rows there have different {what}"))
@@ -460,10 +470,10 @@ fn table(job: &Job, lake: &Lake, topic: &str, sample: Option<&Sample>) -> cli::R
         return Err(Error::invalid(&doing, why).hint("use --topic to write these to another topic"));
     }
     let folders: Vec<_> = job.folders.iter().map(ToString::to_string).collect();
-    let schema = match (&job.schema, lake.table(topic).context(&doing)?, sample) {
+    let schema = match (&job.schema, lake.table_layout(topic).context(&doing)?, sample) {
         (_, Some((_, there)), _) if there != folders => return changed("folders"),
         // Who says them may widen them, to text as well.
-        (Some(asked), Some((there, _)), _) => match there.joined(asked) {
+        (Some(asked), Some((there, _)), _) => match there.merged(asked) {
             Some(both) if both.columns().iter().all(|column| asked.columns().contains(column)) => both,
             _ => return changed("columns"),
         },

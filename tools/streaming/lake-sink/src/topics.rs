@@ -55,7 +55,10 @@ pub(crate) fn all(run: &mut Run, topics: &[String], args: &Args, stop: &Arc<Stop
     for place in places {
         let begin = begins.get(&place).copied().unwrap_or_default();
         let name = place.partition.to_string();
-        let held = run.lake.held(&place.topic, &name).map(|held| i64::try_from(held.to).unwrap_or(i64::MAX));
+        let held = run
+            .lake
+            .committed_offsets(&place.topic, &name)
+            .map(|held| i64::try_from(held.to).unwrap_or(i64::MAX));
         let end = ends.get(&place).copied();
         if let Some((held, end)) = held.zip(end).filter(|(held, end)| end < held) {
             let why = format!(

@@ -13,23 +13,14 @@ use streaming_records::Load;
 pub(crate) fn open(url: &str, aws: &AwsArgs, stop: &Arc<StopSignal>) -> cli::Result<Lake> {
     let doing = format!("opening the lake {url}");
     let access = url.starts_with("s3://").then(|| aws.connection("S3")).transpose()?;
-    let store = Store::of(url, access.map(|access| options(access, stop)));
+    let store = Store::from_url(url, access.map(|access| options(access, stop)));
     Lake::open(store.context(&doing)?).context(doing)
 }
 
 fn options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
     let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
     let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
-    S3Options {
-        credentials,
-        region,
-        endpoint,
-        trust,
-        spool,
-        attempt: request_timeout,
-        tries: max_attempts,
-        stop,
-    }
+    S3Options { credentials, region, endpoint, trust, spool_dir: spool, request_timeout, max_attempts, stop }
 }
 
 /// The topic that was asked for, or the only one there is.

@@ -1,6 +1,6 @@
-//! Where the files are.
+//! Storage backends: a local directory or an S3 bucket.
 
-mod folder;
+mod local;
 mod s3;
 mod xml;
 
@@ -9,126 +9,126 @@ use std::io::{ErrorKind, Read};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use folder::Folder;
-use s3::S3;
+use local::LocalStore;
+use s3::S3Store;
 
 pub use aws::Credentials;
 pub use s3::S3Options;
 
-use crate::error::at;
-use crate::log::number;
+use crate::error::io_error;
+use crate::log::parse_entry_number;
 use crate::{Error, Result};
 
-/// A folder or a bucket.
+/// The storage of a lake: a local directory or a prefix in an S3 bucket.
 #[derive(Debug)]
-pub struct Store(Kind);
+pub struct Store(Backend);
 
 #[derive(Debug)]
-enum Kind {
-    Folder(Folder),
-    S3(Box<S3>),
+enum Backend {
+    Local(LocalStore),
+    S3(Box<S3Store>),
 }
 
-/// What became of a file that should be new.
+/// The result of creating a file only if it does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Put {
-    New,
-    /// Something stands there; it is untouched.
-    There,
+pub(crate) enum CreateOutcome {
+    Created,
+    /// The name exists, and its file was left unchanged.
+    AlreadyExists,
 }
 
-/// No entry of a log is larger.
-const LIMIT_BYTES: u64 = 256 << 20;
+/// The maximum size of a file that is read into memory, such as a log entry.
+const MAX_READ_BYTES: u64 = 256 << 20;
 
 impl Store {
-    /// The place a URL names: `file:PATH`, or `s3://BUCKET/PREFIX`, which needs options.
+    /// Creates the store for `file:PATH` or `s3://BUCKET/PREFIX`. An S3 URL requires `options`.
     ///
     /// # Errors
-    /// Fails if it is of another kind, or the options cannot be used.
-    pub fn of(url: &str, options: Option<S3Options>) -> Result<Self> {
-        if let Some(place) = url.strip_prefix("s3://") {
-            let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
-            let s3 = S3::new(bucket, prefix.trim_matches('/'), options.ok_or(Error::Endpoint)?)?;
-            return Ok(Self(Kind::S3(Box::new(s3))));
+    /// Fails if the URL has another scheme or the options are invalid.
+    pub fn from_url(url: &str, options: Option<S3Options>) -> Result<Self> {
+        if let Some(location) = url.strip_prefix("s3://") {
+            let (bucket, prefix) = location.split_once('/').unwrap_or((location, ""));
+            let s3 = S3Store::new(bucket, prefix.trim_matches('/'), options.ok_or(Error::InvalidEndpoint)?)?;
+            return Ok(Self(Backend::S3(Box::new(s3))));
         }
         match url.strip_prefix("file:") {
             Some(path) if !path.is_empty() => {
                 let path = PathBuf::from(path.strip_prefix("//").unwrap_or(path));
-                Ok(Self(Kind::Folder(Folder(path))))
+                Ok(Self(Backend::Local(LocalStore(path))))
             }
-            _ => Err(Error::Url(url.to_owned())),
+            _ => Err(Error::InvalidUrl(url.to_owned())),
         }
     }
 
-    /// The folder where files are put together, emptied of what killed runs
-    /// left; others of this machine are kept away.
-    pub(crate) fn spool(&self, who: &str) -> Result<(PathBuf, files::Lock)> {
-        let folder = match &self.0 {
-            Kind::Folder(store) => store.spool(who)?,
-            Kind::S3(store) => store.spool(who)?,
+    /// Prepares a writer's spool directory: locks it against other processes on this host, and removes
+    /// partial files left by killed runs.
+    pub(crate) fn lock_spool(&self, writer_id: &str) -> Result<(PathBuf, files::Lock)> {
+        let directory = match &self.0 {
+            Backend::Local(store) => store.prepare_spool(writer_id)?,
+            Backend::S3(store) => store.prepare_spool(writer_id)?,
         };
-        let lock = files::Lock::acquire(&folder.join(".lock"))?;
-        for entry in fs::read_dir(&folder).map_err(at(&folder))? {
-            let path = entry.map_err(at(&folder))?.path();
-            if path.extension().is_some_and(|ending| ending == "part") {
-                fs::remove_file(&path).map_err(at(&path))?;
+        let lock = files::Lock::acquire(&directory.join(".lock"))?;
+        for entry in fs::read_dir(&directory).map_err(io_error(&directory))? {
+            let path = entry.map_err(io_error(&directory))?.path();
+            if path.extension().is_some_and(|extension| extension == "part") {
+                fs::remove_file(&path).map_err(io_error(&path))?;
             }
         }
-        Ok((folder, lock))
+        Ok((directory, lock))
     }
 
-    /// Gives a finished file of the spool its name, unless something has it.
-    pub(crate) fn publish(&self, spooled: &Path, name: &str) -> Result<Put> {
-        let put = match &self.0 {
-            Kind::Folder(store) => store.publish(spooled, name),
-            Kind::S3(store) => store.publish(spooled, name),
+    /// Publishes a finished spool file as `name`, unless that name exists.
+    pub(crate) fn publish(&self, spooled: &Path, name: &str) -> Result<CreateOutcome> {
+        let outcome = match &self.0 {
+            Backend::Local(store) => store.publish(spooled, name),
+            Backend::S3(store) => store.publish(spooled, name),
         }?;
-        if put == Put::New {
+        if outcome == CreateOutcome::Created {
             let _ = fs::remove_file(spooled);
         }
-        Ok(put)
+        Ok(outcome)
     }
 
-    /// Whether a file holds what one of the spool does.
-    pub(crate) fn holds(&self, name: &str, spooled: &Path) -> Result<bool> {
+    /// Returns whether the stored file `name` has the same content as a spool file.
+    pub(crate) fn has_same_content(&self, name: &str, spooled: &Path) -> Result<bool> {
         match &self.0 {
-            Kind::Folder(store) => {
-                let ours = fs::File::open(spooled).map_err(at(spooled))?;
-                same(ours, store.open(name)?).map_err(at(Path::new(name)))
+            Backend::Local(store) => {
+                let spool_file = fs::File::open(spooled).map_err(io_error(spooled))?;
+                contents_equal(spool_file, store.open(name)?).map_err(io_error(Path::new(name)))
             }
-            Kind::S3(store) => store.holds(name, spooled),
+            Backend::S3(store) => store.has_same_content(name, spooled),
         }
     }
 
-    /// Writes a small file, unless there is one.
-    pub(crate) fn create(&self, name: &str, content: &[u8]) -> Result<Put> {
+    /// Creates a small file, unless it exists.
+    pub(crate) fn create(&self, name: &str, content: &[u8]) -> Result<CreateOutcome> {
         match &self.0 {
-            Kind::Folder(store) => store.create(name, content),
-            Kind::S3(store) => store.create(name, content),
+            Backend::Local(store) => store.create(name, content),
+            Backend::S3(store) => store.create(name, content),
         }
     }
 
-    /// Writes a small file, whatever stands there.
+    /// Writes a small file, replacing any existing one.
     pub(crate) fn replace(&self, name: &str, content: &[u8]) -> Result<()> {
         match &self.0 {
-            Kind::Folder(store) => store.replace(name, content),
-            Kind::S3(store) => store.replace(name, content),
+            Backend::Local(store) => store.replace(name, content),
+            Backend::S3(store) => store.replace(name, content),
         }
     }
 
-    /// Reads a small file; `None` if there is none.
+    /// Reads a small file. Returns `None` if it does not exist.
     pub(crate) fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
         match &self.0 {
-            Kind::Folder(store) => store.read(name),
-            Kind::S3(store) => store.read(name),
+            Backend::Local(store) => store.read(name),
+            Backend::S3(store) => store.read(name),
         }
     }
 
-    /// Opens a data file of so many bytes, however many that are: it is not held in memory. `None` if
-    /// there is none.
+    /// Opens a data file whose size is `bytes`, without loading it into memory. Returns `None` if it does not
+    /// exist.
     pub(crate) fn open(&self, name: &str, bytes: u64) -> Result<Option<fs::File>> {
         match &self.0 {
-            Kind::Folder(store) => match store.open(name) {
+            Backend::Local(store) => match store.open(name) {
                 Err(Error::Files(files::Error::Io { source, .. }))
                     if source.kind() == ErrorKind::NotFound =>
                 {
@@ -136,106 +136,111 @@ impl Store {
                 }
                 opened => opened.map(Some),
             },
-            Kind::S3(store) => store.open(name, bytes),
+            Backend::S3(store) => store.open(name, bytes),
         }
     }
 
-    /// Removes a file; one that is gone is no failure.
+    /// Removes a file. A missing file is not an error.
     pub(crate) fn remove(&self, name: &str) -> Result<()> {
         match &self.0 {
-            Kind::Folder(store) => store.remove(name),
-            Kind::S3(store) => store.remove(name),
+            Backend::Local(store) => store.remove(name),
+            Backend::S3(store) => store.remove(name),
         }
     }
 
-    /// The names of the log's files that begin so.
-    pub(crate) fn log(&self, prefix: &str) -> Result<Vec<String>> {
-        self.names("_log", prefix)
+    /// Lists the names in `_log` that start with `prefix`.
+    pub(crate) fn list_log(&self, prefix: &str) -> Result<Vec<String>> {
+        self.list_names("_log", prefix)
     }
 
-    /// The names of a folder's files that begin so.
-    pub(crate) fn names(&self, folder: &str, prefix: &str) -> Result<Vec<String>> {
+    /// Lists the names in `directory` that start with `prefix`.
+    pub(crate) fn list_names(&self, directory: &str, prefix: &str) -> Result<Vec<String>> {
         match &self.0 {
-            Kind::Folder(store) => {
-                let mut names = store.names(folder)?;
+            Backend::Local(store) => {
+                let mut names = store.list_names(directory)?;
                 names.retain(|name| name.starts_with(prefix));
                 Ok(names)
             }
-            Kind::S3(store) => store.names(folder, prefix),
+            Backend::S3(store) => store.list_names(directory, prefix),
         }
     }
 
-    /// The number of the log's newest entry; 0 if there is none.
-    pub(crate) fn newest(&self) -> Result<u64> {
+    /// Returns the number of the latest log entry, or 0 if there is none.
+    pub(crate) fn latest_entry_number(&self) -> Result<u64> {
         match &self.0 {
-            Kind::Folder(store) => {
-                Ok(store.names("_log")?.iter().filter_map(|name| number(name)).max().unwrap_or(0))
-            }
-            Kind::S3(store) => store.newest(),
+            Backend::Local(store) => Ok(store
+                .list_names("_log")?
+                .iter()
+                .filter_map(|name| parse_entry_number(name))
+                .max()
+                .unwrap_or(0)),
+            Backend::S3(store) => store.latest_entry_number(),
         }
     }
 
-    /// All data files, with their sizes.
-    pub(crate) fn files(&self) -> Result<Vec<(String, u64)>> {
+    /// Lists all data files with their sizes.
+    pub(crate) fn list_data_files(&self) -> Result<Vec<(String, u64)>> {
         let mut files = match &self.0 {
-            Kind::Folder(store) => store.files(),
-            Kind::S3(store) => store.files(),
+            Backend::Local(store) => store.list_files(),
+            Backend::S3(store) => store.list_files(),
         }?;
         files.retain(|(name, _)| !name.starts_with(['_', '.']));
         Ok(files)
     }
 
-    /// The last bytes of a file that has so many.
-    pub(crate) fn tail(&self, name: &str, bytes: u64, length: u64) -> Result<Vec<u8>> {
-        let from = bytes.saturating_sub(length);
+    /// Reads the last `length` bytes of a file whose size is `file_size`.
+    pub(crate) fn read_tail(&self, name: &str, file_size: u64, length: u64) -> Result<Vec<u8>> {
+        let offset = file_size.saturating_sub(length);
         match &self.0 {
-            Kind::Folder(store) => store.tail(name, from),
-            Kind::S3(store) => store.part(name, from, None),
+            Backend::Local(store) => store.read_tail(name, offset),
+            Backend::S3(store) => store.read_range(name, offset, None),
         }
     }
 
-    /// Some bytes of a file; fewer if it ends before.
-    pub(crate) fn part(&self, name: &str, part: Range<u64>) -> Result<Vec<u8>> {
+    /// Reads a byte range of a file, or fewer bytes if the file ends earlier.
+    pub(crate) fn range(&self, name: &str, range: Range<u64>) -> Result<Vec<u8>> {
         match &self.0 {
-            Kind::Folder(store) => store.part(name, part),
-            Kind::S3(store) => store.part(name, part.start, Some(part.end)),
+            Backend::Local(store) => store.range(name, range),
+            Backend::S3(store) => store.read_range(name, range.start, Some(range.end)),
         }
     }
 
-    /// How many questions at a time pay off.
-    pub(crate) fn at_once(&self) -> usize {
+    /// Returns the number of concurrent reads that is worthwhile for this backend.
+    pub(crate) fn read_concurrency(&self) -> usize {
         match &self.0 {
-            Kind::Folder(_) => 1,
-            Kind::S3(_) => 16,
+            Backend::Local(_) => 1,
+            Backend::S3(_) => 16,
         }
     }
 }
 
-/// Whether two files say the same.
-fn same(mut one: impl Read, mut other: impl Read) -> std::io::Result<bool> {
-    let (mut ours, mut theirs) = (vec![0; 256 << 10], vec![0; 256 << 10]);
+/// Returns whether two readers yield the same bytes.
+fn contents_equal(mut left: impl Read, mut right: impl Read) -> std::io::Result<bool> {
+    let (mut left_buffer, mut right_buffer) = (vec![0; 256 << 10], vec![0; 256 << 10]);
     loop {
-        let read = fill(&mut one, &mut ours)?;
-        if fill(&mut other, &mut theirs)? != read || ours[..read] != theirs[..read] {
+        let length = read_full(&mut left, &mut left_buffer)?;
+        if read_full(&mut right, &mut right_buffer)? != length
+            || left_buffer[..length] != right_buffer[..length]
+        {
             return Ok(false);
         }
-        if read == 0 {
+        if length == 0 {
             return Ok(true);
         }
     }
 }
 
-fn fill(from: &mut impl Read, into: &mut [u8]) -> std::io::Result<usize> {
-    let mut at = 0;
-    while at < into.len() {
-        match from.read(&mut into[at..]) {
+fn read_full(reader: &mut impl Read, buffer: &mut [u8]) -> std::io::Result<usize> {
+    let mut filled = 0;
+    while filled < buffer.len() {
+        match reader.read(&mut buffer[filled..]) {
             Ok(0) => break,
-            Ok(read) => at += read,
+            Ok(length) => filled += length,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(at)
+    Ok(filled)
 }
 
 #[cfg(test)]
@@ -243,11 +248,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_the_same_if_every_byte_is() {
+    fn compares_contents_byte_for_byte() {
         let long = vec![7; 600 << 10];
-        assert!(same(&long[..], &long[..]).unwrap());
-        assert!(!same(&long[..], &long[1..]).unwrap());
-        assert!(!same(&b"ab"[..], &b"ac"[..]).unwrap());
-        assert!(same(&b""[..], &b""[..]).unwrap());
+        assert!(contents_equal(&long[..], &long[..]).unwrap());
+        assert!(!contents_equal(&long[..], &long[1..]).unwrap());
+        assert!(!contents_equal(&b"ab"[..], &b"ac"[..]).unwrap());
+        assert!(contents_equal(&b""[..], &b""[..]).unwrap());
     }
 }

@@ -1,4 +1,4 @@
-//! A lake in a bucket.
+//! A store in an S3 bucket, with conditional writes, multipart uploads and retries.
 
 use std::fs;
 use std::io::{self, ErrorKind, Seek, Write};
@@ -13,226 +13,264 @@ use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response, Trust, percent_encode};
 use process::StopSignal;
 
-use super::folder::unshared;
-use super::{LIMIT_BYTES, Put, xml};
-use crate::error::at;
-use crate::log::number;
+use super::local::unique_temp_path;
+use super::{CreateOutcome, MAX_READ_BYTES, xml};
+use crate::error::io_error;
+use crate::log::parse_entry_number;
 use crate::{Error, Result};
 
-/// How a bucket is reached.
+/// Connection settings for an S3 bucket.
 #[derive(Debug)]
 pub struct S3Options {
-    /// Who asks.
+    /// The AWS credentials that sign requests.
     pub credentials: Credentials,
-    /// The region the bucket is in.
+    /// The bucket's region.
     pub region: String,
-    /// The server, if it is not Amazon's: `https://HOST:PORT`.
+    /// A custom endpoint as `https://HOST:PORT`, or `None` for Amazon S3.
     pub endpoint: Option<String>,
-    /// Whose certificates are believed.
+    /// The certificate authorities to trust.
     pub trust: Trust,
-    /// Where files are put together.
-    pub spool: PathBuf,
-    /// How long one request may take.
-    pub attempt: Duration,
-    /// How often a request is tried.
-    pub tries: u32,
-    /// Nothing is tried again once it is requested.
+    /// The local directory in which files are staged.
+    pub spool_dir: PathBuf,
+    /// The timeout of one attempt at a request.
+    pub request_timeout: Duration,
+    /// The maximum number of attempts at a request.
+    pub max_attempts: u32,
+    /// The shutdown signal. Requests are not retried once it is set.
     pub stop: Arc<StopSignal>,
 }
 
-/// A part of a bucket.
+/// A store under a key prefix of a bucket.
 #[derive(Debug)]
-pub(super) struct S3 {
+pub(super) struct S3Store {
     options: S3Options,
     client: Client,
-    /// `https://HOST`, and how a path begins there.
-    server: String,
+    /// The server's base URL, `https://HOST`.
+    base_url: String,
     host: String,
-    root: String,
+    /// `/BUCKET` for path-style addressing, or empty if the bucket is part of the host name.
+    bucket_path: String,
     prefix: String,
-    /// What names the spool of this lake.
-    name: String,
+    /// A hash of the lake's URL, which names its spool directories.
+    spool_id: String,
 }
 
-/// What is larger is put in parts of this size; Amazon takes 5 MiB and more.
+/// The part size of multipart uploads, which are used for larger files. Amazon S3 requires at least 5 MiB.
 const PART_BYTES: u64 = 16 << 20;
 
-/// The longest answer that is no file.
-const ANSWER_BYTES: u64 = 16 << 20;
-/// The first pause between tries, and the longest.
-const FIRST: Duration = Duration::from_millis(200);
-const MOST: Duration = Duration::from_secs(5);
+/// The maximum size of a response body other than an object's content.
+const MAX_RESPONSE_BYTES: u64 = 16 << 20;
+/// The backoff before the first retry, before jitter. It doubles up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-/// A request.
-struct Call<'a> {
+/// An S3 request before it is signed.
+struct S3Request<'a> {
     method: &'a str,
-    /// The object's name below the lake.
+    /// The object's key relative to the lake, or `None` for a request on the bucket.
     name: Option<&'a str>,
     query: &'a [(&'a str, &'a str)],
     body: Bytes,
-    /// Only what stands from there on.
-    from: u64,
-    /// And only what stands before; `None` if all of it.
-    to: Option<u64>,
-    /// Only if nothing stands there.
-    only_new: bool,
+    /// The start of the byte range to read.
+    range_start: u64,
+    /// The exclusive end of the byte range, or `None` to read to the end.
+    range_end: Option<u64>,
+    /// Whether to write only if the key does not exist (`If-None-Match: *`).
+    if_absent: bool,
 }
 
-/// An answer, whole.
-struct Answer {
+/// A response whose body has been read completely.
+struct S3Response {
     status: u16,
     etag: String,
-    text: String,
+    body: String,
 }
 
-impl<'a> Call<'a> {
+impl<'a> S3Request<'a> {
     fn new(method: &'a str, name: &'a str) -> Self {
-        Self { method, name: Some(name), query: &[], body: Bytes::new(), from: 0, to: None, only_new: false }
+        Self {
+            method,
+            name: Some(name),
+            query: &[],
+            body: Bytes::new(),
+            range_start: 0,
+            range_end: None,
+            if_absent: false,
+        }
     }
 }
 
-impl S3 {
+impl S3Store {
     pub(super) fn new(bucket: &str, prefix: &str, options: S3Options) -> Result<Self> {
-        let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '-');
-        let is_bucket = (3..=63).contains(&bucket.len()) && bucket.chars().all(fine);
-        let strange = prefix
+        let is_bucket_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '-');
+        let is_valid_bucket = (3..=63).contains(&bucket.len()) && bucket.chars().all(is_bucket_char);
+        let is_invalid_prefix = prefix
             .split('/')
-            .any(|part| matches!(part, "." | "..") || (part.is_empty() && !prefix.is_empty()));
-        if !is_bucket || strange || prefix.chars().any(char::is_control) {
-            return Err(Error::Url(format!("s3://{bucket}/{prefix}")));
+            .any(|component| matches!(component, "." | "..") || (component.is_empty() && !prefix.is_empty()));
+        if !is_valid_bucket || is_invalid_prefix || prefix.chars().any(char::is_control) {
+            return Err(Error::InvalidUrl(format!("s3://{bucket}/{prefix}")));
         }
         let region = &options.region;
-        let (server, root) = match &options.endpoint {
+        let (base_url, bucket_path) = match &options.endpoint {
             Some(endpoint) => (endpoint.trim_end_matches('/').to_owned(), format!("/{bucket}")),
-            // Its certificate fits one label alone.
+            // Amazon's wildcard certificate matches only one label, so a bucket name with dots needs
+            // path-style addressing.
             None if bucket.contains('.') => {
                 (format!("https://s3.{region}.amazonaws.com"), format!("/{bucket}"))
             }
             None => (format!("https://{bucket}.s3.{region}.amazonaws.com"), String::new()),
         };
-        let host = server.strip_prefix("https://").or_else(|| server.strip_prefix("http://"));
+        let host = base_url.strip_prefix("https://").or_else(|| base_url.strip_prefix("http://"));
         let host = host.filter(|host| !host.is_empty() && !host.contains(['/', '@', '?', '#']));
         let Some(host) = host.map(str::to_owned) else {
-            return Err(Error::Endpoint);
+            return Err(Error::InvalidEndpoint);
         };
         let trust = options.trust.clone();
         let client = Client::new(&http_client::Options { trust, ..http_client::Options::default() })
-            .map_err(|source| Error::S3 { what: server.clone(), source })?;
+            .map_err(|source| Error::S3 { url: base_url.clone(), source })?;
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-        let name = files::sha256_hex(format!("{server}{root}/{prefix}").as_bytes())[..16].to_owned();
-        Ok(Self { options, client, server, host, root, prefix, name })
+        let spool_id =
+            files::sha256_hex(format!("{base_url}{bucket_path}/{prefix}").as_bytes())[..16].to_owned();
+        Ok(Self { options, client, base_url, host, bucket_path, prefix, spool_id })
     }
 
-    /// The folder where files are put together.
-    pub(super) fn spool(&self, who: &str) -> Result<PathBuf> {
-        let folder = self.options.spool.join(format!("lake-sink-{}-{who}", self.name));
-        make_own(&folder).map_err(at(&folder))?;
-        Ok(folder)
+    /// Creates and returns a writer's spool directory.
+    pub(super) fn prepare_spool(&self, writer_id: &str) -> Result<PathBuf> {
+        let directory = self.options.spool_dir.join(format!("lake-sink-{}-{writer_id}", self.spool_id));
+        create_private_dir(&directory).map_err(io_error(&directory))?;
+        Ok(directory)
     }
 
-    pub(super) fn publish(&self, spooled: &Path, name: &str) -> Result<Put> {
-        let file = fs::File::open(spooled).map_err(at(spooled))?;
-        let length = file.metadata().map_err(at(spooled))?.len();
-        let part = |at_byte: u64| -> Result<Bytes> {
-            let mut part = vec![0; usize::try_from(PART_BYTES.min(length - at_byte)).unwrap_or(usize::MAX)];
-            file.read_exact_at(&mut part, at_byte).map_err(at(spooled)).map(|()| part.into())
+    pub(super) fn publish(&self, spooled: &Path, name: &str) -> Result<CreateOutcome> {
+        let file = fs::File::open(spooled).map_err(io_error(spooled))?;
+        let length = file.metadata().map_err(io_error(spooled))?.len();
+        let read_part = |offset: u64| -> Result<Bytes> {
+            let mut buffer = vec![0; usize::try_from(PART_BYTES.min(length - offset)).unwrap_or(usize::MAX)];
+            file.read_exact_at(&mut buffer, offset).map_err(io_error(spooled)).map(|()| buffer.into())
         };
-        if length <= PART_BYTES { self.put_new(name, part(0)?) } else { self.in_parts(name, length, part) }
-    }
-
-    fn in_parts(&self, name: &str, length: u64, part: impl Fn(u64) -> Result<Bytes>) -> Result<Put> {
-        let begin = Call { query: &[("uploads", "")], ..Call::new("POST", name) };
-        let upload = self.text(&begin, name)?;
-        let upload = xml::text(&upload, "UploadId").ok_or_else(|| self.garbled(name))?;
-        let put = self.parts(name, &upload, length, part);
-        if !matches!(put, Ok(Put::New)) {
-            // Parts nobody ends would be paid for; whoever cannot do this has said why already.
-            let query = [("uploadId", &*upload)];
-            let _ = self.send(&Call { query: &query, ..Call::new("DELETE", name) });
+        if length <= PART_BYTES {
+            self.put_if_absent(name, read_part(0)?)
+        } else {
+            self.multipart_upload(name, length, read_part)
         }
-        put
     }
 
-    fn parts(
+    fn multipart_upload(
         &self,
         name: &str,
-        upload: &str,
         length: u64,
-        part: impl Fn(u64) -> Result<Bytes>,
-    ) -> Result<Put> {
-        let mut list = String::from("<CompleteMultipartUpload>");
-        for (number, at_byte) in (1..).zip((0..length).step_by(usize::try_from(PART_BYTES).unwrap_or(1))) {
+        read_part: impl Fn(u64) -> Result<Bytes>,
+    ) -> Result<CreateOutcome> {
+        let initiate = S3Request { query: &[("uploads", "")], ..S3Request::new("POST", name) };
+        let response_body = self.fetch_text(&initiate, name)?;
+        let upload_id =
+            xml::element_text(&response_body, "UploadId").ok_or_else(|| self.malformed_response(name))?;
+        let outcome = self.upload_parts(name, &upload_id, length, read_part);
+        if !matches!(outcome, Ok(CreateOutcome::Created)) {
+            // Abort the upload, because unfinished parts are billed. If the abort fails, the earlier error is
+            // the one to report.
+            let query = [("uploadId", &*upload_id)];
+            let _ = self.send(&S3Request { query: &query, ..S3Request::new("DELETE", name) });
+        }
+        outcome
+    }
+
+    fn upload_parts(
+        &self,
+        name: &str,
+        upload_id: &str,
+        length: u64,
+        read_part: impl Fn(u64) -> Result<Bytes>,
+    ) -> Result<CreateOutcome> {
+        let mut completion = String::from("<CompleteMultipartUpload>");
+        for (number, offset) in (1..).zip((0..length).step_by(usize::try_from(PART_BYTES).unwrap_or(1))) {
             let number: u32 = number;
             let number = number.to_string();
-            let query = [("partNumber", &*number), ("uploadId", upload)];
-            let call = Call { query: &query, body: part(at_byte)?, ..Call::new("PUT", name) };
-            let answer = self.good(&call, name)?;
-            let tag = answer.etag.replace('&', "&amp;").replace('<', "&lt;");
-            list.push_str(&format!("<Part><PartNumber>{number}</PartNumber><ETag>{tag}</ETag></Part>"));
+            let query = [("partNumber", &*number), ("uploadId", upload_id)];
+            let request =
+                S3Request { query: &query, body: read_part(offset)?, ..S3Request::new("PUT", name) };
+            let response = self.send_expecting_success(&request, name)?;
+            let etag = response.etag.replace('&', "&amp;").replace('<', "&lt;");
+            completion
+                .push_str(&format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"));
         }
-        list.push_str("</CompleteMultipartUpload>");
-        let query = [("uploadId", upload)];
-        let call = Call { query: &query, body: list.into(), only_new: true, ..Call::new("POST", name) };
-        let answer = self.send(&call)?;
-        match answer.status {
-            412 => Ok(Put::There),
-            // The answer to an earlier try was lost: it is there, ours or another's.
-            404 if self.exists(name)? => Ok(Put::There),
+        completion.push_str("</CompleteMultipartUpload>");
+        let query = [("uploadId", upload_id)];
+        let request = S3Request {
+            query: &query,
+            body: completion.into(),
+            if_absent: true,
+            ..S3Request::new("POST", name)
+        };
+        let response = self.send(&request)?;
+        match response.status {
+            412 => Ok(CreateOutcome::AlreadyExists),
+            // The response to an earlier attempt was lost. The object exists, written by this or another
+            // writer.
+            404 if self.exists(name)? => Ok(CreateOutcome::AlreadyExists),
             _ => {
-                // It answers 200 before it knows.
-                match xml::text(&self.judged(answer, name)?.text, "Code") {
-                    None => Ok(Put::New),
-                    Some(code) => Err(Error::Store { what: self.shown(name), why: code }),
+                // S3 may send status 200 and still report an error in the body.
+                match xml::element_text(&self.require_success(response, name)?.body, "Code") {
+                    None => Ok(CreateOutcome::Created),
+                    Some(code) => Err(Error::UnexpectedResponse { url: self.object_url(name), reason: code }),
                 }
             }
         }
     }
 
     fn exists(&self, name: &str) -> Result<bool> {
-        let answer = self.send(&Call::new("HEAD", name))?;
-        if answer.status == 404 { Ok(false) } else { self.judged(answer, name).map(|_| true) }
+        let response = self.send(&S3Request::new("HEAD", name))?;
+        if response.status == 404 { Ok(false) } else { self.require_success(response, name).map(|_| true) }
     }
 
-    pub(super) fn create(&self, name: &str, content: &[u8]) -> Result<Put> {
-        self.put_new(name, Bytes::copy_from_slice(content))
+    pub(super) fn create(&self, name: &str, content: &[u8]) -> Result<CreateOutcome> {
+        self.put_if_absent(name, Bytes::copy_from_slice(content))
     }
 
-    fn put_new(&self, name: &str, body: Bytes) -> Result<Put> {
-        let call = Call { body, only_new: true, ..Call::new("PUT", name) };
-        let answer = self.send(&call)?;
-        if answer.status == 412 { Ok(Put::There) } else { self.judged(answer, name).map(|_| Put::New) }
+    fn put_if_absent(&self, name: &str, body: Bytes) -> Result<CreateOutcome> {
+        let request = S3Request { body, if_absent: true, ..S3Request::new("PUT", name) };
+        let response = self.send(&request)?;
+        if response.status == 412 {
+            Ok(CreateOutcome::AlreadyExists)
+        } else {
+            self.require_success(response, name).map(|_| CreateOutcome::Created)
+        }
     }
 
     pub(super) fn replace(&self, name: &str, content: &[u8]) -> Result<()> {
-        self.good(&Call { body: Bytes::copy_from_slice(content), ..Call::new("PUT", name) }, name).map(|_| ())
+        self.send_expecting_success(
+            &S3Request { body: Bytes::copy_from_slice(content), ..S3Request::new("PUT", name) },
+            name,
+        )
+        .map(|_| ())
     }
 
     pub(super) fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        self.patiently(|| {
-            let answer = self.once(&Call::new("GET", name)).map_err(self.of(name))?;
-            if answer.status() == 404 {
-                let text = answer.text(ANSWER_BYTES).unwrap_or_default();
-                return match xml::text(&text, "Code") {
+        self.with_retries(|| {
+            let response = self.send_once(&S3Request::new("GET", name)).map_err(self.request_error(name))?;
+            if response.status() == 404 {
+                let text = response.text(MAX_RESPONSE_BYTES).unwrap_or_default();
+                return match xml::element_text(&text, "Code") {
                     Some(code) if code != "NoSuchKey" => {
-                        Err(Error::Store { what: self.shown(name), why: code })
+                        Err(Error::UnexpectedResponse { url: self.object_url(name), reason: code })
                     }
                     _ => Ok(None),
                 };
             }
-            let body = answer.error_for_status().and_then(|answer| answer.bytes(LIMIT_BYTES));
-            body.map(Some).map_err(self.of(name))
+            let body = response.error_for_status().and_then(|response| response.bytes(MAX_READ_BYTES));
+            body.map(Some).map_err(self.request_error(name))
         })
     }
 
-    /// A copy of an object of so many bytes, among the files that are put together; it has no name, and
-    /// goes with whoever reads it.
+    /// Downloads an object whose size is `bytes` to an unlinked file in the spool directory. The file
+    /// disappears when it is closed.
     pub(super) fn open(&self, name: &str, bytes: u64) -> Result<Option<fs::File>> {
-        let path = unshared(&self.options.spool);
-        let new = fs::OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
-        let mut copy = new.map_err(at(&path))?;
-        fs::remove_file(&path).map_err(at(&path))?;
-        for from in (0..bytes).step_by(usize::try_from(PART_BYTES).unwrap_or(1)) {
-            let part = match self.part(name, from, Some(bytes.min(from + PART_BYTES))) {
+        let path = unique_temp_path(&self.options.spool_dir);
+        let created = fs::OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
+        let mut copy = created.map_err(io_error(&path))?;
+        fs::remove_file(&path).map_err(io_error(&path))?;
+        for offset in (0..bytes).step_by(usize::try_from(PART_BYTES).unwrap_or(1)) {
+            let part = match self.read_range(name, offset, Some(bytes.min(offset + PART_BYTES))) {
                 Err(Error::S3 { source: http_client::Error::Status { status: 404, text, .. }, .. })
                     if text.starts_with("NoSuchKey") =>
                 {
@@ -240,212 +278,238 @@ impl S3 {
                 }
                 part => part?,
             };
-            copy.write_all(&part).map_err(at(&path))?;
+            copy.write_all(&part).map_err(io_error(&path))?;
         }
-        copy.rewind().map_err(at(&path))?;
+        copy.rewind().map_err(io_error(&path))?;
         Ok(Some(copy))
     }
 
-    /// Whether an object holds what a file does.
-    pub(super) fn holds(&self, name: &str, spooled: &Path) -> Result<bool> {
-        self.patiently(|| {
-            let ours = fs::File::open(spooled).map_err(at(spooled))?;
-            let theirs = self
-                .once(&Call::new("GET", name))
+    /// Returns whether the object `name` has the same content as a spool file.
+    pub(super) fn has_same_content(&self, name: &str, spooled: &Path) -> Result<bool> {
+        self.with_retries(|| {
+            let spool_file = fs::File::open(spooled).map_err(io_error(spooled))?;
+            let response = self
+                .send_once(&S3Request::new("GET", name))
                 .and_then(Response::error_for_status)
-                .map_err(self.of(name))?;
-            let same = super::same(ours, theirs.reader());
-            same.map_err(|error| Error::Store { what: self.shown(name), why: error.to_string() })
+                .map_err(self.request_error(name))?;
+            let comparison = super::contents_equal(spool_file, response.reader());
+            comparison.map_err(|error| Error::UnexpectedResponse {
+                url: self.object_url(name),
+                reason: error.to_string(),
+            })
         })
     }
 
     pub(super) fn remove(&self, name: &str) -> Result<()> {
-        let answer = self.send(&Call::new("DELETE", name))?;
-        if answer.status == 404 { Ok(()) } else { self.judged(answer, name).map(|_| ()) }
+        let response = self.send(&S3Request::new("DELETE", name))?;
+        if response.status == 404 { Ok(()) } else { self.require_success(response, name).map(|_| ()) }
     }
 
-    pub(super) fn names(&self, folder: &str, prefix: &str) -> Result<Vec<String>> {
-        let folder = format!("{}{folder}/", self.prefix);
-        let names = self.list(&format!("{folder}{prefix}"))?.into_iter();
-        Ok(names.filter_map(|(name, _)| name.strip_prefix(&folder).map(str::to_owned)).collect())
+    pub(super) fn list_names(&self, directory: &str, prefix: &str) -> Result<Vec<String>> {
+        let directory = format!("{}{directory}/", self.prefix);
+        let names = self.list(&format!("{directory}{prefix}"))?.into_iter();
+        Ok(names.filter_map(|(name, _)| name.strip_prefix(&directory).map(str::to_owned)).collect())
     }
 
-    /// The number of the log's newest entry, without reading all their names.
-    pub(super) fn newest(&self) -> Result<u64> {
+    /// Returns the number of the latest log entry, without listing all entries.
+    pub(super) fn latest_entry_number(&self) -> Result<u64> {
         let log = format!("{}_log/", self.prefix);
-        newest(|after| {
+        search_highest_number(|after| {
             let (prefix, start) = (format!("{log}0"), format!("{log}{after:020}.json"));
             let query =
                 [("list-type", "2"), ("max-keys", "1"), ("prefix", &*prefix), ("start-after", &*start)];
-            let page = self.text(&Call { name: None, query: &query, ..Call::new("GET", "") }, "_log/")?;
-            let first = xml::text(&page, "Key");
-            Ok(first.and_then(|key| number(key.strip_prefix(&log)?)).unwrap_or(0))
+            let page = self
+                .fetch_text(&S3Request { name: None, query: &query, ..S3Request::new("GET", "") }, "_log/")?;
+            let first = xml::element_text(&page, "Key");
+            Ok(first.and_then(|key| parse_entry_number(key.strip_prefix(&log)?)).unwrap_or(0))
         })
     }
 
-    /// All files, with their sizes.
-    pub(super) fn files(&self) -> Result<Vec<(String, u64)>> {
+    /// Lists all objects of the lake with their sizes.
+    pub(super) fn list_files(&self) -> Result<Vec<(String, u64)>> {
         let names = self.list(&self.prefix)?.into_iter();
-        let below = |(name, bytes): (String, u64)| Some((name.strip_prefix(&self.prefix)?.to_owned(), bytes));
-        Ok(names.filter_map(below).collect())
+        let relative =
+            |(name, bytes): (String, u64)| Some((name.strip_prefix(&self.prefix)?.to_owned(), bytes));
+        Ok(names.filter_map(relative).collect())
     }
 
-    /// A file from there on, to its end or to where is said.
-    pub(super) fn part(&self, name: &str, from: u64, to: Option<u64>) -> Result<Vec<u8>> {
-        self.patiently(|| {
-            let answer =
-                self.once(&Call { from, to, ..Call::new("GET", name) }).and_then(Response::error_for_status);
-            answer.and_then(|answer| answer.bytes(LIMIT_BYTES)).map_err(self.of(name))
+    /// Reads an object from `range_start` up to `range_end`, or to its last byte if `range_end` is `None`.
+    pub(super) fn read_range(&self, name: &str, range_start: u64, range_end: Option<u64>) -> Result<Vec<u8>> {
+        self.with_retries(|| {
+            let response = self
+                .send_once(&S3Request { range_start, range_end, ..S3Request::new("GET", name) })
+                .and_then(Response::error_for_status);
+            response.and_then(|response| response.bytes(MAX_READ_BYTES)).map_err(self.request_error(name))
         })
     }
 
-    /// The keys that begin so, with their sizes.
+    /// Lists the keys that start with `prefix`, with their sizes.
     fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
         let mut keys = Vec::new();
-        let mut from: Option<String> = None;
+        let mut continuation: Option<String> = None;
         loop {
             let mut query = vec![("list-type", "2"), ("prefix", prefix)];
-            if let Some(token) = &from {
+            if let Some(token) = &continuation {
                 query.insert(0, ("continuation-token", token));
             }
-            let page = self.text(&Call { name: None, query: &query, ..Call::new("GET", "") }, "_log/")?;
-            let sizes = xml::texts(&page, "Size").into_iter().map(|size| size.parse().unwrap_or_default());
-            keys.extend(xml::texts(&page, "Key").into_iter().zip(sizes));
-            from = xml::text(&page, "NextContinuationToken");
-            if xml::text(&page, "IsTruncated").as_deref() != Some("true") {
+            let page = self
+                .fetch_text(&S3Request { name: None, query: &query, ..S3Request::new("GET", "") }, "_log/")?;
+            let sizes =
+                xml::element_texts(&page, "Size").into_iter().map(|size| size.parse().unwrap_or_default());
+            keys.extend(xml::element_texts(&page, "Key").into_iter().zip(sizes));
+            continuation = xml::element_text(&page, "NextContinuationToken");
+            if xml::element_text(&page, "IsTruncated").as_deref() != Some("true") {
                 return Ok(keys);
             }
-            if from.is_none() {
-                return Err(self.garbled("_log/"));
+            if continuation.is_none() {
+                return Err(self.malformed_response("_log/"));
             }
         }
     }
 
-    /// A good answer's text.
-    fn text(&self, call: &Call, name: &str) -> Result<String> {
-        self.good(call, name).map(|answer| answer.text)
+    /// Sends a request and returns the body of its successful response.
+    fn fetch_text(&self, request: &S3Request, name: &str) -> Result<String> {
+        self.send_expecting_success(request, name).map(|response| response.body)
     }
 
-    fn good(&self, call: &Call, name: &str) -> Result<Answer> {
-        self.judged(self.send(call)?, name)
+    fn send_expecting_success(&self, request: &S3Request, name: &str) -> Result<S3Response> {
+        self.require_success(self.send(request)?, name)
     }
 
-    fn judged(&self, answer: Answer, name: &str) -> Result<Answer> {
-        let Answer { status, text, .. } = answer;
+    fn require_success(&self, response: S3Response, name: &str) -> Result<S3Response> {
+        let S3Response { status, body, .. } = response;
         match status {
-            200..300 => Ok(Answer { text, ..answer }),
-            _ => Err(self.of(name)(http_client::Error::Status { status, retry_after: None, text })),
+            200..300 => Ok(S3Response { body, ..response }),
+            _ => Err(self.request_error(name)(http_client::Error::Status {
+                status,
+                retry_after: None,
+                text: body,
+            })),
         }
     }
 
-    /// An answer that another try would not make better.
-    fn send(&self, call: &Call) -> Result<Answer> {
-        let name = call.name.unwrap_or("_log/");
-        self.patiently(|| {
-            let answer = self.once(call).map_err(self.of(name))?;
-            let (status, retry_after) = (answer.status(), answer.retry_after());
-            let etag = answer.header("etag").unwrap_or_default().to_owned();
-            let text = answer.text(ANSWER_BYTES).map_err(self.of(name))?;
+    /// Sends a request, retrying transient failures, and returns the first response that a retry would not
+    /// improve.
+    fn send(&self, request: &S3Request) -> Result<S3Response> {
+        let name = request.name.unwrap_or("_log/");
+        self.with_retries(|| {
+            let response = self.send_once(request).map_err(self.request_error(name))?;
+            let (status, retry_after) = (response.status(), response.retry_after());
+            let etag = response.header("etag").unwrap_or_default().to_owned();
+            let text = response.text(MAX_RESPONSE_BYTES).map_err(self.request_error(name))?;
             match status {
-                // Somebody else is at the same key.
-                409 => {
-                    Err(Error::Store { what: self.shown(name), why: "another writer is active".to_owned() })
-                }
-                // 400 is Amazon's for a body that came too slowly, too.
+                // Another conditional write to the same key is in progress.
+                409 => Err(Error::UnexpectedResponse {
+                    url: self.object_url(name),
+                    reason: "another writer is active".to_owned(),
+                }),
+                // Amazon S3 also uses 400 for a request body that arrived too slowly.
                 400 | 408 | 429 | 500.. => {
-                    Err(self.of(name)(http_client::Error::Status { status, retry_after, text }))
+                    Err(self.request_error(name)(http_client::Error::Status { status, retry_after, text }))
                 }
-                _ => Ok(Answer { status, etag, text }),
+                _ => Ok(S3Response { status, etag, body: text }),
             }
         })
     }
 
-    /// Tries again what may go better: after 100 ms, 200 ms, … up to 5 s, or as the server asks.
-    fn patiently<T>(&self, mut once: impl FnMut() -> Result<T>) -> Result<T> {
-        let mut tried = 0;
+    /// Retries transient errors with exponential backoff from 100 ms up to 5 s, or after the delay in
+    /// `Retry-After`.
+    fn with_retries<T>(&self, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+        let mut attempts = 0;
         loop {
-            let error = match once() {
-                Err(error) if again(&error) => error,
-                done => return done,
+            let error = match attempt() {
+                Err(error) if is_retryable(&error) => error,
+                result => return result,
             };
-            tried += 1;
-            let asked = match &error {
+            attempts += 1;
+            let retry_after = match &error {
                 Error::S3 { source, .. } => source.retry_after(),
                 _ => None,
             };
-            let wait = asked.unwrap_or_else(|| process::backoff_delay(FIRST, MOST, tried));
-            if tried >= self.options.tries || wait > Duration::from_mins(1) || self.options.stop.sleep(wait) {
+            let delay =
+                retry_after.unwrap_or_else(|| process::backoff_delay(INITIAL_BACKOFF, MAX_BACKOFF, attempts));
+            if attempts >= self.options.max_attempts
+                || delay > Duration::from_mins(1)
+                || self.options.stop.sleep(delay)
+            {
                 return Err(error);
             }
         }
     }
 
-    fn once(&self, call: &Call) -> http_client::Result<Response> {
-        let path = match call.name {
-            Some(name) => format!("{}/{}", self.root, percent_encode(&format!("{}{name}", self.prefix), "/")),
-            None => format!("{}/", self.root),
+    fn send_once(&self, s3_request: &S3Request) -> http_client::Result<Response> {
+        let path = match s3_request.name {
+            Some(name) => {
+                format!("{}/{}", self.bucket_path, percent_encode(&format!("{}{name}", self.prefix), "/"))
+            }
+            None => format!("{}/", self.bucket_path),
         };
-        let query = call.query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value, "")));
+        let query =
+            s3_request.query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value, "")));
         let query = query.collect::<Vec<_>>().join("&");
-        let last = call.to.map(|to| to.saturating_sub(1).to_string()).unwrap_or_default();
-        let range = format!("bytes={}-{last}", call.from);
-        let special: &[(&str, &str)] = match call {
-            Call { only_new: true, .. } => &[("if-none-match", "*")],
-            Call { from: 1.., .. } | Call { to: Some(_), .. } => &[("range", &range)],
+        let last_byte = s3_request.range_end.map(|end| end.saturating_sub(1).to_string()).unwrap_or_default();
+        let range = format!("bytes={}-{last_byte}", s3_request.range_start);
+        let extra_headers: &[(&str, &str)] = match s3_request {
+            S3Request { if_absent: true, .. } => &[("if-none-match", "*")],
+            S3Request { range_start: 1.., .. } | S3Request { range_end: Some(_), .. } => &[("range", &range)],
             _ => &[],
         };
         let signing = SignableRequest {
             service: "s3",
-            method: call.method,
+            method: s3_request.method,
             host: &self.host,
             path: &path,
             query: &query,
-            body: &call.body,
-            headers: special,
+            body: &s3_request.body,
+            headers: extra_headers,
         };
-        let S3Options { credentials, region, attempt, .. } = &self.options;
-        let signed = signing.sign(credentials, region, SystemTime::now());
-        let mark = if query.is_empty() { "" } else { "?" };
-        let mut request = Request::new(call.method, &format!("{}{path}{mark}{query}", self.server));
-        for (name, value) in
-            special.iter().copied().chain(signed.iter().map(|(name, value)| (*name, &**value)))
+        let S3Options { credentials, region, request_timeout, .. } = &self.options;
+        let signature_headers = signing.sign(credentials, region, SystemTime::now());
+        let separator = if query.is_empty() { "" } else { "?" };
+        let mut request =
+            Request::new(s3_request.method, &format!("{}{path}{separator}{query}", self.base_url));
+        for (name, value) in extra_headers
+            .iter()
+            .copied()
+            .chain(signature_headers.iter().map(|(name, value)| (*name, &**value)))
         {
             request = request.header(name, value);
         }
-        self.client.send(&request.body(call.body.clone()), Instant::now() + *attempt)
+        self.client.send(&request.body(s3_request.body.clone()), Instant::now() + *request_timeout)
     }
 
-    fn shown(&self, name: &str) -> String {
-        format!("{}{}/{}{name}", self.server, self.root, self.prefix)
+    fn object_url(&self, name: &str) -> String {
+        format!("{}{}/{}{name}", self.base_url, self.bucket_path, self.prefix)
     }
 
-    fn of(&self, name: &str) -> impl FnOnce(http_client::Error) -> Error {
-        let what = self.shown(name);
-        move |source| Error::S3 { what, source: readable(source) }
+    fn request_error(&self, name: &str) -> impl FnOnce(http_client::Error) -> Error {
+        let url = self.object_url(name);
+        move |source| Error::S3 { url, source: simplify_s3_error(source) }
     }
 
-    fn garbled(&self, name: &str) -> Error {
-        Error::Store { what: self.shown(name), why: "unexpected answer".to_owned() }
+    fn malformed_response(&self, name: &str) -> Error {
+        Error::UnexpectedResponse { url: self.object_url(name), reason: "unexpected answer".to_owned() }
     }
 }
 
-/// Makes a folder where others may write, too; one that is there has to be ours.
-fn make_own(folder: &Path) -> io::Result<()> {
-    match fs::DirBuilder::new().mode(0o700).create(folder) {
+/// Creates a private directory inside one that other users may write to. An existing directory must belong to
+/// the current user.
+fn create_private_dir(directory: &Path) -> io::Result<()> {
+    match fs::DirBuilder::new().mode(0o700).create(directory) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            let there = fs::symlink_metadata(folder)?;
-            if there.is_dir() && there.uid() == nix::unistd::geteuid().as_raw() {
+            let metadata = fs::symlink_metadata(directory)?;
+            if metadata.is_dir() && metadata.uid() == nix::unistd::geteuid().as_raw() {
                 return Ok(());
             }
-            let why = "written by another program: remove it, or use another folder";
-            Err(io::Error::new(ErrorKind::AlreadyExists, why))
+            let message = "written by another program: remove it, or use another folder";
+            Err(io::Error::new(ErrorKind::AlreadyExists, message))
         }
-        made => made,
+        result => result,
     }
 }
 
-/// Whether another try could help; a slow body Amazon answers with 400.
-fn again(error: &Error) -> bool {
+/// Returns whether a retry could help. Amazon S3 reports a slow request body as 400 `RequestTimeout`.
+fn is_retryable(error: &Error) -> bool {
     match error {
         Error::S3 { source: http_client::Error::Status { status: 400, text, .. }, .. } => {
             text.contains("RequestTimeout")
@@ -455,25 +519,26 @@ fn again(error: &Error) -> bool {
     }
 }
 
-/// What a refusal says, without its XML.
-fn readable(error: http_client::Error) -> http_client::Error {
+/// Replaces the XML body of an S3 error with its code and message.
+fn simplify_s3_error(error: http_client::Error) -> http_client::Error {
     match error {
         http_client::Error::Status { status, retry_after, text } => {
-            // The body is cut: the code is at its beginning.
-            let said = xml::text(&text, "Code").map(|code| match xml::text(&text, "Message") {
-                Some(message) => format!("{code}: {message}"),
-                None => code,
-            });
-            http_client::Error::Status { status, retry_after, text: said.unwrap_or(text) }
+            // The body may be truncated, but the code comes first.
+            let summary =
+                xml::element_text(&text, "Code").map(|code| match xml::element_text(&text, "Message") {
+                    Some(message) => format!("{code}: {message}"),
+                    None => code,
+                });
+            http_client::Error::Status { status, retry_after, text: summary.unwrap_or(text) }
         }
         other => other,
     }
 }
 
-/// The last number, where `next` says the one that follows another, and 0 if none does.
-fn newest(next: impl Fn(u64) -> Result<u64>) -> Result<u64> {
+/// Finds the highest entry number. `next(n)` returns the first number after `n`, or 0 if there is none.
+fn search_highest_number(next: impl Fn(u64) -> Result<u64>) -> Result<u64> {
     let (mut low, mut step) = (0, 1);
-    // Farther and farther, until nothing follows; then nearer and nearer.
+    // Galloping search: the step grows while entries follow, and shrinks when none does.
     loop {
         match next(low + step - 1)? {
             0 if step == 1 => return Ok(low),
@@ -488,18 +553,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_among_others_is_ours_or_refused() {
-        let among = tempfile::tempdir().unwrap();
-        let (ours, link) = (among.path().join("ours"), among.path().join("link"));
-        make_own(&ours).unwrap();
-        make_own(&ours).unwrap();
-        std::os::unix::fs::symlink(&ours, &link).unwrap();
-        assert!(make_own(&link).unwrap_err().to_string().starts_with("written by another program"));
+    fn accepts_an_own_spool_directory_and_rejects_a_symlink() {
+        let parent = tempfile::tempdir().unwrap();
+        let (owned, link) = (parent.path().join("ours"), parent.path().join("link"));
+        create_private_dir(&owned).unwrap();
+        create_private_dir(&owned).unwrap();
+        std::os::unix::fs::symlink(&owned, &link).unwrap();
+        assert!(create_private_dir(&link).unwrap_err().to_string().starts_with("written by another program"));
     }
 
     #[test]
-    fn the_newest_entry_is_found_in_few_questions_whatever_is_missing() {
-        for there in [
+    fn finds_the_latest_entry_in_few_requests_despite_gaps() {
+        for numbers in [
             vec![],
             vec![1],
             vec![7],
@@ -507,13 +572,13 @@ mod tests {
             (1..=500_000).filter(|n| !(3..400_000).contains(n)).collect(),
             (1..=123_456).collect(),
         ] {
-            let asked = std::cell::Cell::new(0);
+            let requests = std::cell::Cell::new(0);
             let next = |after: u64| {
-                asked.set(asked.get() + 1);
-                Ok(there.get(there.partition_point(|n| *n <= after)).copied().unwrap_or(0))
+                requests.set(requests.get() + 1);
+                Ok(numbers.get(numbers.partition_point(|n| *n <= after)).copied().unwrap_or(0))
             };
-            assert_eq!(newest(next).unwrap(), there.last().copied().unwrap_or(0));
-            assert!(asked.get() <= 64, "{} questions for {} entries", asked.get(), there.len());
+            assert_eq!(search_highest_number(next).unwrap(), numbers.last().copied().unwrap_or(0));
+            assert!(requests.get() <= 64, "{} requests for {} entries", requests.get(), numbers.len());
         }
     }
 }

@@ -1,40 +1,40 @@
-//! The little XML that S3 answers with.
+//! Minimal XML parsing for S3 responses.
 
-/// The texts of all elements of a name, in order.
-pub(super) fn texts(xml: &str, name: &str) -> Vec<String> {
+/// Returns the text of every element called `name`, in document order.
+pub(super) fn element_texts(xml: &str, name: &str) -> Vec<String> {
     let (open, close) = (format!("<{name}>"), format!("</{name}>"));
     let mut rest = xml;
-    let mut found = Vec::new();
+    let mut texts = Vec::new();
     while let Some((_, after)) = rest.split_once(&open) {
         let Some((text, after)) = after.split_once(&close) else { break };
-        found.push(plain(text));
+        texts.push(unescape(text));
         rest = after;
     }
-    found
+    texts
 }
 
-/// The text of the first one.
-pub(super) fn text(xml: &str, name: &str) -> Option<String> {
-    texts(xml, name).into_iter().next()
+/// Returns the text of the first element called `name`.
+pub(super) fn element_text(xml: &str, name: &str) -> Option<String> {
+    element_texts(xml, name).into_iter().next()
 }
 
-/// With its entities resolved; what is none stays as it is.
-fn plain(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+/// Resolves XML entities, and leaves unknown ones unchanged.
+fn unescape(text: &str) -> String {
+    let mut unescaped = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(at) = rest.find('&') {
-        plain.push_str(&rest[..at]);
-        rest = &rest[at..];
-        let known = rest.find(';').and_then(|end| Some((entity(&rest[1..end])?, end + 1)));
-        let (c, length) = known.unwrap_or(('&', 1));
-        plain.push(c);
+    while let Some(position) = rest.find('&') {
+        unescaped.push_str(&rest[..position]);
+        rest = &rest[position..];
+        let decoded = rest.find(';').and_then(|end| Some((decode_entity(&rest[1..end])?, end + 1)));
+        let (c, length) = decoded.unwrap_or(('&', 1));
+        unescaped.push(c);
         rest = &rest[length..];
     }
-    plain.push_str(rest);
-    plain
+    unescaped.push_str(rest);
+    unescaped
 }
 
-fn entity(name: &str) -> Option<char> {
+fn decode_entity(name: &str) -> Option<char> {
     match name {
         "amp" => Some('&'),
         "lt" => Some('<'),
@@ -57,9 +57,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_found_with_their_entities_resolved() {
+    fn extracts_element_texts_and_resolves_entities() {
         let xml = "<L><K>a&amp;b</K><C><K>&#xe9;&#60;</K></C><K>&bad; &</K><K>cut";
-        assert_eq!(texts(xml, "K"), ["a&b", "é<", "&bad; &"]);
-        assert_eq!(text(xml, "N"), None);
+        assert_eq!(element_texts(xml, "K"), ["a&b", "é<", "&bad; &"]);
+        assert_eq!(element_text(xml, "N"), None);
     }
 }

@@ -81,7 +81,7 @@ fn rows(
         let mut rows = lake.read(&commit.topic, file).context(doing)?;
         hash.update(rows.sha256());
         let before = number;
-        while rows.next(&mut line).context(doing)? {
+        while rows.read_row(&mut line).context(doing)? {
             number += 1;
             take(&Line { bytes: &line, number, offset: 0, length_bytes: line.len() as u64 })?;
         }

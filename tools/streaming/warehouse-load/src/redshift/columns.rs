@@ -1,7 +1,7 @@
 //! From a lake's columns to those of a table.
 
 use database::load::quote_identifier;
-use lake::{Schema, Type};
+use lake::{ColumnType, Schema};
 
 /// A column of a table of Redshift, as `svv_columns` has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,10 +40,10 @@ pub(crate) fn fit(schema: &Schema, table: &[Column]) -> Result<Vec<Loaded>, Vec<
             wrong.push(format!("{}: schema_changed: the table has no such column to load", column.name));
             continue;
         };
-        if let Some(one) = one(column.of, there) {
+        if let Some(one) = one(column.data_type, there) {
             loaded.push(one);
         } else {
-            let (name, of) = (&column.name, column.of);
+            let (name, of) = (&column.name, column.data_type);
             wrong.push(format!("{name}: schema_changed: the column holds {}, the lake {of}", there.of));
         }
     }
@@ -59,30 +59,30 @@ pub(crate) fn fit(schema: &Schema, table: &[Column]) -> Result<Vec<Loaded>, Vec<
     if wrong.is_empty() { Ok(loaded) } else { Err(wrong) }
 }
 
-fn one(of: Type, there: &Column) -> Option<Loaded> {
+fn one(of: ColumnType, there: &Column) -> Option<Loaded> {
     let name = quote_identifier(&there.name);
-    let number = matches!(of, Type::Int | Type::Double | Type::Decimal { .. });
+    let number = matches!(of, ColumnType::Int | ColumnType::Double | ColumnType::Decimal { .. });
     let staged = match of {
-        Type::Bool => "BOOLEAN".to_owned(),
-        Type::Int => "BIGINT".to_owned(),
-        Type::Double => "DOUBLE PRECISION".to_owned(),
-        Type::Decimal { precision, scale } => format!("DECIMAL({precision},{scale})"),
+        ColumnType::Bool => "BOOLEAN".to_owned(),
+        ColumnType::Int => "BIGINT".to_owned(),
+        ColumnType::Double => "DOUBLE PRECISION".to_owned(),
+        ColumnType::Decimal { precision, scale } => format!("DECIMAL({precision},{scale})"),
         // As long as there is any.
-        Type::Text | Type::Json => "VARCHAR(65535)".to_owned(),
-        Type::Timestamp => "TIMESTAMP".to_owned(),
-        Type::Date => "DATE".to_owned(),
+        ColumnType::Text | ColumnType::Json => "VARCHAR(65535)".to_owned(),
+        ColumnType::Timestamp => "TIMESTAMP".to_owned(),
+        ColumnType::Date => "DATE".to_owned(),
     };
     let (mut converted, mut back) = (None, None);
     match (of, &*there.of) {
-        (Type::Bool, "boolean")
-        | (Type::Text | Type::Json, "character varying" | "character" | "text")
-        | (Type::Timestamp, "timestamp without time zone")
-        | (Type::Date, "date") => {}
+        (ColumnType::Bool, "boolean")
+        | (ColumnType::Text | ColumnType::Json, "character varying" | "character" | "text")
+        | (ColumnType::Timestamp, "timestamp without time zone")
+        | (ColumnType::Date, "date") => {}
         // COPY knows no zones in Parquet; the lake's times are UTC.
-        (Type::Timestamp, "timestamp with time zone") => {
+        (ColumnType::Timestamp, "timestamp with time zone") => {
             converted = Some(format!("{name} AT TIME ZONE 'UTC'"));
         }
-        (Type::Json, "super") => converted = Some(format!("JSON_PARSE({name})")),
+        (ColumnType::Json, "super") => converted = Some(format!("JSON_PARSE({name})")),
         (_, "smallint" | "integer" | "bigint" | "numeric" | "real" | "double precision") if number => {
             if rounds(of, there) {
                 back = Some(format!("CAST(CAST({name} AS {}) AS {staged})", written(there)));
@@ -94,11 +94,14 @@ fn one(of: Type, there: &Column) -> Option<Loaded> {
 }
 
 /// Whether a number may lose digits on its way into a column without an error.
-fn rounds(of: Type, there: &Column) -> bool {
+fn rounds(of: ColumnType, there: &Column) -> bool {
     match (of, &*there.of) {
-        (Type::Decimal { scale, .. }, "numeric") => there.digits.is_none_or(|(_, there)| there < scale),
-        (Type::Int | Type::Decimal { scale: 0, .. }, "smallint" | "integer" | "bigint" | "numeric")
-        | (Type::Double, "double precision") => false,
+        (ColumnType::Decimal { scale, .. }, "numeric") => there.digits.is_none_or(|(_, there)| there < scale),
+        (
+            ColumnType::Int | ColumnType::Decimal { scale: 0, .. },
+            "smallint" | "integer" | "bigint" | "numeric",
+        )
+        | (ColumnType::Double, "double precision") => false,
         _ => true,
     }
 }

@@ -141,7 +141,8 @@ impl Loader<'_> {
         let mut answer = Answer::Yes;
         all.already = true;
         // Of runs that were killed; those of loads that are not known yet may still be needed.
-        let left = if applies { self.lake.beside(MANIFESTS).context(&doing)? } else { Vec::new() };
+        let left =
+            if applies { self.lake.list_metadata_files(MANIFESTS).context(&doing)? } else { Vec::new() };
         for commit in self.lake.entries() {
             let commit = commit.context(&doing)?;
             if commit.topic != topic {
@@ -181,13 +182,13 @@ impl Loader<'_> {
     fn tidy(&self, left: &[String], commit: &Commit) -> lake::Result<()> {
         let name = self.manifest(commit).name;
         let is_left = left.iter().any(|left| name.ends_with(&format!("/{left}")));
-        if is_left { self.lake.remove_beside(&name) } else { Ok(()) }
+        if is_left { self.lake.remove_metadata_file(&name) } else { Ok(()) }
     }
 
     /// The files of a commit, each with the size it has to have.
     fn manifest(&self, commit: &Commit) -> Manifest {
         let lake = self.url.trim_end_matches('/');
-        let entry = |file: &lake::File| json!({"url": format!("{lake}/{}", file.file), "mandatory": true, "meta": {"content_length": file.bytes}});
+        let entry = |file: &lake::DataFile| json!({"url": format!("{lake}/{}", file.file), "mandatory": true, "meta": {"content_length": file.bytes}});
         let entries: Vec<_> = commit.files.iter().map(entry).collect();
         let content = json!({"entries": entries}).to_string().into_bytes();
         let sha256 = data_encoding::HEXLOWER.encode(&<sha2::Sha256 as sha2::Digest>::digest(&content));
@@ -220,7 +221,7 @@ impl Loader<'_> {
         statements: &[(Step, String)],
     ) -> cli::Result<Option<Load>> {
         let doing = format!("loading {id} into {}", self.sql.name());
-        self.lake.put_beside(&manifest.name, &manifest.content).context(&doing)?;
+        self.lake.write_metadata_file(&manifest.name, &manifest.content).context(&doing)?;
         let sql: Vec<_> = statements.iter().map(|(_, statement)| statement.clone()).collect();
         let already = match self.api.run(&doing, &sql)? {
             End::Done(_) => false,
@@ -229,13 +230,13 @@ impl Loader<'_> {
                     failure.at.and_then(|at| statements.get(at)).map_or(Step::Other, |(step, _)| *step);
                 // Somebody else has made it since the ledger was read, or a run of ours that was killed.
                 if step != Step::New || failure.passes() {
-                    self.lake.remove_beside(&manifest.name).context(&doing)?;
+                    self.lake.remove_metadata_file(&manifest.name).context(&doing)?;
                     return self.failed(&doing, step, &failure, rows);
                 }
                 true
             }
         };
-        self.lake.remove_beside(&manifest.name).context(&doing)?;
+        self.lake.remove_metadata_file(&manifest.name).context(&doing)?;
         let found = known(&mut self.api, &self.sql, Some(id))?.remove(id);
         let load = found.ok_or_else(|| Error::unavailable(&doing, "it is not in the ledger"))?;
         Ok(Some(Load { already, source: self.url.to_owned(), ..load }))
