@@ -1,11 +1,11 @@
-//! What the commands that change an AWS account share.
+//! Safety checks shared by the commands that change an AWS account.
 //!
-//! [`target`] names the account and region for a journal; for a journal without them, [`WriteTimes`]
-//! tells originals from copies. [`foreign_owner`] finds out from a resource's [`Tags`] whether another
-//! tool manages it.
+//! [`server_identity`] identifies the account and region for a journal. For a journal without them,
+//! [`WriteTimes`] distinguishes the original resources from copies. [`foreign_owner`] determines from a
+//! resource's [`Tags`] whether another tool manages it.
 
 mod owner;
 mod target;
 
-pub use owner::{Adopt, Tags, foreign_owner, optional_tags, parse_tags, refuse_owned, ssm_tags};
-pub use target::{WriteTimes, epoch_time, target};
+pub use owner::{AdoptArgs, Tags, foreign_owner, optional_tags, parse_tags, refuse_owned, ssm_tags};
+pub use target::{WriteTimes, parse_epoch_time, server_identity};

@@ -20,7 +20,7 @@ const OWNER_TAGS: [(&str, &str); 5] = [
     ("crossplane-name", "the Crossplane resource"),
 ];
 /// Tools that set no tag themselves, so that their users write `ManagedBy: Terraform` or `Terraform: true`.
-const TOOLS: [&str; 8] = [
+const IAC_TOOLS: [&str; 8] = [
     "terraform",
     "opentofu",
     "terragrunt",
@@ -33,7 +33,7 @@ const TOOLS: [&str; 8] = [
 
 /// The `--adopt` option.
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub struct Adopt {
+pub struct AdoptArgs {
     /// Change resources even if their tags name another owner, such as a stack or Terraform
     #[arg(long)]
     pub adopt: bool,
@@ -42,60 +42,63 @@ pub struct Adopt {
 /// Reads tags in any of the API's forms: a map, or a list of `Key` and `Value` in either case.
 pub fn parse_tags(tags: &Value) -> Tags {
     let pair = |key: Option<&str>, value: Option<&str>| Some((key?.to_owned(), value?.to_owned()));
-    let of_map =
+    let from_map =
         tags.as_object().into_iter().flatten().filter_map(|(key, value)| pair(Some(key), value.as_str()));
-    let of_list = tags.as_array().into_iter().flatten().filter_map(|tag| {
+    let from_list = tags.as_array().into_iter().flatten().filter_map(|tag| {
         pair(tag["Key"].as_str().or(tag["key"].as_str()), tag["Value"].as_str().or(tag["value"].as_str()))
     });
-    of_map.chain(of_list).collect()
+    from_map.chain(from_list).collect()
 }
 
 /// Names the tool that manages a resource, if its tags do.
 pub fn foreign_owner(tags: &Tags) -> Option<String> {
     let letters = |text: &str| text.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphabetic(), "");
-    let stated = OWNER_TAGS.iter().find_map(|(key, owner)| Some(format!("{owner} {}", tags.get(*key)?)));
-    stated.or_else(|| {
+    let known_owner = OWNER_TAGS.iter().find_map(|(key, owner)| Some(format!("{owner} {}", tags.get(*key)?)));
+    known_owner.or_else(|| {
         tags.iter().find_map(|(key, value)| {
-            let (word, name) = (letters(key), letters(value));
-            let is_manager =
-                ["managedby", "provisionedby", "provisioner", "iac"].iter().any(|end| word.ends_with(end));
-            let tool = TOOLS.iter().find(|tool| {
-                (is_manager && name.contains(*tool))
-                    || (word.starts_with(*tool) && matches!(&*name, "true" | "yes"))
+            let (key_letters, value_letters) = (letters(key), letters(value));
+            let is_manager = ["managedby", "provisionedby", "provisioner", "iac"]
+                .iter()
+                .any(|suffix| key_letters.ends_with(suffix));
+            let tool = IAC_TOOLS.iter().find(|tool| {
+                (is_manager && value_letters.contains(*tool))
+                    || (key_letters.starts_with(*tool) && matches!(&*value_letters, "true" | "yes"))
             });
             tool.map(|tool| format!("{tool} (tag {key}={value})"))
         })
     })
 }
 
-/// The refusal to change another owner's resource.
+/// Builds the refusal to change a resource that another tool owns.
 pub fn refuse_owned(name: &str, owner: &str) -> RefusedChange {
     let fix = Some("change it there, or take it over with --adopt".to_owned());
     RefusedChange { name: name.to_owned(), reason: format!("it belongs to {owner}"), fix }
 }
 
-/// The reply to a request for tags; `None` if the login may not read them, or the server has none.
+/// Unwraps the response to a request for tags; `None` if the credentials may not read tags, or the server
+/// does not support them.
 ///
 /// # Errors
-/// Fails if another try could help.
-pub fn optional_tags(reply: std::result::Result<Value, ApiError>, name: &str) -> Result<Option<Value>> {
-    let doing = format!("reading the tags of {name}");
-    match reply {
-        Err(refusal) if matches!(refusal.class, ErrorClass::Auth | ErrorClass::Rejected) => {
-            cli::verbose(format!("{doing}: {refusal}"));
+/// Fails if the request failed for another reason, such as a retryable error.
+pub fn optional_tags(response: std::result::Result<Value, ApiError>, name: &str) -> Result<Option<Value>> {
+    let context = format!("reading the tags of {name}");
+    match response {
+        Err(error) if matches!(error.class, ErrorClass::Auth | ErrorClass::Rejected) => {
+            cli::verbose(format!("{context}: {error}"));
             Ok(None)
         }
-        reply => reply.map(Some).context(doing),
+        response => response.map(Some).context(context),
     }
 }
 
-/// The tags of a `Parameter`, `Document` or `Association` of Systems Manager, if they can be read.
+/// Reads the tags of a Systems Manager `Parameter`, `Document` or `Association`; `None` if they cannot be
+/// read.
 ///
 /// # Errors
 /// As [`optional_tags`].
-pub fn ssm_tags(site: &mut ServiceClient, kind: &str, id: &str) -> Result<Option<Tags>> {
-    let reply = site.call("ListTagsForResource", &json!({"ResourceType": kind, "ResourceId": id}));
-    Ok(optional_tags(reply, id)?.map(|reply| parse_tags(&reply["TagList"])))
+pub fn ssm_tags(client: &mut ServiceClient, kind: &str, id: &str) -> Result<Option<Tags>> {
+    let response = client.call("ListTagsForResource", &json!({"ResourceType": kind, "ResourceId": id}));
+    Ok(optional_tags(response, id)?.map(|response| parse_tags(&response["TagList"])))
 }
 
 #[cfg(test)]
@@ -103,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_tags_that_name_a_managing_tool_make_an_owner() {
+    fn only_tags_that_name_a_managing_tool_indicate_an_owner() {
         let is_owned = |key: &str, value: &str| {
             foreign_owner(&parse_tags(&json!([{"Key": key, "Value": value}]))).is_some()
         };

@@ -6,18 +6,18 @@ use aws_options::ServiceClient;
 use plan_apply::ServerIdentity;
 use serde_json::Value;
 
-/// How far the clock of AWS may be ahead of this machine's.
+/// The time by which the clock of AWS may be ahead of the local one.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2);
-/// The longest time between two writes of an apply, or between the last one and the journal's.
-const MAX_PAUSE: Duration = Duration::from_mins(1);
+/// The longest gap between two writes of an apply, or between the last write and that of the journal.
+const MAX_WRITE_GAP: Duration = Duration::from_mins(1);
 
-/// The region, the endpoint and the account. Without STS a long-term access key stands in for the
-/// account, so apply records both, and undo compares the key only if it cannot learn the account.
-pub fn target(site: &ServiceClient, is_undo: bool) -> ServerIdentity {
-    let options = site.options();
-    let endpoint = site.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
+/// Identifies the region, endpoint and account. Without STS, a long-term access key stands in for the
+/// account. So apply records both, and undo compares the key only if it cannot determine the account.
+pub fn server_identity(client: &ServiceClient, is_undo: bool) -> ServerIdentity {
+    let options = client.options();
+    let endpoint = client.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
     let mut target = ServerIdentity::new("region", &options.region).with("endpoint", endpoint);
-    let account = site.account_id();
+    let account = client.account_id();
     if options.credentials.session_token.is_none() && !(is_undo && account.is_some()) {
         let hash = files::sha256_hex(options.credentials.access_key_id.as_bytes());
         target = target.with("access key hash", format!("{hash:.12}"));
@@ -28,12 +28,13 @@ pub fn target(site: &ServiceClient, is_undo: bool) -> ServerIdentity {
     }
 }
 
-/// A time as the JSON protocols write it: seconds since 1970.
-pub fn epoch_time(seconds: &Value) -> Option<SystemTime> {
+/// Parses a timestamp of the AWS JSON protocols: seconds since 1970.
+pub fn parse_epoch_time(seconds: &Value) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(seconds.as_f64()?).ok()?)
 }
 
-/// Checks that resources were last modified by an apply: its writes closely precede its journal's last one.
+/// Checks that an apply made the last modification of resources: its writes closely precede the last write of
+/// its journal.
 #[derive(Debug, Default)]
 pub struct WriteTimes {
     earliest: Option<SystemTime>,
@@ -45,8 +46,8 @@ impl WriteTimes {
     pub fn accept(&mut self, name: &str, modified_at: Option<SystemTime>, applied_at: SystemTime) -> bool {
         let Some(modified_at) = modified_at else { return true };
         let earliest = self.earliest.unwrap_or(applied_at);
-        let is_late = modified_at.duration_since(applied_at).is_ok_and(|by| by > MAX_CLOCK_SKEW);
-        let is_early = earliest.duration_since(modified_at).is_ok_and(|by| by > MAX_PAUSE);
+        let is_late = modified_at.duration_since(applied_at).is_ok_and(|gap| gap > MAX_CLOCK_SKEW);
+        let is_early = earliest.duration_since(modified_at).is_ok_and(|gap| gap > MAX_WRITE_GAP);
         if is_late || is_early {
             let (modified_at, applied_at) = (cli::rfc3339(modified_at), cli::rfc3339(applied_at));
             cli::warn_with_hint(
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_writes_of_a_long_apply_form_a_chain_that_ends_at_the_journal() {
+    fn accepts_a_chain_of_writes_that_ends_at_the_journal() {
         let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
         let accepted = |times: &[u64]| {
             let mut writes = WriteTimes::default();

@@ -84,7 +84,7 @@ pub(crate) fn wanted(
 
 impl ObjectServer for Fleet {
     fn target(&mut self) -> cli::Result<ServerIdentity> {
-        Ok(aws_change::target(&self.ec2, self.is_undo))
+        Ok(aws_change::server_identity(&self.ec2, self.is_undo))
     }
 
     fn read(&mut self, reference: &str) -> cli::Result<Option<Value>> {

@@ -47,7 +47,7 @@ mod template;
 
 use std::process::ExitCode;
 
-use aws_change::Adopt;
+use aws_change::AdoptArgs;
 use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Out, RunContext};
@@ -101,7 +101,7 @@ struct Job {
     #[arg(long, requires = "group")]
     refresh: bool,
     #[command(flatten)]
-    ownership: Adopt,
+    ownership: AdoptArgs,
     #[command(flatten)]
     site: Site,
 }

@@ -81,7 +81,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::process::ExitCode;
 
-use aws_change::Adopt;
+use aws_change::AdoptArgs;
 use aws_options::AccountArgs;
 use clap::Parser;
 use cli::{Answer, Input, Out, RunContext};
@@ -103,7 +103,7 @@ struct Args {
 #[derive(Clone, Debug, clap::Args)]
 struct Options {
     #[command(flatten)]
-    ownership: Adopt,
+    ownership: AdoptArgs,
     #[command(flatten)]
     account: AccountArgs,
 }

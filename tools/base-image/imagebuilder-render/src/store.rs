@@ -124,7 +124,7 @@ impl Store {
 
 impl ObjectServer for Store {
     fn target(&mut self) -> cli::Result<ServerIdentity> {
-        Ok(aws_change::target(&self.site, self.location.is_none()))
+        Ok(aws_change::server_identity(&self.site, self.location.is_none()))
     }
 
     fn is_original(&mut self, reference: &str, live: &Value, applied_at: SystemTime) -> cli::Result<bool> {

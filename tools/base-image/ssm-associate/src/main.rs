@@ -71,7 +71,7 @@ mod store;
 use std::cell::RefCell;
 use std::process::ExitCode;
 
-use aws_change::Adopt;
+use aws_change::AdoptArgs;
 use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Input, Out, RunContext};
@@ -123,7 +123,7 @@ struct Place {
     #[command(flatten)]
     script: Script,
     #[command(flatten)]
-    ownership: Adopt,
+    ownership: AdoptArgs,
     #[command(flatten)]
     account: AccountArgs,
 }

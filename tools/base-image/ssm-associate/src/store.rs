@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::time::{Duration, SystemTime};
 
 use aws::ErrorClass;
-use aws_change::{WriteTimes, epoch_time, foreign_owner, refuse_owned, ssm_tags};
+use aws_change::{WriteTimes, foreign_owner, parse_epoch_time, refuse_owned, ssm_tags};
 use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
@@ -108,8 +108,8 @@ impl Store {
     /// An association's settings. Its tags are included so that undo does not delete one that others use.
     fn association(&mut self, id: &str) -> Result<Value> {
         let described = self.describe(id)?;
-        self.modified_at =
-            epoch_time(&described["LastUpdateAssociationDate"]).or(epoch_time(&described["Date"]));
+        self.modified_at = parse_epoch_time(&described["LastUpdateAssociationDate"])
+            .or(parse_epoch_time(&described["Date"]));
         let mut object = kept(&described);
         if let Some(tags) = ssm_tags(&mut self.site, "Association", id)?.filter(|tags| !tags.is_empty()) {
             object["Tags"] = json!(tags);
@@ -140,7 +140,7 @@ impl Store {
             }
             response => response.context(format!("reading the document {name}"))?,
         };
-        self.modified_at = epoch_time(&document.created_date);
+        self.modified_at = parse_epoch_time(&document.created_date);
         let content = serde_json::from_str(&document.content).unwrap_or_else(|_| document.content.into());
         Ok(Some((content, document.document_version)))
     }
@@ -296,7 +296,7 @@ fn sorted(value: &Value) -> Value {
 
 impl ObjectServer for Store {
     fn target(&mut self) -> Result<ServerIdentity> {
-        Ok(aws_change::target(&self.site, self.content.is_none()))
+        Ok(aws_change::server_identity(&self.site, self.content.is_none()))
     }
 
     fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {

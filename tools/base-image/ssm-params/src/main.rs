@@ -85,7 +85,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use aws_change::Adopt;
+use aws_change::AdoptArgs;
 use aws_options::AccountArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Out, RunContext};
@@ -134,7 +134,7 @@ struct Tree {
     #[arg(long, requires = "prune")]
     prune_secrets: bool,
     #[command(flatten)]
-    ownership: Adopt,
+    ownership: AdoptArgs,
     #[command(flatten)]
     place: Place,
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use aws::{ApiError, ErrorClass};
-use aws_change::{WriteTimes, epoch_time, parse_tags, refuse_owned, ssm_tags};
+use aws_change::{WriteTimes, parse_epoch_time, parse_tags, refuse_owned, ssm_tags};
 use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
@@ -132,7 +132,7 @@ impl Store {
             if metadata.r#type == SECURE {
                 object.insert("Version".to_owned(), metadata.version.into());
             }
-            let modified_at = epoch_time(&metadata.last_modified_date);
+            let modified_at = parse_epoch_time(&metadata.last_modified_date);
             self.modified_at.extend(modified_at.map(|time| (metadata.name.clone(), time)));
             there.insert(metadata.name, Value::Object(object));
         }
@@ -320,7 +320,7 @@ fn refused(name: &str, refusal: &ApiError, is_secret: bool) -> RefusedChange {
 impl ObjectServer for Store {
     fn target(&mut self) -> Result<ServerIdentity> {
         let is_undo = self.options.mode == Mode::Undo;
-        let target = aws_change::target(&self.site, is_undo);
+        let target = aws_change::server_identity(&self.site, is_undo);
         // Any prefix above the parameters can undo, but only the same one resumes an apply.
         Ok(if is_undo { target } else { target.with("prefix", self.prefix.to_string()) })
     }
