@@ -1,4 +1,4 @@
-//! How commands reach Zabbix's API, by the options that all servers have.
+//! Connects to the Zabbix API with the HTTP options that all commands share.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,12 +8,13 @@ use http_options::Access;
 use process::StopSignal;
 use zabbix::{Api, Login, RetryPolicy};
 
-/// The API of the front end at `url`, as whoever `access` says we are, until the deadline or a signal.
+/// Connects and logs in to the API of the Zabbix front end at `url`, with the credentials in `access`.
+/// Requests end at the deadline or on a stop request.
 ///
 /// # Errors
-/// Fails if nobody says who we are, nobody answers, or we are not let in.
-pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>) -> Result<Api> {
-    let doing = format!("asking {url}");
+/// Fails if no credentials are given, the server does not respond, or the login is rejected.
+pub fn connect(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>) -> Result<Api> {
+    let context = format!("asking {url}");
     let login = match (access.login()?, access.token()?) {
         (Some((user, password)), _) => Login::Password(user, password),
         (None, Some(token)) => Login::Token(token),
@@ -22,14 +23,14 @@ pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>
                 .hint("use --token, or --user with --password"));
         }
     };
-    // How it is told differs between versions: the API does it itself.
+    // The way to send the token differs between Zabbix versions, so the API client adds it itself.
     let options = http_client::Options { token: None, ..access.options()? };
-    let client = http_client::Client::new(&options).context(&doing)?.with_stop(stop);
-    let patience = RetryPolicy {
+    let client = http_client::Client::new(&options).context(&context)?.with_stop(stop);
+    let retry_policy = RetryPolicy {
         request_timeout: *access.request_timeout,
         max_attempts: access.tries,
         deadline,
         stop: Arc::clone(stop),
     };
-    Api::open(client, url, login, patience).context(doing)
+    Api::open(client, url, login, retry_policy).context(context)
 }

@@ -89,7 +89,7 @@ impl Support {
 
     fn ask(&self) -> Result<Vec<ZabbixItem>> {
         let doing = format!("asking {}", self.url);
-        let api = zabbix_options::api(&self.url, &self.access, Instant::now() + PATIENCE, &self.stop)?;
+        let api = zabbix_options::connect(&self.url, &self.access, Instant::now() + PATIENCE, &self.stop)?;
         let names: Vec<_> = self.given.keys().collect();
         let hosts = api.query("host.get", &json!({"output": ["hostid"], "filter": {"host": names}}));
         let hosts: Vec<Host> = parse_result("host.get", hosts.context(&doing)?, &doing)?;

@@ -180,7 +180,7 @@ fn open(site: &Zabbix, look: &cli::RunContext, is_undoing: bool) -> cli::Result<
         }
         secrets.insert(one.name.clone(), text);
     }
-    let server = Server { api: zabbix_options::api(&url, &site.access, look.deadline, &look.stop)?, url };
+    let server = Server { api: zabbix_options::connect(&url, &site.access, look.deadline, &look.stop)?, url };
     server.templates(&site.templates.iter().map(String::as_str).collect::<Vec<_>>())?;
     let (is_renewing, is_pruning) = (site.renew_secrets && !is_undoing, site.prune);
     Ok(Store { server, secrets, is_renewing, is_pruning, is_undoing, cache: BTreeMap::new() })
