@@ -1,11 +1,12 @@
-//! The disks of a launch template, beside those of an image.
+//! Compares the block device mappings of a launch template with those of an AMI.
 
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::image::Image;
 
-/// A disk of an AMI. Those of a template stay untyped, because a new version has to repeat all their fields.
+/// A block device mapping of an AMI. A template's mappings stay untyped, because a new version has to repeat
+/// all their fields.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BlockDeviceMapping {
@@ -18,7 +19,7 @@ pub(crate) struct BlockDeviceMapping {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct EbsBlockDevice {
-    /// In GiB.
+    /// The size in GiB.
     volume_size: Option<String>,
 }
 
@@ -28,61 +29,63 @@ impl BlockDeviceMapping {
     }
 }
 
-/// Those of a list; an empty one is an empty text.
+/// Iterates over a list of block device mappings. An empty list arrives as an empty string.
 pub(crate) fn disks(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// The image's own disk in the place of a template's.
-fn of_image<'a>(image: &'a Image, disk: &Value) -> Option<&'a BlockDeviceMapping> {
+/// Returns the image's EBS mapping for the same device as the template's `disk`.
+fn find_image_mapping<'a>(image: &'a Image, disk: &Value) -> Option<&'a BlockDeviceMapping> {
     let mut mappings = image.block_device_mapping.iter();
     mappings.find(|mapping| disk["deviceName"] == *mapping.device_name && mapping.ebs.is_some())
 }
 
-/// A template's disks for a request: a new version inherits no snapshots. Where the image brings the disk,
-/// the snapshot is that of the old image, and stays behind.
-pub(crate) fn repeated(data: &Value, image: Option<&Image>) -> Value {
-    let one = |disk: &Value| {
-        let mut asked = capitalized(disk);
-        let is_brought = image.is_some_and(|image| {
+/// Converts a template's block device mappings for a request, because a new version inherits no snapshots. A
+/// device that the new image provides loses its snapshot ID, which belongs to the old image.
+pub(crate) fn mappings_for_request(data: &Value, image: Option<&Image>) -> Value {
+    let convert = |disk: &Value| {
+        let mut mapping = capitalize_keys(disk);
+        let is_from_image = image.is_some_and(|image| {
             disk["deviceName"].as_str() == image.root_device_name.as_deref()
-                || of_image(image, disk).is_some()
+                || find_image_mapping(image, disk).is_some()
         });
-        if is_brought && let Some(Value::Object(ebs)) = asked.get_mut("Ebs") {
+        if is_from_image && let Some(Value::Object(ebs)) = mapping.get_mut("Ebs") {
             ebs.remove("SnapshotId");
         }
-        asked
+        mapping
     };
-    disks(&data["blockDeviceMappingSet"]).map(one).collect()
+    disks(&data["blockDeviceMappingSet"]).map(convert).collect()
 }
 
-/// The template's disks that are smaller than the image's: the device, its GiB, and those needed.
-pub(crate) fn too_small<'a>(data: &Value, image: &'a Image) -> Vec<(&'a str, u64, u64)> {
-    let mut all = Vec::new();
+/// Returns the template's disks that are smaller than the image's, as device name, actual GiB and required
+/// GiB.
+pub(crate) fn undersized_disks<'a>(data: &Value, image: &'a Image) -> Vec<(&'a str, u64, u64)> {
+    let mut undersized = Vec::new();
     for disk in disks(&data["blockDeviceMappingSet"]) {
-        if let Some(mapping) = of_image(image, disk)
-            && let (Some(has), Some(needs)) = (gib(disk), mapping.size_gib())
-            && has < needs
+        if let Some(mapping) = find_image_mapping(image, disk)
+            && let (Some(actual), Some(required)) = (volume_size_gib(disk), mapping.size_gib())
+            && actual < required
         {
-            all.push((mapping.device_name.as_str(), has, needs));
+            undersized.push((mapping.device_name.as_str(), actual, required));
         }
     }
-    all
+    undersized
 }
 
-fn gib(disk: &Value) -> Option<u64> {
+fn volume_size_gib(disk: &Value) -> Option<u64> {
     disk["ebs"]["volumeSize"].as_str()?.parse().ok()
 }
 
-/// Names begin with a small letter in answers, and with a capital in requests.
-fn capitalized(value: &Value) -> Value {
+/// Capitalizes field names recursively: EC2 uses a lower-case initial in responses, and an upper-case one in
+/// requests.
+fn capitalize_keys(value: &Value) -> Value {
     let Value::Object(fields) = value else { return value.clone() };
     let field = |(name, value): (&String, &Value)| {
         let mut name = name.clone();
         if let Some(first) = name.get_mut(..1) {
             first.make_ascii_uppercase();
         }
-        (name, capitalized(value))
+        (name, capitalize_keys(value))
     };
     Value::Object(fields.iter().map(field).collect())
 }
@@ -100,21 +103,21 @@ mod tests {
 
     // aws/aws-cli#4297
     #[test]
-    fn a_disk_of_data_keeps_its_snapshot_and_the_root_does_not() {
+    fn keeps_data_disk_snapshots_and_drops_the_root_snapshot() {
         let data = json!({"blockDeviceMappingSet": [
             {"deviceName": "/dev/xvda", "ebs": {"snapshotId": "snap-1", "volumeSize": "8"}},
             {"deviceName": "/dev/sdf", "ebs": {"snapshotId": "snap-2"}}]});
-        let asked = json!([
+        let expected = json!([
             {"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": "8"}},
             {"DeviceName": "/dev/sdf", "Ebs": {"SnapshotId": "snap-2"}}]);
-        assert_eq!(repeated(&data, Some(&image(&json!("")))), asked);
+        assert_eq!(mappings_for_request(&data, Some(&image(&json!("")))), expected);
     }
 
     #[test]
-    fn an_image_does_not_fit_on_a_smaller_disk() {
-        let of = |size: &str| json!([{"deviceName": "/dev/xvda", "ebs": {"volumeSize": size}}]);
-        let data = json!({"blockDeviceMappingSet": of("20")});
-        assert_eq!(too_small(&data, &image(&of("100"))), [("/dev/xvda", 20, 100)]);
-        assert!(too_small(&data, &image(&of("20"))).is_empty());
+    fn reports_a_disk_smaller_than_the_image() {
+        let mappings = |size: &str| json!([{"deviceName": "/dev/xvda", "ebs": {"volumeSize": size}}]);
+        let data = json!({"blockDeviceMappingSet": mappings("20")});
+        assert_eq!(undersized_disks(&data, &image(&mappings("100"))), [("/dev/xvda", 20, 100)]);
+        assert!(undersized_disks(&data, &image(&mappings("20"))).is_empty());
     }
 }

@@ -29,8 +29,9 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    pub(crate) fn new(account: &AccountArgs, look: &RunContext, is_undo: bool) -> cli::Result<Self> {
-        let (ec2, autoscaling) = (account.client(aws::EC2, look)?, account.client(aws::AUTOSCALING, look)?);
+    pub(crate) fn new(account: &AccountArgs, deadline: &RunContext, is_undo: bool) -> cli::Result<Self> {
+        let (ec2, autoscaling) =
+            (account.client(aws::EC2, deadline)?, account.client(aws::AUTOSCALING, deadline)?);
         Ok(Self { ec2, autoscaling, is_undo, templates: BTreeMap::new(), group_templates: BTreeMap::new() })
     }
 
@@ -43,7 +44,7 @@ impl Fleet {
     }
 
     /// Whether a refresh of a group would end with exactly these images.
-    fn launches(&mut self, name: &str, images: &Value) -> cli::Result<bool> {
+    fn launches_images(&mut self, name: &str, images: &Value) -> cli::Result<bool> {
         let group = self.group(name)?;
         Ok(*images == json!([self.group_version(&group)?.image()]))
     }
@@ -61,7 +62,7 @@ fn instances_object(running_images: Value, launch_image: &str) -> Value {
 }
 
 /// Returns the desired state: templates first, then groups, then their instances.
-pub(crate) fn wanted(
+pub(crate) fn desired_state(
     image: &str,
     templates: &[String],
     groups: &[String],
@@ -107,7 +108,7 @@ impl ObjectServer for Fleet {
             return Ok(Some(object));
         }
         // Until it has ended, a refresh can fail or roll back, even if all machines are new.
-        let is_refreshing = self.newest_refresh(name)?.is_some_and(|refresh| refresh.runs());
+        let is_refreshing = self.newest_refresh(name)?.is_some_and(|refresh| refresh.is_running());
         let mut object = instances_object(self.running_images(name)?, version.image());
         if is_refreshing {
             object["refreshing"] = true.into();
@@ -115,22 +116,24 @@ impl ObjectServer for Fleet {
         Ok(Some(object))
     }
 
-    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
-        if wanted["images"].is_array() {
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
+        if desired["images"].is_array() {
             // A group without machines has none that runs another image.
             let is_empty = live["images"].as_array().is_some_and(Vec::is_empty);
             let is_replaced =
-                is_empty || live["image"] == wanted["image"] && live["images"] == wanted["images"];
-            // A refresh that failed or goes on leaves some of both, which no one else did.
+                is_empty || live["image"] == desired["image"] && live["images"] == desired["images"];
+            // An undo accepts any mix of images: a failed or running refresh leaves one, so it is not a
+            // change by another user.
             return self.is_undo || is_replaced && live["refreshing"].is_null();
         }
         // A later version with the same image has settings that undo would lose.
-        let is_later = self.is_undo && wanted["version"].is_string() && live["version"] != wanted["version"];
-        live["image"] == wanted["image"] && !is_later && (self.is_undo || live["override_images"].is_null())
+        let is_later =
+            self.is_undo && desired["version"].is_string() && live["version"] != desired["version"];
+        live["image"] == desired["image"] && !is_later && (self.is_undo || live["override_images"].is_null())
     }
 
-    fn merge(&self, name: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, RefusedChange> {
-        let Some((image, live)) = wanted["image"].as_str().zip(live) else { return Ok(wanted.clone()) };
+    fn merge(&self, name: &str, live: Option<&Value>, desired: &Value) -> Result<Value, RefusedChange> {
+        let Some((image, live)) = desired["image"].as_str().zip(live) else { return Ok(desired.clone()) };
         let version = live["version"].as_str().unwrap_or_default();
         let template = self.templates.get(name).map(|versions| &versions.default.template_id);
         let template = template.or(self.group_templates.get(name)).filter(|_| is_version_number(version));
@@ -138,7 +141,8 @@ impl ObjectServer for Fleet {
         Ok(json!({"image": image, "version": planned.as_deref().unwrap_or(version)}))
     }
 
-    /// The versions that an apply selects are ones that it has created.
+    /// Whether ami-deploy created the template's default version, as it does for every version that an apply
+    /// selects.
     fn is_original(&mut self, reference: &str, _live: &Value, _applied_at: SystemTime) -> cli::Result<bool> {
         Ok(self.templates.get(reference).is_none_or(|versions| versions.default.is_created_by_ami_deploy()))
     }
@@ -178,7 +182,10 @@ impl ObjectServer for Fleet {
                 match prefix {
                     "template/" => self.update_template(name, image?, restored_version)?,
                     "group/" => self.update_group(name, image?, restored_version)?,
-                    _ if self.is_undo && is_refresh_only && !self.launches(name, &object["images"])? => {
+                    _ if self.is_undo
+                        && is_refresh_only
+                        && !self.launches_images(name, &object["images"])? =>
+                    {
                         refused.push(RefusedChange {
                             name: change.name.clone(),
                             reason: "the last apply only replaced machines; the group keeps its image"
@@ -201,7 +208,7 @@ mod tests {
     #[test]
     fn names_are_deduplicated_and_instances_come_last() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        let entries = wanted("ami-1", &names(&["t", "t"]), &names(&["b", "a"]), true);
+        let entries = desired_state("ami-1", &names(&["t", "t"]), &names(&["b", "a"]), true);
         let entries: Vec<_> = entries.iter().map(|entry| &*entry.name).collect();
         assert_eq!(entries, ["template/t", "group/a", "group/b", "machines/a", "machines/b"]);
     }

@@ -142,22 +142,23 @@ fn override_templates(policy: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Parses the response to `DescribeAutoScalingGroups`, and rejects a group without exactly one template.
-fn parse_group(response: Value, doing: &str) -> cli::Result<Group> {
-    let response: DescribeGroupsResponse = aws::parse_response(DESCRIBE_GROUPS, response).context(doing)?;
-    let mut group = response.groups.into_iter().next().ok_or_else(|| Error::invalid(doing, "none found"))?;
+fn parse_group(response: Value, context: &str) -> cli::Result<Group> {
+    let response: DescribeGroupsResponse = aws::parse_response(DESCRIBE_GROUPS, response).context(context)?;
+    let mut group =
+        response.groups.into_iter().next().ok_or_else(|| Error::invalid(context, "none found"))?;
     // Replaced instances stay in the list while their lifecycle hooks run.
     group.instances.retain(|instance| !instance.lifecycle_state.starts_with("Terminat"));
     let policy = group.mixed_instances_policy;
     let template = match &policy {
         Some(policy) => {
             let specification = policy["LaunchTemplate"]["LaunchTemplateSpecification"].clone();
-            aws::parse_response(DESCRIBE_GROUPS, specification).context(doing)?
+            aws::parse_response(DESCRIBE_GROUPS, specification).context(context)?
         }
         None => group.launch_template,
     };
     let Some(template) = template else {
         let hint = "move it to a launch template first: a launch configuration cannot be changed";
-        return Err(Error::invalid(doing, "it has no launch template").hint(hint));
+        return Err(Error::invalid(context, "it has no launch template").hint(hint));
     };
     let is_other = |specification: &&Value| specification["LaunchTemplateId"] != *template.id;
     if let Some(other) = policy.iter().flat_map(override_templates).find(is_other) {
@@ -165,7 +166,7 @@ fn parse_group(response: Value, doing: &str) -> cli::Result<Group> {
         let reason =
             format!("it starts some machines from another launch template, {}", name.unwrap_or_default());
         let hint = "two templates have two images: give each a group of its own";
-        return Err(Error::invalid(doing, reason).hint(hint));
+        return Err(Error::invalid(context, reason).hint(hint));
     }
     Ok(Group {
         policy,
@@ -178,9 +179,9 @@ fn parse_group(response: Value, doing: &str) -> cli::Result<Group> {
 
 impl Fleet {
     pub(crate) fn group(&mut self, name: &str) -> cli::Result<Group> {
-        let doing = format!("looking for the group {name}");
+        let context = format!("looking for the group {name}");
         let request = json!({"AutoScalingGroupNames": [name]});
-        parse_group(self.autoscaling.call(DESCRIBE_GROUPS, &request).context(&doing)?, &doing)
+        parse_group(self.autoscaling.call(DESCRIBE_GROUPS, &request).context(&context)?, &context)
     }
 
     /// Fetches the template version from which a group launches instances.
@@ -211,12 +212,12 @@ impl Fleet {
         if instance_ids.is_empty() {
             return Ok(counts);
         }
-        let doing = format!("looking for the machines of {name}");
+        let context = format!("looking for the machines of {name}");
         let items = self
             .ec2
             .call_paginated(OPERATION, &json!({"InstanceId": instance_ids}), "reservationSet")
-            .context(&doing)?;
-        let reservations: Vec<Reservation> = aws::parse_response(OPERATION, items).context(&doing)?;
+            .context(&context)?;
+        let reservations: Vec<Reservation> = aws::parse_response(OPERATION, items).context(&context)?;
         for instance in reservations.into_iter().flat_map(|reservation| reservation.instances) {
             *counts.entry(instance.image_id).or_default() += 1;
         }
@@ -236,13 +237,13 @@ impl Fleet {
         image: &str,
         restored_version: Option<&str>,
     ) -> cli::Result<()> {
-        let doing = format!("changing the group {name}");
+        let context = format!("changing the group {name}");
         let group = self.group(name)?;
         // `$Latest` does not follow the default: after an undo, the latest version still has the new image.
         if group.version() == "$Latest" {
             let latest = self.group_version(&group)?;
             if latest.image() != image {
-                self.create_version(&latest, image, &doing)?;
+                self.create_version(&latest, image, &context)?;
             }
         }
         if !group.is_pinned() {
@@ -259,7 +260,7 @@ impl Fleet {
                 request["LaunchTemplate"] = json!({"LaunchTemplateId": group.template.id, "Version": number});
             }
         }
-        self.autoscaling.call("UpdateAutoScalingGroup", &request).context(doing).map(drop)
+        self.autoscaling.call("UpdateAutoScalingGroup", &request).context(context).map(drop)
     }
 }
 

@@ -1,11 +1,11 @@
-//! Whether an image may be deployed.
+//! Validates that an AMI can be deployed to the launch templates.
 
 use cli::Context;
 use records::{Finding, Rule, Severity, Status};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::disk::{BlockDeviceMapping, too_small};
+use crate::disk::{BlockDeviceMapping, undersized_disks};
 use crate::fleet::Fleet;
 
 const USABLE: Rule =
@@ -42,25 +42,27 @@ pub(crate) struct Image {
     pub(crate) block_device_mapping: Vec<BlockDeviceMapping>,
 }
 
-/// What speaks against an image for these templates.
-pub(crate) fn judge(fleet: &mut Fleet, image: &str, templates: &[String]) -> cli::Result<Vec<Finding>> {
-    let Some(found) = describe(fleet, image)? else {
+/// Returns the findings that prevent deploying `image_id` to `templates`: state, deprecation, disk size and
+/// architecture.
+pub(crate) fn validate(fleet: &mut Fleet, image_id: &str, templates: &[String]) -> cli::Result<Vec<Finding>> {
+    let Some(image) = describe(fleet, image_id)? else {
         return Ok(vec![
-            USABLE.pass_if(image, false).with_current("not in this region, or not for this account"),
+            USABLE.pass_if(image_id, false).with_current("not in this region, or not for this account"),
         ]);
     };
-    let mut findings = of_itself(image, &found, &cli::rfc3339(std::time::SystemTime::now()).to_string());
+    let mut findings =
+        check_availability(image_id, &image, &cli::rfc3339(std::time::SystemTime::now()).to_string());
     for name in templates {
         let default = fleet.default_version(name)?;
-        for (device, has, needs) in too_small(&default.data, &found) {
+        for (device, actual, required) in undersized_disks(&default.data, &image) {
             findings.push(
                 DISK.pass_if(name, false)
-                    .with_current(format!("{device}: {has} GiB"))
-                    .with_expected(format!("{needs} GiB")),
+                    .with_current(format!("{device}: {actual} GiB"))
+                    .with_expected(format!("{required} GiB")),
             );
         }
-        match (&found.architecture, &architectures(fleet, &default.data)?[..]) {
-            (None, _) => cli::warn(format!("{image}: architecture unknown")),
+        match (&image.architecture, &supported_architectures(fleet, &default.data)?[..]) {
+            (None, _) => cli::warn(format!("{image_id}: architecture unknown")),
             (_, []) => cli::warn(format!("{name}: architecture of its machines unknown")),
             (Some(architecture), supported) if supported.contains(architecture) => {}
             (Some(architecture), supported) => {
@@ -76,46 +78,54 @@ pub(crate) fn judge(fleet: &mut Fleet, image: &str, templates: &[String]) -> cli
     Ok(findings)
 }
 
-fn of_itself(image: &str, found: &Image, now: &str) -> Vec<Finding> {
+/// Reports an image that is not available, or is deprecated at the RFC 3339 time `now`.
+fn check_availability(image_id: &str, image: &Image, now: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let state = found.state.as_str();
+    let state = image.state.as_str();
     if state != "available" {
-        findings.push(USABLE.finding(image, Status::Fail).with_current(state).with_expected("available"));
+        findings.push(USABLE.finding(image_id, Status::Fail).with_current(state).with_expected("available"));
     }
-    // Both are RFC 3339 in UTC: they compare as texts.
-    if let Some(since) = found.deprecation_time.as_deref().filter(|since| *since <= now) {
-        findings
-            .push(DEPRECATED.finding(image, Status::Fail).with_current(format!("deprecated since {since}")));
+    // Both timestamps are RFC 3339 in UTC, so they can be compared as strings.
+    if let Some(since) = image.deprecation_time.as_deref().filter(|since| *since <= now) {
+        findings.push(
+            DEPRECATED.finding(image_id, Status::Fail).with_current(format!("deprecated since {since}")),
+        );
     }
     findings
 }
 
-pub(crate) fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Image>> {
+/// Fetches an AMI, even a deprecated one; `None` if it does not exist.
+pub(crate) fn describe(fleet: &mut Fleet, image_id: &str) -> cli::Result<Option<Image>> {
     const OPERATION: &str = "DescribeImages";
-    let response = fleet.ec2.call(OPERATION, &json!({"ImageId": [image], "IncludeDeprecated": true}));
+    let response = fleet.ec2.call(OPERATION, &json!({"ImageId": [image_id], "IncludeDeprecated": true}));
     match response.and_then(|response| aws::parse_response(OPERATION, response)) {
         Ok(DescribeImagesResponse { images }) => Ok(images.into_iter().next()),
-        Err(refusal) if refusal.code.ends_with("NotFound") => Ok(None),
-        Err(refusal) => Err(refusal).context(format!("looking for {image}")),
+        Err(error) if error.code.ends_with("NotFound") => Ok(None),
+        Err(error) => Err(error).context(format!("looking for {image_id}")),
     }
 }
 
-/// What the machines of a template can run: as their type says, or else their image now.
-fn architectures(fleet: &mut Fleet, data: &Value) -> cli::Result<Vec<String>> {
-    if let Some(kind) = data["instanceType"].as_str() {
-        let asked = json!({"InstanceType": [kind]});
-        let answer = fleet.ec2.call("DescribeInstanceTypes", &asked).context(format!("asking for {kind}"))?;
-        let all = answer["instanceTypeSet"][0]["processorInfo"]["supportedArchitectures"].as_array();
-        let all: Vec<_> = all.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect();
-        if !all.is_empty() {
-            return Ok(all);
+/// Returns the architectures that a template's instances support, according to its instance type or else its
+/// current image.
+fn supported_architectures(fleet: &mut Fleet, data: &Value) -> cli::Result<Vec<String>> {
+    if let Some(instance_type) = data["instanceType"].as_str() {
+        let request = json!({"InstanceType": [instance_type]});
+        let response = fleet
+            .ec2
+            .call("DescribeInstanceTypes", &request)
+            .context(format!("asking for {instance_type}"))?;
+        let supported = response["instanceTypeSet"][0]["processorInfo"]["supportedArchitectures"].as_array();
+        let supported: Vec<_> =
+            supported.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect();
+        if !supported.is_empty() {
+            return Ok(supported);
         }
     }
-    let Some(image) = data["imageId"].as_str().filter(|image| image.starts_with("ami-")) else {
+    let Some(image_id) = data["imageId"].as_str().filter(|image_id| image_id.starts_with("ami-")) else {
         return Ok(Vec::new());
     };
-    let found = describe(fleet, image)?;
-    Ok(found.and_then(|found| found.architecture).into_iter().collect())
+    let image = describe(fleet, image_id)?;
+    Ok(image.and_then(|image| image.architecture).into_iter().collect())
 }
 
 #[cfg(test)]
@@ -123,11 +133,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_is_deprecated_from_its_day_on() {
+    fn an_image_is_deprecated_from_its_deprecation_time() {
         let parse = |image: Value| Image::deserialize(image).unwrap();
         let image = parse(json!({"imageState": "available", "deprecationTime": "2026-06-01T00:00:00.000Z"}));
-        let checks = |now| of_itself("ami-1", &image, now).len();
-        assert_eq!((checks("2026-05-31T23:59:59.999Z"), checks("2026-06-01T00:00:00.000Z")), (0, 1));
-        assert_eq!(of_itself("ami-1", &parse(json!({"imageState": "pending"})), "2026").len(), 1);
+        let count_findings = |now| check_availability("ami-1", &image, now).len();
+        assert_eq!(
+            (count_findings("2026-05-31T23:59:59.999Z"), count_findings("2026-06-01T00:00:00.000Z")),
+            (0, 1)
+        );
+        assert_eq!(check_availability("ami-1", &parse(json!({"imageState": "pending"})), "2026").len(), 1);
     }
 }

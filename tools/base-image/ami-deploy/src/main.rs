@@ -38,6 +38,9 @@
 //! 0 done, or nothing to change; 1 changes pending (`plan`, `status`), a change is refused, or a refresh
 //! failed; 2 invalid argument or credentials; 3 time limit reached, or AWS is unavailable: try again.
 
+// `Fleet` wraps the EC2 and Auto Scaling clients and implements the plan/apply engine's object store;
+// `template`, `group` and `refresh` add its API calls. Before a plan or apply, `DeployArgs::run` validates
+// the groups, their owners and the image.
 mod disk;
 mod fleet;
 mod group;
@@ -54,42 +57,42 @@ use cli::{Answer, Duration, Error, Out, RunContext};
 use plan_apply::objects::{self, JournalArgs};
 use records::{Finding, Rule, Severity};
 
-use crate::fleet::{Fleet, wanted};
+use crate::fleet::{Fleet, desired_state};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Show what would change
-    Plan(Job),
+    Plan(DeployArgs),
     /// Apply the changes
     Apply {
         #[command(flatten)]
-        job: Job,
+        deploy: DeployArgs,
         #[command(flatten)]
         journal: JournalArgs,
     },
     /// Take the last apply back
     Undo {
         #[command(flatten)]
-        site: Site,
+        connection: ConnectionArgs,
         #[command(flatten)]
         journal: JournalArgs,
     },
     /// Show the progress
-    Status(Job),
+    Status(DeployArgs),
 }
 
 #[derive(Group)]
-struct Job {
+struct DeployArgs {
     /// AMI to deploy
-    #[arg(long, value_name = "AMI", value_parser = ami)]
+    #[arg(long, value_name = "AMI", value_parser = parse_ami_id)]
     image: String,
     /// Launch template to update; may be repeated
     #[arg(long, value_name = "NAME", required = true)]
@@ -103,11 +106,11 @@ struct Job {
     #[command(flatten)]
     ownership: AdoptArgs,
     #[command(flatten)]
-    site: Site,
+    connection: ConnectionArgs,
 }
 
 #[derive(Group)]
-struct Site {
+struct ConnectionArgs {
     #[command(flatten)]
     account: AccountArgs,
     /// Time limit for the whole run
@@ -115,11 +118,11 @@ struct Site {
     timeout: Duration,
 }
 
-fn ami(text: &str) -> Result<String, String> {
-    let is_one = text
+fn parse_ami_id(text: &str) -> Result<String, String> {
+    let is_valid = text
         .strip_prefix("ami-")
         .is_some_and(|id| !id.is_empty() && id.bytes().all(|c| c.is_ascii_alphanumeric()));
-    if is_one { Ok(text.to_owned()) } else { Err("an image id starts with ami-".to_owned()) }
+    if is_valid { Ok(text.to_owned()) } else { Err("an image id starts with ami-".to_owned()) }
 }
 
 fn main() -> ExitCode {
@@ -127,39 +130,45 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Plan(job) => job.run(out, |fleet, out| objects::plan(TOOL, fleet, &job.wanted(), out)),
-        Verb::Apply { job, journal } => {
-            job.run(out, |fleet, out| objects::apply(TOOL, fleet, &job.wanted(), journal, out))
+    match &args.command {
+        Command::Plan(deploy) => {
+            deploy.run(out, |fleet, out| objects::plan(TOOL, fleet, &deploy.desired_state(), out))
         }
-        Verb::Undo { site, journal } => objects::undo(TOOL, &mut site.fleet(true)?, journal, out),
-        Verb::Status(job) => status(job, out),
+        Command::Apply { deploy, journal } => {
+            deploy.run(out, |fleet, out| objects::apply(TOOL, fleet, &deploy.desired_state(), journal, out))
+        }
+        Command::Undo { connection, journal } => {
+            objects::undo(TOOL, &mut connection.connect(true)?, journal, out)
+        }
+        Command::Status(deploy) => status(deploy, out),
     }
 }
 
-impl Site {
-    fn fleet(&self, undoes: bool) -> cli::Result<Fleet> {
-        Fleet::new(&self.account, &RunContext::with_timeout(*self.timeout)?, undoes)
+impl ConnectionArgs {
+    fn connect(&self, is_undo: bool) -> cli::Result<Fleet> {
+        Fleet::new(&self.account, &RunContext::with_timeout(*self.timeout)?, is_undo)
     }
 }
 
-impl Job {
-    fn wanted(&self) -> Vec<plan_apply::DesiredObject> {
-        wanted(&self.image, &self.template, &self.group, self.refresh)
+impl DeployArgs {
+    fn desired_state(&self) -> Vec<plan_apply::DesiredObject> {
+        desired_state(&self.image, &self.template, &self.group, self.refresh)
     }
 
-    /// Goes on if nothing speaks against the image.
-    fn run(&self, out: &mut Out, go_on: impl FnOnce(&mut Fleet, &mut Out) -> cli::Result) -> cli::Result {
-        let mut fleet = self.site.fleet(false)?;
+    /// Runs `action` if the groups, their owners and the image pass all checks; otherwise reports the
+    /// findings.
+    fn run(&self, out: &mut Out, action: impl FnOnce(&mut Fleet, &mut Out) -> cli::Result) -> cli::Result {
+        let mut fleet = self.connection.connect(false)?;
         let mut findings = self.check_groups(&mut fleet)?;
         if !self.ownership.adopt {
             findings.extend(self.check_owners(&mut fleet)?);
         }
-        findings.extend(image::judge(&mut fleet, &self.image, &self.template)?);
-        if findings.is_empty() { go_on(&mut fleet, out) } else { out.emit_findings(findings) }
+        findings.extend(image::validate(&mut fleet, &self.image, &self.template)?);
+        if findings.is_empty() { action(&mut fleet, out) } else { out.emit_findings(findings) }
     }
 
-    /// No other tool manages a template or group that would change: its next run would revert the image.
+    /// Reports the templates and groups that would change but are managed by another tool, whose next run
+    /// would revert the image.
     fn check_owners(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
         const OWNER: Rule = Rule::new(TOOL, "owner", Severity::High, "another tool manages it")
             .fix("change the image there, or use --adopt");
@@ -182,7 +191,8 @@ impl Job {
         Ok(findings)
     }
 
-    /// Each group uses one of the templates, and loses nothing by a copy of its default version.
+    /// Checks that each group uses one of the templates, and that it would lose no settings by switching to a
+    /// copy of the default version.
     fn check_groups(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
         const SETTINGS: Rule = Rule::new(
             TOOL,
@@ -191,20 +201,22 @@ impl Job {
             "it would lose settings that the default version lacks",
         )
         .fix("make the group's version the default of the template first");
-        let ours =
+        let default_versions =
             self.template.iter().map(|name| fleet.default_version(name)).collect::<cli::Result<Vec<_>>>()?;
         let mut findings = Vec::new();
         for name in &self.group {
             let group = fleet.group(name)?;
-            let Some(default) = ours.iter().find(|it| group.template.id == it.template_id) else {
-                let used = group.template.name.as_deref().unwrap_or("another one");
-                let why = format!("it uses the launch template {used}");
-                return Err(Error::invalid(format!("looking at the group {name}"), why)
-                    .hint(format!("--template {used}")));
+            let Some(default) =
+                default_versions.iter().find(|version| group.template.id == version.template_id)
+            else {
+                let template_name = group.template.name.as_deref().unwrap_or("another one");
+                let reason = format!("it uses the launch template {template_name}");
+                return Err(Error::invalid(format!("looking at the group {name}"), reason)
+                    .hint(format!("--template {template_name}")));
             };
             if self.refresh
                 && group.blocking_instances > 0
-                && fleet.instances_by_image(name)?.keys().any(|it| *it != self.image)
+                && fleet.instances_by_image(name)?.keys().any(|image| *image != self.image)
             {
                 cli::warn_with_hint(
                     format!(
@@ -215,23 +227,23 @@ impl Job {
                 );
             }
             let version = fleet.group_version(&group)?;
-            let lost = version.settings_changed_since(default);
-            if !lost.is_empty() && (version.image() != self.image || default.image() != self.image) {
-                let is = format!(
+            let lost_settings = version.settings_changed_since(default);
+            if !lost_settings.is_empty() && (version.image() != self.image || default.image() != self.image) {
+                let current = format!(
                     "version {} differs from {} in {}",
                     version.number,
                     default.number,
-                    lost.join(", ")
+                    lost_settings.join(", ")
                 );
-                findings.push(SETTINGS.pass_if(name, false).with_current(is));
+                findings.push(SETTINGS.pass_if(name, false).with_current(current));
             }
         }
         Ok(findings)
     }
 }
 
-/// Judges templates and groups, and tells how far each refresh is.
-fn status(job: &Job, out: &mut Out) -> cli::Result {
+/// Checks that the templates and groups have the image, and reports the progress of each instance refresh.
+fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
     const MACHINES: Rule = Rule::new(
         TOOL,
         "machines",
@@ -239,20 +251,26 @@ fn status(job: &Job, out: &mut Out) -> cli::Result {
         "machines run another image, or their refresh has not ended",
     )
     .fix("replace them with ami-deploy apply --refresh");
-    let mut fleet = job.site.fleet(false)?;
-    let told = objects::check(TOOL, &mut fleet, &wanted(&job.image, &job.template, &job.group, false), out)?;
+    let mut fleet = deploy.connection.connect(false)?;
+    let config_result = objects::check(
+        TOOL,
+        &mut fleet,
+        &desired_state(&deploy.image, &deploy.template, &deploy.group, false),
+        out,
+    )?;
     let mut findings: Vec<Finding> = Vec::new();
-    for name in &job.group {
+    for name in &deploy.group {
         let refresh = fleet.newest_refresh(name)?;
-        let machines = fleet.instances_by_image(name)?;
-        let (all, new) = (machines.values().sum::<usize>(), machines.get(&job.image).copied().unwrap_or(0));
-        let is_done = all == new && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::runs);
+        let counts = fleet.instances_by_image(name)?;
+        let (total, updated) =
+            (counts.values().sum::<usize>(), counts.get(&deploy.image).copied().unwrap_or(0));
+        let is_done = total == updated && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::is_running);
         let refresh = refresh.map_or_else(String::new, |refresh| format!("; {refresh}"));
         let finding = MACHINES
             .pass_if(name, is_done)
-            .with_current(format!("{new} of {all} run {}{refresh}", job.image));
+            .with_current(format!("{updated} of {total} run {}{refresh}", deploy.image));
         findings.push(finding);
     }
-    let machines = out.emit_findings(findings)?;
-    Ok(if told == Answer::Yes { machines } else { told })
+    let instances_result = out.emit_findings(findings)?;
+    Ok(if config_result == Answer::Yes { instances_result } else { config_result })
 }

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::fleet::Fleet;
 
-/// The pauses between two looks at a refresh: the first ones are short.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
+/// The initial and the maximum interval between polls of an instance refresh.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
 
 #[derive(Debug, Deserialize)]
 struct DescribeRefreshesResponse {
@@ -28,7 +28,7 @@ pub(crate) struct InstanceRefresh {
 }
 
 impl InstanceRefresh {
-    /// Why an ended refresh of this group has not done its work.
+    /// Returns the failure to report for a finished refresh of `group`; `None` if it succeeded.
     fn failure(&self, group: &str) -> Option<RefusedChange> {
         (self.status != "Successful").then(|| RefusedChange {
             name: format!("machines/{group}"),
@@ -37,7 +37,7 @@ impl InstanceRefresh {
         })
     }
 
-    pub(crate) fn runs(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         ["Pending", "InProgress", "Cancelling", "RollbackInProgress", "Baking"].contains(&&*self.status)
     }
 }
@@ -56,26 +56,27 @@ impl std::fmt::Display for InstanceRefresh {
 }
 
 impl Fleet {
-    /// The newest refresh of a group: its status, how far it is in percent, and why.
+    /// Fetches the most recent instance refresh of a group.
     pub(crate) fn newest_refresh(&mut self, name: &str) -> cli::Result<Option<InstanceRefresh>> {
         const OPERATION: &str = "DescribeInstanceRefreshes";
-        let doing = format!("looking at the refresh of {name}");
+        let context = format!("looking at the refresh of {name}");
         let request = json!({"AutoScalingGroupName": name, "MaxRecords": 1});
-        let response = self.autoscaling.call(OPERATION, &request).context(&doing)?;
-        let response: DescribeRefreshesResponse = aws::parse_response(OPERATION, response).context(&doing)?;
+        let response = self.autoscaling.call(OPERATION, &request).context(&context)?;
+        let response: DescribeRefreshesResponse =
+            aws::parse_response(OPERATION, response).context(&context)?;
         Ok(response.refreshes.into_iter().next())
     }
 
-    /// Follows the newest refresh to its end.
-    fn follow(&mut self, name: &str) -> cli::Result<Option<InstanceRefresh>> {
-        for looks in 1.. {
+    /// Polls the most recent refresh until it ends, and returns its final state.
+    fn wait_for_refresh(&mut self, name: &str) -> cli::Result<Option<InstanceRefresh>> {
+        for attempt in 1.. {
             let Some(refresh) = self.newest_refresh(name)? else { return Ok(None) };
-            if !refresh.runs() {
+            if !refresh.is_running() {
                 return Ok(Some(refresh));
             }
             cli::verbose(format!("{name}: {refresh}"));
-            let pause = PAUSES.0.saturating_mul(looks).min(PAUSES.1);
-            if !self.autoscaling.wait(pause) {
+            let interval = POLL_INTERVALS.0.saturating_mul(attempt).min(POLL_INTERVALS.1);
+            if !self.autoscaling.wait(interval) {
                 let hint =
                     "it continues by itself: run the same command to follow it, or `undo` to revert it";
                 return Err(Error::unavailable(
@@ -88,23 +89,24 @@ impl Fleet {
         Ok(None)
     }
 
-    /// Replaces the machines that run another image; tells why it did not work.
+    /// Replaces the instances that run another image, and waits for the result. Returns the failure if the
+    /// refresh does not succeed.
     pub(crate) fn refresh(&mut self, name: &str, object: &Value) -> cli::Result<Option<RefusedChange>> {
-        let doing = format!("refreshing {name}");
-        let asked = json!({"AutoScalingGroupName": name});
-        if self.newest_refresh(name)?.is_some_and(|refresh| refresh.runs()) {
+        let context = format!("refreshing {name}");
+        let request = json!({"AutoScalingGroupName": name});
+        if self.newest_refresh(name)?.is_some_and(|refresh| refresh.is_running()) {
             if self.is_undo {
-                self.autoscaling.call("CancelInstanceRefresh", &asked).context(&doing)?;
+                self.autoscaling.call("CancelInstanceRefresh", &request).context(&context)?;
             }
-            let ended = self.follow(name)?;
-            // It may have begun before the template changed.
+            let finished = self.wait_for_refresh(name)?;
+            // That refresh may have started before the template changed, so check the images that run now.
             if self.running_images(name)? == object["images"] {
-                return Ok(ended.filter(|_| !self.is_undo).and_then(|refresh| refresh.failure(name)));
+                return Ok(finished.filter(|_| !self.is_undo).and_then(|refresh| refresh.failure(name)));
             }
         }
-        let mut asked = asked;
-        asked["Preferences"] = json!({"SkipMatching": true});
-        self.autoscaling.call_once("StartInstanceRefresh", &asked).context(&doing)?;
-        Ok(self.follow(name)?.and_then(|refresh| refresh.failure(name)))
+        let mut request = request;
+        request["Preferences"] = json!({"SkipMatching": true});
+        self.autoscaling.call_once("StartInstanceRefresh", &request).context(&context)?;
+        Ok(self.wait_for_refresh(name)?.and_then(|refresh| refresh.failure(name)))
     }
 }

@@ -7,7 +7,7 @@ use cli::{Context, Error};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::disk::{disks, repeated};
+use crate::disk::{disks, mappings_for_request};
 use crate::fleet::Fleet;
 use crate::image::describe;
 
@@ -119,12 +119,12 @@ impl Fleet {
             TemplateRef::Id(id) => ("LaunchTemplateId", id),
             TemplateRef::Name(name) => ("LaunchTemplateName", name),
         };
-        let doing = format!("looking for the launch template {key}");
+        let context = format!("looking for the launch template {key}");
         let request = json!({field: key, "LaunchTemplateVersion": [version]});
         let items =
-            self.ec2.call_paginated(OPERATION, &request, "launchTemplateVersionSet").context(&doing)?;
-        let versions: Vec<LaunchTemplateVersion> = aws::parse_response(OPERATION, items).context(&doing)?;
-        versions.into_iter().next().ok_or_else(|| Error::invalid(doing, "none found"))
+            self.ec2.call_paginated(OPERATION, &request, "launchTemplateVersionSet").context(&context)?;
+        let versions: Vec<LaunchTemplateVersion> = aws::parse_response(OPERATION, items).context(&context)?;
+        versions.into_iter().next().ok_or_else(|| Error::invalid(context, "none found"))
     }
 
     pub(crate) fn default_version(&mut self, name: &str) -> cli::Result<LaunchTemplateVersion> {
@@ -148,12 +148,12 @@ impl Fleet {
         &mut self,
         source: &LaunchTemplateVersion,
         image: &str,
-        doing: &str,
+        context: &str,
     ) -> cli::Result<String> {
         const OPERATION: &str = "CreateLaunchTemplateVersion";
         let mut data = json!({"ImageId": image});
         if disks(&source.data["blockDeviceMappingSet"]).any(|disk| disk["ebs"]["snapshotId"].is_string()) {
-            data["BlockDeviceMapping"] = repeated(&source.data, describe(self, image)?.as_ref());
+            data["BlockDeviceMapping"] = mappings_for_request(&source.data, describe(self, image)?.as_ref());
         }
         let request = json!({
             "LaunchTemplateId": source.template_id,
@@ -161,9 +161,9 @@ impl Fleet {
             "VersionDescription": source.copy_description(image),
             "LaunchTemplateData": data,
         });
-        let response = self.ec2.call_once(OPERATION, &request).context(doing)?;
+        let response = self.ec2.call_once(OPERATION, &request).context(context)?;
         let created: CreatedVersion =
-            aws::parse_field(OPERATION, response, "launchTemplateVersion").context(doing)?;
+            aws::parse_field(OPERATION, response, "launchTemplateVersion").context(context)?;
         Ok(created.version_number)
     }
 
@@ -174,7 +174,7 @@ impl Fleet {
         image: &str,
         restored_version: Option<&str>,
     ) -> cli::Result<()> {
-        let doing = format!("changing the launch template {name}");
+        let context = format!("changing the launch template {name}");
         let number = if let Some(number) = restored_version {
             number.to_owned()
         } else {
@@ -182,11 +182,11 @@ impl Fleet {
             if latest.is_copy_of(&default, image) {
                 latest.number
             } else {
-                self.create_version(&default, image, &doing)?
+                self.create_version(&default, image, &context)?
             }
         };
         let request = json!({"LaunchTemplateName": name, "SetDefaultVersion": number});
-        self.ec2.call("ModifyLaunchTemplate", &request).context(doing).map(drop)
+        self.ec2.call("ModifyLaunchTemplate", &request).context(context).map(drop)
     }
 }
 
