@@ -33,8 +33,11 @@
 //! 0 all images are current; 1 an image is stale or unknown, or could not be read (see the record); 2 invalid
 //! argument, or no image could be read; 3 no registry is available: try again.
 
+// `Checker` fetches each image and its base, and `layers::classify` compares their layers. `order` then ranks
+// the resulting `CheckedImage` values for rebuilding, and `updates` lists the packages that a rebuild would
+// update.
+mod checker;
 mod layers;
-mod look;
 mod order;
 mod updates;
 
@@ -49,8 +52,8 @@ use fault::FaultKind;
 use oci::{ImageLocation, Platform};
 use registry::Registries;
 
-use crate::look::Look;
-use crate::order::{Checked, order};
+use crate::checker::Checker;
+use crate::order::{CheckedImage, rank_for_rebuild};
 
 #[derive(Parser)]
 struct Args {
@@ -79,53 +82,53 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let registries = Registries::new(args.registries.access()?).context("reading arguments")?;
-    let mut look = Look {
+    let mut checker = Checker {
         registries: &registries,
         base: args.base.as_ref(),
         platform: args.platform.as_ref(),
-        packages: args.packages,
-        cache: args.cache.as_deref(),
-        known: HashMap::new(),
+        should_list_packages: args.packages,
+        cache_dir: args.cache.as_deref(),
+        base_cache: HashMap::new(),
     };
-    let (mut checked, mut failed) = (Vec::new(), Vec::new());
-    for place in &args.images {
-        match look.check(place) {
+    let (mut checked, mut errors) = (Vec::new(), Vec::new());
+    for location in &args.images {
+        match checker.check(location) {
             Ok(image) => checked.push(image),
             Err(error) => {
-                checked.push(unread(place, error.code()));
-                failed.push(registry_options::registry_error(
-                    format!("reading {place}"),
+                checked.push(unreadable_image(location, error.code()));
+                errors.push(registry_options::registry_error(
+                    format!("reading {location}"),
                     error.code(),
                     error,
                 ));
             }
         }
     }
-    let records: Vec<_> = order(checked).into_iter().flat_map(|image| image.records).collect();
+    let records: Vec<_> = rank_for_rebuild(checked).into_iter().flat_map(|image| image.records).collect();
     records.iter().try_for_each(|record| out.emit(record))?;
-    if failed.len() == args.images.len() {
-        // Where another try may help for one, it makes sense.
-        let first = failed.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
-        let error = failed.remove(first);
-        failed.iter().for_each(tell);
+    if errors.len() == args.images.len() {
+        // Prefer a retryable error: a retry is worthwhile if it may help for any image.
+        let index = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
+        let error = errors.remove(index);
+        errors.iter().for_each(warn_about);
         return Err(error);
     }
-    failed.iter().for_each(tell);
+    errors.iter().for_each(warn_about);
     Ok(Answer::from(records.iter().all(|record| record.state == BaseState::Current)))
 }
 
-/// Says what went wrong with one image; the others go on.
-fn tell(error: &Error) {
+/// Prints the error of one image as a warning, so that the other images are still checked.
+fn warn_about(error: &Error) {
     match error.hint_text() {
         Some(hint) => cli::warn_with_hint(error.to_string(), hint),
         None => cli::warn(error.to_string()),
     }
 }
 
-/// The record of an image of which nothing is known.
-fn unread(place: &ImageLocation, word: &str) -> Checked {
+/// Returns the result for an image that could not be read.
+fn unreadable_image(location: &ImageLocation, error_code: &str) -> CheckedImage {
     let record = Base {
-        image: place.to_string(),
+        image: location.to_string(),
         platform: None,
         base: None,
         used_digest: None,
@@ -135,7 +138,7 @@ fn unread(place: &ImageLocation, word: &str) -> Checked {
         behind_days: None,
         updates: None,
         rebuild_rank: None,
-        error: Some(word.to_owned()),
+        error: Some(error_code.to_owned()),
     };
-    Checked { name: None, records: vec![record] }
+    CheckedImage { name: None, records: vec![record] }
 }

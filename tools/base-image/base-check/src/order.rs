@@ -1,4 +1,4 @@
-//! What to rebuild first: bases before what is built on them, then what gains most.
+//! Ranks stale images for rebuilding: bases before their dependents, then by package updates, then by age.
 
 use std::collections::BTreeSet;
 
@@ -6,49 +6,50 @@ use base_image_records::{Base, BaseState};
 
 /// An image with a record for each of its platforms.
 #[derive(Clone, Debug)]
-pub(crate) struct Checked {
-    /// Its whole name, as others may call it their base; none if it is in no registry.
+pub(crate) struct CheckedImage {
+    /// The full reference, as other images name their base. `None` if the image is not in a registry.
     pub(crate) name: Option<String>,
     pub(crate) records: Vec<Base>,
 }
 
-impl Checked {
+impl CheckedImage {
     fn state(&self) -> BaseState {
         self.records.iter().map(|record| record.state).min().unwrap_or(BaseState::Unknown)
     }
 
-    fn is_on(&self, base: &Self) -> bool {
+    fn has_base(&self, base: &Self) -> bool {
         base.name.is_some() && self.records.iter().any(|record| record.base == base.name)
     }
 }
 
-/// Orders images, and gives those to rebuild their rank. Who is built on one of them has to be rebuilt too.
-pub(crate) fn order(mut images: Vec<Checked>) -> Vec<Checked> {
-    let on = built_on(&images);
-    for (base, above) in on.iter().enumerate() {
+/// Sorts the images and sets `rebuild_rank` on the stale ones. An image that is built on a stale image
+/// becomes stale too.
+pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImage> {
+    let dependents = transitive_dependents(&images);
+    for (base, dependent_indexes) in dependents.iter().enumerate() {
         if images[base].state() != BaseState::Stale {
             continue;
         }
-        let why = format!(
+        let reason = format!(
             "{} is outdated itself: rebuild that first",
             images[base].name.as_deref().unwrap_or("its base")
         );
-        for image in above {
+        for image in dependent_indexes {
             let current =
                 images[*image].records.iter_mut().filter(|record| record.state == BaseState::Current);
-            current.for_each(|record| (record.state, record.why) = (BaseState::Stale, why.clone()));
+            current.for_each(|record| (record.state, record.why) = (BaseState::Stale, reason.clone()));
         }
     }
-    let weight = |(number, image): (usize, &Checked)| {
-        let sum = |count: fn(&Base) -> usize| image.records.iter().map(count).max().unwrap_or_default();
-        let updates = sum(|record| record.updates.as_ref().map_or(0, Vec::len));
-        let behind = sum(|record| record.behind_days.unwrap_or_default() as usize);
-        (image.state(), usize::MAX - on[number].len(), usize::MAX - updates, usize::MAX - behind)
+    let sort_key = |(index, image): (usize, &CheckedImage)| {
+        let max_of = |count: fn(&Base) -> usize| image.records.iter().map(count).max().unwrap_or_default();
+        let updates = max_of(|record| record.updates.as_ref().map_or(0, Vec::len));
+        let behind_days = max_of(|record| record.behind_days.unwrap_or_default() as usize);
+        (image.state(), usize::MAX - dependents[index].len(), usize::MAX - updates, usize::MAX - behind_days)
     };
-    let weights: Vec<_> = images.iter().enumerate().map(weight).collect();
-    let mut ordered: Vec<_> = weights.into_iter().zip(images).collect();
-    ordered.sort_by_key(|(weight, _)| *weight);
-    let ranks = (1..).zip(&mut ordered).take_while(|(_, (weight, _))| weight.0 == BaseState::Stale);
+    let keys: Vec<_> = images.iter().enumerate().map(sort_key).collect();
+    let mut ordered: Vec<_> = keys.into_iter().zip(images).collect();
+    ordered.sort_by_key(|(key, _)| *key);
+    let ranks = (1..).zip(&mut ordered).take_while(|(_, (key, _))| key.0 == BaseState::Stale);
     for (rank, (_, image)) in ranks {
         let stale = image.records.iter_mut().filter(|record| record.state == BaseState::Stale);
         stale.for_each(|record| record.rebuild_rank = Some(rank));
@@ -56,27 +57,27 @@ pub(crate) fn order(mut images: Vec<Checked>) -> Vec<Checked> {
     ordered.into_iter().map(|(_, image)| image).collect()
 }
 
-/// For each image those that stand on it, at whatever height.
-fn built_on(images: &[Checked]) -> Vec<BTreeSet<usize>> {
-    let above = |base: usize| {
-        let (mut found, mut waiting) = (BTreeSet::new(), vec![base]);
-        while let Some(below) = waiting.pop() {
-            for (number, image) in images.iter().enumerate() {
-                if number != base && image.is_on(&images[below]) && found.insert(number) {
-                    waiting.push(number);
+/// Returns, for each image, the indexes of the images that are built on it, directly or indirectly.
+fn transitive_dependents(images: &[CheckedImage]) -> Vec<BTreeSet<usize>> {
+    let dependents_of = |base: usize| {
+        let (mut dependents, mut pending) = (BTreeSet::new(), vec![base]);
+        while let Some(parent) = pending.pop() {
+            for (index, image) in images.iter().enumerate() {
+                if index != base && image.has_base(&images[parent]) && dependents.insert(index) {
+                    pending.push(index);
                 }
             }
         }
-        found
+        dependents
     };
-    (0..images.len()).map(above).collect()
+    (0..images.len()).map(dependents_of).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn image(name: &str, base: &str, state: BaseState, behind_days: u32) -> Checked {
+    fn image(name: &str, base: &str, state: BaseState, behind_days: u32) -> CheckedImage {
         let record = Base {
             image: name.to_owned(),
             platform: None,
@@ -90,11 +91,11 @@ mod tests {
             rebuild_rank: None,
             error: None,
         };
-        Checked { name: Some(name.to_owned()), records: vec![record] }
+        CheckedImage { name: Some(name.to_owned()), records: vec![record] }
     }
 
     #[test]
-    fn a_base_comes_before_what_is_built_on_it_and_that_is_stale_too() {
+    fn a_stale_base_ranks_before_its_dependents_and_makes_them_stale() {
         let images = vec![
             image("app", "java", BaseState::Current, 0),
             image("fresh", "debian", BaseState::Current, 0),
@@ -103,8 +104,8 @@ mod tests {
             image("java", "debian", BaseState::Stale, 3),
             image("other", "debian", BaseState::Stale, 100),
         ];
-        let ordered = order(images);
-        let told: Vec<_> = ordered
+        let ordered = rank_for_rebuild(images);
+        let ranks: Vec<_> = ordered
             .iter()
             .map(|image| (image.records[0].image.as_str(), image.records[0].rebuild_rank))
             .collect();
@@ -116,13 +117,17 @@ mod tests {
             ("squashed", None),
             ("fresh", None),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(ranks, expected);
     }
 
     #[test]
-    fn images_that_name_each_other_have_an_order_too() {
+    fn ranks_images_that_are_each_others_base() {
         assert_eq!(
-            order(vec![image("a", "b", BaseState::Stale, 0), image("b", "a", BaseState::Stale, 0)]).len(),
+            rank_for_rebuild(vec![
+                image("a", "b", BaseState::Stale, 0),
+                image("b", "a", BaseState::Stale, 0)
+            ])
+            .len(),
             2
         );
     }

@@ -1,4 +1,4 @@
-//! Packages of an image that its base has in a newer version today.
+//! Finds the packages of an image that have a newer version in the current base image.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -8,11 +8,11 @@ use image_records::Package;
 use records::PackageType;
 use version::Scheme;
 
-/// The packages that a rebuild brings in a newer version, by name.
+/// Returns the packages that a rebuild would update, sorted by type and name.
 pub(crate) fn updates(image: &[Package], base: &[Package]) -> Vec<PackageUpdate> {
-    let (there, today) = (by_name(image), by_name(base));
+    let (installed, available) = (unique_versions(image), unique_versions(base));
     let newer = |((kind, name), before): (&(PackageType, &str), &&str)| {
-        let after = *today.get(&(*kind, *name))?;
+        let after = *available.get(&(*kind, *name))?;
         let is_newer = Scheme::for_package_type(*kind).compare(before, after).ok()? == Ordering::Less;
         is_newer.then(|| PackageUpdate {
             kind: *kind,
@@ -21,19 +21,20 @@ pub(crate) fn updates(image: &[Package], base: &[Package]) -> Vec<PackageUpdate>
             after: after.to_owned(),
         })
     };
-    there.iter().filter_map(newer).collect()
+    installed.iter().filter_map(newer).collect()
 }
 
-/// Packages that are there once: of several versions nobody knows which one replaces which.
-fn by_name(packages: &[Package]) -> BTreeMap<(PackageType, &str), &str> {
-    let mut found = BTreeMap::<_, Vec<&str>>::new();
+/// Maps each package to its version. Packages with several versions are left out, since it is unknown which
+/// version replaces which.
+fn unique_versions(packages: &[Package]) -> BTreeMap<(PackageType, &str), &str> {
+    let mut by_package = BTreeMap::<_, Vec<&str>>::new();
     for package in packages {
-        let versions = found.entry((package.kind, package.name.as_str())).or_default();
+        let versions = by_package.entry((package.kind, package.name.as_str())).or_default();
         if !versions.contains(&package.version.as_str()) {
             versions.push(&package.version);
         }
     }
-    found
+    by_package
         .into_iter()
         .filter_map(|(name, versions)| Some((name, *versions.first().filter(|_| versions.len() == 1)?)))
         .collect()
