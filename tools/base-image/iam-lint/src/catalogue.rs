@@ -1,4 +1,4 @@
-//! Which actions there are, and which can be limited to a resource, as a file tells.
+//! The catalogue of AWS actions from `--actions`: which exist, and which support resource-level permissions.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use iam::pattern;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Parliament's definitions of all services have 10 MB.
-const FILE_BYTES: u64 = 256 << 20;
+/// Size limit of a catalogue file. Parliament's definitions of all services take 10 MB.
+const MAX_FILE_BYTES: u64 = 256 << 20;
 
-/// What people say, and what policies have to.
-const CALLED: [(&str, &str); 9] = [
+/// Common misspellings and informal names of services, with their IAM prefixes.
+const SERVICE_CORRECTIONS: [(&str, &str); 9] = [
     ("dyanmodb", "dynamodb"),
     ("efs", "elasticfilesystem"),
     ("elb", "elasticloadbalancing"),
@@ -22,8 +22,8 @@ const CALLED: [(&str, &str); 9] = [
     ("secretmanager", "secretsmanager"),
     ("stepfunctions", "states"),
 ];
-/// Actions of many policies that can be allowed on `*` alone.
-const OF_NOTHING: [&str; 11] = [
+/// Common actions that work only with the resource `*`.
+const WILDCARD_ONLY_ACTIONS: [&str; 11] = [
     "cloudwatch:PutMetricData",
     "ec2messages:*",
     "ecr-public:GetAuthorizationToken",
@@ -37,39 +37,39 @@ const OF_NOTHING: [&str; 11] = [
     "xray:PutTraceSegments",
 ];
 
-/// The service that was meant, if there is none of the name.
-pub(crate) fn meant(service: &str) -> Option<&'static str> {
-    CALLED.iter().find(|(name, _)| name.eq_ignore_ascii_case(service)).map(|(_, meant)| *meant)
+/// Returns the IAM prefix for a misspelt or informal service name.
+pub(crate) fn correct_service(service: &str) -> Option<&'static str> {
+    SERVICE_CORRECTIONS.iter().find(|(name, _)| name.eq_ignore_ascii_case(service)).map(|(_, prefix)| *prefix)
 }
 
-/// Actions by service, both in lower case.
+/// The known actions, keyed by service prefix in lower case.
 #[derive(Debug, Default)]
 pub(crate) struct Catalogue {
     services: BTreeMap<String, Vec<Action>>,
-    /// What an operation needs, where it is not the action of its name.
+    /// The actions that each API operation requires, keyed by `service:operation` in lower case.
     operations: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Debug)]
 struct Action {
     name: String,
-    /// Whether a policy can name a resource for it.
-    limits: bool,
+    /// Whether the action supports resource-level permissions.
+    supports_resources: bool,
 }
 
-/// A service, as AWS tells of it.
+/// A service in the AWS service reference.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Service {
     name: String,
-    actions: Vec<Told>,
+    actions: Vec<ServiceAction>,
     #[serde(default)]
     operations: Vec<Operation>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Told {
+struct ServiceAction {
     name: String,
     #[serde(default)]
     resources: Vec<Value>,
@@ -80,19 +80,19 @@ struct Told {
 struct Operation {
     name: String,
     #[serde(default)]
-    authorized_actions: Vec<Authorized>,
+    authorized_actions: Vec<AuthorizedAction>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Authorized {
+struct AuthorizedAction {
     name: String,
     service: String,
 }
 
-/// A service, as Parliament tells of it.
+/// A service in Parliament's `iam_definition.json`.
 #[derive(Deserialize)]
-struct Definition {
+struct ParliamentService {
     prefix: String,
     privileges: Vec<Privilege>,
 }
@@ -101,11 +101,11 @@ struct Definition {
 struct Privilege {
     privilege: String,
     #[serde(default)]
-    resource_types: Vec<Kind>,
+    resource_types: Vec<ResourceType>,
 }
 
 #[derive(Deserialize)]
-struct Kind {
+struct ResourceType {
     #[serde(default)]
     resource_type: String,
 }
@@ -114,71 +114,77 @@ impl Catalogue {
     pub(crate) fn read(inputs: &[Input]) -> cli::Result<Self> {
         let mut catalogue = Self::default();
         for input in inputs {
-            let text = input.read_text(FILE_BYTES)?;
-            let doing = format!("reading {input}");
+            let text = input.read_text(MAX_FILE_BYTES)?;
+            let context = format!("reading {input}");
             if let Ok(service) = serde_json::from_str::<Service>(&text) {
-                catalogue.add(service);
-            } else if let Ok(definitions) = serde_json::from_str::<Vec<Definition>>(&text) {
-                definitions.into_iter().for_each(|one| catalogue.define(one));
+                catalogue.add_aws_service(service);
+            } else if let Ok(definitions) = serde_json::from_str::<Vec<ParliamentService>>(&text) {
+                definitions.into_iter().for_each(|definition| catalogue.add_parliament_service(definition));
             } else {
-                serde_json::from_str::<Value>(&text).invalid(&doing)?;
+                serde_json::from_str::<Value>(&text).invalid(&context)?;
                 let hint = "https://servicereference.us-east-1.amazonaws.com has a file for every service";
-                return Err(Error::invalid(doing, "it lists no actions of a service").hint(hint));
+                return Err(Error::invalid(context, "it lists no actions of a service").hint(hint));
             }
         }
         Ok(catalogue)
     }
 
-    fn add(&mut self, service: Service) {
+    fn add_aws_service(&mut self, service: Service) {
         let prefix = service.name.to_ascii_lowercase();
         for operation in service.operations {
-            let of = |one: Authorized| format!("{}:{}", one.service, one.name);
-            let actions = operation.authorized_actions.into_iter().map(of).collect();
+            let qualified_name = |action: AuthorizedAction| format!("{}:{}", action.service, action.name);
+            let actions = operation.authorized_actions.into_iter().map(qualified_name).collect();
             self.operations.insert(format!("{prefix}:{}", operation.name.to_ascii_lowercase()), actions);
         }
-        let action = |told: Told| Action { limits: !told.resources.is_empty(), name: told.name };
+        let action = |entry: ServiceAction| Action {
+            supports_resources: !entry.resources.is_empty(),
+            name: entry.name,
+        };
         self.services.entry(prefix).or_default().extend(service.actions.into_iter().map(action));
     }
 
-    fn define(&mut self, service: Definition) {
-        let action = |one: Privilege| Action {
-            limits: one.resource_types.iter().any(|kind| !kind.resource_type.is_empty()),
-            name: one.privilege,
+    fn add_parliament_service(&mut self, service: ParliamentService) {
+        let action = |entry: Privilege| Action {
+            supports_resources: entry.resource_types.iter().any(|kind| !kind.resource_type.is_empty()),
+            name: entry.privilege,
         };
         let actions = service.privileges.into_iter().map(action);
         // Some prefixes are shared by two services.
         self.services.entry(service.prefix.to_ascii_lowercase()).or_default().extend(actions);
     }
 
-    fn fitting(&self, term: &str) -> Option<impl Iterator<Item = &Action>> {
+    fn matching_actions(&self, term: &str) -> Option<impl Iterator<Item = &Action>> {
         let (service, name) = term.split_once(':')?;
         let actions = self.services.get(&service.to_ascii_lowercase())?;
         Some(actions.iter().filter(move |action| pattern::matches_action(name, &action.name)))
     }
 
-    /// Whether there is an action that the pattern fits; none if nobody can tell.
-    pub(crate) fn knows(&self, term: &str) -> Option<bool> {
+    /// Returns whether any action matches the pattern, or `None` if the catalogue cannot decide.
+    pub(crate) fn has_action(&self, term: &str) -> Option<bool> {
         let (service, _) = term.split_once(':')?;
         if service.contains(['*', '?', '$']) || term.contains("${") {
             return None;
         }
-        match self.fitting(term) {
+        match self.matching_actions(term) {
             Some(mut actions) => Some(actions.next().is_some()),
-            // A few files tell of a few services.
+            // A missing service proves nothing unless the catalogue covers most services.
             None => (self.services.len() > 100).then_some(false),
         }
     }
 
-    /// Whether an action that the pattern fits can be limited to a resource; none if nobody can tell.
-    pub(crate) fn limits(&self, term: &str) -> Option<bool> {
-        let is_of_nothing = || OF_NOTHING.iter().any(|action| pattern::covers(action, term)).then_some(false);
-        self.fitting(term).map(|mut fitting| fitting.any(|action| action.limits)).or_else(is_of_nothing)
+    /// Returns whether any matching action supports resource-level permissions, or `None` if that is unknown.
+    pub(crate) fn supports_resources(&self, term: &str) -> Option<bool> {
+        let wildcard_only =
+            || WILDCARD_ONLY_ACTIONS.iter().any(|action| pattern::covers(action, term)).then_some(false);
+        self.matching_actions(term)
+            .map(|mut actions| actions.any(|action| action.supports_resources))
+            .or_else(wildcard_only)
     }
 
-    /// What an operation needs.
-    pub(crate) fn needed(&self, service: &str, operation: &str) -> Option<&[String]> {
-        let found = self.operations.get(&format!("{service}:{}", operation.to_ascii_lowercase()))?;
-        Some(found).filter(|actions| !actions.is_empty()).map(Vec::as_slice)
+    /// Returns the actions that an API operation requires.
+    pub(crate) fn required_actions(&self, service: &str, operation: &str) -> Option<&[String]> {
+        let required = self.operations.get(&format!("{service}:{}", operation.to_ascii_lowercase()))?;
+        Some(required).filter(|actions| !actions.is_empty()).map(Vec::as_slice)
     }
 }
 
@@ -194,29 +200,36 @@ mod tests {
 
     // aws-cloudformation/cfn-lint#1117
     #[test]
-    fn a_service_that_is_misspelt_or_called_as_people_do_is_recognised() {
-        let found =
-            ["dyanmodb", "secretmanager", "ELB", "dynamodb", "cloudsearch", "s3", "new-service"].map(meant);
-        let wanted =
+    fn corrects_misspelt_and_informal_service_names() {
+        let actual = ["dyanmodb", "secretmanager", "ELB", "dynamodb", "cloudsearch", "s3", "new-service"]
+            .map(correct_service);
+        let expected =
             [Some("dynamodb"), Some("secretsmanager"), Some("elasticloadbalancing"), None, None, None, None];
-        assert_eq!(found, wanted);
+        assert_eq!(actual, expected);
     }
 
     #[test]
-    fn both_forms_tell_the_same() {
+    fn aws_and_parliament_formats_give_the_same_results() {
         let aws = r#"{"Name": "s3", "Actions": [{"Name": "GetObject", "Resources": [{"Name": "object"}]}, {"Name": "ListAllMyBuckets"}],
             "Operations": [{"Name": "HeadObject", "AuthorizedActions": [{"Name": "GetObject", "Service": "s3"}]}]}"#;
         let parliament = r#"[{"prefix": "s3", "privileges": [{"privilege": "GetObject", "resource_types": [{"resource_type": "object*"}]},
             {"privilege": "ListAllMyBuckets", "resource_types": [{"resource_type": ""}]}]}]"#;
         for text in [aws, parliament] {
-            let found = catalogue(text).unwrap();
+            let parsed = catalogue(text).unwrap();
             assert_eq!(
-                (found.knows("S3:getobject"), found.knows("s3:HeadBucket"), found.knows("sqs:X")),
+                (
+                    parsed.has_action("S3:getobject"),
+                    parsed.has_action("s3:HeadBucket"),
+                    parsed.has_action("sqs:X")
+                ),
                 (Some(true), Some(false), None)
             );
-            assert_eq!((found.limits("s3:List*"), found.limits("s3:*")), (Some(false), Some(true)));
+            assert_eq!(
+                (parsed.supports_resources("s3:List*"), parsed.supports_resources("s3:*")),
+                (Some(false), Some(true))
+            );
         }
-        assert_eq!(catalogue(aws).unwrap().needed("s3", "HeadObject").unwrap(), ["s3:GetObject"]);
+        assert_eq!(catalogue(aws).unwrap().required_actions("s3", "HeadObject").unwrap(), ["s3:GetObject"]);
         assert!(catalogue("{}").is_err());
     }
 }

@@ -56,8 +56,11 @@
 //! 0 no problems found; 1 findings, or something could not be checked, or with `--who-can`, nobody has the
 //! right; 2 invalid argument or file.
 
+// Each file becomes an `InputFile`. `statement` checks single statements, `identity` checks the combined
+// policies of a role or user, and `usage` compares them with the `CloudTrail` events of `trail`. `rules`
+// defines the checks, and `catalogue` knows the AWS actions.
 mod catalogue;
-mod holder;
+mod identity;
 mod rules;
 mod statement;
 mod trail;
@@ -74,8 +77,8 @@ use iam::{Policy, PolicyFile, PolicyKind};
 use records::{Finding, Severity, Status};
 
 use crate::catalogue::Catalogue;
-use crate::holder::Holder;
-use crate::rules::At;
+use crate::identity::Identity;
+use crate::rules::Location;
 use crate::trail::Trail;
 
 #[derive(Parser)]
@@ -90,7 +93,7 @@ struct Args {
     one_role: bool,
     /// Kind of policies that do not name it themselves
     #[arg(long, value_name = "KIND", default_value = "managed")]
-    kind: Written,
+    kind: PolicyKindArg,
     /// List who may do this, such as 'imagebuilder:*', instead of findings
     #[arg(long, visible_alias = "who", value_name = "ACTION")]
     who_can: Option<String>,
@@ -114,7 +117,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Written {
+enum PolicyKindArg {
     /// Managed policy
     Managed,
     /// Inline policy of a user
@@ -125,10 +128,10 @@ enum Written {
     Role,
 }
 
-/// A file of policies.
-struct Source {
+/// The policies parsed from one file.
+struct InputFile {
     name: String,
-    found: PolicyFile,
+    parsed: PolicyFile,
 }
 
 fn main() -> ExitCode {
@@ -147,28 +150,28 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     };
     let mut sources = Vec::new();
     let is_foreign = |error: &iam::Error| matches!(error, iam::Error::NoPolicy);
-    let unread = args.policies.read(&["json"], iam::find_policies, is_foreign, |read| {
-        sources.push(Source { name: read.name, found: read.report });
+    let unread = args.policies.read(&["json"], iam::find_policies, is_foreign, |file| {
+        sources.push(InputFile { name: file.name, parsed: file.report });
     })?;
-    sources.iter_mut().for_each(|source| args.kind.set(&mut source.found));
-    let holders = holders(&sources, args.one_role);
+    sources.iter_mut().for_each(|source| args.kind.apply_to(&mut source.parsed));
+    let identities = identities(&sources, args.one_role);
     if let Some(action) = &args.who_can {
-        let access: Vec<_> = holders.iter().flat_map(|holder| holder.access(action)).collect();
-        access.iter().try_for_each(|one| out.emit(one))?;
+        let access: Vec<_> = identities.iter().flat_map(|identity| identity.access(action)).collect();
+        access.iter().try_for_each(|record| out.emit(record))?;
         let is_unsure = access.is_empty() && !unread.is_complete();
         return unread.answer((!is_unsure).then_some(!access.is_empty()));
     }
     let mut findings: Vec<_> =
-        sources.iter().flat_map(|source| of_source(source, trail.as_ref(), &catalogue)).collect();
-    findings.extend(holders.iter().flat_map(Holder::escalation));
+        sources.iter().flat_map(|source| check_file(source, trail.as_ref(), &catalogue)).collect();
+    findings.extend(identities.iter().flat_map(Identity::check_escalation));
     findings.extend(unmatched(&unread));
     findings.retain(|finding| !args.skip.contains(&finding.check));
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
     cases.extend(findings.iter().map(TestCase::from));
     let answer = out.emit_findings(&findings)?;
     if let Some(trail) = trail.filter(|_| args.minimal) {
-        for Source { name, found } in &sources {
-            let smaller = found.policies.iter().filter_map(|policy| usage::smaller(policy, name, &trail));
+        for InputFile { name, parsed } in &sources {
+            let smaller = parsed.policies.iter().filter_map(|policy| usage::minimize(policy, name, &trail));
             smaller.into_iter().try_for_each(|policy| out.emit(&policy))?;
         }
     }
@@ -176,93 +179,99 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     unread.answer(verdict)
 }
 
-impl Written {
-    fn set(self, found: &mut PolicyFile) {
+impl PolicyKindArg {
+    fn apply_to(self, parsed: &mut PolicyFile) {
         let kind = match self {
             Self::Managed => return,
             Self::User => PolicyKind::User,
             Self::Group => PolicyKind::Group,
             Self::Role => PolicyKind::Role,
         };
-        if found.account.is_none() {
-            found
+        if parsed.account.is_none() {
+            parsed
                 .policies
                 .iter_mut()
-                .filter(|one| one.kind == PolicyKind::Managed)
-                .for_each(|one| one.kind = kind);
+                .filter(|policy| policy.kind == PolicyKind::Managed)
+                .for_each(|policy| policy.kind = kind);
         }
     }
 }
 
-/// Who has which policies: those of an account, or whoever has a policy alone.
-fn holders(sources: &[Source], one_role: bool) -> Vec<Holder<'_>> {
-    let mut holders = Vec::new();
-    for Source { name, found } in sources {
-        let of = |at: &usize| (&**name, &found.policies[*at]);
-        match &found.account {
-            Some(account) => holders.extend(account.identities.iter().map(|one| Holder {
-                name: one.name.clone(),
-                policies: one.policies.iter().map(of).collect(),
-                boundary: one.boundary.flatten().map(|at| &found.policies[at]),
+/// Groups policies by identity: the users, groups and roles of an account, or one identity per standalone
+/// policy.
+fn identities(sources: &[InputFile], one_role: bool) -> Vec<Identity<'_>> {
+    let mut identities = Vec::new();
+    for InputFile { name, parsed } in sources {
+        let policy_at = |index: &usize| (&**name, &parsed.policies[*index]);
+        match &parsed.account {
+            Some(account) => identities.extend(account.identities.iter().map(|entity| Identity {
+                name: entity.name.clone(),
+                policies: entity.policies.iter().map(policy_at).collect(),
+                boundary: entity.boundary.flatten().map(|index| &parsed.policies[index]),
             })),
-            None => holders.extend(found.policies.iter().filter(|policy| is_of_who_has_it(policy)).map(
-                |policy| Holder {
-                    name: At { file: name, pointer: &policy.pointer, line: policy.line }.target(),
+            None => identities.extend(
+                parsed.policies.iter().filter(|policy| is_identity_policy(policy)).map(|policy| Identity {
+                    name: Location { file: name, pointer: &policy.pointer, line: policy.line }.target(),
                     policies: vec![(name, policy)],
                     boundary: None,
-                },
-            )),
+                }),
+            ),
         }
     }
     if one_role {
-        let policies = holders.into_iter().flat_map(|holder| holder.policies).collect();
-        return vec![Holder { name: "the role".to_owned(), policies, boundary: None }];
+        let policies = identities.into_iter().flat_map(|identity| identity.policies).collect();
+        return vec![Identity { name: "the role".to_owned(), policies, boundary: None }];
     }
-    holders
+    identities
 }
 
-/// Whether a policy says what somebody may do, rather than who may do something with what has it.
-fn is_of_who_has_it(policy: &Policy) -> bool {
+/// Returns whether a policy is identity-based, as opposed to a trust or resource policy.
+fn is_identity_policy(policy: &Policy) -> bool {
     !matches!(policy.kind, PolicyKind::Trust | PolicyKind::Resource)
 }
 
-fn of_source(Source { name, found }: &Source, trail: Option<&Trail>, catalogue: &Catalogue) -> Vec<Finding> {
-    let holders = found.account.iter().flat_map(|account| &account.identities);
-    let account = holders.clone().find_map(|holder| holder.arn.split(':').nth(4));
+fn check_file(
+    InputFile { name, parsed }: &InputFile,
+    trail: Option<&Trail>,
+    catalogue: &Catalogue,
+) -> Vec<Finding> {
+    let identities = parsed.account.iter().flat_map(|account| &account.identities);
+    let account = identities.clone().find_map(|identity| identity.arn.split(':').nth(4));
     let mut findings = Vec::new();
     let mut sizes = BTreeMap::new();
-    for policy in &found.policies {
-        findings.extend(statement::judge(policy, name, account, catalogue));
-        findings.extend(trail.iter().flat_map(|trail| usage::judge(policy, name, trail)));
-        // What is written into somebody counts together.
-        let together =
-            policy.pointer.find("PolicyList/").map_or(&*policy.pointer, |end| &policy.pointer[..end]);
-        let place = sizes.entry((together, policy.kind)).or_insert((policy, 0));
-        place.1 += policy.character_count();
+    for policy in &parsed.policies {
+        findings.extend(statement::check(policy, name, account, catalogue));
+        findings.extend(trail.iter().flat_map(|trail| usage::check(policy, name, trail)));
+        // The size limit applies to the sum of an identity's inline policies.
+        let owner = policy.pointer.find("PolicyList/").map_or(&*policy.pointer, |end| &policy.pointer[..end]);
+        let total = sizes.entry((owner, policy.kind)).or_insert((policy, 0));
+        total.1 += policy.character_count();
     }
     for ((_, kind), (policy, size)) in sizes {
-        if let Some(limit) = rules::limit(kind).filter(|limit| size > *limit) {
-            let at = At { file: name, pointer: &policy.pointer, line: policy.line };
+        if let Some(limit) = rules::size_limit(kind).filter(|limit| size > *limit) {
+            let location = Location { file: name, pointer: &policy.pointer, line: policy.line };
             let sizes = (format!("{size} characters"), format!("at most {limit}"));
-            findings.push(at.found(&rules::SIZE, Status::Fail).with_current(sizes.0).with_expected(sizes.1));
+            findings.push(
+                location.finding(&rules::SIZE, Status::Fail).with_current(sizes.0).with_expected(sizes.1),
+            );
         }
     }
-    for holder in holders {
-        for missing in &holder.missing {
+    for identity in identities {
+        for missing in &identity.missing {
             let is_admin = missing.arn.ends_with(":aws:policy/AdministratorAccess");
             let rule = if is_admin { &rules::FULL_ACCESS } else { &rules::NOT_READ };
             let status = if is_admin { Status::Fail } else { Status::Unknown };
-            let mut finding = At { file: name, pointer: "", line: missing.line }
-                .found(rule, status)
+            let mut finding = Location { file: name, pointer: "", line: missing.line }
+                .finding(rule, status)
                 .with_current(&missing.arn);
-            finding.target.clone_from(&holder.name);
+            finding.target.clone_from(&identity.name);
             findings.push(finding);
         }
     }
     findings
 }
 
-/// Names that lead to no policy.
+/// Returns a finding for each path or pattern that matches no policy.
 fn unmatched(unread: &UnreadReports) -> impl Iterator<Item = Finding> {
     let rule = records::Rule::new("iam-lint", "missing", Severity::Unknown, "");
     unread.unmatched.iter().map(move |name| rule.unknown(name, "it matches no policy"))

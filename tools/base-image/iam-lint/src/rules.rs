@@ -1,10 +1,10 @@
-//! What is judged, written down once.
+//! Definitions of all checks, and the location of a finding.
 
 use iam::PolicyKind;
 use records::{Finding, Rule, Severity, Status};
 
-const fn rule(check: &'static str, severity: Severity, why: &'static str, fix: &'static str) -> Rule {
-    Rule::new("iam-lint", check, severity, why).fix(fix)
+const fn rule(check: &'static str, severity: Severity, reason: &'static str, fix: &'static str) -> Rule {
+    Rule::new("iam-lint", check, severity, reason).fix(fix)
 }
 
 pub(crate) const MALFORMED: Rule = rule(
@@ -119,41 +119,41 @@ pub(crate) const CHECKS: [&str; 17] = [
     "missing",
 ];
 
-/// How long policies may be, without white space.
-pub(crate) fn limit(kind: PolicyKind) -> Option<usize> {
+/// Returns the size quota of a policy in characters, excluding whitespace.
+pub(crate) fn size_limit(kind: PolicyKind) -> Option<usize> {
     match kind {
         PolicyKind::Managed => Some(6144),
         PolicyKind::User => Some(2048),
         PolicyKind::Group => Some(5120),
         PolicyKind::Role => Some(10240),
-        // Every service has its own, and that of trust policies can be raised.
+        // Resource policy quotas differ by service, and the trust policy quota can be raised.
         PolicyKind::Trust | PolicyKind::Resource => None,
     }
 }
 
-/// A place in a file.
+/// A position in a policy file: a JSON pointer and a line.
 #[derive(Clone, Copy)]
-pub(crate) struct At<'a> {
+pub(crate) struct Location<'a> {
     pub(crate) file: &'a str,
     pub(crate) pointer: &'a str,
     pub(crate) line: u32,
 }
 
-impl At<'_> {
-    pub(crate) fn found(self, rule: &Rule, status: Status) -> Finding {
-        self.of(rule.finding(&self.target(), status))
+impl Location<'_> {
+    pub(crate) fn finding(self, rule: &Rule, status: Status) -> Finding {
+        self.attach_to(rule.finding(&self.target(), status))
     }
 
-    pub(crate) fn unknown(self, rule: &Rule, why: &str) -> Finding {
-        self.of(rule.unknown(&self.target(), why))
+    pub(crate) fn unknown(self, rule: &Rule, reason: &str) -> Finding {
+        self.attach_to(rule.unknown(&self.target(), reason))
     }
 
-    /// `FILE#POINTER`, as in a URL.
+    /// Returns `FILE#POINTER`, as in a URL.
     pub(crate) fn target(self) -> String {
         format!("{}#{}", self.file, self.pointer)
     }
 
-    fn of(self, finding: Finding) -> Finding {
+    fn attach_to(self, finding: Finding) -> Finding {
         Finding { file: Some(self.file.to_owned()), line: Some(self.line), ..finding }
     }
 }

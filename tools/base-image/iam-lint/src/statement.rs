@@ -1,71 +1,76 @@
-//! What single statements allow beyond need.
+//! Checks single policy statements for excessive permissions.
 
 use iam::{Condition, Pattern, Policy, PolicyKind, Principal, Statement, pattern};
 use records::{Finding, Status};
 
 use crate::catalogue::{self, Catalogue};
-use crate::rules::{self, At};
+use crate::rules::{self, Location};
 
-/// Judges the statements of a policy one by one. `account` is whose it is, if that is known.
-pub(crate) fn judge(
+/// Checks each statement of a policy. `account` is the ID of the account that owns the policy, if known.
+pub(crate) fn check(
     policy: &Policy,
     file: &str,
     account: Option<&str>,
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
-    let at = |pointer, line| At { file, pointer, line };
+    let location = |pointer, line| Location { file, pointer, line };
     let malformed = policy.errors.iter().map(|fault| {
-        at(&fault.pointer, fault.line).found(&rules::MALFORMED, Status::Fail).with_current(&fault.message)
+        location(&fault.pointer, fault.line)
+            .finding(&rules::MALFORMED, Status::Fail)
+            .with_current(&fault.message)
     });
     let mut findings: Vec<_> = malformed.collect();
     for statement in &policy.statements {
-        let mut judged = Judged { file, statement, catalogue, findings: &mut findings };
-        judged.unknown_actions();
-        judged.buckets_and_objects();
+        let mut checker = StatementChecker { file, statement, catalogue, findings: &mut findings };
+        checker.check_unknown_actions();
+        checker.check_s3_resources();
         if !statement.is_allow {
             continue;
         }
         match policy.kind {
-            PolicyKind::Trust => judged.trust(account),
-            PolicyKind::Resource => judged.resource(),
-            _ => judged.identity(),
+            PolicyKind::Trust => checker.check_trust_policy(account),
+            PolicyKind::Resource => checker.check_resource_policy(),
+            _ => checker.check_identity_policy(),
         }
     }
     findings
 }
 
-struct Judged<'a> {
+struct StatementChecker<'a> {
     file: &'a str,
     statement: &'a Statement,
     catalogue: &'a Catalogue,
     findings: &'a mut Vec<Finding>,
 }
 
-impl<'a> Judged<'a> {
-    fn at(&self, pointer: &'a str, line: u32) -> At<'a> {
-        At { file: self.file, pointer, line }
+impl<'a> StatementChecker<'a> {
+    fn location(&self, pointer: &'a str, line: u32) -> Location<'a> {
+        Location { file: self.file, pointer, line }
     }
 
-    fn of(&self, term: &'a Pattern) -> At<'a> {
-        self.at(&term.pointer, term.line)
+    fn term_location(&self, term: &'a Pattern) -> Location<'a> {
+        self.location(&term.pointer, term.line)
     }
 
-    fn unknown_actions(&mut self) {
+    fn check_unknown_actions(&mut self) {
         for term in &self.statement.actions.patterns {
-            let known = self.catalogue.knows(&term.text);
+            let exists = self.catalogue.has_action(&term.text);
             let (service, name) = term.text.split_once(':').unwrap_or_default();
-            let meant = catalogue::meant(service).filter(|_| known != Some(true));
-            if known == Some(false) || meant.is_some() {
-                let finding =
-                    self.of(term).found(&rules::UNKNOWN_ACTION, Status::Fail).with_current(&term.text);
-                let want = meant.map(|service| format!("{service}:{name}"));
+            let correction = catalogue::correct_service(service).filter(|_| exists != Some(true));
+            if exists == Some(false) || correction.is_some() {
+                let finding = self
+                    .term_location(term)
+                    .finding(&rules::UNKNOWN_ACTION, Status::Fail)
+                    .with_current(&term.text);
+                let want = correction.map(|service| format!("{service}:{name}"));
                 self.findings.push(Finding { want, ..finding });
             }
         }
     }
 
-    /// Actions on objects where only buckets are named, and the other way round: they allow nothing.
-    fn buckets_and_objects(&mut self) {
+    /// Reports S3 object actions on bucket resources and bucket actions on object resources. Both allow
+    /// nothing.
+    fn check_s3_resources(&mut self) {
         let Statement { actions, resources, .. } = self.statement;
         let name =
             |term: &'a Pattern| term.text.strip_prefix("arn:aws:s3:::").filter(|name| !name.contains("${"));
@@ -85,115 +90,147 @@ impl<'a> Judged<'a> {
                 .strip_prefix("s3:")
                 .filter(|action| !action.contains(['*', '?']))
                 .unwrap_or_default();
-            let is_of_buckets = action.contains("Bucket") && action != "ListAllMyBuckets";
-            let is_of_objects = action.contains("Object") && !is_of_buckets;
-            let want = match (is_of_buckets && only_objects, is_of_objects && only_buckets) {
+            let is_bucket_action = action.contains("Bucket") && action != "ListAllMyBuckets";
+            let is_object_action = action.contains("Object") && !is_bucket_action;
+            let want = match (is_bucket_action && only_objects, is_object_action && only_buckets) {
                 (true, _) => "the bucket: arn:aws:s3:::NAME",
                 (_, true) => "its objects: arn:aws:s3:::NAME/*",
                 _ => continue,
             };
-            let finding = self.of(term).found(&rules::MALFORMED, Status::Fail);
+            let finding = self.term_location(term).finding(&rules::MALFORMED, Status::Fail);
             self.findings.push(
                 finding
-                    .with_current(format!("{} on {}", term.text, list(&resources.patterns)))
+                    .with_current(format!("{} on {}", term.text, join_terms(&resources.patterns)))
                     .with_expected(want),
             );
         }
     }
 
-    /// What a policy allows whoever has it.
-    fn identity(&mut self) {
+    /// Checks a statement of an identity-based policy.
+    fn check_identity_policy(&mut self) {
         let Statement { actions, resources, conditions, .. } = self.statement;
-        let all = resources.matches_all() && !resources.is_negated;
-        if actions.matches_all() && !actions.is_negated && all && conditions.is_empty() {
-            let at = self.at(&actions.pointer, actions.line);
-            return self.findings.push(at.found(&rules::FULL_ACCESS, Status::Fail).with_current("*"));
+        let is_any_resource = resources.matches_all() && !resources.is_negated;
+        if actions.matches_all() && !actions.is_negated && is_any_resource && conditions.is_empty() {
+            let location = self.location(&actions.pointer, actions.line);
+            return self.findings.push(location.finding(&rules::FULL_ACCESS, Status::Fail).with_current("*"));
         }
         if actions.is_negated {
-            let at = self.at(&actions.pointer, actions.line);
-            self.findings
-                .push(at.found(&rules::NOT_ACTION, Status::Fail).with_current(list(&actions.patterns)));
+            let location = self.location(&actions.pointer, actions.line);
+            self.findings.push(
+                location
+                    .finding(&rules::NOT_ACTION, Status::Fail)
+                    .with_current(join_terms(&actions.patterns)),
+            );
         }
         if resources.is_negated {
-            let at = self.at(&resources.pointer, resources.line);
-            self.findings
-                .push(at.found(&rules::NOT_RESOURCE, Status::Fail).with_current(list(&resources.patterns)));
+            let location = self.location(&resources.pointer, resources.line);
+            self.findings.push(
+                location
+                    .finding(&rules::NOT_RESOURCE, Status::Fail)
+                    .with_current(join_terms(&resources.patterns)),
+            );
         }
         for term in actions.patterns.iter().filter(|_| !actions.is_negated) {
             let service = term.text.split_once(':').map_or("*", |(service, _)| service);
             let name = term.text.split_once(':').map_or(&*term.text, |(_, name)| name);
             if service.contains('*') || !name.is_empty() && name.bytes().all(|byte| byte == b'*') {
                 let status = if service.contains('*') { Status::Fail } else { Status::Warn };
-                self.findings.push(self.of(term).found(&rules::ACTION_STAR, status).with_current(&term.text));
+                self.findings.push(
+                    self.term_location(term).finding(&rules::ACTION_STAR, status).with_current(&term.text),
+                );
             }
         }
-        self.pass_role();
-        if all && !is_tied(conditions) && !actions.is_negated {
-            self.everything();
+        self.check_pass_role();
+        if is_any_resource && !restricts_by_tag(conditions) && !actions.is_negated {
+            self.check_resource_star();
         }
     }
 
-    /// Resource `*`, for what could do with less.
-    fn everything(&mut self) {
+    /// Reports the resource `*` for actions that could be limited to specific resources.
+    fn check_resource_star(&mut self) {
         let Statement { actions, resources, .. } = self.statement;
         let is_broad = |term: &&Pattern| {
             let name = term.text.split_once(':').map_or(&*term.text, |(_, name)| name);
-            // Without a catalogue: what lists or describes is seldom limited to one resource.
-            self.catalogue.limits(&term.text).unwrap_or_else(|| !starts(name, &["List", "Describe"]))
+            // Without a catalogue, assume that `List` and `Describe` actions need `*`.
+            self.catalogue
+                .supports_resources(&term.text)
+                .unwrap_or_else(|| !starts_with_any(name, &["List", "Describe"]))
                 && !pattern::matches_action(&term.text, "iam:PassRole")
         };
         let broad: Vec<_> = actions.patterns.iter().filter(is_broad).cloned().collect();
         if broad.is_empty() {
             return;
         }
-        let reads = ["Get", "BatchGet", "Head", "List", "Describe", "View", "Search", "Lookup"];
-        let only_reads =
-            broad.iter().all(|term| term.text.split_once(':').is_some_and(|(_, name)| starts(name, &reads)));
+        let read_prefixes = ["Get", "BatchGet", "Head", "List", "Describe", "View", "Search", "Lookup"];
+        let only_reads = broad.iter().all(|term| {
+            term.text.split_once(':').is_some_and(|(_, name)| starts_with_any(name, &read_prefixes))
+        });
         let status = if only_reads { Status::Warn } else { Status::Fail };
-        let at = self.at(&resources.pointer, resources.line);
-        self.findings.push(at.found(&rules::RESOURCE_STAR, status).with_current(list(&broad)));
+        let location = self.location(&resources.pointer, resources.line);
+        self.findings.push(location.finding(&rules::RESOURCE_STAR, status).with_current(join_terms(&broad)));
     }
 
-    fn pass_role(&mut self) {
+    fn check_pass_role(&mut self) {
         let Statement { actions, resources, conditions, .. } = self.statement;
-        let is_limited = conditions.iter().any(|one| one.key == "iam:passedtoservice" && narrows(one));
+        let is_limited = conditions
+            .iter()
+            .any(|condition| condition.key == "iam:passedtoservice" && is_restrictive(condition));
         if !actions.matches("iam:PassRole") || is_limited {
             return;
         }
-        // Roles by their name, or the beginning of it, are what was meant.
-        let is_named = !resources.is_negated && resources.patterns.iter().all(|term| !names_all(&term.text));
+        // Roles given by name or name prefix are taken to be intended.
+        let is_named =
+            !resources.is_negated && resources.patterns.iter().all(|term| !is_wildcard_resource(&term.text));
         let status = if is_named { Status::Warn } else { Status::Fail };
         let term = actions.patterns.iter().find(|term| pattern::matches_action(&term.text, "iam:PassRole"));
-        let at = term.map_or(self.at(&actions.pointer, actions.line), |term| self.of(term));
-        self.findings.push(at.found(&rules::PASS_ROLE, status).with_current(list(&resources.patterns)));
+        let location =
+            term.map_or(self.location(&actions.pointer, actions.line), |term| self.term_location(term));
+        self.findings
+            .push(location.finding(&rules::PASS_ROLE, status).with_current(join_terms(&resources.patterns)));
     }
 
-    /// Who may take a role on.
-    fn trust(&mut self, account: Option<&str>) {
+    /// Checks which principals a trust policy allows to assume the role.
+    fn check_trust_policy(&mut self, account: Option<&str>) {
         let conditions = &self.statement.conditions;
         for principal in self.statement.principals.iter().flatten() {
-            let at = self.of(&principal.identifier);
-            let who = &*principal.identifier.text;
-            if is_everybody(principal) {
-                if !is_known_caller(conditions) {
-                    self.findings.push(at.found(&rules::PUBLIC, Status::Fail).with_current(who));
+            let location = self.term_location(&principal.identifier);
+            let principal_id = &*principal.identifier.text;
+            if is_public(principal) {
+                if !restricts_caller(conditions) {
+                    self.findings
+                        .push(location.finding(&rules::PUBLIC, Status::Fail).with_current(principal_id));
                 }
                 continue;
             }
             match &*principal.kind {
-                // Roles are given to them, which iam:PassRole allows within the account alone.
-                "Service" if starts(who, &["ec2.", "lambda.", "edgelambda."]) => {}
-                "Service" if !is_known_source(conditions) => {
-                    self.findings.push(at.found(&rules::CONFUSED_DEPUTY, Status::Warn).with_current(who));
+                // These services get roles through `iam:PassRole`, which works only within the account.
+                "Service" if starts_with_any(principal_id, &["ec2.", "lambda.", "edgelambda."]) => {}
+                "Service" if !restricts_source(conditions) => {
+                    self.findings.push(
+                        location.finding(&rules::CONFUSED_DEPUTY, Status::Warn).with_current(principal_id),
+                    );
                 }
-                "Federated" if who.contains(":oidc-provider/") && !names_subject(conditions, who) => {
-                    self.findings.push(at.found(&rules::FEDERATED, Status::Fail).with_current(who));
+                "Federated"
+                    if principal_id.contains(":oidc-provider/")
+                        && !restricts_subject(conditions, principal_id) =>
+                {
+                    self.findings
+                        .push(location.finding(&rules::FEDERATED, Status::Fail).with_current(principal_id));
                 }
-                "AWS" if account.is_some_and(|ours| account_of(who).is_some_and(|theirs| theirs != ours)) => {
-                    let is_known = is_known_caller(conditions)
-                        || conditions.iter().any(|one| one.key == "sts:externalid" && narrows(one));
-                    if !is_known {
-                        self.findings.push(at.found(&rules::EXTERNAL_ID, Status::Warn).with_current(who));
+                "AWS"
+                    if account.is_some_and(|own_account| {
+                        account_id(principal_id)
+                            .is_some_and(|principal_account| principal_account != own_account)
+                    }) =>
+                {
+                    let is_restricted = restricts_caller(conditions)
+                        || conditions
+                            .iter()
+                            .any(|condition| condition.key == "sts:externalid" && is_restrictive(condition));
+                    if !is_restricted {
+                        self.findings.push(
+                            location.finding(&rules::EXTERNAL_ID, Status::Warn).with_current(principal_id),
+                        );
                     }
                 }
                 _ => {}
@@ -201,59 +238,62 @@ impl<'a> Judged<'a> {
         }
     }
 
-    /// Who may use a bucket, a queue, a key.
-    fn resource(&mut self) {
+    /// Checks which principals a resource policy allows to use a bucket, queue or key.
+    fn check_resource_policy(&mut self) {
         let conditions = &self.statement.conditions;
         for principal in self.statement.principals.iter().flatten() {
-            let at = self.of(&principal.identifier);
-            let who = &principal.identifier.text;
-            if is_everybody(principal) && !is_known_caller(conditions) && !is_known_source(conditions) {
-                self.findings.push(at.found(&rules::PUBLIC, Status::Fail).with_current(who));
-            } else if principal.kind == "Service" && !principal.is_negated && !is_known_source(conditions) {
-                self.findings.push(at.found(&rules::CONFUSED_DEPUTY, Status::Fail).with_current(who));
+            let location = self.term_location(&principal.identifier);
+            let principal_id = &principal.identifier.text;
+            if is_public(principal) && !restricts_caller(conditions) && !restricts_source(conditions) {
+                self.findings.push(location.finding(&rules::PUBLIC, Status::Fail).with_current(principal_id));
+            } else if principal.kind == "Service" && !principal.is_negated && !restricts_source(conditions) {
+                self.findings
+                    .push(location.finding(&rules::CONFUSED_DEPUTY, Status::Fail).with_current(principal_id));
             }
         }
     }
 }
 
-fn list(terms: &[Pattern]) -> String {
+fn join_terms(terms: &[Pattern]) -> String {
     terms.iter().map(|term| &*term.text).collect::<Vec<_>>().join(", ")
 }
 
-fn starts(text: &str, with: &[&str]) -> bool {
-    with.iter().any(|start| text.get(..start.len()).is_some_and(|found| found.eq_ignore_ascii_case(start)))
+fn starts_with_any(text: &str, prefixes: &[&str]) -> bool {
+    prefixes
+        .iter()
+        .any(|prefix| text.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix)))
 }
 
-/// Whether a resource stands for all of its kind, such as `arn:aws:iam::*:role/*`; `role/app-*` is those of an app.
-pub(crate) fn names_all(resource: &str) -> bool {
+/// Returns whether a resource matches all of its type, such as `arn:aws:iam::*:role/*` but not `role/app-*`.
+pub(crate) fn is_wildcard_resource(resource: &str) -> bool {
     let name = resource.splitn(6, ':').nth(5).unwrap_or(resource);
     name.split_once(['/', ':']).map_or(name, |(_, name)| name).starts_with(['*', '?'])
         || name.starts_with('*')
 }
 
-/// Whether a statement counts for fewer cases by this condition: what is true when its key is missing
-/// limits nothing.
-pub(crate) fn narrows(condition: &Condition) -> bool {
+/// Returns whether a condition really restricts its statement. One that is true when its key is missing does
+/// not.
+pub(crate) fn is_restrictive(condition: &Condition) -> bool {
     let operator = condition.operator.to_ascii_lowercase();
-    let is_open = operator.contains("not")
+    let passes_without_key = operator.contains("not")
         || operator == "null"
         || operator.ends_with("ifexists")
         || operator.starts_with("forallvalues:");
-    !is_open
+    !passes_without_key
         && !condition.values.is_empty()
         && condition.values.iter().all(|value| !value.trim_matches('*').is_empty())
 }
 
-fn has(conditions: &[Condition], keys: &[&str]) -> bool {
-    conditions.iter().any(|one| keys.contains(&&*one.key) && narrows(one))
+fn restricts_any_key(conditions: &[Condition], keys: &[&str]) -> bool {
+    conditions.iter().any(|condition| keys.contains(&&*condition.key) && is_restrictive(condition))
 }
 
-/// Whether resources are told by their tags, or by whoever owns them.
-fn is_tied(conditions: &[Condition]) -> bool {
-    conditions.iter().any(|one| one.key.contains("resourcetag/") && narrows(one))
+/// Returns whether a condition limits the resources by tag.
+fn restricts_by_tag(conditions: &[Condition]) -> bool {
+    conditions.iter().any(|condition| condition.key.contains("resourcetag/") && is_restrictive(condition))
 }
 
-fn is_known_caller(conditions: &[Condition]) -> bool {
+fn restricts_caller(conditions: &[Condition]) -> bool {
     let keys = [
         "aws:principalorgid",
         "aws:principalorgpaths",
@@ -265,10 +305,10 @@ fn is_known_caller(conditions: &[Condition]) -> bool {
         "kms:calleraccount",
         "s3:dataaccesspointaccount",
     ];
-    has(conditions, &keys)
+    restricts_any_key(conditions, &keys)
 }
 
-fn is_known_source(conditions: &[Condition]) -> bool {
+fn restricts_source(conditions: &[Condition]) -> bool {
     let keys = [
         "aws:sourcearn",
         "aws:sourceaccount",
@@ -277,32 +317,34 @@ fn is_known_source(conditions: &[Condition]) -> bool {
         "aws:sourceorgpaths",
         "kms:calleraccount",
     ];
-    has(conditions, &keys)
+    restricts_any_key(conditions, &keys)
 }
 
-fn is_everybody(principal: &Principal) -> bool {
+fn is_public(principal: &Principal) -> bool {
     principal.is_negated || principal.kind == "AWS" && principal.identifier.text == "*"
 }
 
-/// `arn:aws:iam::123456789012:root`, or the number alone.
-fn account_of(who: &str) -> Option<&str> {
-    let number = who.split(':').nth(4).unwrap_or(who);
+/// Extracts the account ID from an ARN such as `arn:aws:iam::123456789012:root`, or from a bare ID.
+fn account_id(principal_id: &str) -> Option<&str> {
+    let number = principal_id.split(':').nth(4).unwrap_or(principal_id);
     (number.len() == 12 && number.bytes().all(|byte| byte.is_ascii_digit())).then_some(number)
 }
 
-/// Whether a condition tells one subject of an identity provider from the others. Its audience does not:
-/// all who come by it have the same.
-fn names_subject(conditions: &[Condition], provider: &str) -> bool {
+/// Returns whether a condition limits the subjects of an OIDC provider. The `aud` claim does not count,
+/// because all subjects share it.
+fn restricts_subject(conditions: &[Condition], provider: &str) -> bool {
     let host = provider.rsplit_once(":oidc-provider/").map_or("", |(_, host)| host).to_ascii_lowercase();
-    // `repo:*` and `system:serviceaccount:*:*` are everybody.
-    let is_everybody = |value: &String| {
+    // `repo:*` and `system:serviceaccount:*:*` match every subject.
+    let matches_any_subject = |value: &String| {
         let parts = value.split([':', '/', '*', '?']).filter(|part| !part.is_empty());
-        let words = ["repo", "project_path", "system", "serviceaccount", "org", "organization"];
-        parts.into_iter().all(|part| words.contains(&part))
+        let generic_parts = ["repo", "project_path", "system", "serviceaccount", "org", "organization"];
+        parts.into_iter().all(|part| generic_parts.contains(&part))
     };
-    conditions.iter().any(|one| {
-        let claim = one.key.strip_prefix(&host).and_then(|rest| rest.strip_prefix(':'));
-        claim.is_some_and(|claim| claim != "aud") && narrows(one) && !one.values.iter().any(is_everybody)
+    conditions.iter().any(|condition| {
+        let claim = condition.key.strip_prefix(&host).and_then(|rest| rest.strip_prefix(':'));
+        claim.is_some_and(|claim| claim != "aud")
+            && is_restrictive(condition)
+            && !condition.values.iter().any(matches_any_subject)
     })
 }
 
@@ -310,71 +352,81 @@ fn names_subject(conditions: &[Condition], provider: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// The checks that do not pass, with their places.
-    fn found(statement: &str) -> Vec<String> {
+    /// Returns the check, status and target of each finding for a statement.
+    fn findings_for(statement: &str) -> Vec<String> {
         let text = format!(r#"{{"Version": "2012-10-17", "Statement": [{statement}]}}"#);
         let policy = iam::find_policies(&text).unwrap().policies.remove(0);
-        let findings = judge(&policy, "f", Some("111111111111"), &Catalogue::default());
-        findings.iter().map(|one| format!("{} {:?} {}", one.check, one.status, one.target)).collect()
+        let findings = check(&policy, "f", Some("111111111111"), &Catalogue::default());
+        findings
+            .iter()
+            .map(|finding| format!("{} {:?} {}", finding.check, finding.status, finding.target))
+            .collect()
     }
 
     #[test]
-    fn stars_are_told_apart() {
-        let all = r#"{"Effect": "Allow", "Action": "*", "Resource": "*"}"#;
-        assert_eq!(found(all), ["full-access Fail f#/Statement/0/Action"]);
-        let one = r#"{"Effect": "Allow", "Action": ["s3:*", "ec2:DescribeImages"], "Resource": "*"}"#;
+    fn distinguishes_full_access_from_action_and_resource_wildcards() {
+        let full_access = r#"{"Effect": "Allow", "Action": "*", "Resource": "*"}"#;
+        assert_eq!(findings_for(full_access), ["full-access Fail f#/Statement/0/Action"]);
+        let service_wildcard =
+            r#"{"Effect": "Allow", "Action": ["s3:*", "ec2:DescribeImages"], "Resource": "*"}"#;
         assert_eq!(
-            found(one),
+            findings_for(service_wildcard),
             ["action-star Warn f#/Statement/0/Action/0", "resource-star Fail f#/Statement/0/Resource"]
         );
-        assert_eq!(found(&one.replace("s3:*", "s3:ListAllMyBuckets")), [""; 0]);
-        assert_eq!(found(&all.replace("Allow", "Deny")), [""; 0]);
+        assert_eq!(findings_for(&service_wildcard.replace("s3:*", "s3:ListAllMyBuckets")), [""; 0]);
+        assert_eq!(findings_for(&full_access.replace("Allow", "Deny")), [""; 0]);
     }
 
     // salesforce/cloudsplaining#195
     #[test]
-    fn what_can_only_be_allowed_on_everything_is_no_fault() {
+    fn accepts_resource_star_for_actions_that_require_it() {
         let login = r#"{"Effect": "Allow", "Action": "ecr:GetAuthorizationToken", "Resource": "*"}"#;
-        assert_eq!(found(login), [""; 0]);
-        assert_eq!(found(&login.replace("GetAuthorizationToken", "BatchGetImage")).len(), 1);
+        assert_eq!(findings_for(login), [""; 0]);
+        assert_eq!(findings_for(&login.replace("GetAuthorizationToken", "BatchGetImage")).len(), 1);
     }
 
     #[test]
-    fn a_bucket_is_none_of_its_objects() {
-        let on = |actions: &str, name: &str| {
-            found(&format!(
+    fn reports_mismatched_s3_bucket_and_object_resources() {
+        let count = |actions: &str, name: &str| {
+            findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": [{actions}], "Resource": "arn:aws:s3:::{name}"}}"#
             ))
             .len()
         };
         let (read, list) = (r#""s3:GetObject""#, r#""s3:ListBucket""#);
-        assert_eq!([on(read, "x"), on(read, "x/*"), on(read, "x*"), on(read, "${b}")], [1, 0, 0, 0]);
-        assert_eq!([on(list, "x"), on(list, "x/*"), on(list, "*/x"), on(list, "x*")], [0, 1, 0, 0]);
-        assert_eq!(on(r#""s3:ListAllMyBuckets", "s3:Get*""#, "x"), 0);
+        assert_eq!(
+            [count(read, "x"), count(read, "x/*"), count(read, "x*"), count(read, "${b}")],
+            [1, 0, 0, 0]
+        );
+        assert_eq!(
+            [count(list, "x"), count(list, "x/*"), count(list, "*/x"), count(list, "x*")],
+            [0, 1, 0, 0]
+        );
+        assert_eq!(count(r#""s3:ListAllMyBuckets", "s3:Get*""#, "x"), 0);
     }
 
     #[test]
-    fn a_role_by_its_name_may_be_passed_with_a_warning() {
-        let role = |resource: &str, more: &str| {
-            found(&format!(
-                r#"{{"Effect": "Allow", "Action": "iam:passrole", "Resource": "{resource}"{more}}}"#
+    fn passing_a_named_role_is_a_warning() {
+        let role = |resource: &str, extra: &str| {
+            findings_for(&format!(
+                r#"{{"Effect": "Allow", "Action": "iam:passrole", "Resource": "{resource}"{extra}}}"#
             ))
         };
         assert_eq!(role("*", ""), ["pass-role Fail f#/Statement/0/Action"]);
         assert_eq!(role("arn:aws:iam::*:role/ecs", ""), ["pass-role Warn f#/Statement/0/Action"]);
-        let to = r#", "Condition": {"StringEquals": {"IAM:PassedToService": "ec2.amazonaws.com"}}"#;
-        assert_eq!(role("arn:aws:iam::1:role/*", to), [""; 0]);
+        let to_ec2 = r#", "Condition": {"StringEquals": {"IAM:PassedToService": "ec2.amazonaws.com"}}"#;
+        assert_eq!(role("arn:aws:iam::1:role/*", to_ec2), [""; 0]);
         assert_eq!(
-            role("*", &to.replace("StringEquals", "StringEqualsIfExists")).len(),
+            role("*", &to_ec2.replace("StringEquals", "StringEqualsIfExists")).len(),
             1,
-            "it may be missing"
+            "IfExists passes without the key"
         );
     }
 
     #[test]
-    fn a_provider_of_identities_has_to_name_its_subject() {
+    fn oidc_trust_must_restrict_the_subject() {
         let role = |values: &str| {
-            found(&format!(
+            findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
                 "Principal": {{"Federated": "arn:aws:iam::1:oidc-provider/token.actions.githubusercontent.com"}},
                 "Condition": {{"StringLike": {{{values}}}}}}}"#
@@ -390,9 +442,9 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_named_in_a_policy_is_everybody() {
+    fn resource_policy_must_restrict_public_and_service_principals() {
         let bucket = |principal: &str, condition: &str| {
-            found(&format!(
+            findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::x/*", "Principal": {principal}, "Condition": {{{condition}}}}}"#
             ))
         };
@@ -408,7 +460,7 @@ mod tests {
     #[test]
     fn another_account_needs_an_external_id() {
         let role = |account: &str| {
-            found(&format!(
+            findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {{"AWS": "arn:aws:iam::{account}:root"}}}}"#
             ))
         };

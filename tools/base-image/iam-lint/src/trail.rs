@@ -1,4 +1,4 @@
-//! What was done, as `CloudTrail` recorded it.
+//! Reads `CloudTrail` events and maps them to the IAM actions that they used.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,32 +11,32 @@ use text_input::InputReader;
 
 use crate::catalogue::Catalogue;
 
-/// Actions that were used.
+/// The actions that `CloudTrail` events show in use.
 #[derive(Debug, Default)]
 pub(crate) struct Trail {
-    /// Their names by how they are in lower case.
+    /// Action names, keyed by their lower-case form.
     pub(crate) actions: BTreeMap<String, String>,
-    /// The first and the last event.
-    since: Option<String>,
-    until: Option<String>,
-    events: u64,
-    /// Whoever did something, if some are asked for and nobody was found.
-    others: BTreeSet<String>,
+    /// Time of the earliest event. `last_event_at` is that of the latest.
+    first_event_at: Option<String>,
+    last_event_at: Option<String>,
+    event_count: u64,
+    /// Up to 100 principals that `--principal` excluded, for the hint if no event matches.
+    other_principals: BTreeSet<String>,
 }
 
-/// A file of `CloudTrail`, an answer of `aws cloudtrail lookup-events`, or an event by itself.
+/// A `CloudTrail` log file, a response of `aws cloudtrail lookup-events`, or a single event.
 #[derive(Deserialize)]
-struct Piece {
+struct EventDocument {
     #[serde(rename = "Records")]
     records: Option<Vec<Event>>,
     #[serde(rename = "Events")]
-    found: Option<Vec<Found>>,
+    lookup_events: Option<Vec<LookupEvent>>,
     #[serde(flatten)]
     event: Option<Event>,
 }
 
 #[derive(Deserialize)]
-struct Found {
+struct LookupEvent {
     #[serde(rename = "CloudTrailEvent")]
     event: String,
 }
@@ -52,12 +52,12 @@ struct Event {
     #[serde(rename = "errorCode")]
     error: Option<String>,
     #[serde(rename = "userIdentity", default)]
-    who: Identity,
+    identity: UserIdentity,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Identity {
+struct UserIdentity {
     arn: Option<String>,
     user_name: Option<String>,
     session_context: Session,
@@ -76,108 +76,125 @@ struct Issuer {
     user_name: Option<String>,
 }
 
-impl Identity {
-    /// The role behind a session, or the user.
-    fn who(&self) -> &str {
+impl UserIdentity {
+    /// Returns the ARN of the session's role, or else of the user.
+    fn principal_arn(&self) -> &str {
         let issuer = &self.session_context.session_issuer;
         issuer.arn.as_deref().or(self.arn.as_deref()).unwrap_or_default()
     }
 
-    fn is(&self, name: &str) -> bool {
+    fn has_name(&self, name: &str) -> bool {
         let issuer = &self.session_context.session_issuer;
         [&issuer.arn, &issuer.user_name, &self.arn, &self.user_name]
             .into_iter()
-            .any(|found| found.as_deref() == Some(name))
+            .any(|candidate| candidate.as_deref() == Some(name))
     }
 }
 
 impl Trail {
-    /// Reads files and folders of events; those of one role or user alone if it is named.
-    pub(crate) fn read(paths: &[PathBuf], by: Option<&str>, catalogue: &Catalogue) -> cli::Result<Self> {
+    /// Reads events from files and directories. With `principal`, keeps only those of that role or user.
+    pub(crate) fn read(
+        paths: &[PathBuf],
+        principal: Option<&str>,
+        catalogue: &Catalogue,
+    ) -> cli::Result<Self> {
         let mut trail = Self::default();
         for path in paths {
             let mut files = Vec::new();
-            below(path, &mut files).context(format!("reading {}", path.display()))?;
+            collect_files(path, &mut files).context(format!("reading {}", path.display()))?;
             for file in files {
                 let input = if file == Path::new("-") { Input::Stdin } else { Input::File(file) };
-                let doing = format!("reading {input}");
-                let text = BufReader::new(InputReader::records(input.open().context(&doing)?));
-                trail.take(text, by, catalogue).invalid(&doing)?;
+                let context = format!("reading {input}");
+                let text = BufReader::new(InputReader::records(input.open().context(&context)?));
+                trail.read_events(text, principal, catalogue).invalid(&context)?;
             }
         }
-        if trail.events > 0 {
+        if trail.event_count > 0 {
             return Ok(trail);
         }
-        let what = match by {
-            Some(name) if !trail.others.is_empty() => {
-                let some: Vec<_> = trail.others.iter().take(5).map(String::as_str).collect();
+        let reason = match principal {
+            Some(name) if !trail.other_principals.is_empty() => {
+                let examples: Vec<_> = trail.other_principals.iter().take(5).map(String::as_str).collect();
                 return Err(Error::invalid("reading events", format!("no event of {name}"))
-                    .hint(format!("there are events of {}", some.join(", "))));
+                    .hint(format!("there are events of {}", examples.join(", "))));
             }
             _ => "no CloudTrail events in the files",
         };
-        Err(Error::invalid("reading events", what))
+        Err(Error::invalid("reading events", reason))
     }
 
-    fn take(&mut self, text: impl Read, by: Option<&str>, catalogue: &Catalogue) -> serde_json::Result<()> {
-        for piece in serde_json::Deserializer::from_reader(text).into_iter::<Piece>() {
-            let Piece { records, found, event } = piece?;
-            let found = found.into_iter().flatten().map(|found| serde_json::from_str(&found.event));
-            let found = found.collect::<Result<Vec<_>, _>>()?;
-            for event in records.into_iter().flatten().chain(found).chain(event) {
-                self.add(&event, by, catalogue);
+    fn read_events(
+        &mut self,
+        reader: impl Read,
+        principal: Option<&str>,
+        catalogue: &Catalogue,
+    ) -> serde_json::Result<()> {
+        for document in serde_json::Deserializer::from_reader(reader).into_iter::<EventDocument>() {
+            let EventDocument { records, lookup_events, event } = document?;
+            let lookup_events = lookup_events
+                .into_iter()
+                .flatten()
+                .map(|lookup_events| serde_json::from_str(&lookup_events.event));
+            let lookup_events = lookup_events.collect::<Result<Vec<_>, _>>()?;
+            for event in records.into_iter().flatten().chain(lookup_events).chain(event) {
+                self.add_event(&event, principal, catalogue);
             }
         }
         Ok(())
     }
 
-    fn add(&mut self, event: &Event, by: Option<&str>, catalogue: &Catalogue) {
-        if by.is_some_and(|name| !event.who.is(name)) {
-            if self.others.len() < 100 {
-                self.others.insert(event.who.who().to_owned());
+    fn add_event(&mut self, event: &Event, principal: Option<&str>, catalogue: &Catalogue) {
+        if principal.is_some_and(|name| !event.identity.has_name(name)) {
+            if self.other_principals.len() < 100 {
+                self.other_principals.insert(event.identity.principal_arn().to_owned());
             }
             return;
         }
-        self.events += 1;
+        self.event_count += 1;
         let time = &event.time;
-        if self.since.as_ref().is_none_or(|since| time < since) {
-            self.since = Some(time.clone());
+        if self.first_event_at.as_ref().is_none_or(|since| time < since) {
+            self.first_event_at = Some(time.clone());
         }
-        if self.until.as_ref().is_none_or(|until| time > until) {
-            self.until = Some(time.clone());
+        if self.last_event_at.as_ref().is_none_or(|until| time > until) {
+            self.last_event_at = Some(time.clone());
         }
-        // What was refused was not allowed by this policy.
-        let is_refused = |code: &String| code.contains("AccessDenied") || code.contains("Unauthorized");
-        if event.error.as_ref().is_none_or(|code| !is_refused(code)) {
-            let actions = actions(&event.source, &event.name, catalogue);
+        // A denied request did not use a permission of the policy.
+        let is_denied = |code: &String| code.contains("AccessDenied") || code.contains("Unauthorized");
+        if event.error.as_ref().is_none_or(|code| !is_denied(code)) {
+            let actions = actions_for_event(&event.source, &event.name, catalogue);
             self.actions.extend(actions.into_iter().map(|name| (name.to_ascii_lowercase(), name)));
         }
     }
 
-    /// From when to when.
-    pub(crate) fn span(&self) -> String {
-        let of = |time: &Option<String>| time.clone().unwrap_or_default();
-        format!("{} events from {} to {}", self.events, of(&self.since), of(&self.until))
+    /// Describes the number of events and their time range.
+    pub(crate) fn summary(&self) -> String {
+        let text = |time: &Option<String>| time.clone().unwrap_or_default();
+        format!(
+            "{} events from {} to {}",
+            self.event_count,
+            text(&self.first_event_at),
+            text(&self.last_event_at)
+        )
     }
 }
 
-/// The file, or those of the folder and its folders.
-fn below(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+/// Appends `path` to `files` or, for a directory, all files below it.
+fn collect_files(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     if path == Path::new("-") || !fs::metadata(path)?.is_dir() {
         files.push(path.to_owned());
         return Ok(());
     }
-    let mut inside =
+    let mut children =
         fs::read_dir(path)?.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()?;
-    inside.sort();
-    // Digests vouch for the files of events, and hold none.
-    inside.retain(|path| !path.ends_with("CloudTrail-Digest"));
-    inside.iter().try_for_each(|path| below(path, files))
+    children.sort();
+    // Digest files are for integrity validation and hold no events.
+    children.retain(|path| !path.ends_with("CloudTrail-Digest"));
+    children.iter().try_for_each(|path| collect_files(path, files))
 }
 
-/// What S3 calls otherwise in policies.
+/// S3 operations whose IAM actions have different names.
 /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/using-with-s3-policy-actions.html>
-const S3: [(&str, &[&str]); 32] = [
+const S3_OPERATION_ACTIONS: [(&str, &[&str]); 32] = [
     ("CompleteMultipartUpload", &["PutObject"]),
     ("CopyObject", &["GetObject", "PutObject"]),
     ("CreateMultipartUpload", &["PutObject"]),
@@ -212,8 +229,8 @@ const S3: [(&str, &[&str]); 32] = [
     ("UploadPartCopy", &["GetObject", "PutObject"]),
 ];
 
-/// The actions that an event needed. Most are called like it.
-fn actions(source: &str, name: &str, catalogue: &Catalogue) -> Vec<String> {
+/// Returns the IAM actions that an event required. Most have the same name as the event.
+fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<String> {
     let service = match source.strip_suffix(".amazonaws.com").unwrap_or(source) {
         "monitoring" => "cloudwatch",
         "email" => "ses",
@@ -221,38 +238,38 @@ fn actions(source: &str, name: &str, catalogue: &Catalogue) -> Vec<String> {
         "streams.dynamodb" => "dynamodb",
         other => other.rsplit('.').next().unwrap_or(other),
     };
-    let name = unversioned(name);
-    if let Some(needed) = catalogue.needed(service, name) {
-        return needed.to_vec();
+    let name = strip_api_version(name);
+    if let Some(required) = catalogue.required_actions(service, name) {
+        return required.to_vec();
     }
-    let of = |name: &str| vec![format!("{service}:{name}")];
+    let action = |name: &str| vec![format!("{service}:{name}")];
     match service {
-        "s3" => match S3.iter().find(|(operation, _)| *operation == name) {
-            Some((_, needed)) => needed.iter().map(|name| format!("s3:{name}")).collect(),
-            None => of(name),
+        "s3" => match S3_OPERATION_ACTIONS.iter().find(|(operation, _)| *operation == name) {
+            Some((_, required)) => required.iter().map(|name| format!("s3:{name}")).collect(),
+            None => action(name),
         },
-        "lambda" if name == "Invoke" => of("InvokeFunction"),
-        // Its actions are the methods of HTTP.
+        "lambda" if name == "Invoke" => action("InvokeFunction"),
+        // The IAM actions of API Gateway are HTTP methods.
         "apigateway" => {
-            let verbs = [
+            let methods = [
                 ("Create", "POST"),
                 ("Delete", "DELETE"),
                 ("Get", "GET"),
                 ("Put", "PUT"),
                 ("Update", "PATCH"),
             ];
-            verbs
+            methods
                 .iter()
-                .find(|(start, _)| name.starts_with(start))
-                .map_or_else(|| of("POST"), |(_, method)| of(method))
+                .find(|(prefix, _)| name.starts_with(prefix))
+                .map_or_else(|| action("POST"), |(_, method)| action(method))
         }
-        _ => of(name),
+        _ => action(name),
     }
 }
 
-/// `CreateFunction20150331`, `UpdateFunctionCode20150331v2` and `CreateDistribution2020_05_31` without the day
-/// of their API.
-fn unversioned(name: &str) -> &str {
+/// Removes the API version from event names such as `CreateFunction20150331`, `UpdateFunctionCode20150331v2`
+/// and `CreateDistribution2020_05_31`.
+fn strip_api_version(name: &str) -> &str {
     let is_version = |c: char| c.is_ascii_digit() || matches!(c, '_' | 'v');
     let short = name.trim_end_matches(is_version);
     let version = &name[short.len()..];
@@ -263,42 +280,44 @@ fn unversioned(name: &str) -> &str {
 mod tests {
     use super::*;
 
-    fn event(name: &str, more: &str) -> String {
+    fn event(name: &str, extra: &str) -> String {
         format!(
             r#"{{"eventTime": "2026-01-01T00:00:00Z", "eventSource": "s3.amazonaws.com", "eventName": "{name}",
-            "userIdentity": {{"arn": "arn:aws:sts::1:assumed-role/ci/x", "sessionContext": {{"sessionIssuer": {{"userName": "ci"}}}}}}{more}}}"#
+            "userIdentity": {{"arn": "arn:aws:sts::1:assumed-role/ci/x", "sessionContext": {{"sessionIssuer": {{"userName": "ci"}}}}}}{extra}}}"#
         )
     }
 
-    fn used(text: &str, by: Option<&str>) -> Vec<String> {
+    fn used_actions(text: &str, principal: Option<&str>) -> Vec<String> {
         let mut trail = Trail::default();
-        trail.take(text.as_bytes(), by, &Catalogue::default()).unwrap();
+        trail.read_events(text.as_bytes(), principal, &Catalogue::default()).unwrap();
         trail.actions.into_values().collect()
     }
 
     #[test]
-    fn events_are_read_as_they_are_saved() {
-        let one = event("ListObjects", "");
-        let found =
-            format!(r#"{{"Events": [{{"CloudTrailEvent": {}}}]}}"#, serde_json::to_string(&one).unwrap());
-        for text in [format!(r#"{{"Records": [{one}]}}"#), format!("{one}\n{one}\n"), found] {
-            assert_eq!(used(&text, None), ["s3:ListBucket"], "{text}");
+    fn reads_all_event_formats_and_filters_events() {
+        let single = event("ListObjects", "");
+        let lookup_response =
+            format!(r#"{{"Events": [{{"CloudTrailEvent": {}}}]}}"#, serde_json::to_string(&single).unwrap());
+        for text in
+            [format!(r#"{{"Records": [{single}]}}"#), format!("{single}\n{single}\n"), lookup_response]
+        {
+            assert_eq!(used_actions(&text, None), ["s3:ListBucket"], "{text}");
         }
-        assert_eq!(used(&one, Some("ci")).len(), 1);
-        assert_eq!(used(&one, Some("deploy")).len(), 0);
-        assert_eq!(used(&event("CreateBucket", r#", "errorCode": "AccessDenied""#), None).len(), 0);
+        assert_eq!(used_actions(&single, Some("ci")).len(), 1);
+        assert_eq!(used_actions(&single, Some("deploy")).len(), 0);
+        assert_eq!(used_actions(&event("CreateBucket", r#", "errorCode": "AccessDenied""#), None).len(), 0);
     }
 
     #[test]
-    fn actions_go_by_the_names_that_policies_use() {
-        let named = |source: &str, name: &str| {
-            actions(&format!("{source}.amazonaws.com"), name, &Catalogue::default())
+    fn maps_event_names_to_iam_actions() {
+        let actions = |source: &str, name: &str| {
+            actions_for_event(&format!("{source}.amazonaws.com"), name, &Catalogue::default())
         };
-        assert_eq!(named("lambda", "UpdateFunctionCode20150331v2"), ["lambda:UpdateFunctionCode"]);
-        assert_eq!(named("cloudfront", "CreateDistribution2020_05_31"), ["cloudfront:CreateDistribution"]);
-        assert_eq!(named("monitoring", "PutMetricAlarm"), ["cloudwatch:PutMetricAlarm"]);
-        assert_eq!(named("apigateway", "GetRestApis"), ["apigateway:GET"]);
-        assert_eq!(named("s3", "ListObjectsV2"), ["s3:ListBucket"]);
-        assert_eq!(named("route53", "GetHostedZone"), ["route53:GetHostedZone"]);
+        assert_eq!(actions("lambda", "UpdateFunctionCode20150331v2"), ["lambda:UpdateFunctionCode"]);
+        assert_eq!(actions("cloudfront", "CreateDistribution2020_05_31"), ["cloudfront:CreateDistribution"]);
+        assert_eq!(actions("monitoring", "PutMetricAlarm"), ["cloudwatch:PutMetricAlarm"]);
+        assert_eq!(actions("apigateway", "GetRestApis"), ["apigateway:GET"]);
+        assert_eq!(actions("s3", "ListObjectsV2"), ["s3:ListBucket"]);
+        assert_eq!(actions("route53", "GetHostedZone"), ["route53:GetHostedZone"]);
     }
 }
