@@ -1,9 +1,9 @@
-//! The document of an image.
+//! Parses and validates the input document.
 
 use units::Size;
 use yaml::{Field, Problem, Problems};
 
-/// An image, and how it is made.
+/// A parsed input document: an image and the settings of its pipeline.
 #[derive(Debug)]
 pub(crate) struct Image {
     pub(crate) name: String,
@@ -12,101 +12,102 @@ pub(crate) struct Image {
     pub(crate) parent: String,
     pub(crate) components: Vec<Component>,
     pub(crate) disk: Option<Disk>,
-    pub(crate) build: Build,
-    pub(crate) distribute: Distribute,
+    pub(crate) build: BuildSettings,
+    pub(crate) distribution: Distribution,
     pub(crate) schedule: Option<String>,
     pub(crate) tags: Vec<(String, String)>,
 }
 
-/// A step on the way to the image.
+/// A component of the image recipe.
 #[derive(Debug)]
 pub(crate) enum Component {
-    /// One that is there: Amazon's own, or somebody else's.
+    /// An existing component, from Amazon or another owner.
     Arn(String),
-    Own(Own),
+    Custom(CustomComponent),
 }
 
-/// One made of scripts.
+/// A component that this tool creates.
 #[derive(Debug)]
-pub(crate) struct Own {
+pub(crate) struct CustomComponent {
     pub(crate) name: String,
     pub(crate) source: Source,
 }
 
 #[derive(Debug)]
 pub(crate) enum Source {
-    /// Files: what is run on the machine that becomes the image, and on one that was made of it.
+    /// The paths of the script for the build instance, and of the one for the test instance.
     Scripts { script: Option<String>, test: Option<String> },
-    /// A whole document of a component.
+    /// The path of a complete component document.
     Document(String),
-    /// One that lies in S3.
+    /// The URI of a component document in S3.
     Uri(String),
 }
 
 #[derive(Debug)]
 pub(crate) struct Disk {
     pub(crate) device: String,
-    pub(crate) gib: u64,
-    pub(crate) kind: String,
+    pub(crate) size_gib: u64,
+    pub(crate) volume_type: String,
     pub(crate) encrypted: bool,
 }
 
-/// The machine on which it is made.
+/// The settings of the build instance, for the infrastructure configuration.
 #[derive(Debug)]
-pub(crate) struct Build {
-    pub(crate) profile: String,
-    pub(crate) types: Vec<String>,
+pub(crate) struct BuildSettings {
+    pub(crate) instance_profile: String,
+    pub(crate) instance_types: Vec<String>,
     pub(crate) subnet: Option<String>,
     pub(crate) security_groups: Vec<String>,
-    pub(crate) logs: Option<String>,
+    pub(crate) log_bucket: Option<String>,
 }
 
-/// Where it goes.
+/// The regions that the image is copied to, and the accounts that may launch it.
 #[derive(Debug)]
-pub(crate) struct Distribute {
+pub(crate) struct Distribution {
     pub(crate) regions: Vec<String>,
     pub(crate) accounts: Vec<String>,
 }
 
-/// Reads the document; everything that is wrong is told in one go.
+/// Parses the input document, or returns all its problems.
 pub(crate) fn parse(text: &str) -> Result<Image, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let image = decode(&Field::root(&tree, &problems));
+    let image = parse_image(&Field::root(&tree, &problems));
     match image {
         Some(image) if problems.is_empty() => Ok(image),
         _ => Err(problems.into_sorted()),
     }
 }
 
-fn decode(root: &Field) -> Option<Image> {
+fn parse_image(root: &Field) -> Option<Image> {
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
-    let name = keys.required("name", name);
-    let account = keys.required("account", account);
-    let region = keys.required("region", region);
+    let name = keys.required("name", parse_name);
+    let account = keys.required("account", parse_account);
+    let region = keys.required("region", parse_region);
     let parent = keys.required("parent", |field| {
         let text = field.text()?;
-        let is_known = ["ami-", "ssm:", "arn:aws"].iter().any(|start| text.starts_with(start));
-        if !is_known {
+        let has_valid_prefix = ["ami-", "ssm:", "arn:aws"].iter().any(|prefix| text.starts_with(prefix));
+        if !has_valid_prefix {
             field.report("the base image must be ami-…, ssm:PARAMETER, or the ARN of an image");
         }
         Some(text)
     });
-    let components = keys.required("components", |field| field.list(component));
-    let disk = keys.optional("disk", disk);
-    let build = keys.required("build", build);
+    let components = keys.required("components", |field| field.list(parse_component));
+    let disk = keys.optional("disk", parse_disk);
+    let build = keys.required("build", parse_build);
     let regions = region.iter().cloned().collect();
-    let distribute = keys.optional_or("distribute", Distribute { regions, accounts: Vec::new() }, |field| {
-        let mut keys = field.mapping()?;
-        let regions = keys.required("regions", |field| field.list(self::region));
-        let accounts = keys.optional_or("accounts", Vec::new(), |field| field.list(self::account));
-        keys.finish();
-        Some(Distribute { regions: regions?, accounts })
-    });
+    let distribution =
+        keys.optional_or("distribute", Distribution { regions, accounts: Vec::new() }, |field| {
+            let mut keys = field.mapping()?;
+            let regions = keys.required("regions", |field| field.list(self::parse_region));
+            let accounts = keys.optional_or("accounts", Vec::new(), |field| field.list(self::parse_account));
+            keys.finish();
+            Some(Distribution { regions: regions?, accounts })
+        });
     let schedule = keys.optional("schedule", |field| {
         let text = field.text()?;
-        if !["cron(", "rate("].iter().any(|start| text.starts_with(start)) || !text.ends_with(')') {
+        if !["cron(", "rate("].iter().any(|prefix| text.starts_with(prefix)) || !text.ends_with(')') {
             field.report("a schedule must be cron(…) or rate(…)");
         } else if text.strip_prefix("cron(").is_some_and(|fields| !is_cron(fields)) {
             field.report_with_hint(
@@ -117,17 +118,17 @@ fn decode(root: &Field) -> Option<Image> {
         Some(text)
     });
     let tags = keys.optional_or("tags", Vec::new(), |field| {
-        let all = field.entries()?.into_iter();
-        Some(all.filter_map(|(name, field)| Some((name.to_owned(), field.text()?))).collect())
+        let entries = field.entries()?.into_iter();
+        Some(entries.filter_map(|(name, field)| Some((name.to_owned(), field.text()?))).collect())
     });
     keys.finish();
     let components = components?;
-    let own = components
+    let custom_names = components
         .iter()
-        .filter_map(|one| if let Component::Own(own) = one { Some(&own.name) } else { None });
-    let mut names: Vec<_> = own.collect();
+        .filter_map(|entry| if let Component::Custom(custom) = entry { Some(&custom.name) } else { None });
+    let mut names: Vec<_> = custom_names.collect();
     names.sort();
-    if names.windows(2).any(|two| two[0] == two[1]) {
+    if names.windows(2).any(|pair| pair[0] == pair[1]) {
         root.report("two components have the same name");
     }
     if !(1..=20).contains(&components.len()) {
@@ -141,29 +142,30 @@ fn decode(root: &Field) -> Option<Image> {
         components,
         disk,
         build: build?,
-        distribute,
+        distribution,
         schedule,
         tags,
     })
 }
 
+/// Whether `fields` is a cron expression that Image Builder accepts:
 /// <https://docs.aws.amazon.com/imagebuilder/latest/userguide/cron-expressions.html>
 fn is_cron(fields: &str) -> bool {
     let fields: Vec<_> = fields.split_whitespace().collect();
     matches!(fields[..], [_, _, "?", _, _, _] | [_, _, _, _, "?", _])
 }
 
-/// As they stand in ARNs, so that nobody has to look up what a name became there.
-fn name(field: &Field) -> Option<String> {
+/// Parses a resource name. Only names that appear unchanged in ARNs are accepted.
+fn parse_name(field: &Field) -> Option<String> {
     let text = field.text()?;
-    let is_good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if !(3..=128).contains(&text.len()) || !text.chars().all(is_good) {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if !(3..=128).contains(&text.len()) || !text.chars().all(is_allowed) {
         field.report("a name must have 3 to 128 lower-case letters, digits and dashes");
     }
     Some(text)
 }
 
-fn account(field: &Field) -> Option<String> {
+fn parse_account(field: &Field) -> Option<String> {
     let text = field.text()?;
     if text.len() != 12 || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         field.report_with_hint("an account has 12 digits", "in quotes, or YAML drops a 0 at the beginning");
@@ -171,27 +173,27 @@ fn account(field: &Field) -> Option<String> {
     Some(text)
 }
 
-fn region(field: &Field) -> Option<String> {
+fn parse_region(field: &Field) -> Option<String> {
     let text = field.text()?;
-    let is_good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if text.is_empty() || !text.chars().all(is_good) {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if text.is_empty() || !text.chars().all(is_allowed) {
         field.report("a region must look like eu-west-1");
     }
     Some(text)
 }
 
-fn component(field: &Field) -> Option<Component> {
+fn parse_component(field: &Field) -> Option<Component> {
     if let yaml::Value::Text(_) = field.value() {
         let text = field.text()?;
         if !text.starts_with("arn:aws")
-            || !text.split(':').nth(5).is_some_and(|it| it.starts_with("component/"))
+            || !text.split(':').nth(5).is_some_and(|resource| resource.starts_with("component/"))
         {
             field.report("a component is an ARN, or has a name and a script");
         }
         return Some(Component::Arn(text));
     }
     let mut keys = field.mapping()?;
-    let name = keys.required("name", self::name);
+    let name = keys.required("name", self::parse_name);
     let script = keys.optional("script", Field::text);
     let test = keys.optional("test", Field::text);
     let document = keys.optional("document", Field::text);
@@ -212,10 +214,10 @@ fn component(field: &Field) -> Option<Component> {
             return None;
         }
     };
-    Some(Component::Own(Own { name: name?, source }))
+    Some(Component::Custom(CustomComponent { name: name?, source }))
 }
 
-fn disk(field: &Field) -> Option<Disk> {
+fn parse_disk(field: &Field) -> Option<Disk> {
     let mut keys = field.mapping()?;
     let device = keys.optional_or("device", "/dev/xvda".to_owned(), Field::text);
     let size = keys.required("size", |field| {
@@ -225,32 +227,33 @@ fn disk(field: &Field) -> Option<Disk> {
         }
         Some(size)
     });
-    let kinds = ["gp3", "gp2", "io1", "io2", "st1", "sc1", "standard"].map(|word| (word, word.to_owned()));
-    let kind = keys.optional_or("type", "gp3".to_owned(), |field| field.one_of(&kinds));
+    let volume_types =
+        ["gp3", "gp2", "io1", "io2", "st1", "sc1", "standard"].map(|name| (name, name.to_owned()));
+    let volume_type = keys.optional_or("type", "gp3".to_owned(), |field| field.one_of(&volume_types));
     let encrypted = keys.optional_or("encrypted", true, Field::boolean);
     keys.finish();
-    Some(Disk { device, gib: size?.bytes >> 30, kind, encrypted })
+    Some(Disk { device, size_gib: size?.bytes >> 30, volume_type, encrypted })
 }
 
-fn build(field: &Field) -> Option<Build> {
+fn parse_build(field: &Field) -> Option<BuildSettings> {
     let mut keys = field.mapping()?;
     let profile = keys.required("profile", |field| {
         let text = field.text()?;
-        let is_good = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
-        if text.is_empty() || text.len() > 256 || !text.chars().all(is_good) {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
+        if text.is_empty() || text.len() > 256 || !text.chars().all(is_allowed) {
             field.report("not the name of an instance profile (its ARN is not accepted)");
         }
         Some(text)
     });
-    let types = keys.optional_or("types", Vec::new(), |field| field.list(Field::text));
+    let instance_types = keys.optional_or("types", Vec::new(), |field| field.list(Field::text));
     let subnet = keys.optional("subnet", Field::text);
     let security_groups = keys.optional_or("security_groups", Vec::new(), |field| field.list(Field::text));
-    let logs = keys.optional("logs", Field::text);
+    let log_bucket = keys.optional("logs", Field::text);
     keys.finish();
     if subnet.is_some() == security_groups.is_empty() {
         field.report("subnet and security_groups must be used together");
     }
-    Some(Build { profile: profile?, types, subnet, security_groups, logs })
+    Some(BuildSettings { instance_profile: profile?, instance_types, subnet, security_groups, log_bucket })
 }
 
 #[cfg(test)]
@@ -269,32 +272,32 @@ build: {profile: image-builder}
 ";
 
     #[test]
-    fn all_that_is_wrong_is_told_at_once() {
-        let wrong = IMAGE
+    fn reports_all_problems_at_once() {
+        let invalid = IMAGE
             .replace("\"012345678901\"", "12345678901")
             .replace("name: base", "name: Base Image")
             .replace("parent: ami", "parent: debian")
             .replace("script: harden.sh", "document: a.yaml")
             .replace("{profile: image-builder}", "{profile: a/b, subnet: subnet-1}");
-        assert_eq!(parse(&wrong).unwrap_err().len(), 6, "{:?}", parse(&wrong));
+        assert_eq!(parse(&invalid).unwrap_err().len(), 6, "{:?}", parse(&invalid));
         assert!(parse(IMAGE).is_ok());
     }
 
     #[test]
-    fn a_name_that_would_be_another_in_its_arn_is_refused() {
+    fn rejects_a_name_that_would_change_in_its_arn() {
         assert_eq!(parse(&IMAGE.replace("name: harden", "name: harden_os")).unwrap_err().len(), 1);
     }
 
     // hashicorp/terraform-provider-aws#17665
     #[test]
-    fn a_line_of_a_crontab_is_no_schedule() {
-        let is_taken = |schedule: &str| parse(&format!("{IMAGE}schedule: {schedule}\n")).is_ok();
-        assert!(is_taken("cron(0 4 ? * mon *)") && is_taken("cron(0 4 1 * ? *)") && is_taken("rate(1 day)"));
-        assert!(!is_taken("cron(0 4 * * mon)") && !is_taken("cron(0 4 * * mon *)"));
+    fn rejects_crontab_syntax_in_a_schedule() {
+        let is_valid = |schedule: &str| parse(&format!("{IMAGE}schedule: {schedule}\n")).is_ok();
+        assert!(is_valid("cron(0 4 ? * mon *)") && is_valid("cron(0 4 1 * ? *)") && is_valid("rate(1 day)"));
+        assert!(!is_valid("cron(0 4 * * mon)") && !is_valid("cron(0 4 * * mon *)"));
     }
 
     #[test]
-    fn an_arn_inside_an_arn_is_no_component() {
+    fn rejects_a_nested_component_arn() {
         assert!(parse(&IMAGE.replace("- arn:", "- arn:aws:imagebuilder:arn:")).is_err());
         assert!(parse(&IMAGE.replace(":aws:component", ":aws-marketplace:component")).is_ok());
     }

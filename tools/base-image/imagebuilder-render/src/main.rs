@@ -68,14 +68,17 @@
 //! 0 done, or no differences; 1 differences found, changes pending, or a name is taken; 2 invalid document,
 //! argument or credentials, or refused by AWS; 3 AWS is unavailable: try again.
 
+// `document` parses the input into an `Image`, and `desired` turns that into resources that refer to each
+// other by name. `request` resolves those references to ARNs. `Store` reads and writes the resources for the
+// plan/apply engine.
 mod component;
+mod desired;
 mod document;
 mod kind;
 mod request;
 mod response;
 mod settings;
 mod store;
-mod wanted;
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -94,7 +97,7 @@ use crate::store::Store;
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<ObjectCommand<Options>>,
+    command: Option<ObjectCommand<Options>>,
     /// Document to read; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-")]
     file: Input,
@@ -113,35 +116,35 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let Some(verb) = &args.verb else {
-        let (wanted, place) = read(&args.file)?;
-        request::create_requests(&wanted, &place).iter().try_for_each(|request| out.emit(request))?;
+    let Some(command) = &args.command else {
+        let (resources, location) = read_document(&args.file)?;
+        request::create_requests(&resources, &location).iter().try_for_each(|request| out.emit(request))?;
         return Ok(Answer::Yes);
     };
-    // The document says where its things have to be, and is read first.
+    // The input is parsed before the store is opened, because it names the expected account and region.
     let document = RefCell::new(None::<(Vec<DesiredObject>, AccountRegion)>);
-    let open = |options: &Options, look: &RunContext| {
-        let (wanted, place) = document.take().unzip();
-        let mut store = Store::new(options.account.client(aws::IMAGEBUILDER, look)?, place);
+    let open = |options: &Options, deadline: &RunContext| {
+        let (resources, location) = document.take().unzip();
+        let mut store = Store::new(options.account.client(aws::IMAGEBUILDER, deadline)?, location);
         store.check_location()?;
         if !options.ownership.adopt {
-            store.find_owner(&wanted.unwrap_or_default())?;
+            store.find_owner(&resources.unwrap_or_default())?;
         }
         Ok(store)
     };
-    verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
-        let (wanted, place) = read(input)?;
-        document.replace(Some((wanted.clone(), place)));
-        Ok(wanted)
+    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+        let (resources, location) = read_document(input)?;
+        document.replace(Some((resources.clone(), location)));
+        Ok(resources)
     })
 }
 
-fn read(input: &Input) -> cli::Result<(Vec<DesiredObject>, AccountRegion)> {
+fn read_document(input: &Input) -> cli::Result<(Vec<DesiredObject>, AccountRegion)> {
     let image = input.parse_document(document::parse)?;
-    let folder = match input {
+    let base_dir = match input {
         Input::File(path) => path.parent().unwrap_or(Path::new("")),
         Input::Stdin => Path::new(""),
     };
-    let wanted = wanted::wanted(&image, folder)?;
-    Ok((wanted, AccountRegion { region: image.region, account: image.account }))
+    let resources = desired::resources(&image, base_dir)?;
+    Ok((resources, AccountRegion { region: image.region, account: image.account }))
 }

@@ -76,7 +76,7 @@ pub(crate) fn references(value: &Value) -> Vec<String> {
 
 /// Returns the requests that create all resources in an empty account.
 pub(crate) fn create_requests(
-    wanted: &[DesiredObject],
+    resources: &[DesiredObject],
     location: &AccountRegion,
 ) -> Vec<ImageBuilderRequest> {
     const FIRST_VERSION: &str = "1.0.0";
@@ -98,7 +98,7 @@ pub(crate) fn create_requests(
             request: build(resource.object.as_ref()?, hash.map(|_| FIRST_VERSION), &find_arn),
         })
     };
-    wanted.iter().filter_map(create_request).collect()
+    resources.iter().filter_map(create_request).collect()
 }
 
 #[cfg(test)]

@@ -59,14 +59,14 @@ impl Version {
     }
 }
 
-pub(crate) fn is_not_found(refusal: &ApiError) -> bool {
-    refusal.code == "ResourceNotFoundException"
+pub(crate) fn is_not_found(error: &ApiError) -> bool {
+    error.code == "ResourceNotFoundException"
 }
 
 /// Whether a request may have failed because a new resource has not propagated yet. Image Builder reports
 /// a new instance profile as an invalid parameter.
-pub(crate) fn is_propagation_delay(refusal: &ApiError) -> bool {
-    is_not_found(refusal) || refusal.message.contains("instance profile does not exist")
+pub(crate) fn is_propagation_delay(error: &ApiError) -> bool {
+    is_not_found(error) || error.message.contains("instance profile does not exist")
 }
 
 #[cfg(test)]
@@ -94,8 +94,8 @@ mod tests {
 
     // aws/aws-cdk#11441
     #[test]
-    fn a_new_instance_profile_is_waited_for() {
-        let refusal = |message: &str| ApiError {
+    fn an_unknown_instance_profile_is_a_propagation_delay() {
+        let api_error = |message: &str| ApiError {
             class: aws::ErrorClass::Rejected,
             code: "InvalidParameterValueException".to_owned(),
             message: message.to_owned(),
@@ -103,7 +103,7 @@ mod tests {
             retry_after: None,
             body: Box::default(),
         };
-        assert!(is_propagation_delay(&refusal("this instance profile does not exist")));
-        assert!(!is_propagation_delay(&refusal("no such subnet")));
+        assert!(is_propagation_delay(&api_error("this instance profile does not exist")));
+        assert!(!is_propagation_delay(&api_error("no such subnet")));
     }
 }

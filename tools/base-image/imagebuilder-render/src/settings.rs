@@ -1,14 +1,15 @@
-//! Compares a pipeline or configuration with the document, and works out what to write.
+//! Compares a live pipeline or configuration with the desired one, and merges them for an update.
 
 use aws_change::{Tags, parse_tags};
 use plan_apply::is_superset;
 use serde_json::{Value, json};
 
 /// Managed fields, which are removed when the document omits them. Other fields are kept.
-const OURS: [&str; 5] = ["instanceTypes", "logging", "schedule", "securityGroupIds", "subnetId"];
+const MANAGED_FIELDS: [&str; 5] = ["instanceTypes", "logging", "schedule", "securityGroupIds", "subnetId"];
 
-/// Lists the tags that the document set, so that one it drops can be told from a foreign one. It holds a
-/// short hash of each key, since a value has at most 256 characters and a resource up to 50 tags.
+/// The tag that lists the tags that the document set, so that a removed one can be distinguished from a
+/// foreign one. It holds a short hash of each key, since a value has at most 256 characters and a resource up
+/// to 50 tags.
 const CLAIMS_TAG: &str = "bareplane-tags";
 const CLAIM_LENGTH: usize = 5;
 
@@ -16,7 +17,7 @@ fn claim(key: &str) -> String {
     format!("{:.CLAIM_LENGTH$}", files::sha256_hex(key.as_bytes()))
 }
 
-/// Adds the tag that claims the other tags of a wanted object.
+/// Adds the tag that claims the other tags of a desired object.
 pub(crate) fn claim_tags(object: &mut Value) {
     let claims: String = parse_tags(&object["tags"]).keys().map(|key| claim(key)).collect();
     if !claims.is_empty() {
@@ -24,33 +25,35 @@ pub(crate) fn claim_tags(object: &mut Value) {
     }
 }
 
-/// The live tags that an earlier document set, and `wanted` lacks.
-pub(crate) fn dropped_tags(live: &Tags, wanted: &Tags) -> Vec<String> {
+/// Returns the keys of the live tags that an earlier document set, and `desired` lacks.
+pub(crate) fn dropped_tags(live: &Tags, desired: &Tags) -> Vec<String> {
     let claims = live.get(CLAIMS_TAG).map(String::as_bytes).unwrap_or_default();
-    let is_ours =
-        |key: &str| key == CLAIMS_TAG || claims.chunks(CLAIM_LENGTH).any(|it| it == claim(key).as_bytes());
-    live.keys().filter(|key| !wanted.contains_key(*key) && is_ours(key)).cloned().collect()
+    let is_claimed = |key: &str| {
+        key == CLAIMS_TAG || claims.chunks(CLAIM_LENGTH).any(|chunk| chunk == claim(key).as_bytes())
+    };
+    live.keys().filter(|key| !desired.contains_key(*key) && is_claimed(key)).cloned().collect()
 }
 
-/// Whether the tags are as wanted. What an earlier release created has no claims, and passes without.
-pub(crate) fn same_tags(live: &Value, wanted: &Value) -> bool {
-    let (live, wanted) = (parse_tags(&live["tags"]), parse_tags(&wanted["tags"]));
-    dropped_tags(&live, &wanted).is_empty()
-        && wanted.iter().all(|(key, value)| live.get(key).map_or(key == CLAIMS_TAG, |live| live == value))
+/// Whether the tags are in the desired state. A missing claims tag is accepted, because earlier releases did
+/// not set it.
+pub(crate) fn same_tags(live: &Value, desired: &Value) -> bool {
+    let (live, desired) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
+    dropped_tags(&live, &desired).is_empty()
+        && desired.iter().all(|(key, value)| live.get(key).map_or(key == CLAIMS_TAG, |live| live == value))
 }
 
-/// An object without what no update request has.
-pub(crate) fn settings(object: &Value) -> Value {
+/// Returns an object without the fields that update requests do not take: ARN, name and tags.
+pub(crate) fn updatable_fields(object: &Value) -> Value {
     let fields = object.as_object().into_iter().flatten();
     let fields = fields.filter(|(field, _)| !matches!(field.as_str(), "arn" | "name" | "tags"));
     Value::Object(fields.map(|(field, value)| (field.clone(), value.clone())).collect())
 }
 
-/// Whether the settings are as wanted.
-pub(crate) fn same_settings(live: &Value, wanted: &Value) -> bool {
-    is_superset(live, &settings(wanted))
-        && accounts(live) == accounts(wanted)
-        && OURS.iter().all(|field| is_unset(&live[*field]) || !is_unset(&wanted[*field]))
+/// Whether the settings are in the desired state.
+pub(crate) fn same_settings(live: &Value, desired: &Value) -> bool {
+    is_superset(live, &updatable_fields(desired))
+        && launch_accounts(live) == launch_accounts(desired)
+        && MANAGED_FIELDS.iter().all(|field| is_unset(&live[*field]) || !is_unset(&desired[*field]))
 }
 
 /// AWS returns some unset fields as empty lists or nested empty objects.
@@ -62,14 +65,14 @@ fn is_unset(value: &Value) -> bool {
     }
 }
 
-/// The live object after the update, with its foreign settings and tags.
-pub(crate) fn merged(live: &Value, wanted: &Value) -> Value {
-    let mut merged = over(&settings(live), &settings(wanted));
-    let (mut tags, wanted_tags) = (parse_tags(&live["tags"]), parse_tags(&wanted["tags"]));
-    for key in dropped_tags(&tags, &wanted_tags) {
+/// Returns the live object as it is after the update, with its foreign settings and tags.
+pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
+    let mut merged = deep_merge(&updatable_fields(live), &updatable_fields(desired));
+    let (mut tags, desired_tags) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
+    for key in dropped_tags(&tags, &desired_tags) {
         tags.remove(&key);
     }
-    tags.extend(wanted_tags);
+    tags.extend(desired_tags);
     if !tags.is_empty() {
         merged["tags"] = json!(tags);
     }
@@ -78,41 +81,42 @@ pub(crate) fn merged(live: &Value, wanted: &Value) -> Value {
 }
 
 /// Merges unmanaged fields at any depth, such as a schedule's time zone, into the desired state.
-fn over(there: &Value, wanted: &Value) -> Value {
-    match (there, wanted) {
-        (Value::Object(there), Value::Object(wanted)) => {
-            let mut all = there.clone();
-            if let Some(Value::Object(shared)) = all.get_mut("launchPermission") {
-                shared.remove("userIds");
+fn deep_merge(live: &Value, desired: &Value) -> Value {
+    match (live, desired) {
+        (Value::Object(live), Value::Object(desired)) => {
+            let mut merged = live.clone();
+            if let Some(Value::Object(permission)) = merged.get_mut("launchPermission") {
+                permission.remove("userIds");
             }
-            all.retain(|field, value| {
-                wanted.contains_key(field) || (!OURS.contains(&&**field) && *value != json!({}))
+            merged.retain(|field, value| {
+                desired.contains_key(field) || (!MANAGED_FIELDS.contains(&&**field) && *value != json!({}))
             });
-            for (field, value) in wanted {
-                all.insert(field.clone(), over(there.get(field).unwrap_or(&Value::Null), value));
+            for (field, value) in desired {
+                merged.insert(field.clone(), deep_merge(live.get(field).unwrap_or(&Value::Null), value));
             }
-            all.into()
+            merged.into()
         }
-        (Value::Array(there), Value::Array(wanted)) => {
-            let one = |one: &Value| {
-                let old =
-                    there.iter().find(|old| one["region"].is_string() && old["region"] == one["region"]);
-                over(old.unwrap_or(&Value::Null), one)
+        (Value::Array(live), Value::Array(desired)) => {
+            let merge_item = |merge_item: &Value| {
+                let old = live
+                    .iter()
+                    .find(|old| merge_item["region"].is_string() && old["region"] == merge_item["region"]);
+                deep_merge(old.unwrap_or(&Value::Null), merge_item)
             };
-            wanted.iter().map(one).collect()
+            desired.iter().map(merge_item).collect()
         }
-        _ => wanted.clone(),
+        _ => desired.clone(),
     }
 }
 
-/// Who may use the images of a distribution, region by region.
-fn accounts(object: &Value) -> Vec<&Value> {
-    let mut all = Vec::new();
+/// Returns the accounts that may launch the images of a distribution, region by region.
+fn launch_accounts(object: &Value) -> Vec<&Value> {
+    let mut accounts = Vec::new();
     for region in object["distributions"].as_array().into_iter().flatten() {
-        let shared = &region["amiDistributionConfiguration"]["launchPermission"];
-        all.extend(shared["userIds"].as_array().into_iter().flatten());
+        let permission = &region["amiDistributionConfiguration"]["launchPermission"];
+        accounts.extend(permission["userIds"].as_array().into_iter().flatten());
     }
-    all
+    accounts
 }
 
 #[cfg(test)]
@@ -122,21 +126,21 @@ mod tests {
     // aws/aws-cdk#29688
     #[test]
     fn an_update_keeps_the_time_zone_of_a_schedule() {
-        let there = json!({"schedule": {"scheduleExpression": "old", "timezone": "Asia/Tokyo"}});
-        let after = over(&there, &json!({"schedule": {"scheduleExpression": "new"}}));
+        let live = json!({"schedule": {"scheduleExpression": "old", "timezone": "Asia/Tokyo"}});
+        let after = deep_merge(&live, &json!({"schedule": {"scheduleExpression": "new"}}));
         assert_eq!(after, json!({"schedule": {"scheduleExpression": "new", "timezone": "Asia/Tokyo"}}));
-        assert_eq!(over(&there, &json!({})), json!({}));
+        assert_eq!(deep_merge(&live, &json!({})), json!({}));
     }
 
     #[test]
-    fn a_region_keeps_its_key_but_not_accounts_that_the_document_dropped() {
+    fn a_region_keeps_its_kms_key_but_loses_removed_accounts() {
         let region = |name: &str, ami: Value| json!({"region": name, "amiDistributionConfiguration": ami});
         let shared = json!({"name": "n", "kmsKeyId": "k", "launchPermission": {"userIds": ["210987654321"]}});
-        let there = json!({"distributions": [region("a", shared)]});
+        let live = json!({"distributions": [region("a", shared)]});
         let new = region("b", json!({"name": "n"}));
-        let wanted = json!({"distributions": [new, region("a", json!({"name": "n"}))]});
-        assert_ne!(accounts(&there), accounts(&wanted));
-        let kept = region("a", json!({"name": "n", "kmsKeyId": "k"}));
-        assert_eq!(over(&there, &wanted), json!({"distributions": [new, kept]}));
+        let desired = json!({"distributions": [new, region("a", json!({"name": "n"}))]});
+        assert_ne!(launch_accounts(&live), launch_accounts(&desired));
+        let merged_region = region("a", json!({"name": "n", "kmsKeyId": "k"}));
+        assert_eq!(deep_merge(&live, &desired), json!({"distributions": [new, merged_region]}));
     }
 }

@@ -15,11 +15,11 @@ use serde_json::{Value, json};
 use crate::kind::{HASH_TAG, Kind, parse_reference};
 use crate::request::{self, AccountRegion, references};
 use crate::response::{Resource, Version, is_not_found, is_propagation_delay};
-use crate::settings::{dropped_tags, merged, same_settings, same_tags, settings};
+use crate::settings::{dropped_tags, merge, same_settings, same_tags, updatable_fields};
 
 /// The Image Builder client, and a cache of the resources that were looked up.
 pub(crate) struct Store {
-    site: ServiceClient,
+    client: ServiceClient,
     /// The account and region of the document; `None` for an undo, which has no document.
     location: Option<AccountRegion>,
     /// The versions of immutable resources, by `KIND/NAME`.
@@ -34,10 +34,10 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    pub(crate) fn new(site: ServiceClient, location: Option<AccountRegion>) -> Self {
+    pub(crate) fn new(client: ServiceClient, location: Option<AccountRegion>) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         Self {
-            site,
+            client,
             location,
             versions: BTreeMap::new(),
             arns: BTreeMap::new(),
@@ -47,36 +47,37 @@ impl Store {
         }
     }
 
-    /// Sets the wanted tags, and removes those that the document has dropped.
-    fn update_tags(&mut self, arn: &str, live: &Value, wanted: &Value) -> cli::Result<()> {
+    /// Sets the desired tags, and removes those that the document has dropped.
+    fn update_tags(&mut self, arn: &str, live: &Value, desired: &Value) -> cli::Result<()> {
         let path = format!("/tags/{}", arn.replace(':', "%3A").replace('/', "%2F"));
-        let doing = format!("tagging {arn}");
-        let (live, mut wanted) = (parse_tags(&live["tags"]), parse_tags(&wanted["tags"]));
-        // First, while the old claims still name them.
-        let dropped = dropped_tags(&live, &wanted);
+        let context = format!("tagging {arn}");
+        let (live, mut desired) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
+        // Remove tags first, while the old claims tag still lists them.
+        let dropped = dropped_tags(&live, &desired);
         if !dropped.is_empty() {
-            self.site.call(&format!("DELETE {path}"), &json!({"tagKeys": dropped})).context(&doing)?;
+            self.client.call(&format!("DELETE {path}"), &json!({"tagKeys": dropped})).context(&context)?;
         }
-        wanted.retain(|key, value| live.get(key) != Some(value));
-        if !wanted.is_empty() {
-            self.site.call(&format!("POST {path}"), &json!({"tags": wanted})).context(&doing)?;
+        desired.retain(|key, value| live.get(key) != Some(value));
+        if !desired.is_empty() {
+            self.client.call(&format!("POST {path}"), &json!({"tags": desired})).context(&context)?;
         }
         Ok(())
     }
 
-    /// Sends a change. What was made just before may not be known everywhere yet.
+    /// Sends a write request with an idempotency token, and retries while a newly created resource
+    /// propagates.
     fn send(&mut self, operation: &str, mut request: Value, name: &str) -> cli::Result<Value> {
         let token = files::sha256_hex(format!("{} {operation} {name} {request}", self.run_id).as_bytes());
         request["clientToken"] = token.into();
-        let doing = format!("making {name}");
-        let mut tries = 1..6;
+        let context = format!("making {name}");
+        let mut retries = 1..6;
         loop {
-            match self.site.call(operation, &request) {
-                Err(refusal)
-                    if is_propagation_delay(&refusal)
-                        && tries.next().is_some()
-                        && self.site.wait(Duration::from_secs(1)) => {}
-                answer => return answer.context(doing),
+            match self.client.call(operation, &request) {
+                Err(error)
+                    if is_propagation_delay(&error)
+                        && retries.next().is_some()
+                        && self.client.wait(Duration::from_secs(1)) => {}
+                result => return result.context(context),
             }
         }
     }
@@ -124,7 +125,7 @@ impl Store {
 
 impl ObjectServer for Store {
     fn target(&mut self) -> cli::Result<ServerIdentity> {
-        Ok(aws_change::server_identity(&self.site, self.location.is_none()))
+        Ok(aws_change::server_identity(&self.client, self.location.is_none()))
     }
 
     fn is_original(&mut self, reference: &str, live: &Value, applied_at: SystemTime) -> cli::Result<bool> {
@@ -141,10 +142,10 @@ impl ObjectServer for Store {
         Ok(self.write_times.accept(reference, modified_at, applied_at))
     }
 
-    fn merge(&self, reference: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, RefusedChange> {
+    fn merge(&self, reference: &str, live: Option<&Value>, desired: &Value) -> Result<Value, RefusedChange> {
         match &self.owner {
             Some(owner) => Err(refuse_owned(reference, owner)),
-            None => Ok(live.map_or_else(|| wanted.clone(), |live| merged(live, wanted))),
+            None => Ok(live.map_or_else(|| desired.clone(), |live| merge(live, desired))),
         }
     }
 
@@ -152,7 +153,7 @@ impl ObjectServer for Store {
         let Some((kind, name, hash)) = parse_reference(reference) else { return Ok(None) };
         if let Some(hash) = hash {
             let version = self.find_by_hash(kind, name, hash)?;
-            // Lists leave out the number of a component's build, and other replies have it.
+            // Strip a component's build number, which list responses omit and other responses include.
             let arn = |version: Version| version.arn.split('/').take(3).collect::<Vec<_>>().join("/");
             return Ok(version.map(|version| json!({"arn": arn(version)})));
         }
@@ -167,35 +168,35 @@ impl ObjectServer for Store {
         Ok(Some(fields.into()))
     }
 
-    /// What cannot be changed is as wanted if it is there.
-    fn is_up_to_date(&self, there: &Value, wanted: &Value) -> bool {
-        wanted["tags"][HASH_TAG].is_string() || (same_settings(there, wanted) && same_tags(there, wanted))
+    /// An immutable resource is up to date if it exists, because its reference includes its content hash.
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
+        desired["tags"][HASH_TAG].is_string() || (same_settings(live, desired) && same_tags(live, desired))
     }
 
     fn write(&mut self, reference: &str, object: &Value) -> cli::Result<()> {
         let Some((kind, name, hash)) = parse_reference(reference) else { return Ok(()) };
-        let there = if hash.is_some() { None } else { self.read(reference)? };
-        let Some((there, arn)) = there.as_ref().and_then(|live| Some((live, live["arn"].as_str()?))) else {
+        let live = if hash.is_some() { None } else { self.read(reference)? };
+        let Some((live, arn)) = live.as_ref().and_then(|live| Some((live, live["arn"].as_str()?))) else {
             return self.create(kind, name, hash, object, reference);
         };
-        if settings(there) != settings(object) {
+        if updatable_fields(live) != updatable_fields(object) {
             // An update replaces all settings; `object` has the foreign ones too.
-            let mut request = self.build_request(&settings(object), None)?;
+            let mut request = self.build_request(&updatable_fields(object), None)?;
             request[kind.arn_field] = arn.into();
             self.send(&format!("PUT /Update{}", kind.api_name), request, reference)?;
         }
-        self.update_tags(arn, there, object)
+        self.update_tags(arn, live, object)
     }
 
     fn remove(&mut self, reference: &str) -> cli::Result<()> {
         let Some(mut arn) = self.find_arn(reference)? else { return Ok(()) };
         let Some((kind, name, _)) = parse_reference(reference) else { return Ok(()) };
-        // Lists leave out the number of the build, which is always the first of ours.
+        // List responses omit the build number, which is always 1 for components that this tool creates.
         if kind.prefix == "component" && arn.split('/').count() == 3 {
             arn += "/1";
         }
-        match self.site.call(&format!("DELETE /Delete{}", kind.api_name), &json!({kind.arn_field: arn})) {
-            Err(refusal) if !is_not_found(&refusal) => Err(refusal).context(format!("removing {reference}")),
+        match self.client.call(&format!("DELETE /Delete{}", kind.api_name), &json!({kind.arn_field: arn})) {
+            Err(error) if !is_not_found(&error) => Err(error).context(format!("removing {reference}")),
             _ => {
                 self.versions.remove(&format!("{}/{name}", kind.prefix));
                 self.arns.remove(reference);

@@ -11,9 +11,9 @@ impl Store {
     /// Fetches a resource; `None` if it does not exist.
     pub(super) fn get(&mut self, kind: &Kind, arn: &str) -> cli::Result<Option<Resource>> {
         let operation = format!("Get{}", kind.api_name);
-        let response = self.site.call(&format!("GET /{operation}"), &json!({kind.arn_field: arn}));
+        let response = self.client.call(&format!("GET /{operation}"), &json!({kind.arn_field: arn}));
         match response.and_then(|response| aws::parse_field(&operation, response, kind.response_field)) {
-            Err(refusal) if is_not_found(&refusal) => Ok(None),
+            Err(error) if is_not_found(&error) => Ok(None),
             resource => resource.map(Some).context(format!("reading {arn}")),
         }
     }
@@ -28,7 +28,7 @@ impl Store {
         let operation = format!("List{}s", kind.api_name);
         aws::parse_response(
             &operation,
-            self.site.call_paginated(&format!("POST /{operation}"), request, field)?,
+            self.client.call_paginated(&format!("POST /{operation}"), request, field)?,
         )
     }
 

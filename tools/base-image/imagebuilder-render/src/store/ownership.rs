@@ -8,11 +8,11 @@ use crate::kind::{HASH_TAG, parse_reference};
 use crate::settings::dropped_tags;
 
 impl Store {
-    /// Fails if the login is for another account or region than the document.
+    /// Fails if the credentials are for another account or region than the document.
     pub(crate) fn check_location(&self) -> cli::Result<()> {
         let Some(location) = &self.location else { return Ok(()) };
-        let account = self.site.account_id().unwrap_or_else(|| location.account.clone());
-        let region = &self.site.options().region;
+        let account = self.client.account_id().unwrap_or_else(|| location.account.clone());
+        let region = &self.client.options().region;
         if account == location.account && *region == location.region {
             return Ok(());
         }
@@ -30,10 +30,10 @@ impl Store {
     }
 
     /// Looks for another owner of any name. The resources refer to each other, so one conflict blocks all.
-    pub(crate) fn find_owner(&mut self, wanted: &[DesiredObject]) -> cli::Result<()> {
+    pub(crate) fn find_owner(&mut self, resources: &[DesiredObject]) -> cli::Result<()> {
         // The recipe is created before the pipeline and its configurations, and deleted after them.
         let mut has_recipe = false;
-        for resource in wanted {
+        for resource in resources {
             let Some((kind, name, hash)) = parse_reference(&resource.name) else { continue };
             let arn = match hash {
                 Some(hash)
@@ -50,12 +50,12 @@ impl Store {
             let mut tags = self.get(kind, &arn)?.and_then(|live| live.tags).unwrap_or_default();
             let has_hash_tag = tags.contains_key(HASH_TAG);
             // The tags of this and earlier documents may name any tool.
-            let wanted_tags =
-                resource.object.as_ref().map(|wanted| parse_tags(&wanted["tags"])).unwrap_or_default();
+            let desired_tags =
+                resource.object.as_ref().map(|desired| parse_tags(&desired["tags"])).unwrap_or_default();
             let claimed = dropped_tags(&tags, &Tags::new());
-            tags.retain(|key, value| wanted_tags.get(key) != Some(value) && !claimed.contains(key));
-            let unknown = || (hash.is_none() && !has_recipe).then(|| "another creator".to_owned());
-            if !has_hash_tag && let Some(owner) = foreign_owner(&tags).or_else(unknown) {
+            tags.retain(|key, value| desired_tags.get(key) != Some(value) && !claimed.contains(key));
+            let unknown_owner = || (hash.is_none() && !has_recipe).then(|| "another creator".to_owned());
+            if !has_hash_tag && let Some(owner) = foreign_owner(&tags).or_else(unknown_owner) {
                 self.owner = Some(format!("{owner}, which has {}/{name}", kind.prefix));
                 break;
             }
