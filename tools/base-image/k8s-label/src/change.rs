@@ -1,4 +1,4 @@
-//! The manifests with other labels.
+//! Sets labels and annotations in manifests, refusing unsafe changes.
 
 use std::collections::BTreeMap;
 
@@ -8,89 +8,97 @@ use manifests::{Editor, Object, ResolvedDocument, first_template_line, objects};
 use records::Finding;
 use yaml_edit::{Node, Stream};
 
-use crate::judge;
-use crate::place::{Place, places};
+use crate::desired::DesiredMetadata;
+use crate::label_set::{LabelSet, label_sets};
 use crate::selectors::{Labels, Selectors};
-use crate::wish::Wanted;
+use crate::validate;
 
-/// Sealed Secrets encrypts with a scope that these annotations name.
+/// Annotations that select the encryption scope of a `SealedSecret`.
 const SEALING_SCOPES: [&str; 2] =
     ["sealedsecrets.bitnami.com/cluster-wide", "sealedsecrets.bitnami.com/namespace-wide"];
 
-/// A file with its new labels.
+/// The result of relabelling one file.
 #[derive(Debug, Default)]
 pub(crate) struct Relabelled {
-    /// What it says then.
+    /// The new text of the file.
     pub(crate) body: String,
-    /// What stays as it is although it should not, and why.
+    /// The changes that were refused, with their reasons.
     pub(crate) refused: Vec<Finding>,
-    /// Objects whose pods are other ones once this is applied.
+    /// The workloads whose pods restart when the manifest is applied.
     pub(crate) restarted: Vec<String>,
 }
 
 /// Sets labels and annotations of every object in a file.
 pub(crate) fn relabel(
     text: &ManifestFile,
-    wanted: &Wanted,
+    desired: &DesiredMetadata,
     with_template: bool,
     selectors: &Selectors,
 ) -> Result<Relabelled> {
-    let doing = format!("editing {}", text.name);
-    let mut made = Relabelled { body: text.body().to_owned(), ..Relabelled::default() };
+    let context = format!("editing {}", text.name);
+    let mut relabelled = Relabelled { body: text.body().to_owned(), ..Relabelled::default() };
     let Ok(stream) = Stream::parse(text.body()) else {
         let line = first_template_line(text.body()).unwrap_or(1);
-        made.refused.push(judge::refused(&text.name, line, &text.name, "a template cannot be edited"));
-        return Ok(made);
+        relabelled.refused.push(validate::refused(
+            &text.name,
+            line,
+            &text.name,
+            "a template cannot be edited",
+        ));
+        return Ok(relabelled);
     };
     let protection = text.protection();
     let mut editor = Editor::new(&stream);
     for document in &stream.documents {
         let values = ResolvedDocument::new(&document.root);
-        for (line, why) in overridden_by_kustomize(&values, &wanted.labels) {
-            made.refused.push(judge::refused(&text.name, line, "Kustomization", &why));
+        for (line, reason) in overridden_by_kustomize(&values, &desired.labels) {
+            relabelled.refused.push(validate::refused(&text.name, line, "Kustomization", &reason));
         }
         for object in objects(&values) {
-            if let Some(line) = foreign_pods(&values, &object).filter(|_| with_template) {
-                let why = "Kubernetes itself does not know how its pods are made";
-                made.refused.push(judge::refused(&text.name, line, &object.display_name(), why));
+            if let Some(line) = custom_pod_template_line(&values, &object).filter(|_| with_template) {
+                let reason = "Kubernetes itself does not know how its pods are made";
+                relabelled.refused.push(validate::refused(&text.name, line, &object.display_name(), reason));
             }
-            for place in places(&values, &object, with_template) {
-                let refusal = |why: &str| judge::refused(&text.name, place.line, &place.target, why);
-                let mut labels = differing(&values, &place, "labels", &wanted.labels);
-                let mut annotations = differing(&values, &place, "annotations", &wanted.annotations);
-                annotations.retain(|_, _| !place.is_template);
+            for label_set in label_sets(&values, &object, with_template) {
+                let refusal =
+                    |reason: &str| validate::refused(&text.name, label_set.line, &label_set.target, reason);
+                let mut labels = pending_changes(&values, &label_set, "labels", &desired.labels);
+                let mut annotations =
+                    pending_changes(&values, &label_set, "annotations", &desired.annotations);
+                annotations.retain(|_, _| !label_set.is_template);
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
-                if let Some((why, fix)) = protection {
-                    made.refused.push(Finding { fix: Some(fix.to_owned()), ..refusal(why) });
+                if let Some((reason, fix)) = protection {
+                    relabelled.refused.push(Finding { fix: Some(fix.to_owned()), ..refusal(reason) });
                     continue;
                 }
                 let reasons =
-                    remove_unsafe(&values, &object, &place, selectors, &mut labels, &mut annotations);
-                made.refused.extend(reasons.iter().map(|why| refusal(why)));
+                    remove_unsafe(&values, &object, &label_set, selectors, &mut labels, &mut annotations);
+                relabelled.refused.extend(reasons.iter().map(|reason| refusal(reason)));
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
-                set(&mut editor, &place, &labels, &annotations).context(&doing)?;
-                // The pods of others stay as they are until they end.
-                if place.is_template && ["Deployment", "DaemonSet", "StatefulSet"].contains(&object.kind) {
-                    made.restarted.push(object.display_name());
+                write_metadata(&mut editor, &label_set, &labels, &annotations).context(&context)?;
+                // Other kinds do not replace their running pods when the template changes.
+                if label_set.is_template && ["Deployment", "DaemonSet", "StatefulSet"].contains(&object.kind)
+                {
+                    relabelled.restarted.push(object.display_name());
                 }
             }
         }
     }
     if !editor.is_empty() {
-        made.body = editor.finish().context(doing)?;
+        relabelled.body = editor.finish().context(context)?;
     }
-    Ok(made)
+    Ok(relabelled)
 }
 
-/// Removes the changes that would break something, and returns the reasons. The others are made.
+/// Removes the unsafe changes from `labels` and `annotations`, and returns the reasons.
 fn remove_unsafe<'n>(
     values: &ResolvedDocument<'n>,
     object: &Object,
-    place: &Place<'n>,
+    label_set: &LabelSet<'n>,
     selectors: &Selectors,
     labels: &mut Labels,
     annotations: &mut Labels,
@@ -100,84 +108,85 @@ fn remove_unsafe<'n>(
         changes.retain(|key, _| {
             let is_scope = object.kind == "SealedSecret" && SEALING_SCOPES.contains(&key.as_str());
             let scope = is_scope.then_some("it cannot be decrypted with another scope: seal it again");
-            let obstacle = scope.or_else(|| place.obstacle(values, kind, key));
+            let obstacle = scope.or_else(|| label_set.obstacle(values, kind, key));
             reasons.extend(obstacle.map(str::to_owned));
             obstacle.is_none()
         });
     }
-    let before = place.labels(values);
-    while let Some((key, why)) = selectors.conflict(place, &before, labels) {
+    let before = label_set.labels(values);
+    while let Some((key, reason)) = selectors.conflict(label_set, &before, labels) {
         labels.remove(&key);
-        reasons.push(why);
+        reasons.push(reason);
     }
     reasons.dedup();
     reasons
 }
 
-/// Returns the lines of a Kustomize file that give a wanted label another value in all objects.
-fn overridden_by_kustomize(values: &ResolvedDocument, wanted: &Labels) -> Vec<(u32, String)> {
+/// Returns the line and a message for each desired label that a Kustomize file overrides in all objects.
+fn overridden_by_kustomize(values: &ResolvedDocument, desired: &Labels) -> Vec<(u32, String)> {
     let pairs = values.items(values.root, "labels").filter_map(|labels| values.get(labels, "pairs"));
     let is_kustomization = values.get_str(values.root, "kind") == Some("Kustomization")
         || values.items(values.root, "resources").next().is_some();
     let maps = values.get(values.root, "commonLabels").into_iter().chain(pairs).filter(|_| is_kustomization);
     let overridden = maps.flat_map(|map| values.entries(map)).filter_map(|(key, value)| {
-        let (wanted, current) = (wanted.get(key)?, value.text()?);
-        (wanted != current)
+        let (desired_value, current) = (desired.get(key)?, value.text()?);
+        (desired_value != current)
             .then(|| (value.line, format!("it overrides {key} with {current}: change it here")))
     });
     overridden.collect()
 }
 
-/// What is not so yet.
-fn differing(
+/// Returns the desired entries that are missing or have another value.
+fn pending_changes(
     values: &ResolvedDocument,
-    place: &Place,
+    label_set: &LabelSet,
     kind: &str,
-    wanted: &BTreeMap<String, String>,
+    desired: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
-    let there = values.get_path(place.holder, &["metadata", kind]);
-    let is_so = |key: &str, text: &str| {
-        there
-            .and_then(|there| values.get(there, key))
-            .is_some_and(|value| value.text() == Some(text) && !judge::is_no_text(value))
+    let current = values.get_path(label_set.owner, &["metadata", kind]);
+    let is_already_set = |key: &str, text: &str| {
+        current
+            .and_then(|map| values.get(map, key))
+            .is_some_and(|value| value.text() == Some(text) && !validate::is_non_string(value))
     };
-    let differing = wanted.iter().filter(|(key, text)| !is_so(key, text));
+    let differing = desired.iter().filter(|(key, text)| !is_already_set(key, text));
     differing.map(|(key, text)| (key.clone(), text.clone())).collect()
 }
 
-/// The line of a template of pods in an object of a kind that others have made.
-pub(crate) fn foreign_pods(values: &ResolvedDocument, object: &Object) -> Option<u32> {
+/// Returns the line of the pod template in an object whose kind is not built in.
+pub(crate) fn custom_pod_template_line(values: &ResolvedDocument, object: &Object) -> Option<u32> {
     let template = values
         .get_path(object.node, &["spec", "template"])
         .filter(|_| object.pod_template_path().is_none())?;
     values.get_path(template, &["spec", "containers"]).map(|_| template.line)
 }
 
-/// Writes them where labels and annotations are, or will be.
-fn set(
+/// Writes labels and annotations into the metadata, creating missing mappings.
+fn write_metadata(
     editor: &mut Editor,
-    place: &Place,
+    label_set: &LabelSet,
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
 ) -> std::result::Result<(), yaml_edit::Error> {
-    let Some(metadata) = place.holder.get("metadata") else {
-        // Only a template goes without, and it gets no annotations.
-        return editor.add_entries(place.holder, None, &["metadata", "labels"], &entries(labels));
+    let Some(metadata) = label_set.owner.get("metadata") else {
+        // Only a pod template can lack metadata, and templates get no annotations.
+        return editor.add_entries(label_set.owner, None, &["metadata", "labels"], &entries(labels));
     };
     let mut missing: Vec<(&str, Vec<(String, String)>)> = Vec::new();
-    for (kind, wanted) in [("labels", labels), ("annotations", annotations)] {
-        let Some(there) = metadata.get(kind) else {
-            missing.push((kind, entries(wanted)));
+    for (kind, desired) in [("labels", labels), ("annotations", annotations)] {
+        let Some(map) = metadata.get(kind) else {
+            missing.push((kind, entries(desired)));
             continue;
         };
-        let own = |key: &str| there.get(key).filter(|value: &&Node| value.text().is_some());
-        for (key, text) in wanted {
-            if let Some(value) = own(key) {
+        let existing_value = |key: &str| map.get(key).filter(|value: &&Node| value.text().is_some());
+        for (key, text) in desired {
+            if let Some(value) = existing_value(key) {
                 editor.set_scalar(value, text)?;
             }
         }
-        let new: Vec<_> = entries(wanted).into_iter().filter(|(key, _)| own(key).is_none()).collect();
-        editor.add_entries(there, None, &[], &new)?;
+        let new: Vec<_> =
+            entries(desired).into_iter().filter(|(key, _)| existing_value(key).is_none()).collect();
+        editor.add_entries(map, None, &[], &new)?;
     }
     missing.iter().try_for_each(|(kind, entries)| editor.add_entries(metadata, None, &[kind], entries))
 }

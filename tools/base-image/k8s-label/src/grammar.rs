@@ -1,13 +1,13 @@
-//! What may be a label, by k8s.io/apimachinery/pkg/util/validation, and what to use in the place of
-//! what may not.
+//! Validates label keys and values as `k8s.io/apimachinery/pkg/util/validation` does, and suggests
+//! alternatives for invalid ones.
 
 use oci::{Digest, Reference};
 
-const NAME_LETTERS: usize = 63;
-const PREFIX_LETTERS: usize = 253;
+const MAX_NAME_LENGTH: usize = 63;
+const MAX_PREFIX_LENGTH: usize = 253;
 
-/// Why this is no key of a label; none if it is one.
-pub(crate) fn wrong_key(key: &str) -> Option<String> {
+/// Returns the reason why a label key is invalid, or `None` if it is valid.
+pub(crate) fn key_problem(key: &str) -> Option<String> {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
     if prefix.is_some_and(|prefix| !is_domain(prefix)) {
         return Some(format!(
@@ -15,12 +15,12 @@ pub(crate) fn wrong_key(key: &str) -> Option<String> {
         ));
     }
     (!is_name(name)).then(|| {
-        format!("`{key}` is not a valid key: use up to {NAME_LETTERS} letters and digits, with any of -_. between them")
+        format!("`{key}` is not a valid key: use up to {MAX_NAME_LENGTH} letters and digits, with any of -_. between them")
     })
 }
 
-/// Why this is no value of a label, and what to use; none if it is one.
-pub(crate) fn wrong_value(value: &str) -> Option<String> {
+/// Returns the reason why a label value is invalid, with an alternative, or `None` if it is valid.
+pub(crate) fn value_problem(value: &str) -> Option<String> {
     if value.is_empty() || is_name(value) {
         return None;
     }
@@ -34,34 +34,37 @@ pub(crate) fn wrong_value(value: &str) -> Option<String> {
         let tag = image.tag.filter(|tag| is_name(tag) && !value.contains('@'));
         let tag = tag.map(|tag| format!("use only its tag, {tag}, or ")).unwrap_or_default();
         format!("an image's name belongs elsewhere: {tag}an annotation")
-    } else if value.contains('+') && is_name(&version(value)) {
-        format!("use {}, like Helm", version(value))
+    } else if value.contains('+') && is_name(&version_to_label(value)) {
+        format!("use {}, like Helm", version_to_label(value))
     } else {
         format!(
-            "up to {NAME_LETTERS} letters and digits, with any of -_. between them; an annotation takes any text"
+            "up to {MAX_NAME_LENGTH} letters and digits, with any of -_. between them; an annotation takes any text"
         )
     };
     Some(format!("`{value}` is not a valid label value: {advice}"))
 }
 
-/// A version as the value of a label: `1.2.3+build` is `1.2.3_build` there.
-pub(crate) fn version(text: &str) -> String {
+/// Converts a version into a label value: `1.2.3+build` becomes `1.2.3_build`.
+pub(crate) fn version_to_label(text: &str) -> String {
     text.replace('+', "_")
 }
 
 fn is_name(text: &str) -> bool {
-    let inside = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let ends = [text.bytes().next(), text.bytes().last()];
-    text.len() <= NAME_LETTERS
-        && text.bytes().all(inside)
+    text.len() <= MAX_NAME_LENGTH
+        && text.bytes().all(is_allowed)
         && ends.iter().all(|end| end.is_some_and(|byte| byte.is_ascii_alphanumeric()))
 }
 
 fn is_domain(text: &str) -> bool {
-    let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-    text.len() <= PREFIX_LETTERS
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    text.len() <= MAX_PREFIX_LENGTH
         && text.split('.').all(|label| {
-            !label.is_empty() && label.bytes().all(inside) && !label.starts_with('-') && !label.ends_with('-')
+            !label.is_empty()
+                && label.bytes().all(is_allowed)
+                && !label.starts_with('-')
+                && !label.ends_with('-')
         })
 }
 
@@ -70,22 +73,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_has_a_domain_before_its_slash_and_a_name_behind_it() {
-        for right in ["app", "app.kubernetes.io/name", "a.b-c/X_1.y", &"x".repeat(63)] {
-            assert_eq!(wrong_key(right), None, "{right}");
+    fn key_is_an_optional_domain_and_a_name() {
+        for valid in ["app", "app.kubernetes.io/name", "a.b-c/X_1.y", &"x".repeat(63)] {
+            assert_eq!(key_problem(valid), None, "{valid}");
         }
-        for wrong in ["", "a/", "/a", "A.b/c", "a/b/c", "-a", "a b", "a_b/c", &"x".repeat(64)] {
-            assert!(wrong_key(wrong).is_some(), "{wrong}");
+        for invalid in ["", "a/", "/a", "A.b/c", "a/b/c", "-a", "a b", "a_b/c", &"x".repeat(64)] {
+            assert!(key_problem(invalid).is_some(), "{invalid}");
         }
     }
 
     #[test]
-    fn what_is_no_value_comes_with_what_to_use() {
-        for right in ["", "1.4.2", "a", "v1.2-rc_1"] {
-            assert_eq!(wrong_value(right), None, "{right}");
+    fn invalid_value_comes_with_a_suggestion() {
+        for valid in ["", "1.4.2", "a", "v1.2-rc_1"] {
+            assert_eq!(value_problem(valid), None, "{valid}");
         }
         let digest = Digest::sha256(b"").to_string();
-        for (wrong, advice) in [
+        for (invalid, advice) in [
             (digest.as_str(), "e3b0c44298fc,"),
             ("registry.lan/shop/api:1.4", "use only its tag, 1.4,"),
             (&format!("registry.lan/shop/api@{digest}"), "elsewhere: an annotation"),
@@ -94,8 +97,8 @@ mod tests {
             ("The shop's API", "an annotation takes any text"),
             ("-a", "letters and digits"),
         ] {
-            let why = wrong_value(wrong).unwrap();
-            assert!(why.contains(advice), "{why}");
+            let problem = value_problem(invalid).unwrap();
+            assert!(problem.contains(advice), "{problem}");
         }
     }
 }

@@ -73,12 +73,15 @@
 //! everything, or changed nothing because `--require` would not be met; 2 invalid argument or file, or no
 //! objects in it; 3 a registry is unavailable: try again.
 
+// `label_set` locates the labels of each object and pod template, and `validate` checks them with `grammar`.
+// For `plan` and `apply`, `desired` resolves the labels to set, and `change` edits the YAML unless
+// `selectors` reports a conflict.
 mod change;
+mod desired;
 mod grammar;
-mod judge;
-mod place;
+mod label_set;
 mod selectors;
-mod wish;
+mod validate;
 
 use std::process::ExitCode;
 
@@ -90,32 +93,32 @@ use manifests::{ResolvedDocument, first_template_line, objects};
 use records::Finding;
 use yaml_edit::Stream;
 
+use crate::desired::LabelArgs;
 use crate::selectors::Selectors;
-use crate::wish::Wish;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Report missing and invalid labels
     Check {
         #[command(flatten)]
-        scope: Scope,
+        scope: ScopeArgs,
         #[command(flatten)]
         junit: JunitArgs,
     },
     /// Show what would change
-    Plan(Job),
+    Plan(EditArgs),
     /// Apply the changes
-    Apply(Job),
+    Apply(EditArgs),
 }
 
 #[derive(clap::Args)]
-struct Scope {
+struct ScopeArgs {
     /// Required labels, separated by commas; may be repeated
     #[arg(long, value_name = "KEYS", value_delimiter = ',')]
     require: Vec<String>,
@@ -127,113 +130,124 @@ struct Scope {
 }
 
 #[derive(clap::Args)]
-struct Job {
+struct EditArgs {
     #[command(flatten)]
-    wish: Wish,
+    label_args: LabelArgs,
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeArgs,
 }
 
-/// What every object should say, by Kubernetes' recommended labels.
-const RECOMMENDED: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io/version"];
+/// The labels required without `--require`, taken from the labels that Kubernetes recommends.
+const DEFAULT_REQUIRED_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io/version"];
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> Result {
-    match &args.verb {
-        Verb::Check { scope, junit } => junit.report("k8s-label", |cases| {
-            let own = RECOMMENDED.map(str::to_owned);
-            let require = if scope.require.is_empty() { &own[..] } else { &scope.require };
+    match &args.command {
+        Command::Check { scope, junit } => junit.report("k8s-label", |cases| {
+            let default_keys = DEFAULT_REQUIRED_LABELS.map(str::to_owned);
+            let require = if scope.require.is_empty() { &default_keys[..] } else { &scope.require };
             let texts = scope.files.read()?;
             let mut findings = Vec::new();
             for text in &texts {
-                match Sight::of(&text.name, text.body(), require, scope.template) {
-                    Ok(sight) => findings.extend(sight.findings.into_iter().chain(sight.unseen)),
-                    // One broken file does not keep the others from being judged.
-                    Err(error) if texts.len() > 1 => findings.push(judge::broken(&text.name, &error)),
+                match FileReport::from_text(&text.name, text.body(), require, scope.template) {
+                    Ok(report) => findings.extend(report.findings.into_iter().chain(report.unchecked_pods)),
+                    // An unparsable file becomes a finding, so that the other files are still checked.
+                    Err(error) if texts.len() > 1 => {
+                        findings.push(validate::unparsable_file(&text.name, &error));
+                    }
                     Err(error) => return Err(error),
                 }
             }
-            judged(&findings)?;
+            ensure_any_object(&findings)?;
             cases.extend(findings.iter().map(Into::into));
             out.emit_findings(&findings)
         }),
-        Verb::Plan(job) => job.run(out, manifest_options::plan),
-        Verb::Apply(job) => job.run(out, manifest_options::apply),
+        Command::Plan(edit_args) => edit_args.run(out, manifest_options::plan),
+        Command::Apply(edit_args) => edit_args.run(out, manifest_options::apply),
     }
 }
 
-/// What a file tells of labels.
+/// The result of checking the labels of one file.
 #[derive(Default)]
-struct Sight {
+struct FileReport {
     findings: Vec<Finding>,
-    /// Pods whose labels were asked for, and not judged.
-    unseen: Vec<Finding>,
+    /// Findings for pod templates that `--template` requested but that could not be checked.
+    unchecked_pods: Vec<Finding>,
 }
 
-impl Sight {
-    fn of(name: &str, text: &str, require: &[String], with_template: bool) -> Result<Self> {
+impl FileReport {
+    fn from_text(name: &str, text: &str, require: &[String], with_template: bool) -> Result<Self> {
         let stream = match (Stream::parse(text), first_template_line(text)) {
             (Ok(stream), _) => stream,
             (Err(_), Some(line)) => {
-                return Ok(Self { findings: vec![judge::unread(name, line)], ..Self::default() });
+                return Ok(Self {
+                    findings: vec![validate::unrendered_template(name, line)],
+                    ..Self::default()
+                });
             }
             (Err(error), None) => return Err(error).context(format!("reading {name}")),
         };
-        let (mut sight, mut is_any) = (Self::default(), false);
+        let (mut report, mut has_labels_to_check) = (Self::default(), false);
         for document in &stream.documents {
             let values = ResolvedDocument::new(&document.root);
-            if let Some(line) = added_by_kustomize(&values) {
-                is_any = true;
-                sight.findings.push(judge::added(name, line));
+            if let Some(line) = kustomize_labels_line(&values) {
+                has_labels_to_check = true;
+                report.findings.push(validate::added_by_kustomize(name, line));
             }
             for object in objects(&values) {
-                if let Some(line) = change::foreign_pods(&values, &object).filter(|_| with_template) {
-                    sight.unseen.push(judge::foreign(name, line, &object));
+                if let Some(line) =
+                    change::custom_pod_template_line(&values, &object).filter(|_| with_template)
+                {
+                    report.unchecked_pods.push(validate::custom_kind_pods(name, line, &object));
                 }
-                sight.findings.extend(judge::unquoted(name, &values, &object));
-                for place in place::places(&values, &object, with_template) {
-                    is_any = true;
-                    sight.findings.extend(judge::judge(name, &values, &place, require));
-                    sight.findings.extend(judge::unselected(name, &values, &object, &place));
+                report.findings.extend(validate::check_selector_values(name, &values, &object));
+                for label_set in label_set::label_sets(&values, &object, with_template) {
+                    has_labels_to_check = true;
+                    report.findings.extend(validate::check_labels(name, &values, &label_set, require));
+                    report
+                        .findings
+                        .extend(validate::check_selector_matches_pods(name, &values, &object, &label_set));
                 }
             }
         }
-        if !is_any {
-            sight.findings.push(judge::no_object(name));
+        if !has_labels_to_check {
+            report.findings.push(validate::no_object(name));
         }
-        Ok(sight)
+        Ok(report)
     }
 }
 
-/// The line of the labels that a Kustomize file adds to all objects; none if it does not, or is none.
-fn added_by_kustomize(values: &ResolvedDocument) -> Option<u32> {
+/// Returns the line of the labels that a Kustomize file adds to all objects, if the document has any.
+fn kustomize_labels_line(values: &ResolvedDocument) -> Option<u32> {
     let common = values.get(values.root, "commonLabels");
     let pairs = || values.items(values.root, "labels").find(|labels| labels.get("pairs").is_some());
     Some(common.or_else(pairs)?.line)
 }
 
-/// Where there is nothing to judge, nothing is well.
-fn judged(findings: &[Finding]) -> Result<()> {
+/// Fails if no file has a Kubernetes object, so that an empty input does not pass.
+fn ensure_any_object(findings: &[Finding]) -> Result<()> {
     if findings.iter().all(|finding| finding.status == records::Status::NotApplicable) {
         let files: Vec<_> = findings.iter().map(|finding| finding.target.as_str()).collect();
-        let why = "no Kubernetes object in it";
-        return Err(Error::invalid(format!("reading {}", files.join(", ")), why));
+        let reason = "no Kubernetes object in it";
+        return Err(Error::invalid(format!("reading {}", files.join(", ")), reason));
     }
     Ok(())
 }
 
-impl Job {
-    fn run(&self, out: &mut Out, hand_over: fn(&[FileEdit], &mut Out) -> Result) -> Result {
-        let Scope { require, template, files } = &self.scope;
+impl EditArgs {
+    fn run(&self, out: &mut Out, plan_or_apply: fn(&[FileEdit], &mut Out) -> Result) -> Result {
+        let ScopeArgs { require, template, files } = &self.scope;
         let texts = files.read_to_edit()?;
-        let sights = texts.iter().map(|text| Sight::of(&text.name, text.body(), &[], *template));
-        let sights = sights.collect::<Result<Vec<_>>>()?;
-        // An object without labels has no findings, a file without objects has.
-        if sights.iter().all(|sight| !sight.findings.is_empty()) {
-            judged(&sights.iter().flat_map(|sight| sight.findings.clone()).collect::<Vec<_>>())?;
+        let reports = texts.iter().map(|text| FileReport::from_text(&text.name, text.body(), &[], *template));
+        let reports = reports.collect::<Result<Vec<_>>>()?;
+        // An object without labels has no findings, but a file without objects has one.
+        if reports.iter().all(|report| !report.findings.is_empty()) {
+            ensure_any_object(
+                &reports.iter().flat_map(|report| report.findings.clone()).collect::<Vec<_>>(),
+            )?;
         }
         let mut selectors = Selectors::default();
         for text in &texts {
@@ -241,32 +255,33 @@ impl Job {
                 selectors.add(&text.name, &ResolvedDocument::new(&document.root));
             }
         }
-        let wanted = self.wish.wanted()?;
-        let (mut edited, mut refused, mut restarted, mut missing) =
+        let desired = self.label_args.resolve()?;
+        let (mut edited, mut refused, mut restarted, mut is_label_missing) =
             (Vec::new(), Vec::new(), Vec::new(), false);
         for text in &texts {
-            let made = change::relabel(text, &wanted, *template, &selectors)?;
-            missing |= self.misses(text, &made.body, require)?;
-            refused.extend(made.refused);
-            restarted.extend(made.restarted);
-            edited.extend(text.edit(&made.body));
+            let relabelled = change::relabel(text, &desired, *template, &selectors)?;
+            is_label_missing |= self.lacks_required_labels(text, &relabelled.body, require)?;
+            refused.extend(relabelled.refused);
+            restarted.extend(relabelled.restarted);
+            edited.extend(text.edit(&relabelled.body));
         }
-        if missing {
+        if is_label_missing {
             manifest_options::report_refused(&refused, out)?;
             return Ok(Answer::No);
         }
         if !restarted.is_empty() {
             cli::warn(format!("applying this restarts the pods of: {}", restarted.join(", ")));
         }
-        let answer = hand_over(&edited, out)?;
+        let answer = plan_or_apply(&edited, out)?;
         Ok(if manifest_options::report_refused(&refused, out)? == Answer::Yes { answer } else { Answer::No })
     }
 
-    /// Whether anything that is required would be missing, or what is there is wrong; tells it.
-    fn misses(&self, text: &ManifestFile, body: &str, require: &[String]) -> Result<bool> {
-        let findings = Sight::of(&text.name, body, require, self.scope.template)?.findings;
-        let bad: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).collect();
-        bad.iter().for_each(|finding| manifest_options::warn_finding(finding));
-        Ok(!require.is_empty() && bad.iter().any(|finding| finding.check == judge::MISSING))
+    /// Warns about the remaining problems of the edited text, and returns whether a required label is
+    /// missing.
+    fn lacks_required_labels(&self, text: &ManifestFile, body: &str, require: &[String]) -> Result<bool> {
+        let findings = FileReport::from_text(&text.name, body, require, self.scope.template)?.findings;
+        let problems: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).collect();
+        problems.iter().for_each(|finding| manifest_options::warn_finding(finding));
+        Ok(!require.is_empty() && problems.iter().any(|finding| finding.check == validate::REQUIRED_CHECK))
     }
 }

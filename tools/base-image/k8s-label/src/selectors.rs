@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use manifests::{ResolvedDocument, objects};
 use yaml_edit::{Node, Value};
 
-use crate::place::{Place, places};
+use crate::label_set::{LabelSet, label_sets};
 
 pub(crate) type Labels = BTreeMap<String, String>;
 
@@ -37,11 +37,11 @@ impl Requirement {
 
 #[derive(Clone, Debug)]
 struct Selector {
-    /// The object or file that has it.
+    /// The object or file that contains the selector.
     owner: String,
     requirements: Vec<Requirement>,
-    /// The words of a selector that is written as text, in the syntax of kubectl or of Calico.
-    words: Vec<String>,
+    /// The tokens of a selector that is written as a string, in kubectl or Calico syntax.
+    tokens: Vec<String>,
     is_service: bool,
 }
 
@@ -53,12 +53,12 @@ impl Selector {
     fn requires(&self, key: &str, value: &str) -> bool {
         self.requirements.iter().any(|requirement| {
             requirement.key == key
-                && matches!(&requirement.operator, Operator::In(values) if values.iter().any(|one| one == value))
+                && matches!(&requirement.operator, Operator::In(values) if values.iter().any(|listed| listed == value))
         })
     }
 
     fn mentions(&self, key: &str, value: &str) -> bool {
-        [key, value].iter().all(|wanted| self.words.iter().any(|word| word == wanted))
+        [key, value].iter().all(|expected| self.tokens.iter().any(|token| token == expected))
     }
 }
 
@@ -70,7 +70,8 @@ pub(crate) struct Selectors {
 }
 
 impl Selectors {
-    /// Adds those of a document. A Kustomize file need not be an object.
+    /// Adds the selectors and pod labels of a document. Documents without an object, such as Kustomize files,
+    /// are searched too.
     pub(crate) fn add(&mut self, file: &str, values: &ResolvedDocument) {
         let objects = objects(values);
         if objects.is_empty() {
@@ -83,8 +84,8 @@ impl Selectors {
                 &object.display_name(),
                 object.group().is_none() && object.kind == "Service",
             );
-            for place in places(values, object, true).iter().filter(|place| place.is_pod) {
-                let labels = place.labels(values);
+            for label_set in label_sets(values, object, true).iter().filter(|label_set| label_set.is_pod) {
+                let labels = label_set.labels(values);
                 // The API server defaults this selector to the labels of the pods.
                 if object.kind == "ReplicationController"
                     && values.get_path(object.node, &["spec", "selector"]).is_none()
@@ -94,7 +95,7 @@ impl Selectors {
                     self.selectors.push(Selector {
                         owner,
                         requirements,
-                        words: Vec::new(),
+                        tokens: Vec::new(),
                         is_service: false,
                     });
                 }
@@ -104,53 +105,57 @@ impl Selectors {
     }
 
     fn search<'n>(&mut self, values: &ResolvedDocument<'n>, root: &'n Node, owner: &str, is_service: bool) {
-        let mut found = |requirements: Vec<Requirement>, words: Vec<String>| {
-            if !requirements.is_empty() || !words.is_empty() {
-                self.selectors.push(Selector { owner: owner.to_owned(), requirements, words, is_service });
+        let mut add_selector = |requirements: Vec<Requirement>, tokens: Vec<String>| {
+            if !requirements.is_empty() || !tokens.is_empty() {
+                self.selectors.push(Selector { owner: owner.to_owned(), requirements, tokens, is_service });
             }
         };
-        let mut waiting = vec![root];
-        while let Some(node) = waiting.pop() {
+        let mut stack = vec![root];
+        while let Some(node) = stack.pop() {
             let labels = values.get(node, "matchLabels").map(|labels| equalities(values, labels));
             let expressions =
-                values.items(node, "matchExpressions").filter_map(|one| expression(values, one));
-            found(labels.into_iter().flatten().chain(expressions).collect(), Vec::new());
+                values.items(node, "matchExpressions").filter_map(|item| expression(values, item));
+            add_selector(labels.into_iter().flatten().chain(expressions).collect(), Vec::new());
             // Istio routes to the pods that have the labels of a subset.
             for labels in values.items(node, "subsets").filter_map(|subset| values.get(subset, "labels")) {
-                found(equalities(values, labels), Vec::new());
+                add_selector(equalities(values, labels), Vec::new());
             }
             for (_, value) in node.entries().iter().filter(|(key, _)| key.text().is_some_and(is_selector)) {
                 let value = values.resolve_alias(value);
                 let labels =
                     values.get(value, "labels").filter(|labels| matches!(labels.value, Value::Map(_)));
-                found(equalities(values, labels.unwrap_or(value)), words(value.text().unwrap_or_default()));
+                add_selector(
+                    equalities(values, labels.unwrap_or(value)),
+                    tokenize(value.text().unwrap_or_default()),
+                );
             }
-            waiting.extend(node.entries().iter().map(|(_, value)| value).chain(node.items()));
+            stack.extend(node.entries().iter().map(|(_, value)| value).chain(node.items()));
         }
     }
 
-    /// Returns a key of `changes` that must not be set at this place, and why.
+    /// Returns a key of `changes` that would alter what a selector matches, and the reason.
     pub(crate) fn conflict(
         &self,
-        place: &Place,
+        label_set: &LabelSet,
         before: &Labels,
         changes: &Labels,
     ) -> Option<(String, String)> {
         let after: Labels = before.clone().into_iter().chain(changes.clone()).collect();
         for selector in &self.selectors {
             let owner = &selector.owner;
-            let is_lost = place.is_selected && selector.matches(before) && !selector.matches(&after);
+            let is_lost = label_set.is_selected && selector.matches(before) && !selector.matches(&after);
             // A Service without pods may be waiting for this label.
             let is_captured = selector.is_service
-                && place.is_pod
+                && label_set.is_pod
                 && !selector.matches(before)
                 && selector.matches(&after)
                 && self.pods.iter().any(|pod| selector.matches(pod));
             for (key, new) in changes {
                 let old = before.get(key).filter(|old| *old != new);
-                let is_violated = |one: &Requirement| one.key == *key && !one.matches(&after);
-                let why = if let Some(old) = old.filter(|old| {
-                    selector.mentions(key, old) || (place.is_selected && selector.requires(key, old))
+                let is_violated =
+                    |requirement: &Requirement| requirement.key == *key && !requirement.matches(&after);
+                let reason = if let Some(old) = old.filter(|old| {
+                    selector.mentions(key, old) || (label_set.is_selected && selector.requires(key, old))
                 }) {
                     format!("{owner} selects the current {key}={old}, and would lose it")
                 } else if is_lost && selector.requirements.iter().any(is_violated) {
@@ -160,14 +165,14 @@ impl Selectors {
                 } else {
                     continue;
                 };
-                return Some((key.clone(), why));
+                return Some((key.clone(), reason));
             }
         }
         None
     }
 }
 
-/// `selector`, `workloadSelector`, `labelSelector` and their kin, unless they select by something else.
+/// Returns whether a key holds a label selector, such as `selector`, `workloadSelector` or `labelSelector`.
 fn is_selector(key: &str) -> bool {
     (key == "selector" || key.ends_with("Selector"))
         && !["nodeSelector", "fieldSelector", "annotationSelector"].contains(&key)
@@ -195,10 +200,10 @@ fn expression<'n>(values: &ResolvedDocument<'n>, node: &'n Node) -> Option<Requi
     Some(Requirement { key: values.get_str(node, "key")?.to_owned(), operator })
 }
 
-fn words(text: &str) -> Vec<String> {
-    let words =
+fn tokenize(text: &str) -> Vec<String> {
+    let tokens =
         text.split(|character: char| !character.is_ascii_alphanumeric() && !"-_./".contains(character));
-    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    tokens.filter(|token| !token.is_empty()).map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -206,7 +211,7 @@ mod tests {
     use super::*;
     use yaml_edit::Stream;
 
-    /// Whether setting a label of a pod with `app: api` is refused beside these documents.
+    /// Returns whether these documents prevent setting a label on a pod with `app: api`.
     fn is_refused(documents: &str, key: &str, value: &str) -> bool {
         let text =
             format!("{{apiVersion: v1, kind: Pod, metadata: {{labels: {{app: api}}}}}}\n---\n{documents}");
@@ -217,14 +222,14 @@ mod tests {
             .iter()
             .for_each(|document| selectors.add("f", &ResolvedDocument::new(&document.root)));
         let values = ResolvedDocument::new(&stream.documents[0].root);
-        let place = places(&values, &objects(&values)[0], true).remove(0);
+        let label_set = label_sets(&values, &objects(&values)[0], true).remove(0);
         selectors
-            .conflict(&place, &place.labels(&values), &Labels::from([(key.into(), value.into())]))
+            .conflict(&label_set, &label_set.labels(&values), &Labels::from([(key.into(), value.into())]))
             .is_some()
     }
 
     #[test]
-    fn a_selected_label_is_kept_however_the_selector_is_written() {
+    fn protects_a_selected_label_in_every_selector_syntax() {
         for document in [
             "{apiVersion: v1, kind: Service, spec: {selector: {app: api}}}",
             "{apiVersion: v1, kind: Service, x: &x {app: api}, spec: {selector: {<<: *x}}}",

@@ -1,0 +1,168 @@
+//! Resolves the labels and annotations to set, from the options and from an image's labels.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use cli::{Context, Error, Result};
+use oci::ImageLocation;
+use registry::Registries;
+
+use crate::grammar;
+
+/// A `KEY=VALUE` argument.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct KeyValue(pub(crate) String, pub(crate) String);
+
+impl FromStr for KeyValue {
+    type Err = String;
+
+    fn from_str(text: &str) -> std::result::Result<Self, String> {
+        match text.split_once('=') {
+            Some((key, value)) if !key.is_empty() => Ok(Self(key.to_owned(), value.to_owned())),
+            _ => Err(format!("`{text}` is not KEY=VALUE")),
+        }
+    }
+}
+
+/// Options that specify the labels and annotations to set.
+#[derive(clap::Args)]
+pub(crate) struct LabelArgs {
+    /// Set a label; may be repeated
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    labels: Vec<KeyValue>,
+    /// Set an annotation; may be repeated
+    #[arg(long = "annotation", value_name = "KEY=VALUE")]
+    annotations: Vec<KeyValue>,
+    /// Accept empty values, which are otherwise taken for unset variables
+    #[arg(long)]
+    allow_empty: bool,
+    /// Copy version, revision and source from the labels of this image
+    #[arg(long, value_name = "IMAGE")]
+    image_from: Option<ImageLocation>,
+    #[command(flatten)]
+    registries: registry_options::RegistryArgs,
+}
+
+/// The labels and annotations to set.
+#[derive(Debug, Default)]
+pub(crate) struct DesiredMetadata {
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) annotations: BTreeMap<String, String>,
+}
+
+const VERSION: &str = "org.opencontainers.image.version";
+const REVISION: &str = "org.opencontainers.image.revision";
+const SOURCE: &str = "org.opencontainers.image.source";
+
+impl LabelArgs {
+    /// Validates the options and merges them with the image's metadata. Explicit values take precedence.
+    pub(crate) fn resolve(&self) -> Result<DesiredMetadata> {
+        let problems: Vec<_> = self
+            .labels
+            .iter()
+            .filter_map(|KeyValue(key, value)| {
+                grammar::key_problem(key).or_else(|| grammar::value_problem(value))
+            })
+            .chain(self.annotations.iter().filter_map(|KeyValue(key, _)| grammar::key_problem(key)))
+            .collect();
+        if !problems.is_empty() {
+            return Err(Error::invalid_all("reading arguments", problems));
+        }
+        let mut pairs = self.labels.iter().chain(&self.annotations);
+        if let Some(KeyValue(key, _)) = pairs.find(|KeyValue(_, value)| value.is_empty() && !self.allow_empty)
+        {
+            let error = Error::invalid("reading arguments", format!("the value of {key} is empty"));
+            return Err(error.hint("is a variable unset? To set an empty value, add --allow-empty"));
+        }
+        let mut desired = self
+            .image_from
+            .as_ref()
+            .map(|image| self.read_image_metadata(image))
+            .transpose()?
+            .unwrap_or_default();
+        desired.labels.extend(self.labels.iter().map(|KeyValue(key, value)| (key.clone(), value.clone())));
+        desired
+            .annotations
+            .extend(self.annotations.iter().map(|KeyValue(key, value)| (key.clone(), value.clone())));
+        if desired.labels.is_empty() && desired.annotations.is_empty() {
+            let reason = "nothing to change: use --set, --annotation or --image-from";
+            return Err(Error::invalid("reading arguments", reason));
+        }
+        Ok(desired)
+    }
+
+    fn read_image_metadata(&self, location: &ImageLocation) -> Result<DesiredMetadata> {
+        let context = format!("reading {location}");
+        let image = if registry::parse_reference(location).is_none() {
+            location.open_image(None).context(&context)?
+        } else {
+            let registries = Registries::new(self.registries.access()?).context("reading arguments")?;
+            let result = registries.image(location, None);
+            result.map_err(|error| registry_options::registry_error(&context, error.code(), error))?
+        };
+        let labels = image.config.iter().flat_map(|config| &config.config.labels);
+        let annotations = image.manifest.iter().flat_map(|manifest| &manifest.annotations);
+        // Labels override annotations, because the config survives every copy of the image.
+        let metadata: BTreeMap<_, _> =
+            annotations.chain(labels).filter(|(_, text)| !text.is_empty()).collect();
+        let derived = derive_metadata(|key| metadata.get(&key.to_owned()).map(|text| text.as_str()));
+        match derived.problems.as_slice() {
+            [] => {}
+            problems if derived.is_empty() => return Err(Error::invalid_all(context, problems)),
+            problems => problems.iter().for_each(|problem| cli::warn(format!("{context}: {problem}"))),
+        }
+        Ok(derived.desired)
+    }
+}
+
+/// The metadata derived from an image, and the problems with missing or invalid keys.
+struct ImageMetadata {
+    desired: DesiredMetadata,
+    problems: Vec<String>,
+}
+
+impl ImageMetadata {
+    fn is_empty(&self) -> bool {
+        self.desired.labels.is_empty() && self.desired.annotations.is_empty()
+    }
+}
+
+/// Maps version and revision to labels, and the source to an annotation, since a URL is not a valid label
+/// value.
+fn derive_metadata<'t>(lookup: impl Fn(&str) -> Option<&'t str>) -> ImageMetadata {
+    let mut derived = ImageMetadata { desired: DesiredMetadata::default(), problems: Vec::new() };
+    for (key, label) in [(VERSION, "app.kubernetes.io/version"), (REVISION, REVISION)] {
+        match lookup(key).map(grammar::version_to_label) {
+            None => derived.problems.push(format!("the image has no label {key}")),
+            Some(text) => match grammar::value_problem(&text) {
+                Some(problem) => derived.problems.push(format!("{key}: {problem}")),
+                None => drop(derived.desired.labels.insert(label.to_owned(), text)),
+            },
+        }
+    }
+    match lookup(SOURCE) {
+        None => derived.problems.push(format!("the image has no label {SOURCE}")),
+        Some(text) => drop(derived.desired.annotations.insert(SOURCE.to_owned(), text.to_owned())),
+    }
+    derived
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn maps_version_and_revision_to_labels_and_source_to_an_annotation() {
+        let derived = derive_metadata(|key| match key {
+            VERSION => Some("1.4.2+5"),
+            SOURCE => Some("https://git.example/shop"),
+            _ => None,
+        });
+        let format_map = |map: &BTreeMap<String, String>| {
+            map.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(format_map(&derived.desired.labels), "app.kubernetes.io/version=1.4.2_5");
+        assert_eq!(format_map(&derived.desired.annotations), format!("{SOURCE}=https://git.example/shop"));
+        assert_eq!(derived.problems, [format!("the image has no label {REVISION}")]);
+    }
+}
