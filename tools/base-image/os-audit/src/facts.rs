@@ -1,4 +1,4 @@
-//! What several rules ask for, found out once.
+//! Data about the audited system that several rules need, read on first use and cached.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,17 +10,17 @@ use conf::sshd::Directive;
 use hardening::Files;
 use hardening::kernel::Parameters;
 
-use crate::rules::Access;
+use crate::rules::AccessRule;
 use crate::system::System;
 
-/// An operating system, and what is known of it.
+/// The audited system, with its parsed configuration cached.
 pub(crate) struct Facts<'a> {
     pub(crate) system: &'a System,
-    /// When it is judged.
+    /// The time of the audit, for end-of-life checks.
     pub(crate) now: SystemTime,
     /// The file rules of the profile, selected or not: a new file must not break them.
-    pub(crate) file_rules: Vec<Access>,
-    accounts: OnceCell<Result<Known, String>>,
+    pub(crate) file_rules: Vec<AccessRule>,
+    accounts: OnceCell<Result<AccountDatabase, String>>,
     sshd: OnceCell<Option<Result<Sshd, String>>>,
     sysctl: OnceCell<Result<Parameters, String>>,
     packages: OnceCell<Result<Option<BTreeMap<String, String>>, String>>,
@@ -28,26 +28,25 @@ pub(crate) struct Facts<'a> {
     units: OnceCell<BTreeMap<String, String>>,
 }
 
-/// Who has an account.
+/// The contents of `/etc/passwd`, `/etc/group` and `/etc/shadow`.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct AccountDatabase {
     pub(crate) users: Vec<User>,
     pub(crate) groups: Vec<Group>,
-    /// Their passwords; `None` if there is no `/etc/shadow`.
-    pub(crate) secrets: Option<Vec<ShadowEntry>>,
+    /// The password entries; `None` if there is no `/etc/shadow`.
+    pub(crate) shadow_entries: Option<Vec<ShadowEntry>>,
 }
 
-/// The SSH daemon.
+/// The configuration and OpenSSH version of the SSH daemon.
 pub(crate) struct Sshd {
     pub(crate) lines: Vec<Directive>,
     pub(crate) version: Option<(u32, u32)>,
 }
 
-const SSHD: [&str; 3] = ["/usr/sbin/sshd", "/usr/local/sbin/sshd", "/usr/bin/sshd"];
+const SSHD_PATHS: [&str; 3] = ["/usr/sbin/sshd", "/usr/local/sbin/sshd", "/usr/bin/sshd"];
 
-/// Where dpkg, apk and rpm say what is installed; images without a package manager have a list, or a
-/// file for each package.
-const DATABASES: [&str; 11] = [
+/// The package databases of dpkg, apk and rpm, and the package lists of images without a package manager.
+const PACKAGE_DATABASES: [&str; 11] = [
     "/var/lib/dpkg/status",
     "/var/lib/dpkg/status.d/*",
     "/lib/apk/db/installed",
@@ -76,70 +75,73 @@ impl<'a> Facts<'a> {
         }
     }
 
-    pub(crate) fn accounts(&self) -> Result<&Known, String> {
-        let known = self.accounts.get_or_init(|| {
+    pub(crate) fn accounts(&self) -> Result<&AccountDatabase, String> {
+        let cached = self.accounts.get_or_init(|| {
             let text = |path| Ok::<_, String>(self.system.text(path)?.unwrap_or_default());
-            Ok(Known {
+            Ok(AccountDatabase {
                 users: accounts::parse_passwd(&text("/etc/passwd")?),
                 groups: accounts::parse_group(&text("/etc/group")?),
-                secrets: self.system.text("/etc/shadow")?.map(|text| accounts::parse_shadow(&text)),
+                shadow_entries: self.system.text("/etc/shadow")?.map(|text| accounts::parse_shadow(&text)),
             })
         });
-        known.as_ref().map_err(Clone::clone)
+        cached.as_ref().map_err(Clone::clone)
     }
 
-    /// Whether nobody but root unpacked the tree: then its owners are whoever did.
-    pub(crate) fn has_owners(&self) -> bool {
+    /// Whether file owners are meaningful. In a tree that an unprivileged user unpacked, that user owns every
+    /// file.
+    pub(crate) fn has_real_owners(&self) -> bool {
         let owner = |path| self.system.find(path).map(|(_, node)| node.owner.0);
-        let first = owner("/etc");
-        first.is_none_or(|user| user == 0) || owner("/usr").is_none_or(|user| Some(user) != first)
+        let etc_owner = owner("/etc");
+        etc_owner.is_none_or(|user| user == 0) || owner("/usr").is_none_or(|user| Some(user) != etc_owner)
     }
 
-    /// The SSH daemon; `None` if there is none.
+    /// Returns the SSH daemon's configuration, or `None` if sshd is not installed.
     pub(crate) fn sshd(&self) -> Option<Result<&Sshd, String>> {
-        let found = self.sshd.get_or_init(|| {
-            let program = SSHD.iter().find(|path| self.system.exists(path))?;
+        let cached = self.sshd.get_or_init(|| {
+            let program = SSHD_PATHS.iter().find(|path| self.system.exists(path))?;
             Some(self.read_sshd(program))
         });
-        found.as_ref().map(|found| found.as_ref().map_err(Clone::clone))
+        cached.as_ref().map(|result| result.as_ref().map_err(Clone::clone))
     }
 
     fn read_sshd(&self, program: &str) -> Result<Sshd, String> {
         let lines = hardening::sshd::read(self.system)?;
-        Ok(Sshd { lines, version: version_of(&self.system.bytes(program)?.unwrap_or_default()) })
+        Ok(Sshd { lines, version: openssh_version(&self.system.bytes(program)?.unwrap_or_default()) })
     }
 
     pub(crate) fn sysctl(&self) -> Result<&Parameters, String> {
         self.sysctl.get_or_init(|| Parameters::read(self.system)).as_ref().map_err(Clone::clone)
     }
 
-    /// Installed packages of the distribution with their versions; `None` if its database is none
-    /// that is read here.
+    /// Returns the installed distribution packages with their versions, or `None` if there is no supported
+    /// package database.
     pub(crate) fn packages(&self) -> Result<Option<&BTreeMap<String, String>>, String> {
-        let found = self.packages.get_or_init(|| {
-            let (mut seen, mut all) = (BTreeSet::new(), BTreeMap::new());
-            for path in DATABASES.iter().flat_map(|pattern| self.system.glob(pattern)) {
+        let cached = self.packages.get_or_init(|| {
+            let (mut read_paths, mut versions) = (BTreeSet::new(), BTreeMap::new());
+            for path in PACKAGE_DATABASES.iter().flat_map(|pattern| self.system.glob(pattern)) {
                 let bytes = |path: &str| Ok::<_, String>(self.system.bytes(path)?.unwrap_or_default());
-                // Folders of databases are links to each other.
-                if self.system.find(&path).is_some_and(|(place, _)| seen.insert(place)) {
-                    let log = bytes(&format!("{path}-wal"))?;
-                    let told = image_packages::scan_file_with_wal(&path[1..], &bytes(&path)?, &log);
-                    if let Some(unread) = told.unread.first() {
-                        return Err(format!("{path}: {}", unread.why));
+                // Database directories may be symlinks to each other; read each file once.
+                if self.system.find(&path).is_some_and(|(resolved, _)| read_paths.insert(resolved)) {
+                    let wal = bytes(&format!("{path}-wal"))?;
+                    let contents = image_packages::scan_file_with_wal(&path[1..], &bytes(&path)?, &wal);
+                    if let Some(failure) = contents.unread.first() {
+                        return Err(format!("{path}: {}", failure.why));
                     }
-                    all.extend(told.packages.into_iter().map(|package| (package.name, package.version)));
+                    versions
+                        .extend(contents.packages.into_iter().map(|package| (package.name, package.version)));
                 }
             }
-            Ok((!seen.is_empty()).then_some(all))
+            Ok((!read_paths.is_empty()).then_some(versions))
         });
-        found.as_ref().map(Option::as_ref).map_err(Clone::clone)
+        cached.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
 
-    /// The modules that the installed kernels have, with `_` in their names; `None` if there is no kernel.
+    /// Returns the module names of all installed kernels, with `-` replaced by `_`, or `None` if no kernel is
+    /// installed.
     pub(crate) fn modules(&self) -> Result<Option<&BTreeSet<String>>, String> {
-        let found = self.modules.get_or_init(|| {
+        let cached = self.modules.get_or_init(|| {
             let kernels = self.system.glob("/lib/modules/*/modules.dep");
-            let mut all = BTreeSet::new();
+            let mut modules = BTreeSet::new();
             for path in &kernels {
                 let text = self.system.text(path)?.unwrap_or_default();
                 // `kernel/fs/udf/udf.ko.xz: kernel/lib/crc-itu-t.ko.xz`
@@ -147,32 +149,34 @@ impl<'a> Facts<'a> {
                     let path = line.split(':').next()?;
                     Some(path.rsplit('/').next()?.split_once(".ko")?.0.replace('-', "_"))
                 });
-                all.extend(names);
+                modules.extend(names);
             }
-            Ok((!kernels.is_empty()).then_some(all))
+            Ok((!kernels.is_empty()).then_some(modules))
         });
-        found.as_ref().map(Option::as_ref).map_err(Clone::clone)
+        cached.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
 
-    /// The link by which another unit wants this one started, in one of the folders of units.
-    pub(crate) fn wanted(&self, unit: &str, folders: &[&str]) -> Option<&String> {
-        let found = self.units.get_or_init(|| {
+    /// Returns the `.wants` or `.requires` link that enables a systemd unit, from one of the unit
+    /// directories.
+    pub(crate) fn enabling_link(&self, unit: &str, directories: &[&str]) -> Option<&String> {
+        let cached = self.units.get_or_init(|| {
             let mut links = BTreeMap::new();
-            for folder in folders {
-                let others = self.system.list_directory(folder);
-                for other in
-                    others.iter().filter(|name| [".wants", ".requires"].iter().any(|end| name.ends_with(end)))
+            for directory in directories {
+                let entries = self.system.list_directory(directory);
+                for entry in entries
+                    .iter()
+                    .filter(|name| [".wants", ".requires"].iter().any(|suffix| name.ends_with(suffix)))
                 {
-                    let by = format!("{folder}/{other}");
-                    for unit in self.system.list_directory(&by) {
-                        let link = format!("{by}/{unit}");
+                    let links_dir = format!("{directory}/{entry}");
+                    for unit in self.system.list_directory(&links_dir) {
+                        let link = format!("{links_dir}/{unit}");
                         links.entry(unit).or_insert(link);
                     }
                 }
             }
             links
         });
-        found.get(unit)
+        cached.get(unit)
     }
 
     pub(crate) fn release(&self) -> Result<Option<OsRelease>, String> {
@@ -180,15 +184,15 @@ impl<'a> Facts<'a> {
     }
 }
 
-/// The version a program of OpenSSH holds, as in `OpenSSH_9.2p1`.
-fn version_of(program: &[u8]) -> Option<(u32, u32)> {
-    const MARK: &[u8] = b"OpenSSH_";
-    let mut rest = program;
-    while let Some(at) = rest.iter().position(|byte| *byte == b'O') {
-        rest = &rest[at..];
-        if let Some(said) = rest.strip_prefix(MARK) {
-            let said: String = said.iter().take(8).map(|byte| char::from(*byte)).collect();
-            let mut numbers = said.split(|sign: char| !sign.is_ascii_digit()).map(str::parse);
+/// Finds the major and minor version in an OpenSSH binary, from a string such as `OpenSSH_9.2p1`.
+fn openssh_version(binary: &[u8]) -> Option<(u32, u32)> {
+    const PREFIX: &[u8] = b"OpenSSH_";
+    let mut rest = binary;
+    while let Some(start) = rest.iter().position(|byte| *byte == b'O') {
+        rest = &rest[start..];
+        if let Some(version) = rest.strip_prefix(PREFIX) {
+            let version: String = version.iter().take(8).map(|byte| char::from(*byte)).collect();
+            let mut numbers = version.split(|c: char| !c.is_ascii_digit()).map(str::parse);
             if let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) {
                 return Some((major, minor));
             }
@@ -203,8 +207,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_daemon_says_its_version_itself() {
-        assert_eq!(version_of(b"\x7fELF O OpenSSH_ OpenSSH_9.2p1 Debian"), Some((9, 2)));
-        assert_eq!(version_of(b"\x7fELF"), None);
+    fn reads_the_openssh_version_from_the_binary() {
+        assert_eq!(openssh_version(b"\x7fELF O OpenSSH_ OpenSSH_9.2p1 Debian"), Some((9, 2)));
+        assert_eq!(openssh_version(b"\x7fELF"), None);
     }
 }

@@ -85,8 +85,10 @@
 //! 0 no problems found; 1 findings, or rules that could not be checked; 2 invalid rules or image, or no rule
 //! applies; 3 a file could not be read or written: try again.
 
+// `System` indexes the files of a host, a directory tree or an image, and `Facts` caches the data that
+// several rules need. `checks::evaluate` applies each `Rule` to these facts and returns its findings.
+mod checks;
 mod facts;
-mod judge;
 mod rules;
 mod system;
 
@@ -102,7 +104,7 @@ use oci::ImageLocation;
 use records::Status;
 
 use crate::facts::Facts;
-use crate::rules::{Profile, Rule, Test};
+use crate::rules::{Check, Profile, Rule};
 use crate::system::System;
 
 #[derive(Parser)]
@@ -140,39 +142,39 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
-    let mut rules = rules(args)?;
-    let (target, system) = system(args)?;
+    let mut rules = load_rules(args)?;
+    let (target, system) = open_system(args)?;
     let mut facts = Facts::new(&system, args.moment.time());
     for rule in &rules {
-        if let Test::File(access) = &rule.test {
+        if let Check::File(access) = &rule.check {
             facts.file_rules.push(access.clone());
         }
     }
     rules.retain(|rule| {
         (args.only.is_empty() || args.only.contains(&rule.id)) && !args.skip.contains(&rule.id)
     });
-    let found: Vec<_> = rules.iter().flat_map(|rule| judge::judge(rule, &target, &facts)).collect();
-    cases.extend(found.iter().map(|found| TestCase::from(&found.finding)));
-    found.iter().try_for_each(|found| out.emit(found))?;
-    let counts = counts(args, target, &facts, &found);
-    out.emit(&counts)?;
-    if counts.not_applicable == found.len() as u64 {
-        let why = "no rule applies here";
-        return Err(Error::invalid(format!("judging {}", counts.target), why)
+    let findings: Vec<_> = rules.iter().flat_map(|rule| checks::evaluate(rule, &target, &facts)).collect();
+    cases.extend(findings.iter().map(|result| TestCase::from(&result.finding)));
+    findings.iter().try_for_each(|result| out.emit(result))?;
+    let summary = summarize(args, target, &facts, &findings);
+    out.emit(&summary)?;
+    if summary.not_applicable == findings.len() as u64 {
+        let reason = "no rule applies here";
+        return Err(Error::invalid(format!("judging {}", summary.target), reason)
             .hint("is this the root folder of a system?"));
     }
-    Ok(Answer::from(!found.iter().any(|found| found.finding.is_failing())))
+    Ok(Answer::from(!findings.iter().any(|result| result.finding.is_failing())))
 }
 
-/// The rules of the profile, a user's in the place of ours.
-fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
-    let mut rules =
-        rules::parse(rules::OWN).map_err(|problems| Error::invalid_all("reading the rules", problems))?;
-    rules.extend(rules::of_nodes());
+/// Returns the rules of the selected profile. A user's rule replaces the built-in rule with the same ID.
+fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
+    let mut rules = rules::parse(rules::BUILTIN_RULES)
+        .map_err(|problems| Error::invalid_all("reading the rules", problems))?;
+    rules.extend(rules::node_prep_rules());
     for input in &args.rules {
         for rule in input.parse_document(rules::parse)? {
-            match rules.iter_mut().find(|known| known.id == rule.id) {
-                Some(known) => *known = rule,
+            match rules.iter_mut().find(|existing| existing.id == rule.id) {
+                Some(existing) => *existing = rule,
                 None => rules.push(rule),
             }
         }
@@ -180,46 +182,47 @@ fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
     rules.retain(|rule| rule.profiles.contains(&args.profile));
     let unknown = args.only.iter().chain(&args.skip).find(|name| rules.iter().all(|rule| rule.id != **name));
     if let Some(name) = unknown {
-        let why = format!("the profile {} has no rule {name}", args.profile.word());
-        return Err(Error::invalid("reading arguments", why));
+        let reason = format!("the profile {} has no rule {name}", args.profile.name());
+        return Err(Error::invalid("reading arguments", reason));
     }
     Ok(rules)
 }
 
-/// What is judged, and what it is called: a tree and an image as they were named.
-fn system(args: &Args) -> cli::Result<(String, System)> {
-    if let Some(place) = &args.image {
-        let doing = format!("reading {place}");
-        let image = place.open_image(None).context(&doing)?;
-        return Ok((place.to_string(), System::image(&image).context(doing)?));
+/// Opens the system to audit, and returns it with its target name: the host name, or the tree or image as
+/// given.
+fn open_system(args: &Args) -> cli::Result<(String, System)> {
+    if let Some(location) = &args.image {
+        let context = format!("reading {location}");
+        let image = location.open_image(None).context(&context)?;
+        return Ok((location.to_string(), System::from_image(&image).context(context)?));
     }
     if let Some(root) = &args.root {
         let name = root.display().to_string();
-        let system = System::tree(root).context(format!("reading {name}"))?;
-        // What nobody says has its default, so a folder of anything would pass half of the rules.
+        let system = System::from_tree(root).context(format!("reading {name}"))?;
+        // Unset values have their defaults, so an arbitrary directory would pass half of the rules.
         if !system.exists("/etc") && !system.exists("/usr") {
             let error = Error::invalid(format!("judging {name}"), "there is no /etc in it, and no /usr");
             return Err(error.hint("is this the root folder of a system?"));
         }
         return Ok((name, system));
     }
-    Ok((cli::host_name(None)?, System::machine().context("reading this machine")?))
+    Ok((cli::host_name(None)?, System::from_host().context("reading this machine")?))
 }
 
-fn counts(args: &Args, target: String, facts: &Facts, found: &[AuditFinding]) -> Audit {
-    let count = |status| found.iter().filter(|found| found.finding.status == status).count() as u64;
+fn summarize(args: &Args, target: String, facts: &Facts, findings: &[AuditFinding]) -> Audit {
+    let count = |status| findings.iter().filter(|result| result.finding.status == status).count() as u64;
     let distro = facts.release().ok().flatten();
     Audit {
         target,
-        place: facts.system.place,
-        profile: args.profile.word().to_owned(),
+        place: facts.system.origin,
+        profile: args.profile.name().to_owned(),
         distro: distro.map(|os| os.name_and_version()),
         pass: count(Status::Pass),
         warn: count(Status::Warn),
         fail: count(Status::Fail),
         unknown: count(Status::Unknown),
         not_applicable: count(Status::NotApplicable),
-        unseen: facts.system.unseen.clone(),
+        unseen: facts.system.skipped_dirs.clone(),
         root: args.root.as_ref().and_then(|root| Some(root.canonicalize().ok()?.display().to_string())),
         machine_id_sha256: hardening::machine_id_sha256(facts.system),
     }

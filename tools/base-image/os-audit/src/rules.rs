@@ -1,4 +1,4 @@
-//! The rules: a document, ours or a user's.
+//! The rule types, and the parser of built-in and user rule documents.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use hardening::Scale;
 use records::Severity;
 use yaml::{Field, MappingReader, Problem, Problems};
 
-/// Ours.
-pub(crate) const OWN: &str = include_str!("rules.yaml");
+/// The YAML document of the built-in rules.
+pub(crate) const BUILTIN_RULES: &str = include_str!("rules.yaml");
 
-/// What a system is for.
+/// The role of the audited system, which selects the rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Profile {
     /// Any machine with user logins.
@@ -22,7 +22,7 @@ pub(crate) enum Profile {
 }
 
 impl Profile {
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Minimal => "minimal",
             Self::KubernetesNode => "kubernetes-node",
@@ -37,41 +37,41 @@ const PROFILES: [(&str, Profile); 3] = [
     ("container", Profile::Container),
 ];
 
-/// A rule.
+/// One hardening rule: a check, and the metadata of its findings.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub(crate) id: String,
     pub(crate) profiles: Vec<Profile>,
     pub(crate) severity: Severity,
-    pub(crate) why: String,
-    /// What somebody has to do about it, where os-harden does nothing.
+    pub(crate) rationale: String,
+    /// Manual fix, shown if os-harden has no remedy.
     pub(crate) fix: Option<String>,
     pub(crate) standards: Vec<String>,
     pub(crate) reference: Option<String>,
-    /// Whoever breaks it is only warned.
+    /// Whether a violation is a warning instead of a failure.
     pub(crate) warn_only: bool,
-    /// Whether os-harden may mend it.
+    /// Whether os-harden may fix a violation.
     pub(crate) remediate: bool,
-    /// With one of these paths it may not: another program has a say there.
+    /// os-harden must not fix it if one of these paths exists, because another program manages the setting.
     pub(crate) remediate_unless: Vec<String>,
-    /// Whether it is about what is copied to many machines, and not about one that runs.
-    pub(crate) images: bool,
-    /// Without one of these paths it means nothing.
-    pub(crate) needs: Vec<String>,
-    pub(crate) test: Test,
+    /// Whether the rule applies only to images and trees, and not to a running host.
+    pub(crate) is_image_only: bool,
+    /// If not empty, the rule applies only if one of these paths exists.
+    pub(crate) required_paths: Vec<String>,
+    pub(crate) check: Check,
 }
 
-/// What is looked at.
+/// The condition that a rule checks.
 #[derive(Clone, Debug)]
-pub(crate) enum Test {
-    /// Bits and owners of what is at some paths.
-    File(Access),
-    /// Whether there is a file, and an empty one.
-    Content(Content),
-    /// Something that should be nowhere.
-    Search(Search),
-    /// The accounts.
-    Accounts(Accounts),
+pub(crate) enum Check {
+    /// Mode and owner of the files at some paths.
+    File(AccessRule),
+    /// Whether a file is present, absent or empty.
+    Content(ContentRule),
+    /// A search of the whole system for unsafe files.
+    Search(FileSearch),
+    /// A property of the users and groups.
+    Accounts(AccountCheck),
     Sshd {
         keyword: String,
         value: Expected,
@@ -86,69 +86,69 @@ pub(crate) enum Test {
     },
     Module {
         name: String,
-        wanted: bool,
+        is_required: bool,
     },
     Service {
         units: Vec<String>,
-        switch: Switch,
+        state: ServiceState,
     },
     Package {
         names: Vec<String>,
-        there: bool,
+        should_be_installed: bool,
     },
-    Setting(Setting),
-    Words(Words),
-    Sources(Sources),
+    Setting(SettingRule),
+    ForbiddenWords(ForbiddenWords),
+    Sources(AptSourceCheck),
     Release,
 }
 
-/// What a unit should be.
+/// The required state of a systemd unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Switch {
-    On,
-    Off,
+pub(crate) enum ServiceState {
+    Enabled,
+    Disabled,
     Masked,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Access {
+pub(crate) struct AccessRule {
     pub(crate) paths: Vec<String>,
-    /// No other bits may be set.
+    /// The allowed permission bits.
     pub(crate) mode: u32,
     pub(crate) owner: Option<String>,
-    /// Any of these; the first is what it becomes.
+    /// The allowed groups. A remedy sets the first one that exists.
     pub(crate) groups: Vec<String>,
     /// If set, the group bits of `mode` are allowed for this group only.
     pub(crate) shared_with: Option<String>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Content {
+pub(crate) struct ContentRule {
     pub(crate) path: String,
-    pub(crate) state: State,
+    pub(crate) state: FileState,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum State {
+pub(crate) enum FileState {
     Absent,
     Empty,
     Present,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Search {
-    /// Programs that run as somebody else, beside those known.
+pub(crate) enum FileSearch {
+    /// Setuid or setgid programs other than those named.
     Setuid(BTreeSet<String>),
-    /// Files everybody may write.
+    /// Files that every user may write.
     WorldWritable,
-    /// Directories where everybody may take away what is others'.
-    Unsticky,
+    /// World-writable directories without the sticky bit.
+    MissingStickyBit,
     /// Files of users or groups that do not exist.
     Unowned,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Accounts {
+pub(crate) enum AccountCheck {
     OnlyRootIsZero,
     OnlyRootGroupIsZero,
     NoEmptyPassword,
@@ -163,133 +163,139 @@ pub(crate) enum Accounts {
     HomesPrivate,
 }
 
-const ACCOUNTS: [(&str, Accounts); 12] = [
-    ("only-root-is-zero", Accounts::OnlyRootIsZero),
-    ("only-root-group-is-zero", Accounts::OnlyRootGroupIsZero),
-    ("no-empty-password", Accounts::NoEmptyPassword),
-    ("shadowed", Accounts::Shadowed),
-    ("unique-ids", Accounts::UniqueIds),
-    ("unique-group-ids", Accounts::UniqueGroupIds),
-    ("unique-names", Accounts::UniqueNames),
-    ("unique-group-names", Accounts::UniqueGroupNames),
-    ("groups-exist", Accounts::GroupsExist),
-    ("shadow-group-empty", Accounts::ShadowGroupEmpty),
-    ("system-without-shell", Accounts::SystemWithoutShell),
-    ("homes-private", Accounts::HomesPrivate),
+const ACCOUNT_CHECKS: [(&str, AccountCheck); 12] = [
+    ("only-root-is-zero", AccountCheck::OnlyRootIsZero),
+    ("only-root-group-is-zero", AccountCheck::OnlyRootGroupIsZero),
+    ("no-empty-password", AccountCheck::NoEmptyPassword),
+    ("shadowed", AccountCheck::Shadowed),
+    ("unique-ids", AccountCheck::UniqueIds),
+    ("unique-group-ids", AccountCheck::UniqueGroupIds),
+    ("unique-names", AccountCheck::UniqueNames),
+    ("unique-group-names", AccountCheck::UniqueGroupNames),
+    ("groups-exist", AccountCheck::GroupsExist),
+    ("shadow-group-empty", AccountCheck::ShadowGroupEmpty),
+    ("system-without-shell", AccountCheck::SystemWithoutShell),
+    ("homes-private", AccountCheck::HomesPrivate),
 ];
 
 #[derive(Clone, Debug)]
-pub(crate) struct Setting {
-    /// The main file.
+pub(crate) struct SettingRule {
+    /// The main configuration file; drop-ins may override it.
     pub(crate) file: String,
-    pub(crate) form: SettingSyntax,
+    pub(crate) format: SettingSyntax,
     pub(crate) section: Option<String>,
     pub(crate) key: String,
     pub(crate) value: Expected,
 }
 
-/// Words that no line may have.
+/// Words that must not occur in certain files.
 #[derive(Clone, Debug)]
-pub(crate) struct Words {
+pub(crate) struct ForbiddenWords {
     pub(crate) paths: Vec<String>,
-    pub(crate) lacks: Vec<String>,
-    /// Only lines that have this are looked at.
-    pub(crate) with: Option<String>,
+    pub(crate) words: Vec<String>,
+    /// If set, only lines that contain this word are checked.
+    pub(crate) line_filter: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sources {
+pub(crate) enum AptSourceCheck {
     Security,
     Trusted,
     Readable,
     OneRelease,
 }
 
-const SOURCES: [(&str, Sources); 4] = [
-    ("security", Sources::Security),
-    ("trusted", Sources::Trusted),
-    ("readable", Sources::Readable),
-    ("one-release", Sources::OneRelease),
+const APT_SOURCE_CHECKS: [(&str, AptSourceCheck); 4] = [
+    ("security", AptSourceCheck::Security),
+    ("trusted", AptSourceCheck::Trusted),
+    ("readable", AptSourceCheck::Readable),
+    ("one-release", AptSourceCheck::OneRelease),
 ];
 
-/// What a value has to be.
+/// The conditions that a setting's value must meet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Expected {
-    /// One of these.
-    pub(crate) any: Vec<String>,
+    /// The accepted values.
+    pub(crate) any_of: Vec<String>,
     pub(crate) min: Option<i64>,
     pub(crate) max: Option<i64>,
-    /// None of these, in a list with commas.
+    /// Items that must not occur in a comma-separated list.
     pub(crate) without: Vec<String>,
-    /// What it becomes.
-    pub(crate) set: Option<String>,
-    /// What it is where nobody says.
+    /// The value that os-harden writes.
+    pub(crate) remedy_value: Option<String>,
+    /// The value in effect if nothing sets one.
     pub(crate) default: Option<String>,
     pub(crate) scale: Scale,
 }
 
 impl Expected {
-    /// Whether a value will do.
-    pub(crate) fn holds(&self, value: &str) -> bool {
+    /// Whether a value meets the conditions.
+    pub(crate) fn accepts(&self, value: &str) -> bool {
         self.scale.accepts(&self.accepted(), value)
     }
 
-    /// The conditions, as a remedy carries them.
+    /// Returns the conditions in the format of a remedy record.
     pub(crate) fn accepted(&self) -> AcceptedValues {
-        AcceptedValues { any: self.any.clone(), min: self.min, max: self.max, without: self.without.clone() }
+        AcceptedValues {
+            any: self.any_of.clone(),
+            min: self.min,
+            max: self.max,
+            without: self.without.clone(),
+        }
     }
 
-    /// The same in words.
-    pub(crate) fn words(&self) -> String {
+    /// Describes the conditions, for the `want` field of a finding.
+    pub(crate) fn describe(&self) -> String {
         match (self.min, self.max) {
             (Some(min), Some(max)) => format!("{min} to {max}"),
             (Some(min), None) => format!("{min} or more"),
             (None, Some(max)) => format!("{max} or less"),
-            (None, None) if self.any.is_empty() => format!("none of {}", self.without.join(", ")),
-            (None, None) => self.any.join(" or "),
+            (None, None) if self.any_of.is_empty() => format!("none of {}", self.without.join(", ")),
+            (None, None) => self.any_of.join(" or "),
         }
     }
 
-    /// What os-harden sets.
-    pub(crate) fn target(&self) -> Option<String> {
+    /// Returns the value that os-harden writes: the explicit one, else the first accepted value, else a
+    /// bound.
+    pub(crate) fn target_value(&self) -> Option<String> {
         let bound = || self.max.or(self.min).map(|bound| bound.to_string());
-        self.set.clone().or_else(|| self.any.first().cloned()).or_else(bound)
+        self.remedy_value.clone().or_else(|| self.any_of.first().cloned()).or_else(bound)
     }
 }
 
-/// Reads rules; everything that is wrong is told in one go.
+/// Parses a rules document. Returns all of its problems at once.
 pub(crate) fn parse(text: &str) -> Result<Vec<Rule>, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let rules = document(&Field::root(&tree, &problems));
+    let rules = parse_document(&Field::root(&tree, &problems));
     match rules {
         Some(rules) if problems.is_empty() => Ok(rules),
         _ => Err(problems.into_sorted()),
     }
 }
 
-fn document(root: &Field) -> Option<Vec<Rule>> {
+fn parse_document(root: &Field) -> Option<Vec<Rule>> {
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
     let cis = keys.optional_or("cis", "CIS".to_owned(), Field::text);
     let stig = keys.optional_or("stig", "STIG".to_owned(), Field::text);
-    let rules = keys.required("rules", |field| field.list(|rule| read(rule, &cis, &stig)));
+    let rules = keys.required("rules", |field| field.list(|rule| parse_rule(rule, &cis, &stig)));
     keys.finish();
     let rules = rules?;
-    let mut seen = BTreeSet::new();
+    let mut ids = BTreeSet::new();
     for rule in &rules {
-        if !seen.insert(&rule.id) {
+        if !ids.insert(&rule.id) {
             root.report(format!("two rules are named {}", rule.id));
         }
     }
     Some(rules)
 }
 
-fn read(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
+fn parse_rule(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
     let mut keys = field.mapping()?;
     let id: Option<String> = keys.required("id", Field::text);
-    let all = PROFILES.map(|(_, profile)| profile).to_vec();
-    let profiles = keys.optional_or("for", all, |field| match field.value() {
+    let all_profiles = PROFILES.map(|(_, profile)| profile).to_vec();
+    let profiles = keys.optional_or("for", all_profiles, |field| match field.value() {
         yaml::Value::List(_) => field.list(|word| word.one_of(&PROFILES)),
         _ => field.one_of(&[("machines", vec![Profile::Minimal, Profile::KubernetesNode])]),
     });
@@ -302,7 +308,7 @@ fn read(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
             ("critical", Severity::Critical),
         ])
     });
-    let why: Option<String> = keys.required("why", Field::text);
+    let rationale: Option<String> = keys.required("why", Field::text);
     let mut standards = Vec::new();
     standards.extend(keys.optional("cis", Field::text).map(|number| format!("{cis} {number}")));
     standards.extend(keys.optional("stig", Field::text).map(|number| format!("{stig} {number}")));
@@ -310,25 +316,25 @@ fn read(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
         id: id.unwrap_or_default(),
         profiles,
         severity,
-        why: why.unwrap_or_default(),
+        rationale: rationale.unwrap_or_default(),
         fix: keys.optional("fix", Field::text),
         standards,
         reference: keys.optional("ref", Field::text),
         warn_only: keys.optional_with_alias("warn_only", "advice", Field::boolean).unwrap_or(false),
         remediate: keys.optional_with_alias("remediate", "mend", Field::boolean).unwrap_or(true),
         remediate_unless: keys
-            .optional_with_alias("remediate_unless", "mend_unless", texts)
+            .optional_with_alias("remediate_unless", "mend_unless", string_or_list)
             .unwrap_or_default(),
-        images: keys.optional_or("images", false, Field::boolean),
-        needs: keys.optional_or("needs", Vec::new(), texts),
-        test: test(&mut keys, field)?,
+        is_image_only: keys.optional_or("images", false, Field::boolean),
+        required_paths: keys.optional_or("needs", Vec::new(), string_or_list),
+        check: parse_check(&mut keys, field)?,
     };
     keys.finish();
     Some(rule)
 }
 
-/// One text, or a list of them.
-fn texts(field: &Field) -> Option<Vec<String>> {
+/// Reads a string or a list of strings.
+fn string_or_list(field: &Field) -> Option<Vec<String>> {
     if matches!(field.value(), yaml::Value::List(_)) {
         field.list(Field::text)
     } else {
@@ -336,67 +342,75 @@ fn texts(field: &Field) -> Option<Vec<String>> {
     }
 }
 
-/// What a rule looks at: exactly one of these keys.
-fn test(keys: &mut MappingReader, rule: &Field) -> Option<Test> {
-    type Reader = fn(&Field) -> Option<Test>;
-    const TESTS: [(&str, Reader); 15] = [
-        ("file", access),
-        ("content", content),
+/// Parses the check of a rule, which must have exactly one of the check keys.
+fn parse_check(keys: &mut MappingReader, rule: &Field) -> Option<Check> {
+    type CheckParser = fn(&Field) -> Option<Check>;
+    const CHECK_PARSERS: [(&str, CheckParser); 15] = [
+        ("file", parse_access),
+        ("content", parse_content),
         ("setuid", |field| {
-            Some(Test::Search(Search::Setuid(field.list(Field::text)?.into_iter().collect())))
+            Some(Check::Search(FileSearch::Setuid(field.list(Field::text)?.into_iter().collect())))
         }),
         ("search", |field| {
             let search = field.one_of(&[("world-writable", 0), ("unsticky", 1), ("unowned", 2)])?;
-            Some(Test::Search([Search::WorldWritable, Search::Unsticky, Search::Unowned][search].clone()))
+            Some(Check::Search(
+                [FileSearch::WorldWritable, FileSearch::MissingStickyBit, FileSearch::Unowned][search]
+                    .clone(),
+            ))
         }),
-        ("accounts", |field| field.one_of(&ACCOUNTS).map(Test::Accounts)),
+        ("accounts", |field| field.one_of(&ACCOUNT_CHECKS).map(Check::Accounts)),
         ("sshd", |field| {
-            let (keyword, value) = named(field, "keyword")?;
-            Some(Test::Sshd { keyword, value })
+            let (keyword, value) = parse_named_value(field, "keyword")?;
+            Some(Check::Sshd { keyword, value })
         }),
         ("sysctl", |field| {
-            let (key, value) = named(field, "key")?;
-            Some(Test::Sysctl { key, value })
+            let (key, value) = parse_named_value(field, "key")?;
+            Some(Check::Sysctl { key, value })
         }),
-        ("mount", mount),
-        ("module", |field| Some(Test::Module { name: field.text()?, wanted: false })),
+        ("mount", parse_mount),
+        ("module", |field| Some(Check::Module { name: field.text()?, is_required: false })),
         ("service", |field| {
-            let words = [("on", Switch::On), ("off", Switch::Off), ("masked", Switch::Masked)];
-            switched(field, &words).map(|(units, switch)| Test::Service { units, switch })
+            let states = [
+                ("on", ServiceState::Enabled),
+                ("off", ServiceState::Disabled),
+                ("masked", ServiceState::Masked),
+            ];
+            parse_names_and_state(field, &states).map(|(units, state)| Check::Service { units, state })
         }),
         ("package", |field| {
-            switched(field, &[("absent", false), ("present", true)])
-                .map(|(names, there)| Test::Package { names, there })
+            parse_names_and_state(field, &[("absent", false), ("present", true)])
+                .map(|(names, should_be_installed)| Check::Package { names, should_be_installed })
         }),
-        ("setting", setting),
-        ("words", words),
-        ("sources", |field| field.one_of(&SOURCES).map(Test::Sources)),
-        ("release", |field| field.boolean().map(|_| Test::Release)),
+        ("setting", parse_setting),
+        ("words", parse_forbidden_words),
+        ("sources", |field| field.one_of(&APT_SOURCE_CHECKS).map(Check::Sources)),
+        ("release", |field| field.boolean().map(|_| Check::Release)),
     ];
-    let mut found = TESTS.iter().filter_map(|(key, read)| keys.get(key).map(|field| (field, read)));
-    let Some((field, read)) = found.next() else {
-        let names = TESTS.map(|(name, _)| name).join(", ");
+    let mut present =
+        CHECK_PARSERS.iter().filter_map(|(key, parser)| keys.get(key).map(|field| (field, parser)));
+    let Some((field, parser)) = present.next() else {
+        let names = CHECK_PARSERS.map(|(name, _)| name).join(", ");
         rule.report(format!("checks nothing; there are: {names}"));
         return None;
     };
-    if let Some((second, _)) = found.next() {
+    if let Some((second, _)) = present.next() {
         second.report("a rule can only check one thing: split it");
     }
-    read(&field)
+    parser(&field)
 }
 
-fn access(field: &Field) -> Option<Test> {
+fn parse_access(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
-    let paths = keys.required("path", texts);
-    let mode = keys.required("mode", octal);
+    let paths = keys.required("path", string_or_list);
+    let mode = keys.required("mode", parse_mode);
     let owner = keys.optional("owner", Field::text);
-    let groups = keys.optional_or("group", Vec::new(), texts);
+    let groups = keys.optional_or("group", Vec::new(), string_or_list);
     let shared_with = keys.optional("shared_with", Field::text);
     keys.finish();
-    Some(Test::File(Access { paths: paths?, mode: mode?, owner, groups, shared_with }))
+    Some(Check::File(AccessRule { paths: paths?, mode: mode?, owner, groups, shared_with }))
 }
 
-fn octal(field: &Field) -> Option<u32> {
+fn parse_mode(field: &Field) -> Option<u32> {
     let text = field.text()?;
     let mode = u32::from_str_radix(&text, 8).ok().filter(|mode| *mode <= 0o7777);
     if mode.is_none() {
@@ -405,59 +419,63 @@ fn octal(field: &Field) -> Option<u32> {
     mode
 }
 
-fn content(field: &Field) -> Option<Test> {
+fn parse_content(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
     let path = keys.required("path", Field::text);
     let state = keys.required("is", |field| {
-        field.one_of(&[("absent", State::Absent), ("empty", State::Empty), ("present", State::Present)])
+        field.one_of(&[
+            ("absent", FileState::Absent),
+            ("empty", FileState::Empty),
+            ("present", FileState::Present),
+        ])
     });
     keys.finish();
-    Some(Test::Content(Content { path: path?, state: state? }))
+    Some(Check::Content(ContentRule { path: path?, state: state? }))
 }
 
-/// A name, and what its value has to be.
-fn named(field: &Field, name: &'static str) -> Option<(String, Expected)> {
+/// Parses the name of a setting and the conditions on its value.
+fn parse_named_value(field: &Field, name: &'static str) -> Option<(String, Expected)> {
     let mut keys = field.mapping()?;
     let name = keys.required(name, Field::text);
-    let value = expected(&mut keys, name.as_deref());
+    let value = parse_expected(&mut keys, name.as_deref());
     keys.finish();
     Some((name?, value))
 }
 
-fn expected(keys: &mut MappingReader, name: Option<&str>) -> Expected {
+fn parse_expected(keys: &mut MappingReader, name: Option<&str>) -> Expected {
     let number = |field: &Field| field.integer(i64::MIN..=i64::MAX);
     Expected {
-        any: keys.optional_or("is", Vec::new(), texts),
+        any_of: keys.optional_or("is", Vec::new(), string_or_list),
         min: keys.optional("min", number),
         max: keys.optional("max", number),
-        without: keys.optional_or("without", Vec::new(), texts),
-        set: keys.optional("set", Field::text),
+        without: keys.optional_or("without", Vec::new(), string_or_list),
+        remedy_value: keys.optional("set", Field::text),
         default: keys.optional("default", Field::text),
         scale: name.map(Scale::for_key).unwrap_or_default(),
     }
 }
 
-fn mount(field: &Field) -> Option<Test> {
+fn parse_mount(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
     let path = keys.required("path", Field::text);
-    let options = keys.optional_or("options", Vec::new(), texts);
+    let options = keys.optional_or("options", Vec::new(), string_or_list);
     keys.finish();
-    Some(Test::Mount { path: path?, options })
+    Some(Check::Mount { path: path?, options })
 }
 
-/// Names, and what they should be.
-fn switched<T: Clone>(field: &Field, words: &[(&str, T)]) -> Option<(Vec<String>, T)> {
+/// Parses the keys `names` and `is`: services or packages, and their required state.
+fn parse_names_and_state<T: Clone>(field: &Field, states: &[(&str, T)]) -> Option<(Vec<String>, T)> {
     let mut keys = field.mapping()?;
-    let names = keys.required("names", texts);
-    let is = keys.required("is", |field| field.one_of(words));
+    let names = keys.required("names", string_or_list);
+    let state = keys.required("is", |field| field.one_of(states));
     keys.finish();
-    Some((names?, is?))
+    Some((names?, state?))
 }
 
-fn setting(field: &Field) -> Option<Test> {
+fn parse_setting(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
     let file = keys.required("file", Field::text);
-    let form = keys.optional_or("form", SettingSyntax::Equals, |field| {
+    let format = keys.optional_or("form", SettingSyntax::Equals, |field| {
         field.one_of(&[
             ("words", SettingSyntax::Words),
             ("equals", SettingSyntax::Equals),
@@ -466,52 +484,54 @@ fn setting(field: &Field) -> Option<Test> {
     });
     let section = keys.optional("section", Field::text);
     let key = keys.required("key", Field::text);
-    let value = expected(&mut keys, key.as_deref());
+    let value = parse_expected(&mut keys, key.as_deref());
     keys.finish();
-    Some(Test::Setting(Setting { file: file?, form, section, key: key?, value }))
+    Some(Check::Setting(SettingRule { file: file?, format, section, key: key?, value }))
 }
 
-fn words(field: &Field) -> Option<Test> {
+fn parse_forbidden_words(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
-    let paths = keys.required("path", texts);
-    let lacks = keys.required("lacks", texts);
-    let with = keys.optional("with", Field::text);
+    let paths = keys.required("path", string_or_list);
+    let words = keys.required("lacks", string_or_list);
+    let line_filter = keys.optional("with", Field::text);
     keys.finish();
-    Some(Test::Words(Words { paths: paths?, lacks: lacks?, with }))
+    Some(Check::ForbiddenWords(ForbiddenWords { paths: paths?, words: words?, line_filter }))
 }
 
-/// What node-prep makes of every node, as rules: both want the same.
-pub(crate) fn of_nodes() -> Vec<Rule> {
-    let rule = |id: String, why: &str, test| Rule {
+/// Returns rules for the sysctls and kernel modules that node-prep sets, so that both commands agree.
+pub(crate) fn node_prep_rules() -> Vec<Rule> {
+    let rule = |id: String, rationale: &str, check| Rule {
         id,
         profiles: vec![Profile::KubernetesNode],
         severity: Severity::High,
-        why: why.to_owned(),
+        rationale: rationale.to_owned(),
         fix: None,
         standards: Vec::new(),
         reference: Some("node-prep(1)".to_owned()),
         warn_only: false,
         remediate: true,
         remediate_unless: Vec::new(),
-        images: false,
-        needs: Vec::new(),
-        test,
+        is_image_only: false,
+        required_paths: Vec::new(),
+        check,
     };
     let parameters = node::PARAMETERS.iter().map(|parameter| {
         let value = parameter.value.to_string();
         let expected = match parameter.min {
-            Some(least) => {
-                Expected { min: i64::try_from(least).ok(), set: Some(value), ..Expected::default() }
-            }
-            None => Expected { any: vec![value], ..Expected::default() },
+            Some(minimum) => Expected {
+                min: i64::try_from(minimum).ok(),
+                remedy_value: Some(value),
+                ..Expected::default()
+            },
+            None => Expected { any_of: vec![value], ..Expected::default() },
         };
         let key = parameter.key.replace('/', ".");
         let id = format!("node-{}", key.replace(['.', '_'], "-"));
-        rule(id, parameter.reason, Test::Sysctl { key, value: expected })
+        rule(id, parameter.reason, Check::Sysctl { key, value: expected })
     });
-    let modules = node::MODULES.iter().map(|(name, why)| {
-        let test = Test::Module { name: (*name).to_owned(), wanted: true };
-        rule(format!("node-module-{}", name.replace('_', "-")), why, test)
+    let modules = node::MODULES.iter().map(|(name, rationale)| {
+        let check = Check::Module { name: (*name).to_owned(), is_required: true };
+        rule(format!("node-module-{}", name.replace('_', "-")), rationale, check)
     });
     parameters.chain(modules).collect()
 }
@@ -521,38 +541,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn our_rules_are_well_formed_and_a_node_has_more_than_120() {
-        let rules = parse(OWN).unwrap_or_else(|problems| panic!("{problems:#?}"));
-        let own = rules.iter().filter(|rule| rule.profiles.contains(&Profile::KubernetesNode)).count();
-        assert!(own + of_nodes().len() >= 120, "{own}");
-        assert!(of_nodes().iter().all(|node| rules.iter().all(|rule| rule.id != node.id)));
+    fn builtin_rules_parse_and_a_node_has_at_least_120() {
+        let rules = parse(BUILTIN_RULES).unwrap_or_else(|problems| panic!("{problems:#?}"));
+        let builtin_count =
+            rules.iter().filter(|rule| rule.profiles.contains(&Profile::KubernetesNode)).count();
+        assert!(builtin_count + node_prep_rules().len() >= 120, "{builtin_count}");
+        assert!(node_prep_rules().iter().all(|node| rules.iter().all(|rule| rule.id != node.id)));
     }
 
     #[test]
-    fn a_value_is_one_of_some_or_within_bounds() {
-        let any = |any: &[&str]| Expected {
-            any: any.iter().map(|&one| one.into()).collect(),
+    fn accepts_listed_values_and_values_within_bounds() {
+        let any_of = |any_of: &[&str]| Expected {
+            any_of: any_of.iter().map(|&value| value.into()).collect(),
             ..Expected::default()
         };
-        assert!(any(&["no", "prohibit-password"]).holds("No") && !any(&["no"]).holds("yes"));
+        assert!(any_of(&["no", "prohibit-password"]).accepts("No") && !any_of(&["no"]).accepts("yes"));
         let between = Expected { min: Some(1), max: Some(60), ..Expected::default() };
-        let held = ["1", "60", "1m", "0", "2m", "x"].map(|value| between.holds(value));
-        assert_eq!(held, [true, true, true, false, false, false]);
-        let clean = Expected { without: vec!["3des-cbc".into()], ..Expected::default() };
-        let held =
-            ["aes128-ctr", "aes128-ctr,3des-cbc", "+3des-cbc", "-3des-cbc"].map(|value| clean.holds(value));
-        assert_eq!(held, [true, false, false, true]);
+        let results = ["1", "60", "1m", "0", "2m", "x"].map(|value| between.accepts(value));
+        assert_eq!(results, [true, true, true, false, false, false]);
+        let without_3des = Expected { without: vec!["3des-cbc".into()], ..Expected::default() };
+        let results = ["aes128-ctr", "aes128-ctr,3des-cbc", "+3des-cbc", "-3des-cbc"]
+            .map(|value| without_3des.accepts(value));
+        assert_eq!(results, [true, false, false, true]);
     }
 
     #[test]
-    fn a_rule_says_what_is_wrong_with_it() {
-        let said = |rule: &str| {
+    fn reports_problems_in_invalid_rules() {
+        let errors_for = |rule: &str| {
             let problems = parse(&format!("version: 1\nrules:\n- {{id: a, why: b, {rule}}}\n")).unwrap_err();
             problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
         };
-        assert!(said("sever: low, module: x").contains("did you mean `severity`?"));
-        assert!(said("severity: low").contains("checks nothing"));
-        assert!(said("module: x, release: true").contains("split it"));
-        assert!(said("file: {path: /x, mode: \"999\"}").contains("permission bits"));
+        assert!(errors_for("sever: low, module: x").contains("did you mean `severity`?"));
+        assert!(errors_for("severity: low").contains("checks nothing"));
+        assert!(errors_for("module: x, release: true").contains("split it"));
+        assert!(errors_for("file: {path: /x, mode: \"999\"}").contains("permission bits"));
     }
 }

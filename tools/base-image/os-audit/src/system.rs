@@ -1,9 +1,8 @@
-//! The files of an operating system, wherever they are.
+//! An in-memory index of the files of a running host, a directory tree or an image.
 //!
-//! A tree, a running machine or an image is looked through once; from then on
-//! links are followed here, in memory, and so cannot lead out of it. Contents
-//! of a tree are read when somebody asks for them, those of an image are kept
-//! while its layers stream by.
+//! The system is walked once. After that, symlinks are resolved in the index, so they cannot lead outside the
+//! system. File contents of a tree are read on demand; those of an image are stored while its layers are
+//! streamed.
 
 mod disk;
 mod image;
@@ -17,119 +16,129 @@ use base_image_records::AuditTargetKind;
 use hardening::Files;
 use hardening::pod_data::PodData;
 
-/// So many links one path may lead through, as in the kernel.
-const LINKS: usize = 40;
-/// No file that is looked into is larger, but rpm's databases.
-const FILE_BYTES: u64 = 16 << 20;
-const DATABASE_BYTES: u64 = 1 << 30;
-/// What is larger is read again for whoever asks again.
-const SMALL_BYTES: usize = 1 << 20;
+/// The kernel's limit on symlinks in one path lookup.
+const MAX_SYMLINKS: usize = 40;
+/// The size limit for reading a file, except for rpm databases.
+const MAX_FILE_BYTES: u64 = 16 << 20;
+const MAX_RPM_DATABASE_BYTES: u64 = 1 << 30;
+/// Larger files are not cached, and are read again on each use.
+const MAX_CACHED_FILE_BYTES: usize = 1 << 20;
 
-/// An operating system.
+/// The file index of the audited operating system.
 #[derive(Debug)]
 pub(crate) struct System {
-    /// What is where, without the first slash.
+    /// All directory entries, by path without the leading slash.
     nodes: BTreeMap<String, Node>,
-    /// Where contents are read from; an image has brought them along.
+    /// The directory from which contents are read. `None` for an image, whose contents are in the nodes.
     root: Option<PathBuf>,
-    pub(crate) place: AuditTargetKind,
-    /// Directories where another file system is mounted, which nobody looked into.
-    pub(crate) unseen: Vec<String>,
-    /// Directories of containers; only the volumes among them were entered.
+    pub(crate) origin: AuditTargetKind,
+    /// Directories that were not entered: mount points of other file systems, and unreadable directories.
+    pub(crate) skipped_dirs: Vec<String>,
+    /// Directories that belong to containers. Of these, the walk entered only the volumes.
     pub(crate) pod_data: PodData,
-    /// Contents of the tree's small files: several rules look into the same.
-    read: RefCell<BTreeMap<String, Arc<[u8]>>>,
+    /// Contents of small files of a tree, cached because several rules read the same files.
+    content_cache: RefCell<BTreeMap<String, Arc<[u8]>>>,
 }
 
-/// What is at a path.
+/// The metadata of one directory entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
-    pub(crate) kind: Kind,
-    /// Its permission bits.
+    pub(crate) kind: NodeKind,
+    /// The permission bits.
     pub(crate) mode: u32,
-    /// The numbers of its user and group.
+    /// The user ID and group ID.
     pub(crate) owner: (u32, u32),
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Kind {
-    /// A file; what is in it, if an image brought it along.
+pub(crate) enum NodeKind {
+    /// A regular file, with its content if that was stored from an image.
     File(Option<Arc<[u8]>>),
     Directory,
-    /// A symbolic link, and where it leads.
+    /// A symbolic link, with its target.
     Link(String),
     /// A device, pipe or socket.
     Special,
 }
 
 impl System {
-    fn new(place: AuditTargetKind, root: Option<PathBuf>) -> Self {
-        let read = RefCell::default();
-        Self { nodes: BTreeMap::new(), root, place, unseen: Vec::new(), pod_data: PodData::default(), read }
+    fn new(origin: AuditTargetKind, root: Option<PathBuf>) -> Self {
+        let content_cache = RefCell::default();
+        Self {
+            nodes: BTreeMap::new(),
+            root,
+            origin,
+            skipped_dirs: Vec::new(),
+            pod_data: PodData::default(),
+            content_cache,
+        }
     }
 
-    /// Whether it runs, so that the kernel can be asked.
+    /// Whether this is the running host, whose kernel can be queried.
     pub(crate) fn is_running(&self) -> bool {
-        self.place == AuditTargetKind::Machine
+        self.origin == AuditTargetKind::Machine
     }
 
-    /// Everything there is, in order, by its path without the first slash.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&str, &Node)> {
+    /// Returns all entries, sorted by path, without the leading slash.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&str, &Node)> {
         self.nodes.iter().map(|(path, node)| (path.as_str(), node))
     }
 
-    /// What is at a path, links followed as from inside, and where that is.
+    /// Resolves symlinks inside the system's root, and returns the resolved path with its node.
     pub(crate) fn find(&self, path: &str) -> Option<(String, &Node)> {
-        let mut place = String::new();
-        let mut ahead: Vec<String> = parts(path);
+        let mut resolved = String::new();
+        let mut pending: Vec<String> = reversed_components(path);
         let mut links = 0;
-        while let Some(part) = ahead.pop() {
-            let parent = place.len();
-            if part == ".." {
-                place.truncate(place.rfind('/').unwrap_or(0));
+        while let Some(component) = pending.pop() {
+            let parent_len = resolved.len();
+            if component == ".." {
+                resolved.truncate(resolved.rfind('/').unwrap_or(0));
                 continue;
             }
-            if parent > 0 {
-                place.push('/');
+            if parent_len > 0 {
+                resolved.push('/');
             }
-            place.push_str(&part);
-            if let Some(Node { kind: Kind::Link(target), .. }) = self.nodes.get(&place) {
+            resolved.push_str(&component);
+            if let Some(Node { kind: NodeKind::Link(target), .. }) = self.nodes.get(&resolved) {
                 links += 1;
-                if links > LINKS {
+                if links > MAX_SYMLINKS {
                     return None;
                 }
-                place.truncate(if target.starts_with('/') { 0 } else { parent });
-                ahead.extend(parts(target));
+                resolved.truncate(if target.starts_with('/') { 0 } else { parent_len });
+                pending.extend(reversed_components(target));
             }
         }
-        let node = self.nodes.get(&place)?;
-        Some((format!("/{place}"), node))
+        let node = self.nodes.get(&resolved)?;
+        Some((format!("/{resolved}"), node))
     }
 
-    /// Where the link at this very path leads; `None` if there is none.
-    pub(crate) fn link(&self, path: &str) -> Option<&str> {
+    /// Returns the target of the symlink at this path, or `None` if the path is not a symlink.
+    pub(crate) fn read_link(&self, path: &str) -> Option<&str> {
         let (directory, name) = path.rsplit_once('/')?;
         let directory = if directory.is_empty() { "/".to_owned() } else { self.find(directory)?.0 };
-        let place = format!("{}/{name}", directory.trim_end_matches('/'));
-        match &self.nodes.get(place.trim_start_matches('/'))?.kind {
-            Kind::Link(target) => Some(target),
+        let resolved = format!("{}/{name}", directory.trim_end_matches('/'));
+        match &self.nodes.get(resolved.trim_start_matches('/'))?.kind {
+            NodeKind::Link(target) => Some(target),
             _ => None,
         }
     }
 
     /// Returns a file's content, or `None` if there is no such file.
     pub(crate) fn bytes(&self, path: &str) -> Result<Option<Arc<[u8]>>, String> {
-        let Some((place, Node { kind: Kind::File(kept), .. })) = self.find(path) else { return Ok(None) };
-        let known = || self.read.borrow().get(&place).cloned();
-        if let Some(content) = kept.clone().or_else(known) {
+        let Some((resolved, Node { kind: NodeKind::File(stored), .. })) = self.find(path) else {
+            return Ok(None);
+        };
+        let cached = || self.content_cache.borrow().get(&resolved).cloned();
+        if let Some(content) = stored.clone().or_else(cached) {
             return Ok(Some(content));
         }
         let Some(root) = &self.root else {
-            return Err(format!("{place} was not kept while the image was read"));
+            return Err(format!("{resolved} was not kept while the image was read"));
         };
-        let content: Arc<[u8]> = disk::read(root, Path::new(&place[1..]), limit_bytes(&place))?.into();
-        if content.len() <= SMALL_BYTES {
-            self.read.borrow_mut().insert(place, content.clone());
+        let content: Arc<[u8]> =
+            disk::read(root, Path::new(&resolved[1..]), max_file_bytes(&resolved))?.into();
+        if content.len() <= MAX_CACHED_FILE_BYTES {
+            self.content_cache.borrow_mut().insert(resolved, content.clone());
         }
         Ok(Some(content))
     }
@@ -143,29 +152,29 @@ impl Files for System {
     }
 
     fn resolve(&self, path: &str) -> Option<String> {
-        self.find(path).map(|(place, _)| place)
+        self.find(path).map(|(resolved, _)| resolved)
     }
 
     fn list_directory(&self, directory: &str) -> Vec<String> {
-        let inside = match self.find(directory) {
-            Some((place, Node { kind: Kind::Directory, .. })) => format!("{}/", &place[1..]),
-            // The root itself is no entry of anything.
-            None if parts(directory).is_empty() => String::new(),
+        let prefix = match self.find(directory) {
+            Some((resolved, Node { kind: NodeKind::Directory, .. })) => format!("{}/", &resolved[1..]),
+            // The root directory has no entry of its own.
+            None if reversed_components(directory).is_empty() => String::new(),
             _ => return Vec::new(),
         };
-        let ahead = self.nodes.range(inside.clone()..).map(|(path, _)| path);
-        let names = ahead.take_while(|path| path.starts_with(&inside)).map(|path| &path[inside.len()..]);
+        let paths = self.nodes.range(prefix.clone()..).map(|(path, _)| path);
+        let names = paths.take_while(|path| path.starts_with(&prefix)).map(|path| &path[prefix.len()..]);
         names.filter(|name| !name.is_empty() && !name.contains('/')).map(str::to_owned).collect()
     }
 }
 
-/// The largest file that is read there.
-fn limit_bytes(path: &str) -> u64 {
-    if path.contains("/rpm/") { DATABASE_BYTES } else { FILE_BYTES }
+/// Returns the size limit for reading the file at a path.
+fn max_file_bytes(path: &str) -> u64 {
+    if path.contains("/rpm/") { MAX_RPM_DATABASE_BYTES } else { MAX_FILE_BYTES }
 }
 
-/// The names of a path, the last one first.
-fn parts(path: &str) -> Vec<String> {
+/// Returns the components of a path in reverse order, for use as a stack.
+fn reversed_components(path: &str) -> Vec<String> {
     let names = path.split('/').filter(|name| !matches!(*name, "" | "."));
     names.rev().map(str::to_owned).collect()
 }
@@ -177,21 +186,21 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A tree of these files; a path that ends in `@` is a link.
-    pub(crate) fn system(files: &[(&str, &str)]) -> (tempfile::TempDir, System) {
-        let folder = tempfile::tempdir().unwrap();
+    /// Creates a temporary tree with these files. A path that ends in `@` is a symlink.
+    pub(crate) fn temp_system(files: &[(&str, &str)]) -> (tempfile::TempDir, System) {
+        let dir = tempfile::tempdir().unwrap();
         for (path, text) in files {
-            let place = folder.path().join(path.trim_end_matches('@'));
-            fs::create_dir_all(place.parent().unwrap()).unwrap();
-            if path.ends_with('@') { symlink(text, place).unwrap() } else { fs::write(place, text).unwrap() }
+            let file = dir.path().join(path.trim_end_matches('@'));
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            if path.ends_with('@') { symlink(text, file).unwrap() } else { fs::write(file, text).unwrap() }
         }
-        let system = System::tree(folder.path()).unwrap();
-        (folder, system)
+        let system = System::from_tree(dir.path()).unwrap();
+        (dir, system)
     }
 
     #[test]
-    fn links_are_followed_inside_and_never_out() {
-        let (_folder, system) = system(&[
+    fn symlinks_resolve_inside_the_root_only() {
+        let (_dir, system) = temp_system(&[
             ("usr/lib/os-release", "ID=x\n"),
             ("etc/os-release@", "../usr/lib/os-release"),
             ("lib@", "/usr/lib"),
@@ -202,13 +211,13 @@ pub(crate) mod tests {
             assert_eq!(system.text(path).unwrap().as_deref(), Some("ID=x\n"), "{path}");
         }
         assert!(!system.exists("/etc/out") && !system.exists("/etc/loop") && !system.exists("/etc/none"));
-        assert_eq!(system.link("/etc/out"), Some("../../../../../../etc/passwd"));
+        assert_eq!(system.read_link("/etc/out"), Some("../../../../../../etc/passwd"));
         assert_eq!(system.find("/lib/os-release").unwrap().0, "/usr/lib/os-release");
     }
 
     #[test]
-    fn a_pattern_names_paths_part_by_part() {
-        let (_folder, system) = system(&[
+    fn globs_match_one_path_component_at_a_time() {
+        let (_dir, system) = temp_system(&[
             ("home/ann/.ssh/authorized_keys", ""),
             ("home/bob/.ssh/authorized_keys", ""),
             ("home/bob/x/y", ""),
@@ -222,18 +231,18 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn files_of_containers_are_not_the_machines() {
-        let (_folder, system) =
-            system(&[("var/lib/kubelet/pods/1/log", ""), ("var/lib/kubelet/config.yaml", "")]);
+    fn skips_container_files() {
+        let (_dir, system) =
+            temp_system(&[("var/lib/kubelet/pods/1/log", ""), ("var/lib/kubelet/config.yaml", "")]);
         assert!(
             system.exists("/var/lib/kubelet/config.yaml") && !system.exists("/var/lib/kubelet/pods/1/log")
         );
     }
 
     #[test]
-    fn a_file_hides_those_of_its_name_in_later_directories() {
-        let (_folder, system) =
-            system(&[("etc/x.d/b.conf", ""), ("lib/x.d/b.conf", ""), ("lib/x.d/a.conf", "")]);
+    fn a_file_shadows_its_namesakes_in_later_directories() {
+        let (_dir, system) =
+            temp_system(&[("etc/x.d/b.conf", ""), ("lib/x.d/b.conf", ""), ("lib/x.d/a.conf", "")]);
         assert_eq!(
             system.drop_ins(&["/etc/x.d", "/lib/x.d"], ".conf"),
             ["/lib/x.d/a.conf", "/etc/x.d/b.conf"]

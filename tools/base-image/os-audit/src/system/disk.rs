@@ -1,4 +1,4 @@
-//! Trees on this machine, and the machine itself.
+//! Indexes a directory tree or the running host with a parallel walk.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, File, OpenOptions};
@@ -16,10 +16,10 @@ use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sys::statfs::{self, FsType, statfs};
 
-use super::{FILE_BYTES, Kind, Node, System};
+use super::{MAX_FILE_BYTES, Node, NodeKind, System};
 
-/// File systems that hold a machine's own files; the rest is the kernel's, or another machine's.
-const OWN: [FsType; 8] = [
+/// File systems that hold a host's own files. All others are virtual or remote.
+const LOCAL_FILESYSTEMS: [FsType; 8] = [
     statfs::EXT4_SUPER_MAGIC,
     statfs::XFS_SUPER_MAGIC,
     statfs::BTRFS_SUPER_MAGIC,
@@ -40,15 +40,17 @@ impl Files for Disk<'_> {
     type Error = String;
 
     fn text(&self, path: &str) -> Result<Option<String>, String> {
-        let place = self.resolve(path).filter(|place| self.root.join(&place[1..]).is_file());
-        let bytes = place.map(|place| read(self.root, Path::new(&place[1..]), FILE_BYTES)).transpose()?;
+        let resolved = self.resolve(path).filter(|resolved| self.root.join(&resolved[1..]).is_file());
+        let bytes = resolved
+            .map(|resolved| read(self.root, Path::new(&resolved[1..]), MAX_FILE_BYTES))
+            .transpose()?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     fn list_directory(&self, directory: &str) -> Vec<String> {
         let entries = files::resolve_in_root(self.root, Path::new(directory))
             .ok()
-            .and_then(|place| fs::read_dir(place).ok());
+            .and_then(|resolved| fs::read_dir(resolved).ok());
         let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
         let mut names: Vec<_> = names.filter_map(|name| name.into_string().ok()).collect();
         names.sort_unstable();
@@ -56,84 +58,90 @@ impl Files for Disk<'_> {
     }
 
     fn resolve(&self, path: &str) -> Option<String> {
-        let place = files::resolve_in_root(self.root, Path::new(path)).ok().filter(|place| place.exists())?;
-        Some(format!("/{}", place.strip_prefix(self.root).ok()?.display()))
+        let resolved =
+            files::resolve_in_root(self.root, Path::new(path)).ok().filter(|resolved| resolved.exists())?;
+        Some(format!("/{}", resolved.strip_prefix(self.root).ok()?.display()))
     }
 }
 
 impl System {
-    /// The tree below a directory; what is mounted in it is left out.
-    pub(crate) fn tree(root: &Path) -> io::Result<Self> {
+    /// Indexes the tree below a directory, without the file systems mounted in it.
+    pub(crate) fn from_tree(root: &Path) -> io::Result<Self> {
         let mut system = Self::new(AuditTargetKind::Tree, Some(root.to_owned()));
-        system.look_through(root)?;
+        system.index_files(root)?;
         Ok(system)
     }
 
-    /// This machine, with what is mounted from its own disks.
-    pub(crate) fn machine() -> io::Result<Self> {
+    /// Indexes the running host, including its mounted local file systems.
+    pub(crate) fn from_host() -> io::Result<Self> {
         let root = Path::new("/");
         let mut system = Self::new(AuditTargetKind::Machine, Some(root.to_owned()));
-        system.look_through(root)?;
+        system.index_files(root)?;
         Ok(system)
     }
 
-    fn look_through(&mut self, root: &Path) -> io::Result<()> {
+    fn index_files(&mut self, root: &Path) -> io::Result<()> {
         let device = fs::metadata(root)?.dev();
         fs::read_dir(root)?;
-        let ahead = Ahead { folders: vec![PathBuf::new()], busy: 0, mounted: HashSet::from([device]) };
+        let queue = WalkQueue {
+            directories: vec![PathBuf::new()],
+            busy_threads: 0,
+            local_devices: HashSet::from([device]),
+        };
         self.pod_data = PodData::find(&Disk { root });
         let stores = &self.pod_data.stores;
         let walk = Walk {
             root,
             device,
-            running: self.is_running(),
-            stores,
-            ahead: Mutex::new(ahead),
-            more: Condvar::new(),
+            is_running_host: self.is_running(),
+            container_stores: stores,
+            queue: Mutex::new(queue),
+            queue_changed: Condvar::new(),
         };
-        let seen = Mutex::new(Vec::new());
-        let hands = thread::available_parallelism().map_or(1, usize::from).min(4);
+        let results = Mutex::new(Vec::new());
+        let threads = thread::available_parallelism().map_or(1, usize::from).min(4);
         thread::scope(|scope| {
-            for _ in 0..hands {
+            for _ in 0..threads {
                 scope.spawn(|| {
-                    let own = walk.run();
-                    lock(&seen).push(own);
+                    let result = walk.run();
+                    lock(&results).push(result);
                 });
             }
         });
-        let (nodes, unseen): (Vec<_>, Vec<_>) =
-            lock(&seen).drain(..).map(|seen| (seen.nodes, seen.unseen)).unzip();
+        let (nodes, skipped_dirs): (Vec<_>, Vec<_>) =
+            lock(&results).drain(..).map(|result| (result.nodes, result.skipped_dirs)).unzip();
         self.nodes = nodes.into_iter().flatten().collect();
-        self.unseen = unseen.concat();
-        self.unseen.sort_unstable();
+        self.skipped_dirs = skipped_dirs.concat();
+        self.skipped_dirs.sort_unstable();
         Ok(())
     }
 }
 
-/// A walk through a tree, by several threads: what takes time is asking for the bits of each file.
+/// State shared by the threads of a directory walk. The walk is parallel because one `stat` per file
+/// dominates its time.
 struct Walk<'a> {
     root: &'a Path,
     device: u64,
-    running: bool,
-    stores: &'a BTreeSet<String>,
-    ahead: Mutex<Ahead>,
-    more: Condvar,
+    is_running_host: bool,
+    container_stores: &'a BTreeSet<String>,
+    queue: Mutex<WalkQueue>,
+    queue_changed: Condvar,
 }
 
-/// What is still to be done.
-struct Ahead {
-    folders: Vec<PathBuf>,
-    /// Threads that may find more.
-    busy: usize,
-    /// Devices that are looked into.
-    mounted: HashSet<u64>,
+/// The work queue of a walk.
+struct WalkQueue {
+    directories: Vec<PathBuf>,
+    /// The number of threads that are reading a directory, and so may queue more.
+    busy_threads: usize,
+    /// Devices whose file systems the walk enters.
+    local_devices: HashSet<u64>,
 }
 
-/// What one thread has seen.
+/// The entries and skipped directories that one thread collected.
 #[derive(Default)]
-struct Seen {
+struct WalkResult {
     nodes: Vec<(String, Node)>,
-    unseen: Vec<String>,
+    skipped_dirs: Vec<String>,
 }
 
 fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -141,114 +149,115 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Walk<'_> {
-    fn run(&self) -> Seen {
-        let mut seen = Seen::default();
-        while let Some(folder) = self.next() {
-            let inside = self.look_into(&folder, &mut seen);
-            let mut ahead = lock(&self.ahead);
-            ahead.folders.extend(inside);
-            ahead.busy -= 1;
-            drop(ahead);
-            self.more.notify_all();
+    fn run(&self) -> WalkResult {
+        let mut result = WalkResult::default();
+        while let Some(directory) = self.next_directory() {
+            let subdirectories = self.read_directory(&directory, &mut result);
+            let mut queue = lock(&self.queue);
+            queue.directories.extend(subdirectories);
+            queue.busy_threads -= 1;
+            drop(queue);
+            self.queue_changed.notify_all();
         }
-        seen
+        result
     }
 
-    /// The next directory; `None` once there is none and nobody can find one.
-    fn next(&self) -> Option<PathBuf> {
-        let mut ahead = lock(&self.ahead);
+    /// Waits for the next directory. Returns `None` once the queue is empty and all threads are idle.
+    fn next_directory(&self) -> Option<PathBuf> {
+        let mut queue = lock(&self.queue);
         loop {
-            if let Some(folder) = ahead.folders.pop() {
-                ahead.busy += 1;
-                return Some(folder);
+            if let Some(directory) = queue.directories.pop() {
+                queue.busy_threads += 1;
+                return Some(directory);
             }
-            if ahead.busy == 0 {
+            if queue.busy_threads == 0 {
                 return None;
             }
-            ahead = self.more.wait(ahead).unwrap_or_else(PoisonError::into_inner);
+            queue = self.queue_changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
     }
 
-    /// Notes what is in a directory, and gives the directories in it.
-    fn look_into(&self, folder: &Path, seen: &mut Seen) -> Vec<PathBuf> {
-        let mut folders = Vec::new();
-        let entries = match fs::read_dir(self.root.join(folder)) {
+    /// Adds a directory's entries to `result`, and returns the subdirectories to enter.
+    fn read_directory(&self, directory: &Path, result: &mut WalkResult) -> Vec<PathBuf> {
+        let mut subdirectories = Vec::new();
+        let entries = match fs::read_dir(self.root.join(directory)) {
             Ok(entries) => entries,
-            // A machine goes on while it is looked at.
-            Err(error) if error.kind() == ErrorKind::NotFound => return folders,
+            // On a running host, a directory may be deleted during the walk.
+            Err(error) if error.kind() == ErrorKind::NotFound => return subdirectories,
             Err(_) => {
-                seen.unseen.push(format!("/{}", folder.display()));
-                return folders;
+                result.skipped_dirs.push(format!("/{}", directory.display()));
+                return subdirectories;
             }
         };
         for entry in entries.flatten() {
-            let path = folder.join(entry.file_name());
-            let Ok(found) = entry.metadata() else { continue };
+            let path = directory.join(entry.file_name());
+            let Ok(metadata) = entry.metadata() else { continue };
             let name = String::from_utf8_lossy(path.as_os_str().as_bytes()).into_owned();
-            let kind = if found.is_dir() {
-                // Its own mode is the pods' as well.
+            let kind = if metadata.is_dir() {
+                // Skip the directory's own entry too: its mode is set for the pods.
                 if pod_data::is_store_name(&name) {
                     continue;
                 }
-                if found.dev() != self.device && !self.is_ours(&path, found.dev()) {
-                    seen.unseen.push(format!("/{name}"));
-                } else if !self.stores.contains(&format!("/{name}")) {
-                    folders.push(path);
+                if metadata.dev() != self.device && !self.should_enter_mount(&path, metadata.dev()) {
+                    result.skipped_dirs.push(format!("/{name}"));
+                } else if !self.container_stores.contains(&format!("/{name}")) {
+                    subdirectories.push(path);
                 }
-                Kind::Directory
-            } else if found.is_symlink() {
+                NodeKind::Directory
+            } else if metadata.is_symlink() {
                 let target = fs::read_link(self.root.join(&path)).unwrap_or_default();
-                Kind::Link(target.to_string_lossy().into_owned())
-            } else if found.is_file() {
-                Kind::File(None)
+                NodeKind::Link(target.to_string_lossy().into_owned())
+            } else if metadata.is_file() {
+                NodeKind::File(None)
             } else {
-                Kind::Special
+                NodeKind::Special
             };
-            let owner = (found.uid(), found.gid());
-            seen.nodes.push((name, Node { kind, mode: found.mode() & 0o7777, owner }));
+            let owner = (metadata.uid(), metadata.gid());
+            result.nodes.push((name, Node { kind, mode: metadata.mode() & 0o7777, owner }));
         }
-        folders
+        subdirectories
     }
 
-    /// Whether another file system belongs to the machine that is judged.
-    fn is_ours(&self, path: &Path, device: u64) -> bool {
-        let is_known = || lock(&self.ahead).mounted.contains(&device);
-        let is_ours = self.running && (is_known() || is_own(&self.root.join(path)));
-        if is_ours {
-            lock(&self.ahead).mounted.insert(device);
+    /// Whether a mounted file system is a local one of the running host, and so part of the audit.
+    fn should_enter_mount(&self, path: &Path, device: u64) -> bool {
+        let is_known = || lock(&self.queue).local_devices.contains(&device);
+        let is_local = self.is_running_host && (is_known() || is_local_filesystem(&self.root.join(path)));
+        if is_local {
+            lock(&self.queue).local_devices.insert(device);
         }
-        is_ours
+        is_local
     }
 }
 
-fn is_own(folder: &Path) -> bool {
-    statfs(folder).is_ok_and(|found| OWN.contains(&found.filesystem_type()))
+fn is_local_filesystem(directory: &Path) -> bool {
+    statfs(directory).is_ok_and(|stats| LOCAL_FILESYSTEMS.contains(&stats.filesystem_type()))
 }
 
-/// Reads a file whose path was free of links a moment ago; one that has become a link since is
-/// not followed.
-pub(super) fn read(root: &Path, path: &Path, limit_bytes: u64) -> Result<Vec<u8>, String> {
-    let shown = || format!("/{}", path.display());
+/// Reads a file whose path had no symlinks when it was indexed. A symlink created since then is not followed.
+pub(super) fn read(root: &Path, path: &Path, max_bytes: u64) -> Result<Vec<u8>, String> {
+    let display_path = || format!("/{}", path.display());
     let mut content = Vec::new();
-    let file = open(root, path).map_err(|error| format!("{}: {error}", shown()))?;
-    file.take(limit_bytes + 1).read_to_end(&mut content).map_err(|error| format!("{}: {error}", shown()))?;
-    if content.len() as u64 > limit_bytes {
-        return Err(format!("{}: larger than {} MiB", shown(), limit_bytes >> 20));
+    let file = open(root, path).map_err(|error| format!("{}: {error}", display_path()))?;
+    file.take(max_bytes + 1)
+        .read_to_end(&mut content)
+        .map_err(|error| format!("{}: {error}", display_path()))?;
+    if content.len() as u64 > max_bytes {
+        return Err(format!("{}: larger than {} MiB", display_path(), max_bytes >> 20));
     }
     Ok(content)
 }
 
 fn open(root: &Path, path: &Path) -> io::Result<File> {
     let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
-    let how =
+    let options =
         OpenHow::new().flags(flags).resolve(ResolveFlag::RESOLVE_NO_SYMLINKS | ResolveFlag::RESOLVE_BENEATH);
-    let folder = File::open(root)?;
-    match openat2(&folder, path, how) {
+    let root_dir = File::open(root)?;
+    match openat2(&root_dir, path, options) {
         Ok(file) => Ok(File::from(file)),
-        // Kernels before 5.6, and sandboxes.
+        // `openat2` is unavailable before Linux 5.6 and in some sandboxes.
         Err(Errno::ENOSYS | Errno::EPERM) => {
-            let no_link = OFlag::O_NOFOLLOW.bits() | OFlag::O_NONBLOCK.bits();
-            OpenOptions::new().read(true).custom_flags(no_link).open(root.join(path))
+            let no_follow = OFlag::O_NOFOLLOW.bits() | OFlag::O_NONBLOCK.bits();
+            OpenOptions::new().read(true).custom_flags(no_follow).open(root.join(path))
         }
         Err(error) => Err(error.into()),
     }

@@ -1,14 +1,14 @@
-//! Images, layer by layer.
+//! Indexes a container image by applying its layers in order.
 
 use std::io::Read;
 
 use base_image_records::AuditTargetKind;
 use oci::{Entry, Image, Limits};
 
-use super::{Kind, Node, System, limit_bytes};
+use super::{Node, NodeKind, System, max_file_bytes};
 
-/// Where files are that somebody may ask for.
-const KEPT: [&str; 20] = [
+/// Path prefixes of the files that rules may read. Their contents are stored in memory.
+const STORED_PREFIXES: [&str; 20] = [
     "etc/",
     "usr/etc/",
     "lib/systemd/",
@@ -30,51 +30,51 @@ const KEPT: [&str; 20] = [
     "usr/share/rpm/",
     "var/lib/rpmmanifest/",
 ];
-/// The same, by how their paths end.
-const KEPT_NAMES: [&str; 3] = ["/.ssh/authorized_keys", "/modules.builtin", "/modules.dep"];
+/// Path suffixes of further files whose contents are stored.
+const STORED_SUFFIXES: [&str; 3] = ["/.ssh/authorized_keys", "/modules.builtin", "/modules.dep"];
 
 impl System {
-    /// What a container of this image would see.
-    pub(crate) fn image(image: &Image) -> oci::Result<Self> {
+    /// Indexes the file system that a container of this image would see.
+    pub(crate) fn from_image(image: &Image) -> oci::Result<Self> {
         let layers = oci::par_map_layers(&image.layers, |layer| {
             let mut entries = Vec::new();
             layer.walk(&Limits::default(), |entry, content| {
                 let path = String::from_utf8_lossy(entry.path).into_owned();
-                entries.push((path.clone(), change(entry, &path, content)?));
+                entries.push((path.clone(), read_change(entry, &path, content)?));
                 Ok(())
             })?;
             Ok(entries)
         })?;
         let mut system = Self::new(AuditTargetKind::Image, None);
         for entries in layers {
-            system.put(entries);
+            system.apply_layer(entries);
         }
         Ok(system)
     }
 
-    /// Puts a layer on what is there: what it takes away goes first.
-    fn put(&mut self, entries: Vec<(String, Change)>) {
+    /// Applies a layer to the index. Whiteouts come first, since they affect only lower layers.
+    fn apply_layer(&mut self, entries: Vec<(String, LayerChange)>) {
         for (path, change) in &entries {
             match change {
-                Change::Gone => {
+                LayerChange::Whiteout => {
                     self.nodes.remove(path);
-                    self.empty(path);
+                    self.clear_directory(path);
                 }
-                Change::Emptied(_) => self.empty(path),
+                LayerChange::OpaqueDirectory(_) => self.clear_directory(path),
                 _ => {}
             }
         }
         for (path, change) in entries {
             let node = match change {
-                Change::Gone => continue,
-                Change::There(node) | Change::Emptied(node) => node,
-                Change::Same(target) => match self.nodes.get(&target) {
+                LayerChange::Whiteout => continue,
+                LayerChange::Add(node) | LayerChange::OpaqueDirectory(node) => node,
+                LayerChange::HardLink(target) => match self.nodes.get(&target) {
                     Some(node) => node.clone(),
                     None => continue,
                 },
             };
-            if !matches!(node.kind, Kind::Directory) {
-                self.empty(&path);
+            if !matches!(node.kind, NodeKind::Directory) {
+                self.clear_directory(&path);
             }
             if !path.is_empty() {
                 self.nodes.insert(path, node);
@@ -82,46 +82,46 @@ impl System {
         }
     }
 
-    /// Takes away what is in a directory.
-    fn empty(&mut self, folder: &str) {
-        let first = if folder.is_empty() { String::new() } else { format!("{folder}/") };
-        let inside = self.nodes.range(first.clone()..).map(|(path, _)| path);
-        let inside: Vec<_> = inside.take_while(|path| path.starts_with(&first)).cloned().collect();
-        for path in inside {
+    /// Removes all entries below a directory.
+    fn clear_directory(&mut self, directory: &str) {
+        let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
+        let descendants = self.nodes.range(prefix.clone()..).map(|(path, _)| path);
+        let descendants: Vec<_> = descendants.take_while(|path| path.starts_with(&prefix)).cloned().collect();
+        for path in descendants {
             self.nodes.remove(&path);
         }
     }
 }
 
-/// What a layer does at a path.
-enum Change {
-    There(Node),
-    /// Another name of a file.
-    Same(String),
-    Gone,
-    /// A directory; what lower layers have inside is gone.
-    Emptied(Node),
+/// The effect of one layer entry on its path.
+enum LayerChange {
+    Add(Node),
+    /// A hard link to the file at this path.
+    HardLink(String),
+    Whiteout,
+    /// A directory that hides the contents it has in lower layers.
+    OpaqueDirectory(Node),
 }
 
-fn change(entry: &Entry<'_>, path: &str, content: &mut impl Read) -> oci::Result<Change> {
+fn read_change(entry: &Entry<'_>, path: &str, content: &mut impl Read) -> oci::Result<LayerChange> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let node = |kind| Node { kind, mode: entry.mode, owner: entry.owner };
     Ok(match entry.kind {
         oci::EntryKind::File { size, .. } => {
-            let is_kept = size <= limit_bytes(path)
-                && (KEPT.iter().any(|kept| path.starts_with(kept))
-                    || KEPT_NAMES.iter().any(|name| path.ends_with(name)));
-            let mut kept = Vec::new();
-            if is_kept {
-                content.take(size).read_to_end(&mut kept)?;
+            let should_store = size <= max_file_bytes(path)
+                && (STORED_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
+                    || STORED_SUFFIXES.iter().any(|suffix| path.ends_with(suffix)));
+            let mut bytes = Vec::new();
+            if should_store {
+                content.take(size).read_to_end(&mut bytes)?;
             }
-            Change::There(node(Kind::File(is_kept.then(|| kept.into()))))
+            LayerChange::Add(node(NodeKind::File(should_store.then(|| bytes.into()))))
         }
-        oci::EntryKind::Directory => Change::There(node(Kind::Directory)),
-        oci::EntryKind::Symlink { target } => Change::There(node(Kind::Link(text(target)))),
-        oci::EntryKind::HardLink { target } => Change::Same(text(target)),
-        oci::EntryKind::Special => Change::There(node(Kind::Special)),
-        oci::EntryKind::Whiteout => Change::Gone,
-        oci::EntryKind::Opaque => Change::Emptied(node(Kind::Directory)),
+        oci::EntryKind::Directory => LayerChange::Add(node(NodeKind::Directory)),
+        oci::EntryKind::Symlink { target } => LayerChange::Add(node(NodeKind::Link(text(target)))),
+        oci::EntryKind::HardLink { target } => LayerChange::HardLink(text(target)),
+        oci::EntryKind::Special => LayerChange::Add(node(NodeKind::Special)),
+        oci::EntryKind::Whiteout => LayerChange::Whiteout,
+        oci::EntryKind::Opaque => LayerChange::OpaqueDirectory(node(NodeKind::Directory)),
     })
 }

@@ -1,0 +1,165 @@
+//! Evaluates rules against a system. Each submodule implements one kind of check.
+
+mod accounts;
+mod files;
+mod kernel;
+mod packages;
+mod release;
+mod services;
+mod settings;
+mod sshd;
+
+use base_image_records::{AuditFinding, Remedy};
+use hardening::Files;
+use records::{Finding, Status};
+
+use crate::facts::Facts;
+use crate::rules::{Check, Expected, Rule};
+
+/// The result of a check at one location, such as a file or a line.
+#[derive(Clone, Debug)]
+pub(crate) struct Outcome {
+    status: Status,
+    file: Option<String>,
+    line: Option<u32>,
+    current: Option<String>,
+    expected: Option<String>,
+    /// Detail that is appended to the rule's own explanation.
+    note: Option<String>,
+    remedy: Option<Remedy>,
+}
+
+impl Outcome {
+    fn new(status: Status) -> Self {
+        Self { status, file: None, line: None, current: None, expected: None, note: None, remedy: None }
+    }
+
+    fn pass_if(is_passing: bool) -> Self {
+        Self::new(if is_passing { Status::Pass } else { Status::Fail })
+    }
+
+    /// The check could not be decided, for the given reason.
+    fn unknown(reason: impl Into<String>) -> Self {
+        Self { note: Some(reason.into()), ..Self::new(Status::Unknown) }
+    }
+
+    /// The rule does not apply to this system, for the given reason.
+    fn not_applicable(reason: impl Into<String>) -> Self {
+        Self { note: Some(reason.into()), ..Self::new(Status::NotApplicable) }
+    }
+
+    fn at(mut self, file: impl Into<String>, line: Option<u32>) -> Self {
+        (self.file, self.line) = (Some(file.into()), line);
+        self
+    }
+
+    fn with_current(mut self, current: impl Into<String>) -> Self {
+        self.current = Some(current.into());
+        self
+    }
+
+    fn with_expected(mut self, expected: impl Into<String>) -> Self {
+        self.expected = Some(expected.into());
+        self
+    }
+
+    fn with_note(mut self, note: impl Into<String>) -> Self {
+        self.note = Some(note.into());
+        self
+    }
+
+    /// Attaches the remedy if the check failed.
+    fn with_remedy(mut self, remedy: impl Into<Option<Remedy>>) -> Self {
+        self.remedy = remedy.into().filter(|_| self.status == Status::Fail);
+        self
+    }
+}
+
+/// Evaluates a rule. Returns one finding for each violation, or a single finding if there is none.
+pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFinding> {
+    if rule.is_image_only && facts.system.is_running() {
+        let outcome = Outcome::not_applicable("a running machine has its own");
+        return vec![build_finding(rule, target, outcome)];
+    }
+    let is_applicable =
+        rule.required_paths.is_empty() || rule.required_paths.iter().any(|path| facts.system.exists(path));
+    let outcomes = if is_applicable {
+        run_check(rule, facts).unwrap_or_else(|reason| vec![Outcome::unknown(reason)])
+    } else {
+        vec![Outcome::not_applicable(format!("no {}", rule.required_paths.join(" or ")))]
+    };
+    let may_remediate = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
+    // A record cannot carry a file name that is not UTF-8.
+    let has_exact_path = |outcome: &Outcome| {
+        outcome.file.as_ref().is_none_or(|file| !file.contains(char::REPLACEMENT_CHARACTER))
+    };
+    let outcomes = outcomes.into_iter().map(|outcome| {
+        if may_remediate && has_exact_path(&outcome) { outcome } else { outcome.with_remedy(None) }
+    });
+    outcomes.map(|outcome| build_finding(rule, target, outcome)).collect()
+}
+
+fn run_check(rule: &Rule, facts: &Facts) -> Result<Vec<Outcome>, String> {
+    let single = |outcome: Result<Outcome, String>| outcome.map(|outcome| vec![outcome]);
+    match &rule.check {
+        Check::File(access) => files::check_access(access, facts),
+        Check::Content(content) => files::check_content(content, rule.is_image_only, facts),
+        Check::Search(search) => files::search(search, facts),
+        Check::Accounts(check) => accounts::check(*check, facts),
+        Check::Sshd { keyword, value } => sshd::check(keyword, value, facts),
+        Check::Sysctl { key, value } => single(kernel::check_sysctl(key, value, facts)),
+        Check::Mount { path, options } => single(kernel::check_mount(path, options, facts)),
+        Check::Module { name, is_required } => single(kernel::check_module(name, *is_required, facts)),
+        Check::Service { units, state } => services::check(units, *state, facts),
+        Check::Package { names, should_be_installed } => {
+            single(packages::check_installed(names, *should_be_installed, facts))
+        }
+        Check::Setting(setting) => single(settings::check(setting, facts)),
+        Check::ForbiddenWords(forbidden) => settings::check_forbidden_words(forbidden, facts),
+        Check::Sources(check) => packages::check_sources(*check, facts),
+        Check::Release => single(release::check(facts)),
+    }
+}
+
+fn build_finding(rule: &Rule, target: &str, outcome: Outcome) -> AuditFinding {
+    let status = if outcome.status == Status::Fail && rule.warn_only { Status::Warn } else { outcome.status };
+    let is_violation = matches!(status, Status::Fail | Status::Warn);
+    let remedy = outcome.remedy.filter(|_| rule.remediate && status == Status::Fail);
+    let fix = if remedy.is_some() { Some("`os-harden apply`".to_owned()) } else { rule.fix.clone() };
+    let explanation = match (&outcome.note, status) {
+        (Some(note), Status::Unknown) => format!("could not be determined: {note}"),
+        (Some(note), Status::NotApplicable) => note.clone(),
+        (Some(note), _) => format!("{}; {note}", rule.rationale),
+        (None, _) => rule.rationale.clone(),
+    };
+    AuditFinding {
+        finding: Finding {
+            tool: "os-audit".to_owned(),
+            target: target.to_owned(),
+            check: rule.id.clone(),
+            status,
+            severity: rule.severity,
+            file: outcome.file,
+            line: outcome.line,
+            current: outcome.current,
+            want: outcome.expected,
+            why: explanation,
+            fix: fix.filter(|_| is_violation),
+            reference: rule.reference.clone(),
+        },
+        standards: rule.standards.clone(),
+        remedy,
+    }
+}
+
+/// Checks the configured value, or the default if nothing sets it.
+fn check_value(expected: &Expected, configured: Option<&str>, default: Option<&str>) -> Outcome {
+    let outcome = match (configured, default) {
+        (Some(value), _) => Outcome::pass_if(expected.accepts(value)).with_current(value),
+        (None, Some(value)) => Outcome::pass_if(expected.accepts(value))
+            .with_current(value)
+            .with_note("not set: this is the default"),
+        (None, None) => Outcome::pass_if(false).with_note("not set"),
+    };
+    outcome.with_expected(expected.describe())
+}

@@ -1,0 +1,290 @@
+//! Checks of file modes, owners and contents, and searches for unsafe files.
+
+use std::collections::BTreeSet;
+
+use base_image_records::Remedy;
+use hardening::{Files, is_within};
+use records::Status;
+
+use super::Outcome;
+use crate::facts::Facts;
+use crate::rules::{AccessRule, ContentRule, FileSearch, FileState};
+use crate::system::{Node, NodeKind};
+
+/// A search lists at most this many paths, and only counts the rest.
+const MAX_LISTED_PATHS: usize = 50;
+
+const SETUID: u32 = 0o4000;
+const SETGID: u32 = 0o2000;
+const STICKY: u32 = 0o1000;
+const WORLD_WRITABLE: u32 = 0o0002;
+
+pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outcome>, String> {
+    let accounts = facts.accounts()?;
+    let paths: BTreeSet<_> = rule.paths.iter().flat_map(|pattern| facts.system.glob(pattern)).collect();
+    if paths.is_empty() {
+        return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
+    }
+    let user = |id: u32| accounts.users.iter().find(|user| user.uid == id).map(|user| user.name.as_str());
+    let group =
+        |id: u32| accounts.groups.iter().find(|group| group.gid == id).map(|group| group.name.as_str());
+    // A group that does not exist on this system cannot own a file.
+    let groups: Vec<_> =
+        rule.groups.iter().filter(|name| accounts.groups.iter().any(|group| group.name == **name)).collect();
+    let has_real_owners = facts.has_real_owners();
+    let mut outcomes = Vec::new();
+    for path in paths {
+        // A masked unit links to /dev/null, whose mode is irrelevant.
+        let Some((resolved, node)) =
+            facts.system.find(&path).filter(|(_, node)| !matches!(node.kind, NodeKind::Special))
+        else {
+            continue;
+        };
+        let (uid, gid) = node.owner;
+        let has_allowed_owner = !has_real_owners
+            || (rule.owner.as_deref().is_none_or(|owner| user(uid) == Some(owner))
+                && (groups.is_empty() || groups.iter().any(|name| group(gid) == Some(name))));
+        let allowed = allowed_bits(rule, node, group(gid));
+        let is_passing = node.mode & !(allowed | STICKY) == 0 && has_allowed_owner;
+        let name_or_id = |name: Option<&str>, id: u32| name.map_or_else(|| id.to_string(), str::to_owned);
+        let format_owner = |user: &str, group: &str| {
+            if has_real_owners { format!(" {user}:{group}") } else { String::new() }
+        };
+        let mode = node.mode & (allowed | STICKY);
+        let current_owner = format_owner(&name_or_id(user(uid), uid), &name_or_id(group(gid), gid));
+        let owner = rule.owner.clone();
+        let preferred_group = groups.first().map(|group| (*group).clone());
+        let expected_owner =
+            format_owner(owner.as_deref().unwrap_or("*"), preferred_group.as_deref().unwrap_or("*"));
+        let remedy = Remedy::Access {
+            path: resolved.clone(),
+            mode: format!("{mode:04o}"),
+            owner: owner.filter(|_| has_real_owners),
+            // Keep the current group if the rule allows it.
+            group: preferred_group
+                .filter(|_| has_real_owners && !groups.iter().any(|name| group(gid) == Some(name))),
+            forbidden: Some(format!("{:04o}", 0o6777 & !allowed)),
+        };
+        let blocker = rule.owner.is_none().then(|| remedy_blocker(&path, &resolved, node, facts)).flatten();
+        let outcome = Outcome::pass_if(is_passing)
+            .at(resolved, None)
+            .with_current(format!("{:04o}{current_owner}", node.mode));
+        let outcome = outcome.with_expected(format!("{allowed:04o}{expected_owner} or stricter"));
+        outcomes.push(match blocker.filter(|_| !is_passing) {
+            Some(reason) => outcome.with_note(reason),
+            None => outcome.with_remedy(remedy),
+        });
+    }
+    if outcomes.is_empty() {
+        outcomes.push(Outcome::not_applicable("only links to devices"));
+    }
+    Ok(violations_or_first(outcomes))
+}
+
+fn allowed_bits(rule: &AccessRule, node: &Node, group: Option<&str>) -> u32 {
+    let mut bits = rule.mode;
+    // A pattern for files may also match a directory, which must stay searchable.
+    if matches!(node.kind, NodeKind::Directory) && bits & 0o111 == 0 {
+        bits |= 0o200 | ((bits & 0o444) >> 2);
+    }
+    if rule.shared_with.as_deref().is_some_and(|name| Some(name) != group) {
+        bits &= !0o070;
+    }
+    bits
+}
+
+/// Explains why a file in a user's home must not be restricted: it belongs to another account.
+fn remedy_blocker(path: &str, resolved: &str, node: &Node, facts: &Facts) -> Option<String> {
+    let users = &facts.accounts().ok().filter(|_| facts.has_real_owners())?.users;
+    let mut residents = users.iter().filter(|user| user.home != "/" && is_within(path, &user.home));
+    let user = residents.clone().find(|user| user.uid != 0)?;
+    if residents.any(|user| user.uid == node.owner.0) {
+        None
+    } else if !is_within(resolved, &facts.system.resolve(&user.home)?) {
+        Some(format!("{path} is a link to a file that {} does not own", user.name))
+    } else {
+        // sshd reads authorized_keys with the rights of the user.
+        path.ends_with("/.ssh")
+            .then(|| format!("{} does not own it and would lose access: chown it first", user.name))
+    }
+}
+
+/// Keeps the outcomes that did not pass or, if all passed, only the first.
+pub(super) fn violations_or_first(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
+    if outcomes.iter().any(|outcome| outcome.status != Status::Pass) {
+        outcomes.retain(|outcome| outcome.status != Status::Pass);
+    } else {
+        outcomes.truncate(1);
+    }
+    outcomes
+}
+
+pub(super) fn check_content(
+    rule: &ContentRule,
+    image_only: bool,
+    facts: &Facts,
+) -> Result<Vec<Outcome>, String> {
+    let paths = facts.system.glob(&rule.path);
+    let (mode, group) = new_file_access(&rule.path, facts);
+    let remedy = |path: &str, content: Option<&str>| Remedy::File {
+        path: path.to_owned(),
+        content: content.map(str::to_owned),
+        mode: format!("{mode:04o}"),
+        group: group.clone(),
+        keep_existing: rule.state == FileState::Present,
+        image_only,
+    };
+    let outcome_at = |is_passing, path: &str| Outcome::pass_if(is_passing).at(path, None);
+    Ok(match rule.state {
+        FileState::Present => {
+            let outcome = outcome_at(!paths.is_empty(), &rule.path).with_expected("a file");
+            vec![outcome.with_remedy(remedy(&rule.path, Some("")))]
+        }
+        FileState::Absent if paths.is_empty() => vec![outcome_at(true, &rule.path)],
+        FileState::Absent => {
+            let outcomes = paths
+                .iter()
+                .map(|path| outcome_at(false, path).with_expected("no file").with_remedy(remedy(path, None)));
+            outcomes.collect()
+        }
+        FileState::Empty => {
+            let text = facts.system.text(&rule.path)?.unwrap_or_default();
+            // Emptying the file would make systemd skip its first-boot units (machine-id(5)).
+            let is_unset = rule.path == "/etc/machine-id" && text.trim() == "uninitialized";
+            let outcome = outcome_at(text.trim().is_empty() || is_unset, &rule.path).with_expected("empty");
+            vec![outcome.with_remedy(remedy(&rule.path, Some("")))]
+        }
+    })
+}
+
+/// Returns a mode and group with which a new file passes the profile's file rules.
+fn new_file_access(path: &str, facts: &Facts) -> (u32, Option<String>) {
+    let is_match = |pattern: &String| glob::Pattern::new(pattern).is_ok_and(|pattern| pattern.matches(path));
+    let rules = facts.file_rules.iter().filter(|rule| rule.paths.iter().any(is_match));
+    let exists = |name: &&String| {
+        facts.accounts().is_ok_and(|accounts| accounts.groups.iter().any(|group| group.name == **name))
+    };
+    let group = rules.clone().flat_map(|rule| &rule.groups).find(exists).cloned();
+    (rules.fold(0o644, |mode, rule| mode & rule.mode), group)
+}
+
+pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>, String> {
+    let accounts = facts.accounts()?;
+    if matches!(search, FileSearch::Unowned) && !facts.has_real_owners() {
+        return Ok(vec![Outcome::unknown("the tree was not unpacked by root, so its owners are wrong")]);
+    }
+    let users: BTreeSet<_> = accounts.users.iter().map(|user| user.uid).collect();
+    let groups: BTreeSet<_> = accounts.groups.iter().map(|group| group.gid).collect();
+    let is_unowned = |node: &Node| !users.contains(&node.owner.0) || !groups.contains(&node.owner.1);
+    let is_violation = |path: &str, node: &Node| match (search, &node.kind) {
+        (FileSearch::Setuid(allowed), NodeKind::File(_)) => {
+            node.mode & (SETUID | SETGID) != 0
+                && node.mode & 0o0111 != 0
+                && !allowed.contains(program_name(path))
+        }
+        (FileSearch::WorldWritable, NodeKind::File(_)) => node.mode & WORLD_WRITABLE != 0,
+        (FileSearch::MissingStickyBit, NodeKind::Directory) => {
+            node.mode & WORLD_WRITABLE != 0 && node.mode & STICKY == 0
+        }
+        (FileSearch::Unowned, NodeKind::File(_) | NodeKind::Directory) => is_unowned(node),
+        _ => false,
+    };
+    let is_host_file =
+        |path: &str| !is_virtual_fs(path) && !facts.system.pod_data.contains(&format!("/{path}"));
+    let violations: Vec<_> = facts
+        .system
+        .entries()
+        .filter(|(path, node)| is_violation(path, node) && is_host_file(path))
+        .collect();
+    let mut outcomes: Vec<_> = violations
+        .iter()
+        .take(MAX_LISTED_PATHS)
+        .map(|(path, node)| search_violation(search, &format!("/{path}"), node))
+        .collect();
+    if violations.len() > MAX_LISTED_PATHS {
+        let rest =
+            Outcome::pass_if(false).with_current(format!("{} more", violations.len() - MAX_LISTED_PATHS));
+        outcomes.push(rest.with_note(format!("an audit lists {MAX_LISTED_PATHS} at a time")));
+    }
+    if outcomes.is_empty() {
+        outcomes.push(Outcome::pass_if(true));
+    }
+    Ok(outcomes)
+}
+
+fn search_violation(search: &FileSearch, path: &str, node: &Node) -> Outcome {
+    let chmod = |mode: u32| {
+        let (mode, forbidden) = (format!("{mode:04o}"), Some(format!("{:04o}", node.mode & !mode)));
+        Some(Remedy::Access { path: path.to_owned(), mode, owner: None, group: None, forbidden })
+    };
+    let (current, remedy) = match search {
+        // No remedy: the program may need the bit.
+        FileSearch::Setuid(_) => (format!("{:04o}", node.mode), None),
+        FileSearch::WorldWritable => (format!("{:04o}", node.mode), chmod(node.mode & !WORLD_WRITABLE)),
+        FileSearch::MissingStickyBit => (format!("{:04o}", node.mode), chmod(node.mode | STICKY)),
+        FileSearch::Unowned => (format!("{}:{}", node.owner.0, node.owner.1), None),
+    };
+    Outcome::pass_if(false).at(path, None).with_current(current).with_remedy(remedy)
+}
+
+/// Returns the file name, by which programs are matched: they may be in `/bin` or in `/usr/bin`.
+fn program_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Whether a path is in `/proc`, `/sys` or `/dev`, where the kernel sets the modes.
+fn is_virtual_fs(path: &str) -> bool {
+    ["proc/", "sys/", "dev/"].iter().any(|prefix| path.starts_with(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+    use crate::system::tests::temp_system;
+
+    const ACCOUNTS: [(&str, &str); 2] =
+        [("etc/passwd", "root:x:0:0::/root:/bin/sh\n"), ("etc/group", "root:x:0:\n")];
+
+    #[test]
+    fn stricter_modes_pass_and_looser_modes_get_a_remedy() {
+        let (dir, _) = temp_system(&[ACCOUNTS[0], ACCOUNTS[1], ("etc/a", ""), ("etc/b", "")]);
+        let chmod = |name: &str, mode| {
+            let permissions = std::os::unix::fs::PermissionsExt::from_mode(mode);
+            std::fs::set_permissions(dir.path().join("etc").join(name), permissions).unwrap();
+        };
+        chmod("a", 0o600);
+        chmod("b", 0o664);
+        let system = crate::system::System::from_tree(dir.path()).unwrap();
+        let facts = Facts::new(&system, SystemTime::now());
+        let rule = AccessRule {
+            paths: vec!["/etc/[ab]".into()],
+            mode: 0o640,
+            owner: None,
+            groups: vec![],
+            shared_with: None,
+        };
+        let outcomes = check_access(&rule, &facts).unwrap();
+        assert_eq!(outcomes.len(), 1);
+        assert_eq!(outcomes[0].file.as_deref(), Some("/etc/b"));
+        assert!(matches!(&outcomes[0].remedy, Some(Remedy::Access { mode, .. }) if mode == "0640"));
+    }
+
+    // k0sproject/k0s#2487
+    #[test]
+    fn search_skips_pod_files() {
+        let paths = ["srv/a", "var/lib/k0s/kubelet/pods/a/b", "var/lib/kubelet/pods/a/b"];
+        let (dir, _) = temp_system(&paths.map(|path| (path, "")));
+        for path in paths {
+            let permissions = std::os::unix::fs::PermissionsExt::from_mode(0o666);
+            std::fs::set_permissions(dir.path().join(path), permissions).unwrap();
+        }
+        let system = crate::system::System::from_tree(dir.path()).unwrap();
+        let outcomes = search(&FileSearch::WorldWritable, &Facts::new(&system, SystemTime::now())).unwrap();
+        assert_eq!(
+            outcomes.iter().map(|outcome| outcome.file.as_deref()).collect::<Vec<_>>(),
+            [Some("/srv/a")]
+        );
+    }
+}

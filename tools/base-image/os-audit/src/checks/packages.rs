@@ -1,0 +1,226 @@
+//! Checks of installed packages and of apt sources.
+
+use conf::apt::{Format, Source, SourcesFile as File};
+use conf::os_release::Family;
+use hardening::Files;
+
+use super::Outcome;
+use crate::facts::Facts;
+use crate::rules::AptSourceCheck;
+
+pub(super) fn check_installed(
+    names: &[String],
+    should_be_installed: bool,
+    facts: &Facts,
+) -> Result<Outcome, String> {
+    let Some(packages) = facts.packages()? else {
+        return Err("no list of packages that os-audit can read: dpkg's, apk's or rpm's".to_owned());
+    };
+    let installed = names.iter().find_map(|name| Some((name, packages.get(name)?)));
+    let expected = if should_be_installed {
+        format!("{} installed", names.join(" or "))
+    } else {
+        "not installed".to_owned()
+    };
+    let current =
+        installed.map_or_else(|| "not installed".to_owned(), |(name, version)| format!("{name} {version}"));
+    Ok(Outcome::pass_if(installed.is_some() == should_be_installed)
+        .with_current(current)
+        .with_expected(expected))
+}
+
+pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<Outcome>, String> {
+    let mut files = Vec::new();
+    for path in facts
+        .system
+        .glob("/etc/apt/sources.list")
+        .into_iter()
+        .chain(facts.system.glob("/etc/apt/sources.list.d/*"))
+    {
+        if let Some(format) = Format::from_file_name(&path) {
+            files.push((path.clone(), File::new(format, facts.system.text(&path)?.unwrap_or_default())));
+        }
+    }
+    if !facts.system.exists("/etc/apt") {
+        return Ok(vec![Outcome::not_applicable("apt is not used here")]);
+    }
+    let sources: Vec<(&str, Source)> = files
+        .iter()
+        .flat_map(|(path, file)| file.sources().into_iter().map(|source| (path.as_str(), source)))
+        .collect();
+    let enabled = sources.iter().filter(|(_, source)| source.enabled);
+    let locate = |outcome: Outcome, path: &str, source: &Source| {
+        outcome.at(path, Some(source.line)).with_current(source.uris.join(" "))
+    };
+    // Debian's unstable has the code name of the next release, no version, and no security suite.
+    let is_unstable = |suite: &String| ["sid", "unstable"].contains(&suite.as_str());
+    let is_rolling = || {
+        let is_numbered = facts.release()?.is_none_or(|os| os.version.is_some());
+        Ok::<_, String>(
+            !is_numbered && enabled.clone().any(|(_, source)| source.suites.iter().any(is_unstable)),
+        )
+    };
+    let violations: Vec<Outcome> = match kind {
+        AptSourceCheck::Security | AptSourceCheck::OneRelease if is_rolling()? => {
+            return Ok(vec![Outcome::not_applicable("unstable is not a release")]);
+        }
+        AptSourceCheck::Security => {
+            return check_security_source(&sources, facts).map(|outcome| vec![outcome]);
+        }
+        AptSourceCheck::Trusted => {
+            let skips_verification = |source: &Source| {
+                let is_set = |name| {
+                    source
+                        .option(name)
+                        .is_some_and(|value| matches!(value.to_lowercase().as_str(), "yes" | "true" | "1"))
+                };
+                ["trusted", "allow-insecure", "allow-weak"].into_iter().any(is_set)
+            };
+            enabled
+                .filter(|(_, source)| skips_verification(source))
+                .map(|(path, source)| locate(Outcome::pass_if(false), path, source))
+                .collect()
+        }
+        AptSourceCheck::Readable => {
+            let lines = files
+                .iter()
+                .flat_map(|(path, file)| file.malformed_lines().into_iter().map(move |line| (path, line)));
+            lines.map(|(path, line)| Outcome::pass_if(false).at(path, Some(line))).collect()
+        }
+        AptSourceCheck::OneRelease => {
+            let Some(codename) = facts.release()?.and_then(|os| os.codename) else {
+                return Ok(vec![Outcome::not_applicable("the release has no code name")]);
+            };
+            // Only the distribution's own archives use its code names. `stable` fails too: it moves to the
+            // next release.
+            let is_other_release = |source: &Source| {
+                let is_distro_archive = |uri: &String| {
+                    let uri = uri.trim_end_matches('/');
+                    ["/debian", "/ubuntu", "/debian-security"].iter().any(|name| uri.ends_with(name))
+                };
+                let release = |suite: &String| suite.split(['-', '/']).next().unwrap_or_default().to_owned();
+                source.uris.iter().any(is_distro_archive)
+                    && source.suites.iter().map(release).any(|name| name != codename)
+            };
+            let mismatches = enabled.filter(|(_, source)| is_other_release(source));
+            mismatches
+                .map(|(path, source)| {
+                    Outcome::pass_if(false)
+                        .at(*path, Some(source.line))
+                        .with_current(source.suites.join(" "))
+                        .with_expected(&*codename)
+                })
+                .collect()
+        }
+    };
+    Ok(if violations.is_empty() { vec![Outcome::pass_if(true)] } else { violations })
+}
+
+/// Checks that an enabled source provides the security updates of this release.
+fn check_security_source(sources: &[(&str, Source)], facts: &Facts) -> Result<Outcome, String> {
+    let Some(os) = facts.release()?.filter(|os| os.family() == Family::Debian) else {
+        return Ok(Outcome::not_applicable("not a release of Debian or Ubuntu"));
+    };
+    let Some(codename) = os.codename else {
+        return Ok(Outcome::not_applicable("the release has no code name"));
+    };
+    // Debian called it `buster/updates` before bullseye.
+    let security_suites =
+        [format!("{codename}-security"), format!("{codename}/updates"), "stable-security".to_owned()];
+    let is_security_source = |source: &Source| {
+        let has_binaries = source.types.iter().any(|kind| kind == "deb");
+        has_binaries && source.suites.iter().any(|suite| security_suites.contains(suite))
+    };
+    let matching = sources.iter().find(|(_, source)| source.enabled && is_security_source(source));
+    Ok(match matching {
+        Some((path, source)) => {
+            Outcome::pass_if(true).at(*path, Some(source.line)).with_current(source.suites.join(" "))
+        }
+        None => Outcome::pass_if(false).at("/etc/apt/sources.list", None).with_expected(&*security_suites[0]),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use records::Status;
+
+    use super::*;
+    use crate::system::tests::temp_system;
+
+    const DEBIAN: (&str, &str) = ("etc/os-release", "ID=debian\nVERSION_CODENAME=bookworm\n");
+
+    fn check(file: &str, text: &str, kind: AptSourceCheck) -> Vec<(Status, Option<u32>)> {
+        let (_dir, system) = temp_system(&[DEBIAN, (file, text)]);
+        let outcomes = check_sources(kind, &Facts::new(&system, SystemTime::now())).unwrap();
+        outcomes.iter().map(|outcome| (outcome.status, outcome.line)).collect()
+    }
+
+    #[test]
+    fn reports_a_missing_security_suite() {
+        let (list, stanzas) = ("etc/apt/sources.list", "etc/apt/sources.list.d/debian.sources");
+        let main = "deb http://deb.debian.org/debian bookworm main\n";
+        assert_eq!(check(list, main, AptSourceCheck::Security), [(Status::Fail, None)]);
+        let both = format!("{main}deb http://security.debian.org/ bookworm-security main\n");
+        assert_eq!(check(list, &both, AptSourceCheck::Security), [(Status::Pass, Some(2))]);
+        let disabled =
+            "Types: deb\nURIs: http://x/\nSuites: bookworm-security\nComponents: main\nEnabled: no\n";
+        assert_eq!(check(stanzas, disabled, AptSourceCheck::Security), [(Status::Fail, None)]);
+        assert_eq!(
+            check(list, &format!("{main}deb http://x/debian trixie main\n"), AptSourceCheck::OneRelease),
+            [(Status::Fail, Some(2))]
+        );
+    }
+
+    #[test]
+    fn reads_apk_and_rpm_databases_including_the_wal() {
+        let (_dir, alpine) =
+            temp_system(&[("usr/lib/apk/db/installed", "P:telnet\nV:1-r0\n\n"), ("lib@", "usr/lib")]);
+        let facts = Facts::new(&alpine, SystemTime::now());
+        assert_eq!(check_installed(&["telnet".into()], false, &facts).unwrap().status, Status::Fail);
+        let (dir, _) = temp_system(&[("var/lib/rpm/.keep", "")]);
+        let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../lib/logic/image-packages/tests/rpm");
+        for name in ["rpmdb.sqlite", "rpmdb.sqlite-wal"] {
+            std::fs::copy(format!("{fixtures}/{name}"), dir.path().join("var/lib/rpm").join(name)).unwrap();
+        }
+        let rpm = crate::system::System::from_tree(dir.path()).unwrap();
+        let facts = Facts::new(&rpm, SystemTime::now());
+        let versions = ["big", "late", "none"]
+            .map(|name| check_installed(&[name.into()], true, &facts).unwrap().current);
+        assert_eq!(
+            versions,
+            ["big 32:2.5-1.el9", "late 3.0-1.el9", "not installed"].map(|text| Some(text.into()))
+        );
+    }
+
+    #[test]
+    fn a_corrupt_package_database_is_an_error() {
+        let (_dir, system) =
+            temp_system(&[("var/lib/rpm/rpmdb.sqlite", "SQLite format 3\0 and then nothing")]);
+        let error =
+            check_installed(&["a".into()], false, &Facts::new(&system, SystemTime::now())).unwrap_err();
+        assert!(error.contains("/var/lib/rpm/rpmdb.sqlite"), "{error}");
+    }
+
+    #[test]
+    fn reports_a_source_without_signature_checks() {
+        let text = "deb [trusted=yes] http://x/ ./\ndeb http://y/ stable main\n";
+        assert_eq!(check("etc/apt/sources.list", text, AptSourceCheck::Trusted), [(Status::Fail, Some(1))]);
+    }
+
+    // CISOfy/lynis#906
+    #[test]
+    fn exempts_unstable_but_reports_a_release_that_uses_it() {
+        let (list, text) = ("etc/apt/sources.list", "deb http://x/debian sid main\n");
+        for kind in [AptSourceCheck::Security, AptSourceCheck::OneRelease] {
+            assert_eq!(check(list, text, kind), [(Status::NotApplicable, None)]);
+            let release = (DEBIAN.0, "ID=debian\nVERSION_ID=12\nVERSION_CODENAME=bookworm\n");
+            let (_dir, system) = temp_system(&[release, (list, text)]);
+            assert_eq!(
+                check_sources(kind, &Facts::new(&system, SystemTime::now())).unwrap()[0].status,
+                Status::Fail
+            );
+        }
+    }
+}

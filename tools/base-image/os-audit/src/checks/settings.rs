@@ -1,0 +1,116 @@
+//! Checks of key-value settings, and of forbidden words in configuration files.
+
+use base_image_records::Remedy;
+use hardening::Files;
+use hardening::settings::Key;
+use records::Status;
+
+use super::{Outcome, check_value};
+use crate::facts::Facts;
+use crate::rules::{ForbiddenWords, SettingRule};
+
+pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Outcome, String> {
+    let key = Key { file: &rule.file, form: rule.format, section: rule.section.as_deref(), name: &rule.key };
+    let remedy = rule.value.target_value().map(|value| Remedy::Setting {
+        path: key.file_to_edit(),
+        form: rule.format,
+        section: rule.section.clone(),
+        key: rule.key.clone(),
+        value,
+        accepted: Some(rule.value.accepted()),
+    });
+    let current = key.read(facts.system)?;
+    let text = current.as_ref().map(|current| current.text.as_str());
+    let outcome = check_value(&rule.value, text, rule.value.default.as_deref());
+    Ok(match current {
+        Some(current) if current.is_pam_argument => outcome
+            .at(current.file, Some(current.line))
+            .with_note("an argument of the PAM module overrides the file"),
+        Some(current) => outcome.at(current.file, Some(current.line)).with_remedy(remedy),
+        None => outcome.at(&rule.file, None).with_remedy(remedy),
+    })
+}
+
+pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Result<Vec<Outcome>, String> {
+    let paths: Vec<_> = rule.paths.iter().flat_map(|pattern| facts.system.glob(pattern)).collect();
+    if paths.is_empty() {
+        return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
+    }
+    let mut violations = Vec::new();
+    for path in paths {
+        let text = facts.system.text(&path)?.unwrap_or_default();
+        for (number, line) in (1..).zip(text.lines()) {
+            for word in rule
+                .words
+                .iter()
+                .filter(|word| hardening::words::line_contains(line, word, rule.line_filter.as_deref()))
+            {
+                let remedy =
+                    Remedy::Word { path: path.clone(), word: word.clone(), with: rule.line_filter.clone() };
+                violations.push(
+                    Outcome::new(Status::Fail)
+                        .at(&path, Some(number))
+                        .with_current(line.trim())
+                        .with_remedy(remedy),
+                );
+            }
+        }
+    }
+    Ok(if violations.is_empty() { vec![Outcome::pass_if(true)] } else { violations })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use base_image_records::SettingSyntax;
+
+    use super::*;
+    use crate::rules::Expected;
+    use crate::system::tests::temp_system;
+
+    #[test]
+    fn a_drop_in_overrides_the_main_file() {
+        let (_dir, system) = temp_system(&[
+            ("etc/systemd/coredump.conf", "[Coredump]\nStorage=external\n"),
+            (
+                "usr/lib/systemd/coredump.conf.d/a.conf",
+                "[Other]\nStorage=x\n[Coredump]\n#Storage=y\nStorage = none\n",
+            ),
+            ("etc/apt/apt.conf.d/10a", "APT::Get::AllowUnauthenticated \"true\";\n"),
+            ("etc/apt/apt.conf.d/10a.bak", "APT::Get::AllowUnauthenticated \"false\";\n"),
+            ("etc/login.defs", "UMASK\t022\n#UMASK 027\n"),
+        ]);
+        let facts = Facts::new(&system, SystemTime::now());
+        let evaluate = |file: &str, format, section: Option<&str>, key: &str, accepted: &str| {
+            let value = Expected { any_of: vec![accepted.into()], ..Expected::default() };
+            let (file, section, key) = (file.into(), section.map(str::to_owned), key.into());
+            let outcome = check(&SettingRule { file, format, section, key, value }, &facts).unwrap();
+            (outcome.status, outcome.line)
+        };
+        let coredump = ("/etc/systemd/coredump.conf", SettingSyntax::Equals, Some("Coredump"));
+        assert_eq!(evaluate(coredump.0, coredump.1, coredump.2, "Storage", "none"), (Status::Pass, Some(5)));
+        let apt_key = "APT::Get::AllowUnauthenticated";
+        assert_eq!(
+            evaluate("/etc/apt/apt.conf", SettingSyntax::Apt, None, apt_key, "false"),
+            (Status::Fail, Some(1))
+        );
+        assert_eq!(
+            evaluate("/etc/login.defs", SettingSyntax::Words, None, "UMASK", "027"),
+            (Status::Fail, Some(1))
+        );
+    }
+
+    #[test]
+    fn ignores_forbidden_words_in_comments() {
+        let (_dir, system) =
+            temp_system(&[("etc/sudoers.d/a", "# NOPASSWD\nann ALL=(ALL) NOPASSWD:ALL # x\nbob ALL=ALL\n")]);
+        let rule = ForbiddenWords {
+            paths: vec!["/etc/sudoers.d/*".into()],
+            words: vec!["NOPASSWD".into()],
+            line_filter: None,
+        };
+        let outcomes = check_forbidden_words(&rule, &Facts::new(&system, SystemTime::now())).unwrap();
+        assert_eq!(outcomes.iter().map(|outcome| outcome.line).collect::<Vec<_>>(), [Some(2)]);
+    }
+}
