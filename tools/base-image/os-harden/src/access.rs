@@ -1,7 +1,7 @@
-//! Permission bits and owners as settings: changed in place, journalled, taken back.
+//! Applies modes and owners in place, as live settings that the transaction journals and can undo.
 //!
-//! A file that is only made stricter keeps its inode, and a directory has no
-//! content to replace. All other settings are the kernel's, on a machine that runs.
+//! A file whose mode is only restricted keeps its inode, and a directory has no content to replace. All other
+//! live settings are passed to the kernel, if the target is a running host.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
@@ -14,63 +14,63 @@ use file_transaction::{LiveSettings, SettingError};
 use node::Kernel;
 use process::{ProcessExit, RunOptions};
 
-/// A tree, and the kernel below it if it runs.
+/// The live settings of a tree: modes and owners and, on a running host, the kernel's state.
 #[derive(Debug)]
-pub(crate) struct Access {
+pub(crate) struct TreeSettings {
     root: PathBuf,
-    running: bool,
+    is_running: bool,
 }
 
-/// Bits and owner as a setting has them: `0640 0:42`.
-pub(crate) fn value(mode: u32, owner: (u32, u32)) -> String {
+/// Formats a mode and owner as a setting value, such as `0640 0:42`.
+pub(crate) fn format_value(mode: u32, owner: (u32, u32)) -> String {
     format!("{mode:04o} {}:{}", owner.0, owner.1)
 }
 
-fn parse(value: &str) -> Option<(u32, u32, u32)> {
+fn parse_value(value: &str) -> Option<(u32, u32, u32)> {
     let (mode, owner) = value.split_once(' ')?;
     let (user, group) = owner.split_once(':')?;
     Some((u32::from_str_radix(mode, 8).ok()?, user.parse().ok()?, group.parse().ok()?))
 }
 
-fn is_kernels(name: &str) -> bool {
+fn is_kernel_setting(name: &str) -> bool {
     !name.starts_with('/') || name.starts_with("/proc/") || name.starts_with("/sys/")
 }
 
-impl Access {
-    pub(crate) fn new(root: PathBuf, running: bool) -> Self {
-        Self { root, running }
+impl TreeSettings {
+    pub(crate) fn new(root: PathBuf, is_running: bool) -> Self {
+        Self { root, is_running }
     }
 
-    fn place(&self, name: &str) -> Result<PathBuf, SettingError> {
-        files::resolve_in_root(&self.root, Path::new(name)).map_err(|error| refused(error.kind(), &error))
+    fn resolve(&self, name: &str) -> Result<PathBuf, SettingError> {
+        files::resolve_in_root(&self.root, Path::new(name)).map_err(|error| live_error(error.kind(), &error))
     }
 }
 
-impl LiveSettings for Access {
+impl LiveSettings for TreeSettings {
     fn read(&self, name: &str) -> Result<Option<String>, SettingError> {
-        if is_kernels(name) {
-            return if self.running { Kernel.read(name) } else { Ok(None) };
+        if is_kernel_setting(name) {
+            return if self.is_running { Kernel.read(name) } else { Ok(None) };
         }
-        let found = fs::symlink_metadata(self.place(name)?).ok();
-        Ok(found.map(|found| value(found.mode() & 0o7777, (found.uid(), found.gid()))))
+        let metadata = fs::symlink_metadata(self.resolve(name)?).ok();
+        Ok(metadata.map(|metadata| format_value(metadata.mode() & 0o7777, (metadata.uid(), metadata.gid()))))
     }
 
     fn write(&self, name: &str, value: Option<&str>) -> Result<(), SettingError> {
-        if is_kernels(name) {
-            return if self.running { Kernel.write(name, value) } else { Ok(()) };
+        if is_kernel_setting(name) {
+            return if self.is_running { Kernel.write(name, value) } else { Ok(()) };
         }
-        let Some((mode, user, group)) = value.and_then(parse) else { return Ok(()) };
-        let place = self.place(name)?;
-        let now = fs::symlink_metadata(&place);
-        let is_owned = now.is_ok_and(|now| (now.uid(), now.gid()) == (user, group));
-        // A new owner takes setuid away, so the bits come last.
-        let owned = if is_owned { Ok(()) } else { chown(&place, Some(user), Some(group)) };
-        let done = owned.and_then(|()| fs::set_permissions(&place, Permissions::from_mode(mode)));
-        done.map_err(|error| refused(Fault::kind(&error), &format!("changing {name}: {error}")))
+        let Some((mode, user, group)) = value.and_then(parse_value) else { return Ok(()) };
+        let path = self.resolve(name)?;
+        let metadata = fs::symlink_metadata(&path);
+        let has_owner = metadata.is_ok_and(|metadata| (metadata.uid(), metadata.gid()) == (user, group));
+        // chown clears the setuid bit, so the mode is set last.
+        let chowned = if has_owner { Ok(()) } else { chown(&path, Some(user), Some(group)) };
+        let result = chowned.and_then(|()| fs::set_permissions(&path, Permissions::from_mode(mode)));
+        result.map_err(|error| live_error(Fault::kind(&error), &format!("changing {name}: {error}")))
     }
 
     fn reload(&self, files: &[PathBuf]) -> Result<(), SettingError> {
-        if !self.running {
+        if !self.is_running {
             return Ok(());
         }
         Kernel.reload(files)?;
@@ -78,7 +78,7 @@ impl LiveSettings for Access {
     }
 }
 
-/// Tests the configuration before the daemon gets it: a wrong one would let nobody in.
+/// Tests the configuration with `sshd -t` before reloading: an invalid one would lock out all users.
 fn reload_sshd() -> Result<(), SettingError> {
     for unit in ["ssh.service", "sshd.service"] {
         if Kernel.read(&format!("service {unit}"))?.is_some() {
@@ -91,17 +91,20 @@ fn reload_sshd() -> Result<(), SettingError> {
 
 fn run(command: &mut Command) -> Result<(), SettingError> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let done = process::run(command, &RunOptions::with_timeout(Duration::from_mins(1)));
-    let done = done.map_err(|error| refused(FaultKind::Unavailable, &error))?;
-    if done.exit == ProcessExit::Code(0) {
+    let output = process::run(command, &RunOptions::with_timeout(Duration::from_mins(1)));
+    let output = output.map_err(|error| live_error(FaultKind::Unavailable, &error))?;
+    if output.exit == ProcessExit::Code(0) {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&done.stderr);
-    Err(refused(FaultKind::Unavailable, &format!("{name}: {}", said.lines().next().unwrap_or("it failed"))))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    Err(live_error(
+        FaultKind::Unavailable,
+        &format!("{name}: {}", stderr.lines().next().unwrap_or("it failed")),
+    ))
 }
 
-fn refused(kind: FaultKind, why: &dyn std::fmt::Display) -> SettingError {
-    SettingError { kind, message: why.to_string() }
+fn live_error(kind: FaultKind, reason: &dyn std::fmt::Display) -> SettingError {
+    SettingError { kind, message: reason.to_string() }
 }
 
 #[cfg(test)]
@@ -109,18 +112,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bits_of_a_directory_change_in_place_and_come_back() {
+    fn changes_and_restores_a_directory_mode_in_place() {
         let tree = tempfile::tempdir().unwrap();
         fs::create_dir(tree.path().join("d")).unwrap();
         fs::set_permissions(tree.path().join("d"), Permissions::from_mode(0o2775)).unwrap();
-        let access = Access::new(tree.path().to_owned(), false);
-        let before = access.read("/d").unwrap().unwrap();
+        let settings = TreeSettings::new(tree.path().to_owned(), false);
+        let before = settings.read("/d").unwrap().unwrap();
         assert!(before.starts_with("2775 "));
         let stricter = before.replace("2775", "0700");
-        access.write("/d", Some(&stricter)).unwrap();
-        assert_eq!(access.read("/d").unwrap(), Some(stricter));
-        access.write("/d", Some(&before)).unwrap();
-        assert_eq!(access.read("/d").unwrap(), Some(before));
-        assert_eq!(access.read("/none").unwrap(), None);
+        settings.write("/d", Some(&stricter)).unwrap();
+        assert_eq!(settings.read("/d").unwrap(), Some(stricter));
+        settings.write("/d", Some(&before)).unwrap();
+        assert_eq!(settings.read("/d").unwrap(), Some(before));
+        assert_eq!(settings.read("/none").unwrap(), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The error of reading and staging.
+//! The error type for reading a system and staging changes.
 
 use std::fmt;
 
@@ -8,20 +8,20 @@ use fault::{Fault, FaultKind};
 #[derive(Debug)]
 pub(crate) struct Error {
     kind: FaultKind,
-    why: String,
+    message: String,
 }
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 impl Error {
-    pub(crate) fn invalid(why: impl Into<String>) -> Self {
-        Self { kind: FaultKind::Invalid, why: why.into() }
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self { kind: FaultKind::Invalid, message: message.into() }
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.why)
+        f.write_str(&self.message)
     }
 }
 
@@ -35,12 +35,12 @@ impl Fault for Error {
 
 impl From<node::Error> for Error {
     fn from(error: node::Error) -> Self {
-        Self { kind: error.kind(), why: error.to_string() }
+        Self { kind: error.kind(), message: error.to_string() }
     }
 }
 
 impl From<file_transaction::SettingError> for Error {
     fn from(error: file_transaction::SettingError) -> Self {
-        Self { kind: error.kind, why: error.message }
+        Self { kind: error.kind, message: error.message }
     }
 }

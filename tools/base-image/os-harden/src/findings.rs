@@ -13,7 +13,7 @@ use records::Finding;
 use serde::Deserialize;
 
 use crate::error::{Error, Result};
-use crate::staged::Staged;
+use crate::staged::StagedSystem;
 
 #[derive(Deserialize)]
 #[serde(tag = "record", rename_all = "lowercase")]
@@ -42,10 +42,10 @@ impl Findings {
     /// Requires the closing record: half an audit would look like a healthy system.
     pub(crate) fn read(input: &Input) -> cli::Result<Self> {
         let (mut fixes, mut manual) = (Vec::new(), Vec::new());
-        let mut end: Option<Box<Audit>> = None;
+        let mut summary: Option<Box<Audit>> = None;
         for record in input.records::<Record>()? {
             match record? {
-                Record::Finding(found) => match *found {
+                Record::Finding(audit_finding) => match *audit_finding {
                     AuditFinding { finding, remedy: Some(remedy), .. } => {
                         fixes.push(Fix::new(finding, remedy).context("reading what os-audit found")?);
                     }
@@ -55,71 +55,73 @@ impl Findings {
                     let system = |audit: &Audit| {
                         (audit.place, audit.root.clone().unwrap_or_else(|| audit.target.clone()))
                     };
-                    if let Some(first) = end.filter(|first| system(first) != system(&audit)) {
-                        let why = format!(
+                    if let Some(first) = summary.filter(|first| system(first) != system(&audit)) {
+                        let reason = format!(
                             "these are findings of two systems, {} and {}",
                             first.target, audit.target
                         );
-                        return Err(cli::Error::invalid(format!("reading {input}"), why));
+                        return Err(cli::Error::invalid(format!("reading {input}"), reason));
                     }
-                    end = Some(audit);
+                    summary = Some(audit);
                 }
             }
         }
-        let Some(audit) = end else {
-            let why = "no record `audit` ends the findings: os-audit failed, or was cut off";
-            return Err(cli::Error::invalid(format!("reading {input}"), why));
+        let Some(audit) = summary else {
+            let reason = "no record `audit` ends the findings: os-audit failed, or was cut off";
+            return Err(cli::Error::invalid(format!("reading {input}"), reason));
         };
         Ok(Self { audit: *audit, fixes, manual })
     }
 
-    /// Fails unless the audit was of the system that would change.
-    pub(crate) fn check_origin(&self, place: &RootArgs) -> cli::Result<()> {
-        let refusal =
-            |why: String| cli::Error::invalid("comparing what was judged with what would change", why);
+    /// Fails unless the audited system is the one that would be changed.
+    pub(crate) fn check_origin(&self, destination: &RootArgs) -> cli::Result<()> {
+        let mismatch =
+            |reason: String| cli::Error::invalid("comparing what was judged with what would change", reason);
         let Audit { target, root, distro, machine_id_sha256, .. } = &self.audit;
-        match (self.audit.place, place.is_live()) {
-            (AuditTargetKind::Machine, true) if *target != place.host_name()? => {
-                return Err(refusal(format!(
+        match (self.audit.place, destination.is_live()) {
+            (AuditTargetKind::Machine, true) if *target != destination.host_name()? => {
+                return Err(mismatch(format!(
                     "these are findings of {target}, but this is {}",
-                    place.host_name()?
+                    destination.host_name()?
                 )));
             }
             (AuditTargetKind::Machine, false) => {
-                return Err(refusal(format!("these are findings of the running machine {target}")));
+                return Err(mismatch(format!("these are findings of the running machine {target}")));
             }
             (AuditTargetKind::Tree | AuditTargetKind::Image, true) => {
-                let why = format!("these are findings of {target}, not of this machine");
-                return Err(refusal(why).hint(format!("os-harden … --root {target}")));
+                let reason = format!("these are findings of {target}, not of this machine");
+                return Err(mismatch(reason).hint(format!("os-harden … --root {target}")));
             }
             _ => {}
         }
-        let system = Staged::open(place)?;
+        let system = StagedSystem::open(destination)?;
         let audited = root.as_ref().unwrap_or(target);
         let release = system.text("/etc/os-release").context("reading the release")?;
-        let own_distro = release.map(|text| OsRelease::parse(&text).name_and_version());
+        let local_distro = release.map(|text| OsRelease::parse(&text).name_and_version());
         let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
-        let why =
-            if self.audit.place == AuditTargetKind::Tree && is_other_tree(Path::new(audited), &place.root) {
-                format!("these are findings of {audited}, not of {}", place.root.display())
-            } else if differ(distro, &own_distro) {
-                format!(
-                    "these are findings of {}, but this is {}",
-                    distro.clone().unwrap_or_default(),
-                    own_distro.unwrap_or_default()
-                )
-            } else if differ(machine_id_sha256, &hardening::machine_id_sha256(&system)) {
-                "these are findings of a system with another machine ID".to_owned()
-            } else {
-                return Ok(());
-            };
-        Err(refusal(why).hint("run os-audit on this system"))
+        let reason = if self.audit.place == AuditTargetKind::Tree
+            && is_other_tree(Path::new(audited), &destination.root)
+        {
+            format!("these are findings of {audited}, not of {}", destination.root.display())
+        } else if differ(distro, &local_distro) {
+            format!(
+                "these are findings of {}, but this is {}",
+                distro.clone().unwrap_or_default(),
+                local_distro.unwrap_or_default()
+            )
+        } else if differ(machine_id_sha256, &hardening::machine_id_sha256(&system)) {
+            "these are findings of a system with another machine ID".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(mismatch(reason).hint("run os-audit on this system"))
     }
 }
 
-/// A tree that is no longer at the audited path may have been moved or mounted elsewhere.
+/// Whether the audited path holds a different system than `root`. If it holds none, the tree may have been
+/// moved or mounted elsewhere.
 fn is_other_tree(audited: &Path, root: &Path) -> bool {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    let identity = |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
     ["etc", "usr"].iter().any(|name| audited.join(name).exists()) && identity(audited) != identity(root)
 }
 
@@ -144,7 +146,7 @@ impl Fix {
     }
 
     /// Returns the finding to print if the remedy does not take effect.
-    pub(crate) fn without_effect(&self) -> Finding {
+    pub(crate) fn ineffective_finding(&self) -> Finding {
         Finding {
             tool: crate::TOOL.to_owned(),
             why: format!("{}; the automatic fix has no effect here", self.finding.why),
@@ -154,7 +156,7 @@ impl Fix {
     }
 }
 
-/// Reads `1 to 4`, `2 or more`, `10 or less` and `INFO or VERBOSE`.
+/// Parses a finding's `want` text: `1 to 4`, `2 or more`, `10 or less` or `INFO or VERBOSE`.
 fn parse_want(want: &str, target: &str) -> AcceptedValues {
     let range = |min: &str, max: &str| AcceptedValues {
         min: min.parse().ok(),
@@ -175,16 +177,16 @@ fn parse_want(want: &str, target: &str) -> AcceptedValues {
     }
 }
 
-pub(crate) fn octal(mode: &str) -> Result<u32> {
+pub(crate) fn parse_mode(mode: &str) -> Result<u32> {
     let bits = u32::from_str_radix(mode, 8).ok().filter(|mode| *mode <= 0o7777);
     bits.ok_or_else(|| Error::invalid(format!("`{mode}` is not a file mode")))
 }
 
-/// A path is absolute, and whatever is written into a file is one line.
+/// Checks that paths are absolute, and that each value written into a file is a single line.
 fn validate(remedy: &Remedy) -> Result<()> {
-    let (path, words): (&str, Vec<&str>) = match remedy {
+    let (path, values): (&str, Vec<&str>) = match remedy {
         Remedy::Access { path, mode, .. } | Remedy::File { path, mode, .. } => {
-            octal(mode)?;
+            parse_mode(mode)?;
             (path, Vec::new())
         }
         Remedy::Sysctl { key, value, .. } => ("/", vec![key, value]),
@@ -201,8 +203,8 @@ fn validate(remedy: &Remedy) -> Result<()> {
     if !path.starts_with('/') {
         return Err(Error::invalid(format!("`{path}` is not an absolute path")));
     }
-    match words.iter().find(|word| word.is_empty() || word.contains(['\n', '\r', '\0'])) {
-        Some(word) => Err(Error::invalid(format!("{word:?} is more than one line, so it is not written"))),
+    match values.iter().find(|value| value.is_empty() || value.contains(['\n', '\r', '\0'])) {
+        Some(value) => Err(Error::invalid(format!("{value:?} is more than one line, so it is not written"))),
         None => Ok(()),
     }
 }

@@ -9,44 +9,44 @@ use hardening::settings::{self, Key};
 
 use crate::edit;
 use crate::error::Result;
-use crate::findings::{Fix, octal};
-use crate::staged::{Staged, Stat};
+use crate::findings::{Fix, parse_mode};
+use crate::staged::{StagedSystem, Stat};
 use crate::state::{self, Requirement};
 
-const SYSCTL: &str = "/etc/sysctl.d/99-zz-bareplane-hardening.conf";
-const SSHD: &str = "/etc/ssh/sshd_config.d/00-bareplane-hardening.conf";
-const MODPROBE: &str = "/etc/modprobe.d/bareplane-hardening.conf";
+const SYSCTL_DROP_IN: &str = "/etc/sysctl.d/99-zz-bareplane-hardening.conf";
+const SSHD_DROP_IN: &str = "/etc/ssh/sshd_config.d/00-bareplane-hardening.conf";
+const MODPROBE_DROP_IN: &str = "/etc/modprobe.d/bareplane-hardening.conf";
 const HEADER: &str = "# By os-harden.\n";
 
 /// The system after the fixes, and the fixes that change it.
 pub(crate) struct Staging<'a> {
-    pub(crate) after: Staged,
+    pub(crate) after: StagedSystem,
     pub(crate) fixes: Vec<&'a Fix>,
 }
 
-/// Returns the refusal for the first finding that still fails, but no longer as audited.
-pub(crate) fn find_outdated(tree: &Staged, fixes: &[Fix]) -> cli::Result<Option<cli::Error>> {
+/// Returns an error for the first finding that still fails, but with another value than at the audit.
+pub(crate) fn find_outdated(tree: &StagedSystem, fixes: &[Fix]) -> cli::Result<Option<cli::Error>> {
     for fix in fixes {
-        let doing = format!("fixing {}", fix.finding.check);
-        if !state::passes(tree, &fix.remedy).context(&doing)?
-            && let Some(change) = state::change_since_audit(tree, fix).context(&doing)?
+        let context = format!("fixing {}", fix.finding.check);
+        if !state::passes(tree, &fix.remedy).context(&context)?
+            && let Some(change) = state::change_since_audit(tree, fix).context(&context)?
         {
-            let why = format!("the findings are outdated: {change}");
-            return Ok(Some(cli::Error::invalid(doing, why).hint("run os-audit again")));
+            let reason = format!("the findings are outdated: {change}");
+            return Ok(Some(cli::Error::invalid(context, reason).hint("run os-audit again")));
         }
     }
     Ok(None)
 }
 
 /// Stages each fix whose check still fails. Edits that would not make it pass are dropped.
-pub(crate) fn stage<'a>(before: &Staged, fixes: &'a [Fix]) -> cli::Result<Staging<'a>> {
+pub(crate) fn stage<'a>(before: &StagedSystem, fixes: &'a [Fix]) -> cli::Result<Staging<'a>> {
     let mut staging = Staging { after: before.clone(), fixes: Vec::new() };
     for fix in fixes {
-        let doing = format!("fixing {}", fix.finding.check);
-        if state::passes(before, &fix.remedy).context(&doing)? {
+        let context = format!("fixing {}", fix.finding.check);
+        if state::passes(before, &fix.remedy).context(&context)? {
             continue;
         }
-        if let Some(after) = attempt(&staging.after, &fix.remedy).context(&doing)? {
+        if let Some(after) = try_remedy(&staging.after, &fix.remedy).context(&context)? {
             staging.after = after;
             staging.fixes.push(fix);
         }
@@ -54,30 +54,30 @@ pub(crate) fn stage<'a>(before: &Staged, fixes: &'a [Fix]) -> cli::Result<Stagin
     Ok(staging)
 }
 
-fn attempt(tree: &Staged, remedy: &Remedy) -> Result<Option<Staged>> {
+fn try_remedy(tree: &StagedSystem, remedy: &Remedy) -> Result<Option<StagedSystem>> {
     let mut after = tree.clone();
     if !state::passes(tree, remedy)? {
-        change(&mut after, remedy)?;
+        stage_remedy(&mut after, remedy)?;
     }
     Ok(state::passes(&after, remedy)?.then_some(after))
 }
 
-fn change(tree: &mut Staged, remedy: &Remedy) -> Result<()> {
+fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
     match remedy {
         Remedy::Access { path, .. } => {
-            if let Some(stat) = state::restricted(tree, remedy)? {
+            if let Some(stat) = state::restricted_stat(tree, remedy)? {
                 tree.set_stat(path, stat);
             }
         }
-        // The change engine would follow a link, and remove a file of its owner's choice.
-        Remedy::File { path, content: None, .. } if tree.link(path).is_some() => {}
+        // The transaction would follow the link, and remove a file that the link's owner chose.
+        Remedy::File { path, content: None, .. } if tree.read_link(path).is_some() => {}
         Remedy::File { path, .. } if tree.stat(path).is_some_and(|stat| stat.is_directory) => {}
         Remedy::File { path, content: None, .. } => tree.remove(path),
         Remedy::File { path, content: Some(text), mode, group, .. } => {
             let group = group.as_ref().filter(|_| !tree.exists(path) && nix::unistd::geteuid().is_root());
-            tree.write(path, octal(mode)?, text.clone());
+            tree.write(path, parse_mode(mode)?, text.clone());
             if let Some((name, stat)) = group.zip(tree.stat(path)) {
-                tree.set_stat(path, Stat { group: tree.id("/etc/group", name)?, ..stat });
+                tree.set_stat(path, Stat { group: tree.lookup_id("/etc/group", name)?, ..stat });
             }
         }
         Remedy::Sysctl { key, value, accepted } => {
@@ -85,73 +85,84 @@ fn change(tree: &mut Staged, remedy: &Remedy) -> Result<()> {
         }
         Remedy::Sshd { keyword, value, accepted } => {
             let requirement = Requirement::new(keyword, value, accepted.as_ref());
-            let value = requirement.replacement(state::current(tree, remedy)?.as_deref());
-            set_keyword(tree, keyword, &value, &requirement)?;
+            let value = requirement.replacement(state::current_value(tree, remedy)?.as_deref());
+            set_sshd_keyword(tree, keyword, &value, &requirement)?;
         }
-        Remedy::Module { name } => tree.edit(MODPROBE, 0o644, |text| {
-            // `blacklist` also keeps it from being loaded by an alias.
-            let text = edit::line(&with_header(text), &format!("install {name}"), " ", "/bin/false");
+        Remedy::Module { name } => tree.edit(MODPROBE_DROP_IN, 0o644, |text| {
+            // `blacklist` also prevents loading the module by an alias.
+            let text = edit::set_line(&with_header(text), &format!("install {name}"), " ", "/bin/false");
             let blacklist = format!("blacklist {name}\n");
             if text.contains(&blacklist) { text } else { text + &blacklist }
         })?,
         Remedy::Mask { unit } => tree.mask(unit),
-        Remedy::Setting { path, form, section, key, value, accepted } => {
+        Remedy::Setting { path, form: format, section, key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
-            let key =
-                Key { file: settings::main_file(path), form: *form, section: section.as_deref(), name: key };
+            let key = Key {
+                file: settings::main_file(path),
+                form: *format,
+                section: section.as_deref(),
+                name: key,
+            };
             set_key(tree, &key, &requirement)?;
         }
-        Remedy::Word { path, word, with } => {
-            tree.edit(path, 0o644, |text| edit::without(text, word, with.as_deref()))?;
+        Remedy::Word { path, word, with: line_filter } => {
+            tree.edit(path, 0o644, |text| edit::remove_word(text, word, line_filter.as_deref()))?;
         }
         Remedy::Mount { path, options } => {
-            tree.edit("/etc/fstab", 0o644, |text| edit::mount(text, path, options))?;
+            tree.edit("/etc/fstab", 0o644, |text| edit::add_mount_options(text, path, options))?;
         }
         Remedy::Lock { name } => {
-            tree.edit("/etc/shadow", 0o640, |text| accounts::lock_empty_password(text, name))?
+            tree.edit("/etc/shadow", 0o640, |text| accounts::lock_empty_password(text, name))?;
         }
     }
     Ok(())
 }
 
-/// Our file overrides others, so it repeats a passing value that one of them or the kernel has.
-fn set_parameter(tree: &mut Staged, key: &str, requirement: &Requirement) -> Result<()> {
+/// Sets a sysctl in os-harden's drop-in. The drop-in overrides other files, so it repeats a passing value
+/// that they or the running kernel already have.
+fn set_parameter(tree: &mut StagedSystem, key: &str, requirement: &Requirement) -> Result<()> {
     let running = tree.running_parameter(key);
     let parameters = Parameters::read(tree)?;
     let configured =
         parameters.effective_assignments(key).into_iter().filter_map(|line| line.value.as_deref());
     let passing = configured.chain(running.as_deref()).find(|value| requirement.accepts(value));
     let value = passing.unwrap_or(requirement.target);
-    tree.edit(SYSCTL, 0o644, |text| edit::line(&with_header(text), key, " = ", value))?;
+    tree.edit(SYSCTL_DROP_IN, 0o644, |text| edit::set_line(&with_header(text), key, " = ", value))?;
     if running.as_ref().is_some_and(|value| !requirement.accepts(value)) {
         tree.set_running_parameter(key, value);
     }
     loop {
         let parameters = Parameters::read(tree)?;
-        let mut winners = parameters.effective_assignments(key).into_iter();
-        match winners.find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value))) {
-            Some(line) if line.file != SYSCTL => {
-                tree.edit(&line.file, 0o644, |text| edit::comment(text, line.line))?;
+        let mut assignments = parameters.effective_assignments(key).into_iter();
+        match assignments.find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value))) {
+            Some(line) if line.file != SYSCTL_DROP_IN => {
+                tree.edit(&line.file, 0o644, |text| edit::comment_out(text, line.line))?;
             }
             _ => return Ok(()),
         }
     }
 }
 
-/// Writes to a file that is read first; where none is included, to the top of the daemon's own.
-fn set_keyword(tree: &mut Staged, keyword: &str, value: &str, requirement: &Requirement) -> Result<()> {
+/// Sets an sshd keyword in a drop-in that sshd reads first or, if no `Include` covers it, at the top of
+/// `sshd_config`.
+fn set_sshd_keyword(
+    tree: &mut StagedSystem,
+    keyword: &str,
+    value: &str,
+    requirement: &Requirement,
+) -> Result<()> {
     // The lines of these lists add up, so another one would admit more users.
-    let lower = keyword.to_lowercase();
-    let is_extension = ["allowusers", "allowgroups"].contains(&lower.as_str())
-        && sshd::effective(&hardening::sshd::read(tree)?, &lower).is_some();
+    let lowercase_keyword = keyword.to_lowercase();
+    let is_extension = ["allowusers", "allowgroups"].contains(&lowercase_keyword.as_str())
+        && sshd::effective(&hardening::sshd::read(tree)?, &lowercase_keyword).is_some();
     if is_extension || !requirement.accepts(value) {
         return Ok(());
     }
     let mut with_drop_in = tree.clone();
-    with_drop_in.edit(SSHD, 0o600, |text| edit::line(&with_header(text), keyword, " ", value))?;
+    with_drop_in.edit(SSHD_DROP_IN, 0o600, |text| edit::set_line(&with_header(text), keyword, " ", value))?;
     if hardening::sshd::read(&with_drop_in)?
         .iter()
-        .any(|line| line.file == SSHD && line.match_criteria.is_none())
+        .any(|line| line.file == SSHD_DROP_IN && line.match_criteria.is_none())
     {
         *tree = with_drop_in;
     } else {
@@ -159,29 +170,30 @@ fn set_keyword(tree: &mut Staged, keyword: &str, value: &str, requirement: &Requ
         tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{shipped}"))?;
     }
     loop {
-        match sshd::effective(&hardening::sshd::read(tree)?, &lower) {
+        match sshd::effective(&hardening::sshd::read(tree)?, &lowercase_keyword) {
             Some(line) if !requirement.accepts(&line.value) => {
-                tree.edit(&line.file, 0o600, |text| edit::comment(text, line.number))?;
+                tree.edit(&line.file, 0o600, |text| edit::comment_out(text, line.number))?;
             }
             _ => return Ok(()),
         }
     }
 }
 
-fn set_key(tree: &mut Staged, key: &Key, requirement: &Requirement) -> Result<()> {
+fn set_key(tree: &mut StagedSystem, key: &Key, requirement: &Requirement) -> Result<()> {
     let value = requirement.replacement(key.read(tree)?.as_ref().map(|current| current.text.as_str()));
-    let set = |text: &str| edit::setting(text, key.form, key.section, key.name, &value);
-    let own = key.file_to_edit();
-    tree.edit(&own, 0o644, set)?;
-    while let Some(winner) = key.read(tree)? {
-        if requirement.accepts(&winner.text) || winner.is_pam_argument || winner.file == own {
+    let set = |text: &str| edit::set_value(text, key.form, key.section, key.name, &value);
+    let edited_file = key.file_to_edit();
+    tree.edit(&edited_file, 0o644, set)?;
+    while let Some(effective) = key.read(tree)? {
+        if requirement.accepts(&effective.text) || effective.is_pam_argument || effective.file == edited_file
+        {
             break;
         }
         // In apt's syntax, a line may also open a scope or set other options.
         if key.form == SettingSyntax::Apt {
-            return tree.edit(&winner.file, 0o644, set);
+            return tree.edit(&effective.file, 0o644, set);
         }
-        tree.edit(&winner.file, 0o644, |text| edit::comment(text, winner.line))?;
+        tree.edit(&effective.file, 0o644, |text| edit::comment_out(text, effective.line))?;
     }
     Ok(())
 }

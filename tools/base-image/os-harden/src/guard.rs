@@ -17,23 +17,23 @@ use hardening::Files;
 use self::daemon::Session;
 use self::host::{Account, Host};
 use self::privilege::Privilege;
-use crate::staged::Staged;
+use crate::staged::StagedSystem;
 
-/// The outcome of the check.
+/// The result of the lockout check.
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
-    /// Set if the changes must not be made: the step that would allow them.
-    pub(crate) refusal: Option<&'static str>,
+    /// If set, the changes must not be made. The text is the step that would allow them.
+    pub(crate) blocking_advice: Option<&'static str>,
     pub(crate) warnings: Vec<String>,
-    /// The key files on which access depends, if the changes close another way in.
+    /// The key files on which access depends, if the changes remove another login method.
     pub(crate) key_files: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Confidence {
-    /// It may work today, so closing it is a loss, but it cannot be the only way in.
+    /// The login may work today, so losing it counts, but it is not enough as the only login.
     Doubtful,
-    /// It is set up to work, and depends on something outside of the files.
+    /// The login is configured, but depends on something that the files do not show.
     Unverified,
     Certain,
 }
@@ -41,18 +41,18 @@ enum Confidence {
 /// The logins that lead to a root shell.
 #[derive(Debug, Default)]
 struct Logins {
-    /// By user and authentication method.
+    /// The best confidence for each user and authentication method.
     confidence: BTreeMap<(String, String), Confidence>,
     key_files: BTreeSet<String>,
     /// The reasons why administrators or their keys are rejected.
-    obstacles: BTreeSet<String>,
+    rejections: BTreeSet<String>,
 }
 
 /// Compares the logins before and after the changes.
-pub(crate) fn check(before: &Staged, after: &Staged, now: SystemTime) -> Verdict {
+pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime) -> Verdict {
     let (before, mut after) = (Host::read(before, now), Host::read(after, now));
-    let refuse = |advice, warnings| Verdict { refusal: Some(advice), warnings, ..Verdict::default() };
-    if daemon::has_enabled_methods(&before.config) && !daemon::has_enabled_methods(&after.config) {
+    let refuse = |advice, warnings| Verdict { blocking_advice: Some(advice), warnings, ..Verdict::default() };
+    if daemon::has_enabled_methods(&before.sshd_config) && !daemon::has_enabled_methods(&after.sshd_config) {
         return refuse(
             "AuthenticationMethods requires a method that would be disabled: change it first",
             Vec::new(),
@@ -64,31 +64,36 @@ pub(crate) fn check(before: &Staged, after: &Staged, now: SystemTime) -> Verdict
     // Any user can run su. Where administrators use sudo, the others are unlikely to know root's password.
     let counts_su = !before
         .accounts()
-        .any(|account| account.user.uid != 0 && privilege::delegated(&before, &account).is_some());
+        .any(|account| account.user.uid != 0 && privilege::sudo_or_doas_grant(&before, &account).is_some());
     let (old, new) = (Logins::find(&before, counts_su), Logins::find(&after, counts_su));
     let is_lost = |(login, confidence): &(&(String, String), &Confidence)| {
         new.confidence.get(*login) < Some(*confidence)
     };
-    let losers: BTreeSet<_> = old.confidence.iter().filter(is_lost).map(|((user, _), _)| user).collect();
-    if losers.is_empty() {
+    let affected_users: BTreeSet<_> =
+        old.confidence.iter().filter(is_lost).map(|((user, _), _)| user).collect();
+    if affected_users.is_empty() {
         return Verdict::default();
     }
     let best = new.confidence.values().max();
     if best < Some(&Confidence::Unverified) {
         let with_pam = sshd::parse("", "UsePAM yes\nKbdInteractiveAuthentication no", &mut |_| Vec::new());
-        after.config.splice(..0, with_pam);
-        let advice =
-            if Logins::find(&after, counts_su).confidence.values().any(|one| *one == Confidence::Certain) {
-                "without PAM, sshd refuses the key of a locked account: set UsePAM yes first"
-            } else {
-                "give an administrator a key first"
-            };
-        return refuse(advice, new.obstacles.into_iter().collect());
+        after.sshd_config.splice(..0, with_pam);
+        let advice = if Logins::find(&after, counts_su)
+            .confidence
+            .values()
+            .any(|confidence| *confidence == Confidence::Certain)
+        {
+            "without PAM, sshd refuses the key of a locked account: set UsePAM yes first"
+        } else {
+            "give an administrator a key first"
+        };
+        return refuse(advice, new.rejections.into_iter().collect());
     }
     let remaining = || new.confidence.iter().filter(|(_, confidence)| **confidence >= Confidence::Unverified);
-    let shut_out = losers.into_iter().filter(|user| !remaining().any(|((other, _), _)| other == *user));
+    let locked_out =
+        affected_users.into_iter().filter(|user| !remaining().any(|((name, _), _)| name == *user));
     let mut warnings: Vec<_> =
-        shut_out.map(|user| format!("{user} will no longer get a root shell over SSH")).collect();
+        locked_out.map(|user| format!("{user} will no longer get a root shell over SSH")).collect();
     if best == Some(&Confidence::Unverified) {
         let logins: Vec<_> = remaining().map(|((user, method), _)| format!("{user} by {method}")).collect();
         warnings.push(format!(
@@ -96,28 +101,28 @@ pub(crate) fn check(before: &Staged, after: &Staged, now: SystemTime) -> Verdict
             logins.join(", ")
         ));
     }
-    Verdict { refusal: None, warnings, key_files: new.key_files }
+    Verdict { blocking_advice: None, warnings, key_files: new.key_files }
 }
 
 impl Logins {
     fn find(host: &Host, counts_su: bool) -> Self {
         let mut logins = Self::default();
-        if host.tree.masks("ssh") {
+        if host.tree.masks_unit("ssh") {
             return logins;
         }
         for account in host.accounts() {
-            let Some(privilege) = privilege::find(host, &account, counts_su, &mut logins.obstacles) else {
+            let Some(privilege) = privilege::find(host, &account, counts_su, &mut logins.rejections) else {
                 continue;
             };
             for session in daemon::sessions(host, &account) {
-                match admit(host, &account, &session) {
+                match check_admission(host, &account, &session) {
                     Ok(confidence) => {
                         let privilege =
                             Privilege { confidence: confidence.min(privilege.confidence), ..privilege };
                         logins.authenticate(host, &account, &session, privilege);
                     }
-                    Err(why) => {
-                        logins.obstacles.insert(format!("{}: {why}", account.user.name));
+                    Err(reason) => {
+                        logins.rejections.insert(format!("{}: {reason}", account.user.name));
                     }
                 }
             }
@@ -140,14 +145,14 @@ impl Logins {
         if !["yes", "prohibit-password", "without-password"].contains(&root_login.as_str()) {
             return;
         }
-        let keys = keys::find(host, account, session, privilege.needs_terminal, &mut self.obstacles);
-        let password = match account.secret {
+        let keys = keys::find(host, account, session, privilege.needs_terminal, &mut self.rejections);
+        let password = match account.shadow_entry {
             _ if root_login != "yes" => None,
             Some(secret) if secret.has_empty_password() => {
-                session.is_on("permitemptypasswords").then_some(Confidence::Doubtful)
+                session.is_enabled("permitemptypasswords").then_some(Confidence::Doubtful)
             }
             _ if account.expiry == Expiry::Password => account.has_password().then_some(Confidence::Doubtful),
-            _ => host.password(account),
+            _ => host.password_confidence(account),
         };
         for list in session.required_methods() {
             // Each `publickey` of a list needs another key.
@@ -157,7 +162,7 @@ impl Logins {
                 "publickey" => unused.next().map(|key| key.confidence),
                 "password" => password,
                 // As a second factor, PAM may ask for a code instead of the password.
-                "keyboard-interactive" if session.is_on("usepam") && root_login == "yes" => {
+                "keyboard-interactive" if session.is_enabled("usepam") && root_login == "yes" => {
                     password.or(list.contains(',').then_some(Confidence::Unverified))
                 }
                 "gssapi-with-mic" => host.tree.exists("/etc/krb5.keytab").then_some(Confidence::Unverified),
@@ -174,17 +179,18 @@ impl Logins {
     }
 }
 
-/// Checks all that stands between an authenticated user and a shell.
-fn admit(host: &Host, account: &Account, session: &Session) -> Result<Confidence, &'static str> {
+/// Checks the conditions that can deny a shell to an authenticated user: shell, expiry, sshd's lists, PAM and
+/// locks.
+fn check_admission(host: &Host, account: &Account, session: &Session) -> Result<Confidence, &'static str> {
     if !host.has_working_shell(account) {
         return Err("the account has no usable shell");
     }
     if account.expiry == Expiry::Account {
         return Err("the account has expired");
     }
-    let confidence = session.admit()?;
-    if session.is_on("usepam") {
-        Ok(pam::admit(host, account, &session.client)?.min(confidence))
+    let confidence = session.check_admission()?;
+    if session.is_enabled("usepam") {
+        Ok(pam::check_admission(host, account, &session.client)?.min(confidence))
     } else if account.is_locked() {
         Err("the account is locked")
     } else {

@@ -80,6 +80,9 @@
 //! of a lockout, or `undo` refused because a file was changed since; 2 findings that are incomplete,
 //! invalid, outdated or of another system; 3 another run is active, or a file could not be written: try again.
 
+// `Findings` holds the remedies that os-audit printed. `fix::stage` applies them to a `StagedSystem` in
+// memory, and `guard::check` tests that result for a lockout. The changes are then applied as a journaled
+// transaction, or `render` prints them as a script or playbook.
 mod access;
 mod edit;
 mod error;
@@ -103,12 +106,12 @@ use nix::sys::stat::{Mode, umask};
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use records::{Change, Finding, Rule, Severity};
 
-use crate::access::Access;
+use crate::access::TreeSettings;
 use crate::findings::{Findings, Fix};
-use crate::staged::Staged;
+use crate::staged::StagedSystem;
 
 const TOOL: &str = "os-harden";
-const INTERRUPTED: Rule = Rule::new(
+const INTERRUPTED_CHANGE: Rule = Rule::new(
     TOOL,
     "unfinished-change",
     Severity::High,
@@ -119,23 +122,23 @@ const INTERRUPTED: Rule = Rule::new(
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Show what would change
     Plan {
         #[command(flatten)]
-        job: Job,
+        job: HardenArgs,
         /// Print the changes as tasks for other machines
         #[arg(long = "as", value_enum, value_name = "FORM")]
-        form: Option<Form>,
+        form: Option<ExportFormat>,
     },
     /// Apply the changes
     Apply {
         #[command(flatten)]
-        job: Job,
+        job: HardenArgs,
         #[command(flatten)]
         keep: KeepArgs,
     },
@@ -144,7 +147,7 @@ enum Verb {
 }
 
 #[derive(clap::Args)]
-struct Job {
+struct HardenArgs {
     #[command(flatten)]
     place: RootArgs,
     /// Output of os-audit; standard input if `-`
@@ -153,7 +156,7 @@ struct Job {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Form {
+enum ExportFormat {
     /// An Ansible playbook.
     Ansible,
     /// A POSIX shell script.
@@ -165,21 +168,21 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Plan { job, form } => plan(job, *form, out),
-        Verb::Apply { job, keep } => apply(job, keep.keep, out),
-        Verb::Undo(FileUndoArgs { root_args: place, id }) => {
-            let name = place.host_name().unwrap_or_else(|_| place.root.display().to_string());
-            plan_apply::undo(&tree(place, &name)?, *id, out)
+    match &args.command {
+        Command::Plan { job: options, form: format } => plan(options, *format, out),
+        Command::Apply { job: options, keep: retention } => apply(options, retention.keep, out),
+        Command::Undo(FileUndoArgs { root_args: target, id }) => {
+            let name = target.host_name().unwrap_or_else(|_| target.root.display().to_string());
+            plan_apply::undo(&open_tree(target, &name)?, *id, out)
         }
     }
 }
 
-fn plan(job: &Job, form: Option<Form>, out: &mut Out) -> cli::Result {
-    let (findings, tree) = job.read()?;
-    let before = Staged::open(&job.place)?;
-    if let Some(refusal) = fix::find_outdated(&before, &findings.fixes)? {
-        return Err(refusal);
+fn plan(options: &HardenArgs, format: Option<ExportFormat>, out: &mut Out) -> cli::Result {
+    let (findings, tree) = options.read()?;
+    let before = StagedSystem::open(&options.place)?;
+    if let Some(error) = fix::find_outdated(&before, &findings.fixes)? {
+        return Err(error);
     }
     let staging = fix::stage(&before, &findings.fixes)?;
     let verdict = guard::check(&before, &staging.after, SystemTime::now());
@@ -187,65 +190,65 @@ fn plan(job: &Job, form: Option<Form>, out: &mut Out) -> cli::Result {
         return Ok(Answer::No);
     }
     let ineffective = still_failing(&findings.fixes, &staging.after)?;
-    let answer = if let Some(form) = form {
-        let text = match form {
-            Form::Ansible => render::ansible(&before, &staging.fixes, &verdict.key_files),
-            Form::Shell => render::shell(&before, &staging.fixes, &verdict.key_files),
+    let status = if let Some(format) = format {
+        let text = match format {
+            ExportFormat::Ansible => render::ansible(&before, &staging.fixes, &verdict.key_files),
+            ExportFormat::Shell => render::shell(&before, &staging.fixes, &verdict.key_files),
         };
         out.write(text.as_bytes())?;
         Answer::Yes
     } else {
-        let planned = plan_apply::plan(&tree, &staging.after.wanted(), out)?;
+        let planned = plan_apply::plan(&tree, &staging.after.desired_state(), out)?;
         if out.emit_findings(&ineffective)? == Answer::Yes { planned } else { Answer::No }
     };
-    report_rest(&format!("{} to fix", staging.fixes.len()), &[ineffective, findings.manual].concat());
-    Ok(answer)
+    report_remaining(&format!("{} to fix", staging.fixes.len()), &[ineffective, findings.manual].concat());
+    Ok(status)
 }
 
-fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
+fn apply(options: &HardenArgs, journals_to_keep: usize, out: &mut Out) -> cli::Result {
     // New directories must be readable by services, and writable by root alone.
     umask(Mode::S_IWGRP | Mode::S_IWOTH);
-    let (findings, tree) = job.read()?;
+    let (findings, tree) = options.read()?;
     let rolled_back = roll_back(&tree, out)?;
-    let before = Staged::open(&job.place)?;
-    let interrupted = INTERRUPTED.pass_if(&findings.audit.target, false);
-    if let Some(refusal) = fix::find_outdated(&before, &findings.fixes)? {
-        return if rolled_back.is_empty() { Err(refusal) } else { out.emit_findings([interrupted]) };
+    let before = StagedSystem::open(&options.place)?;
+    let interrupted = INTERRUPTED_CHANGE.pass_if(&findings.audit.target, false);
+    if let Some(error) = fix::find_outdated(&before, &findings.fixes)? {
+        return if rolled_back.is_empty() { Err(error) } else { out.emit_findings([interrupted]) };
     }
     let staging = fix::stage(&before, &findings.fixes)?;
     if !report_lockout(&guard::check(&before, &staging.after, SystemTime::now()), out)? {
         return Ok(Answer::No);
     }
-    let wanted = staging.after.wanted();
-    let planned = tree.plan(&wanted).context("comparing")?;
-    plan_apply::apply(&tree, &wanted, keep, out)?;
+    let desired = staging.after.desired_state();
+    let planned = tree.plan(&desired).context("comparing")?;
+    plan_apply::apply(&tree, &desired, journals_to_keep, out)?;
 
     let mut failing = still_failing(&findings.fixes, &before)?;
-    let is_fixed = |fix: &&&Fix| !failing.contains(&fix.without_effect());
+    let is_fixed = |fix: &&&Fix| !failing.contains(&fix.ineffective_finding());
     let fixed = staging.fixes.iter().filter(is_fixed).count();
-    // An audit of the half-changed tree has no findings for what the rollback has reverted.
-    let is_redone = |old: &Change| {
+    // An audit of the half-changed tree has no findings for the changes that the rollback reverted.
+    let is_reapplied = |old: &Change| {
         planned.changes().any(|new| new.path == old.path && new.after_sha256 == old.before_sha256)
     };
-    if !rolled_back.iter().all(is_redone) {
+    if !rolled_back.iter().all(is_reapplied) {
         failing.push(interrupted);
     }
-    let answer = out.emit_findings(&failing)?;
-    report_rest(&format!("{fixed} fixed"), &[failing, findings.manual].concat());
-    Ok(answer)
+    let status = out.emit_findings(&failing)?;
+    report_remaining(&format!("{fixed} fixed"), &[failing, findings.manual].concat());
+    Ok(status)
 }
 
-/// Reverts what an interrupted run left behind, and returns those changes.
+/// Reverts the changes of an interrupted run, and returns them.
 fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
     let mut changes = Vec::new();
     if tree.has_journals().context("comparing")? {
         let mut writer = tree.open().context("taking the lock")?;
-        for taken in writer.recover().context("undoing an unfinished change")? {
-            cli::warn(format!("change {} was left unfinished: undone", taken.id));
-            for path in &taken.conflicts {
+        for recovered in writer.recover().context("undoing an unfinished change")? {
+            cli::warn(format!("change {} was left unfinished: undone", recovered.id));
+            for path in &recovered.conflicts {
                 cli::warn(format!("{} was changed by another program: left alone", path.display()));
             }
-            changes.extend(taken.changes);
+            changes.extend(recovered.changes);
         }
     }
     changes.iter().try_for_each(|change| out.emit(change))?;
@@ -253,11 +256,11 @@ fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
 }
 
 /// Returns the findings whose fix is not in effect on a tree.
-fn still_failing(fixes: &[Fix], tree: &Staged) -> cli::Result<Vec<Finding>> {
+fn still_failing(fixes: &[Fix], tree: &StagedSystem) -> cli::Result<Vec<Finding>> {
     let mut failing = Vec::new();
     for fix in fixes {
         if !state::passes(tree, &fix.remedy).context("reading the settings back")? {
-            failing.push(fix.without_effect());
+            failing.push(fix.ineffective_finding());
         }
     }
     Ok(failing)
@@ -269,7 +272,7 @@ fn report_lockout(verdict: &guard::Verdict, out: &mut Out) -> cli::Result<bool> 
         .warnings
         .iter()
         .for_each(|warning| cli::warn(format!("checking who can still log in: {warning}")));
-    let Some(advice) = verdict.refusal else { return Ok(true) };
+    let Some(advice) = verdict.blocking_advice else { return Ok(true) };
     cli::warn_with_hint(
         "checking who can still log in: nobody could, so nothing is changed",
         format!("{advice}, or leave the rule out with os-audit --skip"),
@@ -278,27 +281,27 @@ fn report_lockout(verdict: &guard::Verdict, out: &mut Out) -> cli::Result<bool> 
     Ok(false)
 }
 
-fn report_rest(done: &str, rest: &[Finding]) {
-    if !rest.is_empty() {
-        let checks: BTreeSet<_> = rest.iter().map(|finding| finding.check.as_str()).collect();
-        let need = if rest.len() == 1 { "needs" } else { "need" };
+fn report_remaining(summary: &str, remaining: &[Finding]) {
+    if !remaining.is_empty() {
+        let checks: BTreeSet<_> = remaining.iter().map(|finding| finding.check.as_str()).collect();
+        let need = if remaining.len() == 1 { "needs" } else { "need" };
         cli::warn_with_hint(
-            format!("{done}, {} {need} you: {}", rest.len(), Vec::from_iter(checks).join(", ")),
+            format!("{summary}, {} {need} you: {}", remaining.len(), Vec::from_iter(checks).join(", ")),
             "os-audit shows the file and the fix of each",
         );
     }
 }
 
-impl Job {
+impl HardenArgs {
     fn read(&self) -> cli::Result<(Findings, FileTree)> {
         let findings = Findings::read(&self.file)?;
         findings.check_origin(&self.place)?;
-        let tree = tree(&self.place, &findings.audit.target)?;
+        let tree = open_tree(&self.place, &findings.audit.target)?;
         Ok((findings, tree))
     }
 }
 
-fn tree(place: &RootArgs, name: &str) -> cli::Result<FileTree> {
-    let root: PathBuf = place.root.canonicalize().context(format!("opening {}", place.root.display()))?;
-    Ok(place.tree(TOOL, name)?.with_live_settings(Rc::new(Access::new(root, place.is_live()))))
+fn open_tree(target: &RootArgs, name: &str) -> cli::Result<FileTree> {
+    let root: PathBuf = target.root.canonicalize().context(format!("opening {}", target.root.display()))?;
+    Ok(target.tree(TOOL, name)?.with_live_settings(Rc::new(TreeSettings::new(root, target.is_live()))))
 }

@@ -10,14 +10,15 @@ use conf::accounts;
 use hardening::settings::{self, Key};
 use hardening::{Files, Scale};
 
-use crate::findings::{Fix, octal};
-use crate::staged::Staged;
+use crate::findings::{Fix, parse_mode};
+use crate::staged::StagedSystem;
 use crate::state::{self, Requirement, STICKY};
 
-const FUNCTIONS: &str = include_str!("render/functions.sh");
-const TITLE: &str = "# By os-harden: for machines like the one that was judged.\n";
+const SHELL_FUNCTIONS: &str = include_str!("render/functions.sh");
+const HEADER: &str = "# By os-harden: for machines like the one that was judged.\n";
 
-/// A group of commands. They run in this order, so that nothing changes before the key check.
+/// A group of shell commands. Tasks run in the order of the variants, so that nothing changes before the key
+/// check.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Task {
     KeyCheck,
@@ -41,7 +42,7 @@ impl Task {
     }
 
     /// Returns the command that makes a running machine use the changes.
-    fn reload(self, tree: &Staged) -> Option<&'static str> {
+    fn reload_command(self, tree: &StagedSystem) -> Option<&'static str> {
         let is_debian =
             ["/lib", "/usr/lib"].iter().any(|lib| tree.exists(&format!("{lib}/systemd/system/ssh.service")));
         match self {
@@ -54,29 +55,33 @@ impl Task {
     }
 }
 
-pub(crate) fn shell(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
-    let tasks = tasks(tree, fixes, key_files);
-    let mut text = format!("#!/bin/sh\n{TITLE}{FUNCTIONS}");
+pub(crate) fn shell(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
+    let tasks = group_by_task(tree, fixes, key_files);
+    let mut text = format!("#!/bin/sh\n{HEADER}{SHELL_FUNCTIONS}");
     for (task, commands) in &tasks {
         text += &format!("\n# {}\n{}\n", task.name(), commands.join("\n"));
     }
-    let reloads: String =
-        tasks.keys().filter_map(|task| task.reload(tree)).map(|command| format!("  {command}\n")).collect();
+    let reloads: String = tasks
+        .keys()
+        .filter_map(|task| task.reload_command(tree))
+        .map(|command| format!("  {command}\n"))
+        .collect();
     if !reloads.is_empty() {
         text += &format!("\nif [ -d /run/systemd/system ]; then\n{reloads}fi\n");
     }
     text
 }
 
-/// Commands are `!unsafe` and go to standard input, so that Ansible expands neither `{{ }}` nor `$NAME`.
-pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
-    let tasks = tasks(tree, fixes, key_files);
-    let mut text = format!("{TITLE}- name: Harden\n  hosts: all\n  gather_facts: false\n");
+/// Renders a playbook. Commands are `!unsafe` and go to standard input, so that Ansible expands neither `{{
+/// }}` nor `$NAME`.
+pub(crate) fn ansible(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
+    let tasks = group_by_task(tree, fixes, key_files);
+    let mut text = format!("{HEADER}- name: Harden\n  hosts: all\n  gather_facts: false\n");
     if tasks.is_empty() {
         return text + "  tasks: []\n";
     }
     text += "  vars:\n    os_harden_functions: !unsafe |\n";
-    text.extend(FUNCTIONS.lines().map(|line| format!("{}\n", format!("      {line}").trim_end())));
+    text.extend(SHELL_FUNCTIONS.lines().map(|line| format!("{}\n", format!("      {line}").trim_end())));
     text += "  tasks:\n";
     for (task, commands) in &tasks {
         text += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
@@ -90,7 +95,7 @@ pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String
       changed_when: os_harden_result.stdout != ""
 "#;
     }
-    for command in tasks.keys().filter_map(|task| task.reload(tree)) {
+    for command in tasks.keys().filter_map(|task| task.reload_command(tree)) {
         text += &format!(
             "    - name: {command}\n      ansible.builtin.command:\n        cmd: {command}\n        removes: /run/systemd/system\n"
         );
@@ -98,14 +103,18 @@ pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String
     text
 }
 
-fn tasks(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> BTreeMap<Task, Vec<String>> {
+fn group_by_task(
+    tree: &StagedSystem,
+    fixes: &[&Fix],
+    key_files: &BTreeSet<String>,
+) -> BTreeMap<Task, Vec<String>> {
     let mut tasks: BTreeMap<Task, Vec<String>> = BTreeMap::new();
     if !key_files.is_empty() {
         let paths: Vec<_> = key_files.iter().map(String::as_str).collect();
-        tasks.insert(Task::KeyCheck, vec![call("require_key", &paths)]);
+        tasks.insert(Task::KeyCheck, vec![shell_call("require_key", &paths)]);
     }
     for fix in fixes {
-        let (task, command) = command(tree, &fix.remedy);
+        let (task, command) = remedy_command(tree, &fix.remedy);
         let commands = tasks.entry(task).or_default();
         if !commands.contains(&command) {
             commands.push(command);
@@ -114,67 +123,78 @@ fn tasks(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> BTreeMa
     tasks
 }
 
-fn command(tree: &Staged, remedy: &Remedy) -> (Task, String) {
+fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     match remedy {
         Remedy::Access { path, mode, owner, group, forbidden } => {
             let forbidden = state::forbidden_bits(mode, forbidden.as_deref()).unwrap_or_default();
-            let sticky = octal(mode).unwrap_or_default() & STICKY;
-            let expected = closed_directory_owner(tree, path, forbidden).filter(|_| owner.is_none());
+            let sticky = parse_mode(mode).unwrap_or_default() & STICKY;
+            let expected_owner = required_directory_owner(tree, path, forbidden).filter(|_| owner.is_none());
             let (forbidden, sticky) = (format!("{forbidden:04o}"), format!("{sticky:o}"));
             (
                 Task::Files,
-                call("restrict", &[path, &forbidden, &sticky, &text(owner), &text(group), &text(&expected)]),
+                shell_call(
+                    "restrict",
+                    &[path, &forbidden, &sticky, &text(owner), &text(group), &text(&expected_owner)],
+                ),
             )
         }
         Remedy::File { path, content, mode, group, keep_existing, image_only } => {
             let command = match content {
-                Some(content) => call("put", &[path, mode, &text(group), content]),
-                None => call("remove", &[path]),
+                Some(content) => shell_call("put", &[path, mode, &text(group), content]),
+                None => shell_call("remove", &[path]),
             };
-            let unless_there = if *keep_existing {
+            let unless_exists = if *keep_existing {
                 format!("[ -e {} ] || ", quoting::shell_word(path))
             } else {
                 String::new()
             };
             let unless_running = if *image_only { "[ -d /run/systemd/system ] || " } else { "" };
-            (Task::Files, format!("{unless_running}{unless_there}{command}"))
+            (Task::Files, format!("{unless_running}{unless_exists}{command}"))
         }
         Remedy::Sysctl { key, value, accepted } => (
             Task::Parameters,
-            call("parameter", &[key, value, &rule(&Requirement::new(key, value, accepted.as_ref()))]),
+            shell_call(
+                "parameter",
+                &[key, value, &encode_requirement(&Requirement::new(key, value, accepted.as_ref()))],
+            ),
         ),
         Remedy::Sshd { keyword, value, accepted } => {
-            let rule = rule(&Requirement::new(keyword, value, accepted.as_ref()));
-            (Task::Sshd, call("sshd_setting", &[keyword, value, &rule]))
+            let rule = encode_requirement(&Requirement::new(keyword, value, accepted.as_ref()));
+            (Task::Sshd, shell_call("sshd_setting", &[keyword, value, &rule]))
         }
-        Remedy::Setting { path, form, section, key, value, accepted } => {
-            let rule = rule(&Requirement::new(key, value, accepted.as_ref()));
+        Remedy::Setting { path, form: format, section, key, value, accepted } => {
+            let rule = encode_requirement(&Requirement::new(key, value, accepted.as_ref()));
             let file = settings::main_file(path);
-            let own = Key { file, form: *form, section: section.as_deref(), name: key }.file_to_edit();
-            let form = match form {
+            let edited_file =
+                Key { file, form: *format, section: section.as_deref(), name: key }.file_to_edit();
+            let format = match format {
                 SettingSyntax::Words => "words",
                 SettingSyntax::Equals => "equals",
                 SettingSyntax::Apt => "apt",
             };
-            (Task::Settings, call("setting", &[form, file, &own, &text(section), key, value, &rule]))
+            (
+                Task::Settings,
+                shell_call("setting", &[format, file, &edited_file, &text(section), key, value, &rule]),
+            )
         }
-        Remedy::Module { name } => (Task::Settings, call("block_module", &[name])),
-        Remedy::Mask { unit } => (Task::Units, call("mask", &[unit])),
-        Remedy::Word { path, word, with } => {
-            (Task::Settings, call("remove_word", &[path, word, &text(with)]))
+        Remedy::Module { name } => (Task::Settings, shell_call("block_module", &[name])),
+        Remedy::Mask { unit } => (Task::Units, shell_call("mask", &[unit])),
+        Remedy::Word { path, word, with: line_filter } => {
+            (Task::Settings, shell_call("remove_word", &[path, word, &text(line_filter)]))
         }
         Remedy::Mount { path, options } => {
             let commands: Vec<_> =
-                options.iter().map(|option| call("mount_option", &[path, option])).collect();
+                options.iter().map(|option| shell_call("mount_option", &[path, option])).collect();
             (Task::Settings, commands.join("; "))
         }
-        Remedy::Lock { name } => (Task::Settings, call("lock", &[name])),
+        Remedy::Lock { name } => (Task::Settings, shell_call("lock", &[name])),
     }
 }
 
-/// Closing a home or `.ssh` shuts its user out on a machine where another account owns it.
-fn closed_directory_owner(tree: &Staged, path: &str, forbidden: u32) -> Option<String> {
+/// Returns the user who must own a home or `.ssh` directory before it is restricted. On a host where another
+/// account owns it, restricting it would lock the user out.
+fn required_directory_owner(tree: &StagedSystem, path: &str, forbidden: u32) -> Option<String> {
     let stat = tree.stat(path).filter(|stat| stat.is_directory && forbidden & 0o001 != 0)?;
     let users = accounts::parse_passwd(&tree.text("/etc/passwd").ok()??);
     users
@@ -184,7 +204,7 @@ fn closed_directory_owner(tree: &Staged, path: &str, forbidden: u32) -> Option<S
 }
 
 /// Encodes the values that pass, for the shell function `correct`.
-fn rule(requirement: &Requirement) -> String {
+fn encode_requirement(requirement: &Requirement) -> String {
     let Requirement { scale, accepted, .. } = requirement;
     let bound = |bound: Option<i64>| bound.map(|bound| bound.to_string()).unwrap_or_default();
     match scale {
@@ -201,7 +221,7 @@ fn rule(requirement: &Requirement) -> String {
     }
 }
 
-fn call(function: &str, arguments: &[&str]) -> String {
+fn shell_call(function: &str, arguments: &[&str]) -> String {
     arguments
         .iter()
         .fold(function.to_owned(), |line, argument| format!("{line} {}", quoting::shell_word(argument)))

@@ -1,4 +1,4 @@
-//! A system with pending changes on top, read as it will be after them.
+//! An in-memory overlay of pending changes on a system. Reads return the state after the changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +15,7 @@ use plan_apply::RootArgs;
 use crate::access;
 use crate::error::{Error, Result};
 
-const UNITS: &str = "/etc/systemd/system";
+const UNIT_DIR: &str = "/etc/systemd/system";
 const SHADOW: &str = "/etc/shadow";
 
 /// Mode and owner of a file or directory.
@@ -27,26 +27,26 @@ pub(crate) struct Stat {
     pub(crate) is_directory: bool,
 }
 
-/// Without changes, it reads the system as it is at the time of each call. Its maps are keyed by paths
-/// without links, so that a file with two names is changed once.
+/// A system with an overlay of pending changes. Paths without changes are read from disk on each call. The
+/// maps are keyed by canonical paths, so that a file with two names is changed once.
 #[derive(Clone, Debug)]
-pub(crate) struct Staged {
+pub(crate) struct StagedSystem {
     root: PathBuf,
     machine: Machine,
-    /// `None` removes the file.
+    /// New file contents by path; `None` removes the file.
     contents: BTreeMap<String, Option<String>>,
     stats: BTreeMap<String, Stat>,
-    masks: BTreeSet<String>,
+    masked_units: BTreeSet<String>,
     /// Values for the running kernel, by path.
     parameters: BTreeMap<String, String>,
 }
 
-impl Staged {
-    pub(crate) fn open(place: &RootArgs) -> cli::Result<Self> {
-        let root = place.root.canonicalize().context(format!("opening {}", place.root.display()))?;
-        let machine = if place.is_live() { Machine::running() } else { Machine::tree(&root) };
+impl StagedSystem {
+    pub(crate) fn open(target: &RootArgs) -> cli::Result<Self> {
+        let root = target.root.canonicalize().context(format!("opening {}", target.root.display()))?;
+        let machine = if target.is_live() { Machine::running() } else { Machine::tree(&root) };
         let (contents, stats, masks, parameters) = Default::default();
-        Ok(Self { root, machine, contents, stats, masks, parameters })
+        Ok(Self { root, machine, contents, stats, masked_units: masks, parameters })
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -55,9 +55,9 @@ impl Staged {
 
     /// Returns the path without links; the file need not exist.
     fn canonical(&self, path: &str) -> String {
-        let place = self.machine.resolve(path);
-        let inside = place.as_ref().and_then(|place| place.strip_prefix(&self.root).ok());
-        inside.map_or_else(|| path.to_owned(), |inside| format!("/{}", inside.display()))
+        let host_path = self.machine.resolve(path);
+        let relative = host_path.as_ref().and_then(|host_path| host_path.strip_prefix(&self.root).ok());
+        relative.map_or_else(|| path.to_owned(), |relative| format!("/{}", relative.display()))
     }
 
     pub(crate) fn stat(&self, path: &str) -> Option<Stat> {
@@ -66,18 +66,18 @@ impl Staged {
             return None;
         }
         self.stats.get(&path).copied().or_else(|| {
-            let found = fs::metadata(self.machine.resolve(&path)?).ok()?;
+            let metadata = fs::metadata(self.machine.resolve(&path)?).ok()?;
             Some(Stat {
-                mode: found.mode() & 0o7777,
-                user: found.uid(),
-                group: found.gid(),
-                is_directory: found.is_dir(),
+                mode: metadata.mode() & 0o7777,
+                user: metadata.uid(),
+                group: metadata.gid(),
+                is_directory: metadata.is_dir(),
             })
         })
     }
 
-    /// Returns the target of the symbolic link at this very path.
-    pub(crate) fn link(&self, path: &str) -> Option<PathBuf> {
+    /// Returns the target of the symlink at this path, without following it.
+    pub(crate) fn read_link(&self, path: &str) -> Option<PathBuf> {
         fs::read_link(files::resolve_in_root_no_follow(&self.root, Path::new(path)).ok()?).ok()
     }
 
@@ -89,7 +89,7 @@ impl Staged {
     }
 
     /// Returns the ID of a user or group; `file` is `/etc/passwd` or `/etc/group`.
-    pub(crate) fn id(&self, file: &str, name: &str) -> Result<u32> {
+    pub(crate) fn lookup_id(&self, file: &str, name: &str) -> Result<u32> {
         let text = self.text(file)?.unwrap_or_default();
         let mut rows = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
         let id = rows.find(|row| row.first() == Some(&name)).and_then(|row| row.get(2)?.parse().ok());
@@ -99,7 +99,7 @@ impl Staged {
     /// Returns a parameter's value in the running kernel.
     pub(crate) fn running_parameter(&self, key: &str) -> Option<String> {
         let name = sysctl::normalize_key(key);
-        // In a container all but the network's belong to the machine it runs on.
+        // In a container, only `net.*` parameters are namespaced; the others belong to the host.
         if !self.is_running() || (!name.starts_with("net/") && self.machine.is_container()) {
             return None;
         }
@@ -109,18 +109,19 @@ impl Staged {
 
     /// Whether a unit is masked and not running.
     pub(crate) fn is_masked(&self, unit: &str) -> Result<bool> {
-        let is_linked =
-            self.link(&format!("{UNITS}/{unit}")).is_some_and(|target| target == Path::new("/dev/null"));
+        let is_linked = self
+            .read_link(&format!("{UNIT_DIR}/{unit}"))
+            .is_some_and(|target| target == Path::new("/dev/null"));
         let is_active = self.is_running() && Kernel.read(&format!("service {unit}"))?.is_some();
-        Ok(self.masks.contains(unit) || (is_linked && !is_active))
+        Ok(self.masked_units.contains(unit) || (is_linked && !is_active))
     }
 
     /// Whether the changes mask a unit whose name starts with `prefix`.
-    pub(crate) fn masks(&self, prefix: &str) -> bool {
-        self.masks.iter().any(|unit| unit.starts_with(prefix))
+    pub(crate) fn masks_unit(&self, prefix: &str) -> bool {
+        self.masked_units.iter().any(|unit| unit.starts_with(prefix))
     }
 
-    /// Changes a file's text. It keeps its mode and owner; `mode` is for a new file.
+    /// Edits a file's text. An existing file keeps its mode and owner; `mode` applies to a new file.
     pub(crate) fn edit(&mut self, path: &str, mode: u32, change: impl FnOnce(&str) -> String) -> Result<()> {
         let text = String::from_utf8(self.bytes(path)?.unwrap_or_default());
         let text = text.map_err(|_| Error::invalid(format!("{path}: not UTF-8, so it is not edited")))?;
@@ -128,7 +129,7 @@ impl Staged {
         Ok(())
     }
 
-    /// Replaces a file's text. It keeps its mode and owner; `mode` is for a new file.
+    /// Replaces a file's text. An existing file keeps its mode and owner; `mode` applies to a new file.
     pub(crate) fn write(&mut self, path: &str, mode: u32, text: String) {
         let (user, group) = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
         let group = if user == 0 { 0 } else { group };
@@ -146,30 +147,33 @@ impl Staged {
     }
 
     pub(crate) fn mask(&mut self, unit: &str) {
-        self.masks.insert(unit.to_owned());
+        self.masked_units.insert(unit.to_owned());
     }
 
     pub(crate) fn set_running_parameter(&mut self, key: &str, value: &str) {
         self.parameters.insert(format!("/proc/sys/{}", sysctl::normalize_key(key)), value.to_owned());
     }
 
-    /// Returns the changes, for the change engine.
-    pub(crate) fn wanted(&self) -> Vec<DesiredEntry> {
+    /// Returns the staged changes as the desired state of a file transaction.
+    pub(crate) fn desired_state(&self) -> Vec<DesiredEntry> {
         let shadow = self.canonical(SHADOW);
         let files = self.contents.iter().map(|(path, content)| {
             let Some((text, stat)) = content.as_ref().zip(self.stats.get(path)) else {
                 return DesiredEntry::absent(path);
             };
-            let wanted = DesiredEntry::file(path, text.as_str(), stat.mode).owned_by((stat.user, stat.group));
-            if *path == shadow { wanted.secret() } else { wanted }
+            let file = DesiredEntry::file(path, text.as_str(), stat.mode).owned_by((stat.user, stat.group));
+            if *path == shadow { file.secret() } else { file }
         });
-        let masks = self.masks.iter().map(|unit| DesiredEntry::link(format!("{UNITS}/{unit}"), "/dev/null"));
+        let masks = self
+            .masked_units
+            .iter()
+            .map(|unit| DesiredEntry::link(format!("{UNIT_DIR}/{unit}"), "/dev/null"));
         let stats = self.stats.iter().filter(|(path, _)| !self.contents.contains_key(*path));
         let stats = stats.map(|(path, stat)| {
-            DesiredEntry::setting(path, Some(&access::value(stat.mode, (stat.user, stat.group))))
+            DesiredEntry::setting(path, Some(&access::format_value(stat.mode, (stat.user, stat.group))))
         });
         let stops = self
-            .masks
+            .masked_units
             .iter()
             .filter(|_| self.is_running())
             .map(|unit| DesiredEntry::setting(format!("service {unit}"), None));
@@ -178,7 +182,7 @@ impl Staged {
     }
 }
 
-impl Files for Staged {
+impl Files for StagedSystem {
     type Error = Error;
 
     fn text(&self, path: &str) -> Result<Option<String>> {

@@ -1,4 +1,4 @@
-//! Reads what is in effect for the subject of a remedy.
+//! Reads the effective value of the setting or file that a remedy changes.
 
 use base_image_records::{AcceptedValues, Remedy};
 use conf::fstab::{self, Fstab};
@@ -8,8 +8,8 @@ use hardening::settings::{self, Key};
 use hardening::{Files, Scale};
 
 use crate::error::Result;
-use crate::findings::{Fix, octal};
-use crate::staged::{Staged, Stat};
+use crate::findings::{Fix, parse_mode};
+use crate::staged::{StagedSystem, Stat};
 
 pub(crate) const STICKY: u32 = 0o1000;
 
@@ -36,43 +36,43 @@ impl<'a> Requirement<'a> {
     }
 }
 
-/// Whether the check behind a remedy passes.
-pub(crate) fn passes(tree: &Staged, remedy: &Remedy) -> Result<bool> {
+/// Whether the check that produced a remedy passes on this system.
+pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
     let text = |path: &str| tree.text(path).map(Option::unwrap_or_default);
     Ok(match remedy {
-        Remedy::Access { path, .. } => restricted(tree, remedy)? == tree.stat(path),
+        Remedy::Access { path, .. } => restricted_stat(tree, remedy)? == tree.stat(path),
         Remedy::File { path, content: None, .. } => !tree.exists(path),
         Remedy::File { path, keep_existing: true, .. } => tree.exists(path),
         Remedy::File { path, content, .. } => tree.text(path)? == *content,
         Remedy::Sysctl { key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
             let parameters = Parameters::read(tree)?;
-            let winners = parameters.effective_assignments(key);
-            !winners.is_empty()
-                && winners
+            let assignments = parameters.effective_assignments(key);
+            !assignments.is_empty()
+                && assignments
                     .iter()
                     .all(|line| line.value.as_ref().is_some_and(|value| requirement.accepts(value)))
                 && tree.running_parameter(key).is_none_or(|value| requirement.accepts(&value))
         }
         Remedy::Sshd { keyword: key, value, accepted } | Remedy::Setting { key, value, accepted, .. } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
-            current(tree, remedy)?.is_some_and(|value| requirement.accepts(&value))
+            current_value(tree, remedy)?.is_some_and(|value| requirement.accepts(&value))
         }
         Remedy::Module { name } => kernel::find_module_block(tree, name)?.is_some(),
         Remedy::Mask { unit } => tree.is_masked(unit)?,
-        Remedy::Word { path, word, with } => {
-            !text(path)?.lines().any(|line| hardening::words::line_contains(line, word, with.as_deref()))
-        }
-        Remedy::Mount { options, .. } => current(tree, remedy)?
+        Remedy::Word { path, word, with: line_filter } => !text(path)?
+            .lines()
+            .any(|line| hardening::words::line_contains(line, word, line_filter.as_deref())),
+        Remedy::Mount { options, .. } => current_value(tree, remedy)?
             .is_none_or(|present| options.iter().all(|option| fstab::has_option(&present, option))),
         Remedy::Lock { name } => !accounts::parse_shadow(&text("/etc/shadow")?)
             .iter()
-            .any(|secret| secret.name == *name && secret.has_empty_password()),
+            .any(|entry| entry.name == *name && entry.has_empty_password()),
     })
 }
 
 /// Returns the value that os-audit would report as current, for remedies that have one.
-pub(crate) fn current(tree: &Staged, remedy: &Remedy) -> Result<Option<String>> {
+pub(crate) fn current_value(tree: &StagedSystem, remedy: &Remedy) -> Result<Option<String>> {
     Ok(match remedy {
         Remedy::Sysctl { key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
@@ -85,9 +85,13 @@ pub(crate) fn current(tree: &Staged, remedy: &Remedy) -> Result<Option<String>> 
             sshd::effective(&hardening::sshd::read(tree)?, &keyword.to_lowercase())
                 .map(|line| line.value.clone())
         }
-        Remedy::Setting { path, form, section, key, .. } => {
-            let key =
-                Key { file: settings::main_file(path), form: *form, section: section.as_deref(), name: key };
+        Remedy::Setting { path, form: format, section, key, .. } => {
+            let key = Key {
+                file: settings::main_file(path),
+                form: *format,
+                section: section.as_deref(),
+                name: key,
+            };
             key.read(tree)?.map(|value| value.text)
         }
         Remedy::Mount { path, .. } => {
@@ -103,39 +107,39 @@ pub(crate) fn current(tree: &Staged, remedy: &Remedy) -> Result<Option<String>> 
 
 /// Returns the bits that an `Access` remedy clears.
 pub(crate) fn forbidden_bits(mode: &str, forbidden: Option<&str>) -> Result<u32> {
-    Ok(forbidden.map_or(Ok(!octal(mode)?), octal)? & 0o7777 & !STICKY)
+    Ok(forbidden.map_or(Ok(!parse_mode(mode)?), parse_mode)? & 0o7777 & !STICKY)
 }
 
 /// Returns mode and owner after an `Access` remedy, if the file exists.
-pub(crate) fn restricted(tree: &Staged, remedy: &Remedy) -> Result<Option<Stat>> {
+pub(crate) fn restricted_stat(tree: &StagedSystem, remedy: &Remedy) -> Result<Option<Stat>> {
     let Remedy::Access { path, mode, owner, group, forbidden } = remedy else { return Ok(None) };
     let Some(mut stat) = tree.stat(path) else { return Ok(None) };
     stat.mode &= !forbidden_bits(mode, forbidden.as_deref())?;
     if stat.mode & 0o002 != 0 {
-        stat.mode |= octal(mode)? & STICKY;
+        stat.mode |= parse_mode(mode)? & STICKY;
     }
-    stat.user = owner.as_ref().map_or(Ok(stat.user), |name| tree.id("/etc/passwd", name))?;
-    stat.group = group.as_ref().map_or(Ok(stat.group), |name| tree.id("/etc/group", name))?;
+    stat.user = owner.as_ref().map_or(Ok(stat.user), |name| tree.lookup_id("/etc/passwd", name))?;
+    stat.group = group.as_ref().map_or(Ok(stat.group), |name| tree.lookup_id("/etc/group", name))?;
     Ok(Some(stat))
 }
 
 /// Describes how the subject of a failing check has changed since the audit, if it has. Changes that
 /// other fixes of the same audit make do not count.
-pub(crate) fn change_since_audit(tree: &Staged, fix: &Fix) -> Result<Option<String>> {
+pub(crate) fn change_since_audit(tree: &StagedSystem, fix: &Fix) -> Result<Option<String>> {
     let Fix { finding, remedy } = fix;
     let audited = finding.current.as_deref();
     if let Remedy::Access { path, .. } = remedy {
         if tree.resolve(path).is_some_and(|resolved| resolved != *path) {
             return Ok(Some(format!("{path} now leads through a link")));
         }
-        let audited = audited.and_then(|text| octal(text.split(' ').next()?).ok());
-        let modes = audited.zip(tree.stat(path)).filter(|(was, now)| now.mode & !(was | STICKY) != 0);
-        return Ok(modes.map(|(was, now)| format!("{path} had mode {was:04o}, and now has {:04o}", now.mode)));
+        let audited = audited.and_then(|text| parse_mode(text.split(' ').next()?).ok());
+        let modes = audited.zip(tree.stat(path)).filter(|(old, new)| new.mode & !(old | STICKY) != 0);
+        return Ok(modes.map(|(old, new)| format!("{path} had mode {old:04o}, and now has {:04o}", new.mode)));
     }
-    let is_of_kernel = finding.file.as_ref().is_some_and(|file| file.starts_with("/proc/"));
-    let Some((was, now)) = audited.filter(|_| !is_of_kernel).zip(current(tree, remedy)?) else {
+    let is_runtime_value = finding.file.as_ref().is_some_and(|file| file.starts_with("/proc/"));
+    let Some((old, new)) = audited.filter(|_| !is_runtime_value).zip(current_value(tree, remedy)?) else {
         return Ok(None);
     };
-    let is_same = now == was || (matches!(remedy, Remedy::Mount { .. }) && now.starts_with(was));
-    Ok((!is_same).then(|| format!("the value was {was}, and now is {now}")))
+    let is_same = new == old || (matches!(remedy, Remedy::Mount { .. }) && new.starts_with(old));
+    Ok((!is_same).then(|| format!("the value was {old}, and now is {new}")))
 }

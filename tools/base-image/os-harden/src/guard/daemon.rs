@@ -9,12 +9,12 @@ use hardening::Files;
 use super::host::{Account, Host};
 use super::{Confidence, keys};
 
-/// A reserved address, which stands for the clients that no pattern singles out.
+/// A reserved address that represents all clients that no pattern matches specifically.
 const ANY_CLIENT: &str = "240.99.99.99";
-const CRITERIA: [&str; 9] =
+const MATCH_CRITERIA: [&str; 9] =
     ["all", "user", "group", "host", "address", "localaddress", "localport", "rdomain", "version"];
 
-/// A connection of a user.
+/// One simulated SSH connection of a user, from a client address to a port.
 pub(super) struct Session<'a> {
     config: &'a [Directive],
     user: &'a str,
@@ -23,14 +23,14 @@ pub(super) struct Session<'a> {
     port: String,
 }
 
-/// Returns a connection from each kind of client that the configuration tells apart, to each port.
+/// Returns a connection to each port from each kind of client that the configuration distinguishes.
 pub(super) fn sessions<'a>(host: &'a Host, account: &'a Account) -> Vec<Session<'a>> {
     let groups = account.groups.iter().map(|(name, _)| name.as_str()).collect();
-    let general = Session::new(&host.config, &account.user.name, groups);
-    let mut patterns = keys::source_patterns(host, account, &general);
+    let default_session = Session::new(&host.sshd_config, &account.user.name, groups);
+    let mut patterns = keys::source_patterns(host, account, &default_session);
     patterns.extend(super::pam::source_patterns(host));
-    for line in &host.config {
-        let conditions = criteria(line.match_criteria.as_deref().unwrap_or_default()).into_iter();
+    for line in &host.sshd_config {
+        let conditions = parse_match_criteria(line.match_criteria.as_deref().unwrap_or_default()).into_iter();
         patterns
             .extend(conditions.filter(|(name, _)| name == "address" || name == "host").map(|(_, list)| list));
         if line.keyword == "allowusers" {
@@ -41,15 +41,15 @@ pub(super) fn sessions<'a>(host: &'a Host, account: &'a Account) -> Vec<Session<
     let examples = patterns
         .iter()
         .flat_map(|list| list.split(','))
-        .filter_map(|pattern| example(pattern, general.is_on("usedns")));
+        .filter_map(|pattern| example_client(pattern, default_session.is_enabled("usedns")));
     let clients: BTreeSet<_> = examples.chain([ANY_CLIENT.to_owned()]).collect();
-    let ports = general.lines("port").into_iter().map(|line| line.value.clone());
-    let ports: BTreeSet<_> = ports.chain([general.port.clone()]).collect();
+    let ports = default_session.lines("port").into_iter().map(|line| line.value.clone());
+    let ports: BTreeSet<_> = ports.chain([default_session.port.clone()]).collect();
     let session = |client: &String, port: &String| Session {
         client: client.clone(),
         port: port.clone(),
-        groups: general.groups.clone(),
-        ..general
+        groups: default_session.groups.clone(),
+        ..default_session
     };
     clients
         .iter()
@@ -66,12 +66,18 @@ impl<'a> Session<'a> {
 
     /// Returns the lines of a keyword in matching `Match` blocks, or else those outside of any block.
     fn lines(&self, keyword: &str) -> Vec<&'a Directive> {
-        let all = self.config.iter().filter(|line| line.keyword == keyword);
-        let matched: Vec<_> = all
+        let keyword_lines = self.config.iter().filter(|line| line.keyword == keyword);
+        let matched: Vec<_> = keyword_lines
             .clone()
-            .filter(|line| line.match_criteria.as_ref().is_some_and(|only| self.is_match(only)))
+            .filter(|line| {
+                line.match_criteria.as_ref().is_some_and(|conditions| self.satisfies_match(conditions))
+            })
             .collect();
-        if matched.is_empty() { all.filter(|line| line.match_criteria.is_none()).collect() } else { matched }
+        if matched.is_empty() {
+            keyword_lines.filter(|line| line.match_criteria.is_none()).collect()
+        } else {
+            matched
+        }
     }
 
     /// Returns the value in effect; empty if there is no known default.
@@ -81,11 +87,11 @@ impl<'a> Session<'a> {
     }
 
     /// Returns a path or command, unless it is unset or `none`.
-    pub(super) fn optional(&self, keyword: &str) -> Option<&'a str> {
+    pub(super) fn optional_value(&self, keyword: &str) -> Option<&'a str> {
         Some(self.value(keyword)).filter(|value| !value.is_empty() && !value.eq_ignore_ascii_case("none"))
     }
 
-    pub(super) fn is_on(&self, keyword: &str) -> bool {
+    pub(super) fn is_enabled(&self, keyword: &str) -> bool {
         self.value(keyword).eq_ignore_ascii_case("yes")
     }
 
@@ -99,7 +105,7 @@ impl<'a> Session<'a> {
 
     /// Whether an authentication method is enabled.
     pub(super) fn offers(&self, method: &str) -> bool {
-        self.is_on(match method {
+        self.is_enabled(match method {
             "publickey" => "pubkeyauthentication",
             "password" => "passwordauthentication",
             "keyboard-interactive" => "kbdinteractiveauthentication",
@@ -110,14 +116,14 @@ impl<'a> Session<'a> {
     }
 
     /// Checks the lists of users and groups, and the settings that replace the shell.
-    pub(super) fn admit(&self) -> Result<Confidence, &'static str> {
+    pub(super) fn check_admission(&self) -> Result<Confidence, &'static str> {
         let is_listed = |keyword, is_match: &dyn Fn(&str) -> bool| {
             let lines = self.lines(keyword);
             (!lines.is_empty()).then(|| lines.iter().flat_map(|line| line.value.split(' ')).any(is_match))
         };
         let is_user = |entry: &str| {
             let (user, clients) = entry.rsplit_once('@').unwrap_or((entry, "*"));
-            matches_pattern(user, self.user) && self.is_from(clients)
+            matches_pattern(user, self.user) && self.client_matches(clients)
         };
         let is_group = |pattern: &str| self.groups.iter().any(|group| matches_pattern(pattern, group));
         if is_listed("denyusers", &is_user) == Some(true) || is_listed("denygroups", &is_group) == Some(true)
@@ -129,13 +135,13 @@ impl<'a> Session<'a> {
         {
             return Err("AllowUsers or AllowGroups does not name the account");
         }
-        if self.is_on("refuseconnection")
+        if self.is_enabled("refuseconnection")
             || self.value("maxsessions") == "0"
-            || self.optional("chrootdirectory").is_some_and(|path| path != "/")
+            || self.optional_value("chrootdirectory").is_some_and(|path| path != "/")
         {
             return Err("RefuseConnection, MaxSessions or ChrootDirectory allows no shell on the host");
         }
-        match self.optional("forcecommand") {
+        match self.optional_value("forcecommand") {
             Some(command) if ["sftp", "nologin", "false"].iter().any(|name| command.contains(name)) => {
                 Err("ForceCommand allows no shell")
             }
@@ -149,18 +155,18 @@ impl<'a> Session<'a> {
     }
 
     /// Whether the client matches a list of addresses, networks and patterns.
-    pub(super) fn is_from(&self, list: &str) -> bool {
-        is_in_list(list, |pattern| is_client(pattern, &self.client))
+    pub(super) fn client_matches(&self, list: &str) -> bool {
+        is_in_list(list, |pattern| matches_client(pattern, &self.client))
     }
 
-    fn is_match(&self, conditions: &str) -> bool {
-        criteria(conditions).iter().all(|(name, list)| match name.as_str() {
+    fn satisfies_match(&self, conditions: &str) -> bool {
+        parse_match_criteria(conditions).iter().all(|(name, list)| match name.as_str() {
             "all" => true,
             "user" => is_in_list(list, |pattern| matches_pattern(pattern, self.user)),
             "group" => {
                 is_in_list(list, |pattern| self.groups.iter().any(|group| matches_pattern(pattern, group)))
             }
-            "address" | "host" => self.is_from(list),
+            "address" | "host" => self.client_matches(list),
             "localport" => *list == self.port,
             _ => is_in_list(list, |pattern| pattern == "*"),
         })
@@ -168,29 +174,29 @@ impl<'a> Session<'a> {
 }
 
 /// Splits the arguments of `Match` into criteria and their lists. A quoted name may have spaces.
-fn criteria(conditions: &str) -> Vec<(String, String)> {
-    let mut found: Vec<(String, String)> = Vec::new();
+fn parse_match_criteria(conditions: &str) -> Vec<(String, String)> {
+    let mut criteria: Vec<(String, String)> = Vec::new();
     for word in
         conditions.split([' ', '=']).map(|word| word.trim_end_matches(',')).filter(|word| !word.is_empty())
     {
-        match found.last_mut() {
+        match criteria.last_mut() {
             Some((name, list)) if list.is_empty() && name != "all" => word.clone_into(list),
-            Some((_, list)) if !CRITERIA.contains(&word.to_lowercase().as_str()) => {
+            Some((_, list)) if !MATCH_CRITERIA.contains(&word.to_lowercase().as_str()) => {
                 *list += &format!(" {word}");
             }
-            _ => found.push((word.to_lowercase(), String::new())),
+            _ => criteria.push((word.to_lowercase(), String::new())),
         }
     }
-    found
+    criteria
 }
 
-/// One pattern must match, and no negated one.
+/// Whether a comma-separated list matches: one of its patterns must match, and no negated one.
 fn is_in_list(list: &str, is_match: impl Fn(&str) -> bool) -> bool {
     list.split(',').any(&is_match)
         && !list.split(',').filter_map(|pattern| pattern.strip_prefix('!')).any(&is_match)
 }
 
-pub(super) fn is_client(pattern: &str, client: &str) -> bool {
+pub(super) fn matches_client(pattern: &str, client: &str) -> bool {
     let is_in_network = || {
         let (network, length) = pattern.split_once('/')?;
         let (difference, bits) = match (network.parse().ok()?, client.parse().ok()?) {
@@ -204,9 +210,9 @@ pub(super) fn is_client(pattern: &str, client: &str) -> bool {
 }
 
 /// Returns a remote client that matches a pattern. Host names only match with `UseDNS yes`.
-fn example(pattern: &str, uses_dns: bool) -> Option<String> {
+fn example_client(pattern: &str, uses_dns: bool) -> Option<String> {
     let client = pattern.split('/').next()?.replace(['*', '?'], "1");
-    let is_address = client.contains(':') || client.chars().all(|sign| sign.is_ascii_digit() || sign == '.');
+    let is_address = client.contains(':') || client.chars().all(|c| c.is_ascii_digit() || c == '.');
     let is_local = client.starts_with("127.") || ["::1", "localhost"].contains(&client.as_str());
     (!client.starts_with('!') && !is_local && (is_address || uses_dns)).then_some(client)
 }
@@ -216,7 +222,7 @@ pub(super) fn method_name(method: &str) -> &str {
     method.split(':').next().unwrap_or(method)
 }
 
-/// sshd does not start if each list of `AuthenticationMethods` has a disabled method.
+/// Whether some list of `AuthenticationMethods` has only enabled methods. Otherwise sshd does not start.
 pub(super) fn has_enabled_methods(config: &[Directive]) -> bool {
     let session = Session::new(config, "", Vec::new());
     session
@@ -225,9 +231,10 @@ pub(super) fn has_enabled_methods(config: &[Directive]) -> bool {
         .any(|list| list.split(',').all(|method| session.offers(method_name(method))))
 }
 
-/// sshd ignores a key of root's that others can read, except for Red Hat's group `ssh_keys`.
+/// Whether sshd has a usable host key. It ignores a root-owned key that others can read, except for Red Hat's
+/// group `ssh_keys`.
 pub(super) fn has_host_key(host: &Host) -> bool {
-    let configured = host.config.iter().filter(|line| line.keyword == "hostkey");
+    let configured = host.sshd_config.iter().filter(|line| line.keyword == "hostkey");
     let mut paths: Vec<_> = configured.map(|line| line.value.clone()).collect();
     if paths.is_empty() {
         paths = host.tree.glob("/etc/ssh/ssh_host_*_key");

@@ -1,5 +1,5 @@
-//! Users of LDAP, Active Directory or another name service. The files do not list them, so any of them
-//! may be an administrator.
+//! Logins of users from LDAP, Active Directory or another name service. Local files do not list these users,
+//! so any of them may be an administrator.
 
 use conf::authorized_keys;
 use conf::sudoers::Sudoers;
@@ -11,22 +11,22 @@ use super::{Confidence, keys};
 
 const LOCAL_SOURCES: [&str; 8] =
     ["files", "systemd", "compat", "mymachines", "altfiles", "usrfiles", "cache", "db"];
-const SERVICES: [&str; 4] = ["sssd", "nslcd", "winbind", "ypbind"];
+const DIRECTORY_SERVICES: [&str; 4] = ["sssd", "nslcd", "winbind", "ypbind"];
 
 /// Returns the methods by which a directory user in the groups of sudoers can log in.
 pub(super) fn logins<'a>(host: &'a Host) -> Vec<(&'a str, Confidence)> {
-    if !is_configured(host) || SERVICES.iter().any(|service| host.tree.masks(service)) {
+    if !is_configured(host) || DIRECTORY_SERVICES.iter().any(|service| host.tree.masks_unit(service)) {
         return Vec::new();
     }
     let groups = host.sudoers.iter().flat_map(Sudoers::groups).collect();
-    let session = Session::new(&host.config, "", groups);
-    let has_command = keys::command(host, &session, "authorizedkeyscommand")
+    let session = Session::new(&host.sshd_config, "", groups);
+    let has_command = keys::usable_command(host, &session, "authorizedkeyscommand")
         .is_some_and(|program| !program.contains("userdbctl"));
     let works = |method: &str| match daemon::method_name(method) {
         method if !session.offers(method) => false,
-        "publickey" => has_command || keys::trusts_an_authority(host, &session) || has_key_file(host),
+        "publickey" => has_command || keys::has_trusted_user_ca(host, &session) || has_key_file(host),
         "password" => true,
-        "keyboard-interactive" => session.is_on("usepam"),
+        "keyboard-interactive" => session.is_enabled("usepam"),
         "gssapi-with-mic" => host.tree.exists("/etc/krb5.keytab"),
         _ => false,
     };
@@ -39,9 +39,9 @@ fn is_configured(host: &Host) -> bool {
     let line = text.lines().find_map(|line| line.trim().strip_prefix("passwd:")).unwrap_or_default();
     let sources = line.split('#').next().unwrap_or_default().split_whitespace();
     sources.filter(|word| !word.contains(['[', ']', '='])).any(|source| match source {
-        // Red Hat's systems name it whether they have joined a domain or not.
+        // Red Hat systems list `sss` even if they have not joined a domain.
         "sss" => {
-            !host.is_complete()
+            !host.has_programs()
                 || host.tree.exists("/etc/sssd/sssd.conf")
                 || !host.tree.list_directory("/etc/sssd/conf.d").is_empty()
         }

@@ -11,68 +11,68 @@ use conf::sudoers::Sudoers;
 use hardening::Files;
 
 use super::{Confidence, pam, privilege};
-use crate::staged::{Staged, Stat};
+use crate::staged::{StagedSystem, Stat};
 
 const RESTRICTED_SHELLS: [&str; 6] =
     ["git-shell", "rbash", "rssh", "scponly", "sftp-server", "mysecureshell"];
 
-/// A system at one time. Unreadable files count as missing.
+/// A snapshot of a system's login configuration. Unreadable files count as missing.
 pub(super) struct Host<'a> {
-    pub(super) tree: &'a Staged,
-    pub(super) config: Vec<Directive>,
+    pub(super) tree: &'a StagedSystem,
+    pub(super) sshd_config: Vec<Directive>,
     pub(super) users: Vec<User>,
     groups: Vec<Group>,
-    secrets: Vec<ShadowEntry>,
+    shadow_entries: Vec<ShadowEntry>,
     /// `None` if `/etc/sudoers` cannot be read.
     pub(super) sudoers: Option<Sudoers>,
     /// The host name that sudo uses.
     pub(super) name: Option<String>,
-    /// `YYYYMMDDHHMMSS` in UTC.
+    /// The current time, as `YYYYMMDDHHMMSS` in UTC.
     pub(super) now: String,
-    today: i64,
+    days_since_epoch: i64,
 }
 
-/// A local user.
+/// A local user with groups and shadow entry.
 pub(super) struct Account<'a> {
     pub(super) user: &'a User,
     /// Name and ID of each group.
     pub(super) groups: Vec<(String, u32)>,
-    pub(super) secret: Option<&'a ShadowEntry>,
+    pub(super) shadow_entry: Option<&'a ShadowEntry>,
     pub(super) expiry: Expiry,
 }
 
 impl Account<'_> {
     pub(super) fn has_password(&self) -> bool {
         let in_passwd = || self.user.password.len() > 1 && !self.user.password.starts_with(['!', '*']);
-        self.secret
-            .map_or_else(in_passwd, |secret| secret.allows_password_login() && !secret.has_empty_password())
+        self.shadow_entry
+            .map_or_else(in_passwd, |entry| entry.allows_password_login() && !entry.has_empty_password())
     }
 
     pub(super) fn is_locked(&self) -> bool {
-        self.secret.map_or_else(|| self.user.password.starts_with('!'), ShadowEntry::is_locked)
+        self.shadow_entry.map_or_else(|| self.user.password.starts_with('!'), ShadowEntry::is_locked)
     }
 
-    pub(super) fn is_in(&self, group: &str) -> bool {
+    pub(super) fn is_in_group(&self, group: &str) -> bool {
         self.groups.iter().any(|(name, _)| name == group)
     }
 }
 
 impl<'a> Host<'a> {
-    pub(super) fn read(tree: &'a Staged, now: SystemTime) -> Self {
+    pub(super) fn read(tree: &'a StagedSystem, now: SystemTime) -> Self {
         let text = |path| tree.text(path).ok().flatten().unwrap_or_default();
         let name =
             if tree.is_running() { cli::host_name(None).unwrap_or_default() } else { text("/etc/hostname") };
         let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut host = Self {
             tree,
-            config: hardening::sshd::read(tree).unwrap_or_default(),
+            sshd_config: hardening::sshd::read(tree).unwrap_or_default(),
             users: accounts::parse_passwd(&text("/etc/passwd")),
             groups: accounts::parse_group(&text("/etc/group")),
-            secrets: accounts::parse_shadow(&text("/etc/shadow")),
+            shadow_entries: accounts::parse_shadow(&text("/etc/shadow")),
             sudoers: None,
             name: None,
             now: cli::rfc3339(now).to_string().chars().filter(char::is_ascii_digit).take(14).collect(),
-            today: i64::try_from(seconds / 86400).unwrap_or(i64::MAX),
+            days_since_epoch: i64::try_from(seconds / 86400).unwrap_or(i64::MAX),
         };
         let name = name.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
         host.name = name.map(|name| host.name_for_sudo(name));
@@ -90,18 +90,18 @@ impl<'a> Host<'a> {
                 .groups
                 .iter()
                 .filter(|group| group.gid == user.gid || group.members.contains(&user.name));
-            let secret = self.secrets.iter().find(|secret| secret.name == user.name);
+            let shadow_entry = self.shadow_entries.iter().find(|shadow_entry| shadow_entry.name == user.name);
             Account {
                 user,
                 groups: groups.map(|group| (group.name.clone(), group.gid)).collect(),
-                secret,
-                expiry: secret.map_or(Expiry::Valid, |secret| secret.expiry(self.today)),
+                shadow_entry,
+                expiry: shadow_entry.map_or(Expiry::Valid, |entry| entry.expiry(self.days_since_epoch)),
             }
         })
     }
 
-    /// Returns whether the account can answer a password prompt.
-    pub(super) fn password(&self, account: &Account) -> Option<Confidence> {
+    /// Returns the confidence that the account can answer a password prompt, or `None` if it cannot.
+    pub(super) fn password_confidence(&self, account: &Account) -> Option<Confidence> {
         if account.has_password() {
             (account.expiry != Expiry::Inactive).then_some(Confidence::Certain)
         } else {
@@ -110,12 +110,12 @@ impl<'a> Host<'a> {
     }
 
     /// Whether the tree has programs at all, and is more than an overlay of configuration files.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(super) fn has_programs(&self) -> bool {
         self.tree.exists("/bin/sh") || self.tree.exists("/usr/bin/sh")
     }
 
-    /// False for a tree that an unprivileged user unpacked: its owners mean nothing.
-    pub(super) fn has_owners(&self) -> bool {
+    /// Whether file owners are meaningful. They are not in a tree that an unprivileged user unpacked.
+    pub(super) fn has_real_owners(&self) -> bool {
         self.tree.stat("/etc").is_none_or(|stat| stat.user == 0)
     }
 
@@ -123,50 +123,51 @@ impl<'a> Host<'a> {
         let shell = if account.user.shell.is_empty() { "/bin/sh" } else { &account.user.shell };
         account.user.has_shell()
             && !RESTRICTED_SHELLS.contains(&shell.rsplit('/').next().unwrap_or(shell))
-            && (!self.is_complete() || self.permits(account, shell, 0o1))
+            && (!self.has_programs() || self.permits(account, shell, 0o1))
     }
 
-    /// Whether an account can reach a file and has `right` on it: 4 to read, 1 to execute.
-    pub(super) fn permits(&self, account: &Account, path: &str, right: u32) -> bool {
+    /// Whether an account can reach a file and has `permission` on it: 4 to read, 1 to execute.
+    pub(super) fn permits(&self, account: &Account, path: &str, permission: u32) -> bool {
         let Some(resolved) = self.tree.resolve(path) else { return false };
-        let allows = |path: &str, right: u32| {
+        let allows = |path: &str, permission: u32| {
             self.tree.stat(path).is_some_and(|stat| {
                 let is_member =
                     stat.group == account.user.gid || account.groups.iter().any(|(_, id)| *id == stat.group);
                 let shift = if stat.user == account.user.uid { 6 } else { 3 * u32::from(is_member) };
-                (stat.mode >> shift) & right != 0
+                (stat.mode >> shift) & permission != 0
             })
         };
         account.user.uid == 0
-            || !self.has_owners()
-            || (allows(path, right)
+            || !self.has_real_owners()
+            || (allows(path, permission)
                 && parents(path).chain(parents(&resolved)).all(|parent| allows(parent, 0o1)))
     }
 
     /// Returns the file or directory for which `StrictModes` rejects a path: from the file up to the home,
     /// each must belong to the user or root, and not be group- or world-writable (`safe_path` in OpenSSH).
-    pub(super) fn unsafe_part(&self, user: &User, path: &str) -> Option<String> {
+    pub(super) fn strict_modes_violation(&self, user: &User, path: &str) -> Option<String> {
         let (path, home) =
-            (self.tree.resolve(path).filter(|_| self.has_owners())?, self.tree.resolve(&user.home));
+            (self.tree.resolve(path).filter(|_| self.has_real_owners())?, self.tree.resolve(&user.home));
         let is_safe = |stat: Stat| {
             [0, user.uid].contains(&stat.user)
                 && stat.mode & 0o002 == 0
                 && (stat.mode & 0o020 == 0 || self.is_private_group(user, stat.group))
         };
-        for part in [path.as_str()].into_iter().chain(parents(&path)) {
-            if !self.tree.stat(part).is_none_or(is_safe) {
-                return Some(part.to_owned());
+        for ancestor in [path.as_str()].into_iter().chain(parents(&path)) {
+            if !self.tree.stat(ancestor).is_none_or(is_safe) {
+                return Some(ancestor.to_owned());
             }
-            if home.as_deref() == Some(part) {
+            if home.as_deref() == Some(ancestor) {
                 break;
             }
         }
         None
     }
 
-    /// Debian's sshd accepts write access for a group whose only member is the user.
+    /// Whether the user is the group's only member, on Debian. Its sshd accepts write access for such a
+    /// group.
     fn is_private_group(&self, user: &User, id: u32) -> bool {
-        let primary = self.users.iter().filter(|other| other.gid == id).map(|other| &other.name);
+        let primary = self.users.iter().filter(|member| member.gid == id).map(|member| &member.name);
         let listed = self.groups.iter().filter(|group| group.gid == id).flat_map(|group| &group.members);
         let members: BTreeSet<_> = primary.chain(listed).collect();
         members == BTreeSet::from([&user.name]) && self.is_debian()
@@ -176,7 +177,8 @@ impl<'a> Host<'a> {
         self.text("/etc/os-release").is_some_and(|text| OsRelease::parse(&text).family() == Family::Debian)
     }
 
-    /// Debian's sudo has `fqdn` on, and so goes by the first name on the host's line in `/etc/hosts`.
+    /// Returns the host name that sudo matches. Debian's sudo has `fqdn` on, so it uses the first name on the
+    /// host's line in `/etc/hosts`.
     fn name_for_sudo(&self, name: &str) -> String {
         let hosts = self.text("/etc/hosts").filter(|_| self.is_debian()).unwrap_or_default();
         let mut lines =
@@ -190,7 +192,7 @@ impl<'a> Host<'a> {
     }
 }
 
-/// The root is left out: in a tree, its mode is that of a build directory.
+/// Returns the ancestors of a path without the root, whose mode in a tree is that of a build directory.
 fn parents(path: &str) -> impl Iterator<Item = &str> {
     Path::new(path).ancestors().skip(1).filter_map(Path::to_str).filter(|parent| parent.len() > 1)
 }

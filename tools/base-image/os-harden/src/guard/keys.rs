@@ -10,7 +10,7 @@ use super::Confidence;
 use super::daemon::Session;
 use super::host::{Account, Host};
 
-const CERTIFICATES: [&str; 3] = [
+const CERTIFICATE_ALGORITHMS: [&str; 3] = [
     "ssh-ed25519-cert-v01@openssh.com",
     "ecdsa-sha2-nistp256-cert-v01@openssh.com",
     "rsa-sha2-512-cert-v01@openssh.com",
@@ -30,55 +30,57 @@ pub(super) fn find(
     account: &Account,
     session: &Session,
     needs_terminal: bool,
-    obstacles: &mut BTreeSet<String>,
+    rejections: &mut BTreeSet<String>,
 ) -> Vec<Credential> {
-    let mut reject = |path: &str, why: &str| {
-        obstacles.insert(format!("{}: {path}: {why}", account.user.name));
+    let mut reject = |path: &str, reason: &str| {
+        rejections.insert(format!("{}: {path}: {reason}", account.user.name));
     };
-    let revoked = session.optional("revokedkeys").map(|path| (path, host.tree.bytes(path).ok().flatten()));
+    let revoked =
+        session.optional_value("revokedkeys").map(|path| (path, host.tree.bytes(path).ok().flatten()));
     if let Some((path, None)) = revoked {
         reject(path, "RevokedKeys is missing, so sshd rejects all keys");
         return Vec::new();
     }
     let revoked = revoked.and_then(|(_, list)| list).unwrap_or_default();
-    let mut found = Vec::new();
-    let mut seen = BTreeSet::new();
+    let mut credentials = Vec::new();
+    let mut seen_keys = BTreeSet::new();
     for path in key_files(account, session) {
-        let text = read(host, account, session, &path).inspect_err(|why| reject(&path, why));
+        let text = read_as_user(host, account, session, &path).inspect_err(|reason| reject(&path, reason));
         for key in authorized_keys::parse_keys(&text.unwrap_or_default()) {
             let usable = check_options(host, session, &key.options, needs_terminal)
                 .and_then(|()| check_key(session, &key, &revoked));
             match usable {
                 // The first matching line of a key decides on its options.
-                _ if key.options.get("from").is_none() && !seen.insert(key.blob.clone()) => {}
+                _ if key.options.get("from").is_none() && !seen_keys.insert(key.blob.clone()) => {}
                 Ok(confidence) => {
                     if confidence == Confidence::Doubtful {
                         reject(&path, "a key is incomplete");
                     }
-                    found.push(Credential { confidence, file: Some(path.clone()) });
+                    credentials.push(Credential { confidence, file: Some(path.clone()) });
                 }
-                Err(why) => reject(&path, why),
+                Err(reason) => reject(&path, reason),
             }
         }
     }
-    let has_principal = match session.optional("authorizedprincipalsfile") {
+    let has_principal = match session.optional_value("authorizedprincipalsfile") {
         Some(file) => {
             let principals = authorized_keys::parse_principals(
-                &read(host, account, session, &expand(file, account)).unwrap_or_default(),
+                &read_as_user(host, account, session, &expand_tokens(file, account)).unwrap_or_default(),
             );
             principals.iter().any(|options| check_options(host, session, options, needs_terminal).is_ok())
         }
-        None => session.optional("authorizedprincipalscommand").is_none(),
+        None => session.optional_value("authorizedprincipalscommand").is_none(),
     };
-    let has_principal = has_principal || command(host, session, "authorizedprincipalscommand").is_some();
+    let has_principal =
+        has_principal || usable_command(host, session, "authorizedprincipalscommand").is_some();
     let is_for_local_users = |command: &str| !DIRECTORY_COMMANDS.iter().any(|name| command.contains(name));
-    if (has_principal && trusts_an_authority(host, session))
-        || command(host, session, "authorizedkeyscommand").is_some_and(is_for_local_users)
+    if (has_principal && has_trusted_user_ca(host, session))
+        || usable_command(host, session, "authorizedkeyscommand").is_some_and(is_for_local_users)
     {
-        found.push(Credential { confidence: Confidence::Unverified, file: None });
+        credentials.push(Credential { confidence: Confidence::Unverified, file: None });
     }
-    found.sort_by_key(|credential| std::cmp::Reverse(credential.confidence));
-    found
+    credentials.sort_by_key(|credential| std::cmp::Reverse(credential.confidence));
+    credentials
 }
 
 /// Returns the `from` lists of an account's keys.
@@ -89,10 +91,13 @@ pub(super) fn source_patterns(host: &Host, account: &Account, session: &Session)
     keys.filter_map(|key| key.options.get("from").map(str::to_owned)).collect()
 }
 
-pub(super) fn trusts_an_authority(host: &Host, session: &Session) -> bool {
-    let text = session.optional("trustedusercakeys").and_then(|path| host.text(path)).unwrap_or_default();
-    let revoked =
-        session.optional("revokedkeys").and_then(|path| host.tree.bytes(path).ok()?).unwrap_or_default();
+pub(super) fn has_trusted_user_ca(host: &Host, session: &Session) -> bool {
+    let text =
+        session.optional_value("trustedusercakeys").and_then(|path| host.text(path)).unwrap_or_default();
+    let revoked = session
+        .optional_value("revokedkeys")
+        .and_then(|path| host.tree.bytes(path).ok()?)
+        .unwrap_or_default();
     accepts_certificates(session)
         && authorized_keys::parse_keys(&text)
             .iter()
@@ -100,13 +105,13 @@ pub(super) fn trusts_an_authority(host: &Host, session: &Session) -> bool {
 }
 
 /// Returns the program of `AuthorizedKeysCommand` or `AuthorizedPrincipalsCommand`, if sshd would run it.
-pub(super) fn command<'a>(host: &Host, session: &Session<'a>, keyword: &str) -> Option<&'a str> {
-    let program = session.optional(keyword)?.split(' ').next()?;
-    session.optional(&format!("{keyword}user"))?;
+pub(super) fn usable_command<'a>(host: &Host, session: &Session<'a>, keyword: &str) -> Option<&'a str> {
+    let program = session.optional_value(keyword)?.split(' ').next()?;
+    session.optional_value(&format!("{keyword}user"))?;
     let root = host.users.iter().find(|user| user.uid == 0)?;
     let is_usable = match host.tree.stat(program) {
-        Some(stat) => stat.mode & 0o111 != 0 && host.unsafe_part(root, program).is_none(),
-        None => !host.is_complete() && DIRECTORY_COMMANDS.iter().any(|name| program.contains(name)),
+        Some(stat) => stat.mode & 0o111 != 0 && host.strict_modes_violation(root, program).is_none(),
+        None => !host.has_programs() && DIRECTORY_COMMANDS.iter().any(|name| program.contains(name)),
     };
     is_usable.then_some(program)
 }
@@ -119,30 +124,30 @@ fn key_files(account: &Account, session: &Session) -> Vec<String> {
     files
         .split(' ')
         .filter(|file| !file.eq_ignore_ascii_case("none"))
-        .map(|file| expand(file, account))
+        .map(|file| expand_tokens(file, account))
         .collect()
 }
 
-fn expand(file: &str, account: &Account) -> String {
+fn expand_tokens(file: &str, account: &Account) -> String {
     let user = account.user;
-    let expand = |part: &str| {
+    let substitute = |part: &str| {
         part.replace("%u", &user.name).replace("%h", &user.home).replace("%U", &user.uid.to_string())
     };
-    let file = file.trim_start_matches("~/").split("%%").map(expand).collect::<Vec<_>>().join("%");
+    let file = file.trim_start_matches("~/").split("%%").map(substitute).collect::<Vec<_>>().join("%");
     if file.starts_with('/') { file } else { format!("{}/{file}", user.home.trim_end_matches('/')) }
 }
 
 /// Reads a file as sshd does: with the rights of the user. A missing file is empty.
-fn read(host: &Host, account: &Account, session: &Session, path: &str) -> Result<String, String> {
+fn read_as_user(host: &Host, account: &Account, session: &Session, path: &str) -> Result<String, String> {
     let Some(text) = host.text(path) else { return Ok(String::new()) };
     if !host.permits(account, path, 0o4) {
         return Err("the user cannot read it".to_owned());
     }
-    if host.tree.masks("autofs") && is_automounted(host, path) {
+    if host.tree.masks_unit("autofs") && is_automounted(host, path) {
         return Err("autofs mounts it".to_owned());
     }
-    match host.unsafe_part(account.user, path).filter(|_| session.is_on("strictmodes")) {
-        Some(part) => Err(format!("StrictModes rejects the owner or mode of {part}")),
+    match host.strict_modes_violation(account.user, path).filter(|_| session.is_enabled("strictmodes")) {
+        Some(unsafe_path) => Err(format!("StrictModes rejects the owner or mode of {unsafe_path}")),
         None => Ok(text),
     }
 }
@@ -150,8 +155,8 @@ fn read(host: &Host, account: &Account, session: &Session, path: &str) -> Result
 fn is_automounted(host: &Host, path: &str) -> bool {
     let maps = ["/etc/auto.*", "/etc/auto.master.d/*"].iter().flat_map(|pattern| host.tree.glob(pattern));
     maps.filter_map(|map| host.text(&map)).any(|text| {
-        let mut points = text.lines().filter_map(|line| line.split_whitespace().next());
-        points.any(|point| point.starts_with('/') && is_within(path, point))
+        let mut mount_points = text.lines().filter_map(|line| line.split_whitespace().next());
+        mount_points.any(|point| point.starts_with('/') && is_within(path, point))
     })
 }
 
@@ -168,7 +173,7 @@ fn check_options(
         .is_some_and(|time| time.trim_end_matches(['Z', 'z']) <= host.now.as_str())
     {
         Err("a key has expired")
-    } else if options.get("from").is_some_and(|list| !session.is_from(list)) {
+    } else if options.get("from").is_some_and(|list| !session.client_matches(list)) {
         Err("a key is limited to other clients")
     } else if needs_terminal && !options.allows_terminal() {
         Err("a key allows no terminal, and sudoers has requiretty")
@@ -197,12 +202,13 @@ fn check_key(session: &Session, key: &Key, revoked: &[u8]) -> Result<Confidence,
     }
 }
 
-/// The list is text, or a binary KRL that holds keys or their SHA-256 digests.
+/// Whether a revocation list has the key. The list is text, or a binary KRL that holds keys or their SHA-256
+/// digests.
 fn is_revoked(key: &Key, list: &[u8]) -> bool {
     if !list.starts_with(b"SSHKRL\n") {
         return authorized_keys::parse_keys(&String::from_utf8_lossy(list))
             .iter()
-            .any(|other| other.blob == key.blob);
+            .any(|revoked| revoked.blob == key.blob);
     }
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let list = hex(list);
@@ -211,7 +217,7 @@ fn is_revoked(key: &Key, list: &[u8]) -> bool {
 
 fn accepts_certificates(session: &Session) -> bool {
     let list = session.value("pubkeyacceptedalgorithms");
-    CERTIFICATES.iter().any(|algorithm| is_listed(list, algorithm))
+    CERTIFICATE_ALGORITHMS.iter().any(|algorithm| is_listed(list, algorithm))
 }
 
 fn is_accepted(session: &Session, keyword: &str, key: &Key) -> bool {
@@ -220,14 +226,15 @@ fn is_accepted(session: &Session, keyword: &str, key: &Key) -> bool {
     algorithms.iter().any(|algorithm| is_listed(session.value(keyword), algorithm))
 }
 
-/// A list replaces the default, adds to it (`+`, `^`) or removes from it (`-`).
+/// Whether an algorithm list enables the algorithm. A list replaces the default, adds to it (`+`, `^`) or
+/// removes from it (`-`).
 fn is_listed(list: &str, algorithm: &str) -> bool {
     let is_default = !["ssh-rsa", "ssh-dss"].contains(&algorithm);
-    let has = |list: &str| list.split(',').any(|pattern| matches_pattern(pattern, algorithm));
+    let lists_algorithm = |list: &str| list.split(',').any(|pattern| matches_pattern(pattern, algorithm));
     match list.split_at_checked(1) {
         None => is_default,
-        Some(("+" | "^", added)) => is_default || has(added),
-        Some(("-", removed)) => is_default && !has(removed),
-        Some(_) => has(list),
+        Some(("+" | "^", added)) => is_default || lists_algorithm(added),
+        Some(("-", removed)) => is_default && !lists_algorithm(removed),
+        Some(_) => lists_algorithm(list),
     }
 }

@@ -4,19 +4,19 @@ use conf::accounts::Expiry;
 use hardening::Files;
 
 use super::Confidence;
-use super::daemon::is_client;
+use super::daemon::matches_client;
 use super::host::{Account, Host};
 
 const DIRECTORIES: [&str; 3] = ["/etc/pam.d", "/usr/lib/pam.d", "/usr/etc/pam.d"];
 const MAX_INCLUDE_DEPTH: usize = 4;
 
 /// Returns control, module and arguments of each line of a type, with includes expanded.
-fn stack(host: &Host, service: &str, kind: &str) -> Vec<Vec<String>> {
+fn read_stack(host: &Host, service: &str, kind: &str) -> Vec<Vec<String>> {
     let exists = DIRECTORIES.iter().any(|directory| host.tree.exists(&format!("{directory}/{service}")));
-    expand(host, if exists { service } else { "other" }, kind, MAX_INCLUDE_DEPTH)
+    expand_includes(host, if exists { service } else { "other" }, kind, MAX_INCLUDE_DEPTH)
 }
 
-fn expand(host: &Host, name: &str, kind: &str, depth: usize) -> Vec<Vec<String>> {
+fn expand_includes(host: &Host, name: &str, kind: &str, depth: usize) -> Vec<Vec<String>> {
     let path =
         |directory| if name.starts_with('/') { name.to_owned() } else { format!("{directory}/{name}") };
     let text = DIRECTORIES.iter().find_map(|directory| host.text(&path(directory))).unwrap_or_default();
@@ -24,11 +24,11 @@ fn expand(host: &Host, name: &str, kind: &str, depth: usize) -> Vec<Vec<String>>
     for line in text.lines().filter(|_| depth > 0) {
         let words: Vec<_> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
         match words[..] {
-            ["@include", file] => lines.extend(expand(host, file, kind, depth - 1)),
-            [own, "include" | "substack", file] if own == kind => {
-                lines.extend(expand(host, file, kind, depth - 1));
+            ["@include", file] => lines.extend(expand_includes(host, file, kind, depth - 1)),
+            [line_kind, "include" | "substack", file] if line_kind == kind => {
+                lines.extend(expand_includes(host, file, kind, depth - 1));
             }
-            [own, ref rest @ ..] if own.trim_start_matches('-') == kind => {
+            [line_kind, ref rest @ ..] if line_kind.trim_start_matches('-') == kind => {
                 lines.push(rest.iter().map(|&word| word.to_owned()).collect());
             }
             _ => {}
@@ -41,28 +41,32 @@ fn has_module(line: &[String], module: &str) -> bool {
     line.iter().any(|word| word.rsplit('/').next() == Some(module))
 }
 
-/// Whether a server checks the passwords of local accounts.
+/// Whether sshd's PAM stack checks passwords against a remote server, such as Kerberos, LDAP or RADIUS.
 pub(super) fn has_remote_passwords(host: &Host) -> bool {
     let modules = ["pam_krb5.so", "pam_ldap.so", "pam_radius_auth.so", "pam_tacplus.so", "pam_winbind.so"];
-    stack(host, "sshd", "auth").iter().any(|line| modules.iter().any(|module| has_module(line, module)))
+    read_stack(host, "sshd", "auth").iter().any(|line| modules.iter().any(|module| has_module(line, module)))
 }
 
 /// Whether sudo accepts an empty password.
 pub(super) fn accepts_empty_password(host: &Host) -> bool {
-    let lines = stack(host, "sudo", "auth");
+    let lines = read_stack(host, "sudo", "auth");
     lines.is_empty() || lines.iter().flatten().any(|word| word == "nullok")
 }
 
 /// Evaluates the account stack of sshd, which also runs after a login by key.
-pub(super) fn admit(host: &Host, account: &Account, client: &str) -> Result<Confidence, &'static str> {
+pub(super) fn check_admission(
+    host: &Host,
+    account: &Account,
+    client: &str,
+) -> Result<Confidence, &'static str> {
     let mut confidence = match account.expiry {
         Expiry::Valid => Confidence::Certain,
-        // The login only continues after a change, which needs the old password.
+        // The login continues only after a password change, which needs the old password.
         Expiry::Password if account.has_password() => Confidence::Doubtful,
         _ => return Err("the password has expired, which PAM also enforces for keys"),
     };
     let mut may_be_skipped = false;
-    for line in stack(host, "sshd", "account") {
+    for line in read_stack(host, "sshd", "account") {
         let control = line.first().map_or("", String::as_str);
         if !["required", "requisite"].contains(&control) {
             may_be_skipped |= control != "optional";
@@ -88,7 +92,9 @@ pub(super) fn admit(host: &Host, account: &Account, client: &str) -> Result<Conf
 /// Returns permission, users and origins of each line of access.conf(5).
 fn access_rules(host: &Host) -> Vec<[String; 3]> {
     let is_used = |line: &Vec<String>| has_module(line, "pam_access.so");
-    let Some(module) = stack(host, "sshd", "account").into_iter().find(is_used) else { return Vec::new() };
+    let Some(module) = read_stack(host, "sshd", "account").into_iter().find(is_used) else {
+        return Vec::new();
+    };
     let patterns = match module.iter().find_map(|word| word.strip_prefix("accessfile=")) {
         Some(file) => vec![file],
         None => vec!["/etc/security/access.conf", "/etc/security/access.d/*.conf"],
@@ -105,7 +111,7 @@ fn access_rules(host: &Host) -> Vec<[String; 3]> {
         .collect()
 }
 
-/// A trailing dot makes an origin a network prefix.
+/// Converts an origin to a pattern: a trailing dot marks a network prefix.
 fn origin_pattern(origin: &str) -> String {
     if origin.ends_with('.') { format!("{origin}*") } else { origin.to_owned() }
 }
@@ -118,10 +124,11 @@ pub(super) fn source_patterns(host: &Host) -> Vec<String> {
         .collect()
 }
 
-/// The first line that matches user and origin decides.
+/// Evaluates access.conf: the first line that matches both user and origin decides.
 fn is_granted_access(host: &Host, account: &Account, client: &str) -> bool {
-    let is_user = |word: &str| word == account.user.name || account.is_in(word.trim_matches(['(', ')']));
-    let is_origin = |word: &str| is_client(&origin_pattern(word), client);
+    let is_user =
+        |word: &str| word == account.user.name || account.is_in_group(word.trim_matches(['(', ')']));
+    let is_origin = |word: &str| matches_client(&origin_pattern(word), client);
     let rule = access_rules(host)
         .into_iter()
         .find(|[_, users, origins]| is_listed(users, &is_user) && is_listed(origins, &is_origin));

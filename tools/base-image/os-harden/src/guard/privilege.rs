@@ -14,19 +14,19 @@ const SUDOERS: [&str; 2] = ["/etc/sudoers", "/usr/etc/sudoers"];
 const ADMINISTRATOR_GROUPS: [&str; 3] = ["sudo", "wheel", "admin"];
 const FIRST_USER_ID: u32 = 1000;
 
-/// An account's way to a root shell.
+/// An account's ability to get a root shell.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Privilege {
     pub(super) confidence: Confidence,
     pub(super) needs_terminal: bool,
 }
 
-/// Reads the policy, without the files that sudo ignores for their name, owner or mode.
+/// Reads the sudoers policy, without the files that sudo ignores because of their name, owner or mode.
 pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
     let read = |path: String| {
         let stat = host.tree.stat(&path)?;
         let is_safe = stat.user == 0 && stat.mode & 0o002 == 0 && (stat.mode & 0o020 == 0 || stat.group == 0);
-        let text = host.text(&path).filter(|_| is_safe || !host.has_owners())?;
+        let text = host.text(&path).filter(|_| is_safe || !host.has_real_owners())?;
         Some((path, text))
     };
     let (path, text) = match SUDOERS.into_iter().find(|path| host.tree.exists(path)) {
@@ -34,7 +34,7 @@ pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
             host.text(path)?;
             read(path.to_owned()).unwrap_or_default()
         }
-        None if host.is_complete() => return Some(Sudoers::default()),
+        None if host.has_programs() => return Some(Sudoers::default()),
         None => (String::new(), "%sudo, %wheel, %admin ALL=(ALL) ALL\n@includedir /etc/sudoers.d".to_owned()),
     };
     let short_name = host.name.as_deref().and_then(|name| name.split('.').next()).unwrap_or_default();
@@ -51,29 +51,30 @@ pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
     }))
 }
 
-/// Returns the account's most reliable way to root, and notes a grant that it cannot use.
+/// Returns the account's most reliable method to become root. Adds a grant that it cannot use to
+/// `rejections`.
 pub(super) fn find(
     host: &Host,
     account: &Account,
     counts_su: bool,
-    obstacles: &mut BTreeSet<String>,
+    rejections: &mut BTreeSet<String>,
 ) -> Option<Privilege> {
     if account.user.uid == 0 {
         return Some(Privilege { confidence: Confidence::Certain, needs_terminal: false });
     }
     let root_password =
-        || host.accounts().find(|root| root.user.uid == 0).and_then(|root| host.password(&root));
-    let by_grant = delegated(host, account).and_then(|(grant, confidence)| {
+        || host.accounts().find(|root| root.user.uid == 0).and_then(|root| host.password_confidence(&root));
+    let by_grant = sudo_or_doas_grant(host, account).and_then(|(grant, confidence)| {
         let password = match grant.password {
             Password::None => Some(Confidence::Certain),
-            Password::Own if account.secret.is_some_and(ShadowEntry::has_empty_password) => {
+            Password::Own if account.shadow_entry.is_some_and(ShadowEntry::has_empty_password) => {
                 pam::accepts_empty_password(host).then_some(Confidence::Certain)
             }
-            Password::Own => host.password(account),
+            Password::Own => host.password_confidence(account),
             Password::Root => root_password(),
         };
         if password.is_none() {
-            obstacles.insert(format!(
+            rejections.insert(format!(
                 "{}: sudo or doas would ask for a password that is not set",
                 account.user.name
             ));
@@ -88,11 +89,11 @@ pub(super) fn find(
 }
 
 /// Returns the rights that sudoers or doas.conf give to an account.
-pub(super) fn delegated(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
-    sudo(host, account).or_else(|| Some((doas(host, account)?, Confidence::Certain)))
+pub(super) fn sudo_or_doas_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
+    sudo_grant(host, account).or_else(|| Some((doas_grant(host, account)?, Confidence::Certain)))
 }
 
-fn sudo(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
+fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
     if !may_run(host, account, "sudo") {
         return None;
     }
@@ -100,7 +101,7 @@ fn sudo(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
         let grant = Grant { password: Password::None, needs_terminal: false };
         return ADMINISTRATOR_GROUPS
             .iter()
-            .any(|group| account.is_in(group))
+            .any(|group| account.is_in_group(group))
             .then_some((grant, Confidence::Unverified));
     };
     let user = account.user;
@@ -118,8 +119,8 @@ fn sudo(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
     })
 }
 
-/// The last rule without `cmd` that matches decides (doas.conf(5)).
-fn doas(host: &Host, account: &Account) -> Option<Grant> {
+/// Returns the account's grant in doas.conf(5): the last matching rule without `cmd` decides.
+fn doas_grant(host: &Host, account: &Account) -> Option<Grant> {
     let paths = ["/etc/doas.conf", "/etc/doas.d/*.conf"].iter().flat_map(|pattern| host.tree.glob(pattern));
     let text = paths.filter_map(|path| host.text(&path)).collect::<Vec<_>>().join("\n");
     let rules = text
@@ -129,7 +130,7 @@ fn doas(host: &Host, account: &Account) -> Option<Grant> {
         let (rule, target) =
             words.split_at(words.iter().position(|word| *word == "as").unwrap_or(words.len()));
         let is_caller = |name: &&str| {
-            name.strip_prefix(':').map_or(*name == account.user.name, |group| account.is_in(group))
+            name.strip_prefix(':').map_or(*name == account.user.name, |group| account.is_in_group(group))
         };
         rule.last().is_some_and(is_caller) && matches!(target, [] | ["as", "root"]) && !rule.contains(&"cmd")
     })?;
@@ -140,24 +141,24 @@ fn doas(host: &Host, account: &Account) -> Option<Grant> {
 
 fn may_run_su(host: &Host, account: &Account) -> bool {
     let stack = host.text("/etc/pam.d/su").unwrap_or_default();
-    let is_limit = |line: &&str| {
+    let is_restriction = |line: &&str| {
         line.starts_with("auth")
             && line.contains("requi")
             && line.contains("pam_wheel.so")
             && !line.contains("deny")
     };
     let is_member = |line: &str| match line.split_whitespace().find_map(|word| word.strip_prefix("group=")) {
-        Some(group) => account.is_in(group),
-        None => account.is_in("wheel") || account.is_in("root"),
+        Some(group) => account.is_in_group(group),
+        None => account.is_in_group("wheel") || account.is_in_group("root"),
     };
-    may_run(host, account, "su") && stack.lines().filter(is_limit).all(is_member)
+    may_run(host, account, "su") && stack.lines().filter(is_restriction).all(is_member)
 }
 
 fn may_run(host: &Host, account: &Account, program: &str) -> bool {
     let is_runnable = |directory: &&str| {
         let path = format!("{directory}/{program}");
-        host.tree.stat(&path).is_some_and(|stat| stat.mode & 0o4000 != 0 || !host.has_owners())
+        host.tree.stat(&path).is_some_and(|stat| stat.mode & 0o4000 != 0 || !host.has_real_owners())
             && host.permits(account, &path, 0o1)
     };
-    !host.is_complete() || ["/usr/bin", "/bin", "/usr/local/bin"].iter().any(is_runnable)
+    !host.has_programs() || ["/usr/bin", "/bin", "/usr/local/bin"].iter().any(is_runnable)
 }

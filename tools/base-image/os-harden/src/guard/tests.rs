@@ -33,82 +33,107 @@ fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
             fs::set_permissions(part, fs::Permissions::from_mode(0o755)).unwrap();
         }
     }
-    let before = Staged::open(&RootArgs { root: root.path().to_owned(), journal: None, host: None }).unwrap();
+    let before =
+        StagedSystem::open(&RootArgs { root: root.path().to_owned(), journal: None, host: None }).unwrap();
     let mut after = before.clone();
     after.edit("/etc/ssh/sshd_config", 0o600, |text| format!("{change}{text}")).unwrap();
     check(&before, &after, SystemTime::now())
 }
 
-/// Whether passwords may be disabled.
-fn allows(files: &[(&str, &str)], config: &str) -> bool {
-    verdict(files, config, NO_PASSWORDS).refusal.is_none()
+/// Whether the guard allows disabling password logins.
+fn allows_disabling_passwords(files: &[(&str, &str)], config: &str) -> bool {
+    verdict(files, config, NO_PASSWORDS).blocking_advice.is_none()
 }
 
 #[test]
 fn passwords_stay_until_an_administrator_has_a_key() {
-    assert!(!allows(&[], "") && !allows(&[("home/bob/.ssh/authorized_keys", KEY)], ""));
+    assert!(
+        !allows_disabling_passwords(&[], "")
+            && !allows_disabling_passwords(&[("home/bob/.ssh/authorized_keys", KEY)], "")
+    );
     let allowed = verdict(&[ANNS_KEY], "", NO_PASSWORDS);
-    assert!(allowed.refusal.is_none() && allowed.warnings.is_empty());
+    assert!(allowed.blocking_advice.is_none() && allowed.warnings.is_empty());
     assert_eq!(Vec::from_iter(allowed.key_files), ["/home/ann/.ssh/authorized_keys"]);
 }
 
 #[test]
-fn root_counts_as_far_as_the_daemon_admits_it() {
+fn a_root_key_counts_only_if_sshd_admits_root() {
     assert_eq!(
         verdict(&[ROOTS_KEY], "", NO_PASSWORDS).warnings,
         ["ann will no longer get a root shell over SSH"]
     );
-    assert!(!allows(&[ROOTS_KEY], "PermitRootLogin no\n") && !allows(&[ROOTS_KEY], "AllowUsers ann\n"));
+    assert!(
+        !allows_disabling_passwords(&[ROOTS_KEY], "PermitRootLogin no\n")
+            && !allows_disabling_passwords(&[ROOTS_KEY], "AllowUsers ann\n")
+    );
 }
 
 // dev-sec/ansible-ssh-hardening#170
 #[test]
 fn a_key_is_not_enough_where_a_second_factor_is_required() {
-    let two = "UsePAM yes\nAuthenticationMethods publickey,keyboard-interactive:pam";
-    let off = "KbdInteractiveAuthentication no\n";
-    assert!(verdict(&[ANNS_KEY], two, off).refusal.unwrap().contains("AuthenticationMethods"));
-    assert_eq!(verdict(&[ANNS_KEY], &format!("{two} publickey,password"), off).refusal, None);
+    let two_factors = "UsePAM yes\nAuthenticationMethods publickey,keyboard-interactive:pam";
+    let disable_second_factor = "KbdInteractiveAuthentication no\n";
+    assert!(
+        verdict(&[ANNS_KEY], two_factors, disable_second_factor)
+            .blocking_advice
+            .unwrap()
+            .contains("AuthenticationMethods")
+    );
+    assert_eq!(
+        verdict(&[ANNS_KEY], &format!("{two_factors} publickey,password"), disable_second_factor)
+            .blocking_advice,
+        None
+    );
 }
 
 // dev-sec/ansible-ssh-hardening#114
 #[test]
-fn without_pam_a_locked_account_does_not_get_in_by_its_key() {
+fn a_locked_account_cannot_use_its_key_without_pam() {
     let files = [ROOTS_KEY, ("etc/shadow", "root:!:::::::\nann:$y$a:::::::\n")];
-    assert!(verdict(&files, "UsePAM no\n", NO_PASSWORDS).refusal.unwrap().contains("UsePAM yes"));
-    assert!(allows(&files, "UsePAM yes\n"));
+    assert!(verdict(&files, "UsePAM no\n", NO_PASSWORDS).blocking_advice.unwrap().contains("UsePAM yes"));
+    assert!(allows_disabling_passwords(&files, "UsePAM yes\n"));
 }
 
 #[test]
 fn directory_users_need_keys_of_their_own() {
-    let nobody = ("etc/passwd", "root:x:0:0::/root:/bin/bash\n");
-    assert!(allows(&[nobody, ("etc/nsswitch.conf", "passwd: files [SUCCESS=return] systemd # ldap\n")], ""));
+    let only_root = ("etc/passwd", "root:x:0:0::/root:/bin/bash\n");
+    assert!(allows_disabling_passwords(
+        &[only_root, ("etc/nsswitch.conf", "passwd: files [SUCCESS=return] systemd # ldap\n")],
+        ""
+    ));
     for source in ["sss", "ldap", "winbind", "nis"] {
         let nsswitch = format!("passwd:\tfiles {source}\n");
-        assert!(!allows(&[nobody, ("etc/nsswitch.conf", &nsswitch)], ""), "{source}");
+        assert!(!allows_disabling_passwords(&[only_root, ("etc/nsswitch.conf", &nsswitch)], ""), "{source}");
     }
     let joined =
-        [nobody, ("etc/nsswitch.conf", "passwd: sss files\n"), ("usr/bin/sss_ssh_authorizedkeys", "")];
+        [only_root, ("etc/nsswitch.conf", "passwd: sss files\n"), ("usr/bin/sss_ssh_authorizedkeys", "")];
     let command = "AuthorizedKeysCommand /usr/bin/sss_ssh_authorizedkeys\nAuthorizedKeysCommandUser nobody\n";
-    assert!(allows(&joined, command) && allows(&joined, "Match Group sudo\nPasswordAuthentication yes\n"));
-    assert!(!allows(&joined[2..], command), "it has no keys for local users");
+    assert!(
+        allows_disabling_passwords(&joined, command)
+            && allows_disabling_passwords(&joined, "Match Group sudo\nPasswordAuthentication yes\n")
+    );
+    assert!(!allows_disabling_passwords(&joined[2..], command), "it has no keys for local users");
     assert!(verdict(&[joined[1], ANNS_KEY], "", NO_PASSWORDS).warnings[0].starts_with("directory users"));
 }
 
 #[test]
-fn a_key_for_some_clients_counts_with_a_warning_unless_they_are_local() {
+fn a_client_restricted_key_counts_with_a_warning_unless_local() {
     let limited = |clients| verdict(&[(ANNS_KEY.0, &format!("from=\"{clients}\" {KEY}"))], "", NO_PASSWORDS);
     assert!(limited("10.0.0.0/8").warnings[0].ends_with("ann by publickey"));
     for clients in ["127.0.0.1,::1", "bastion.example.org", "!10.0.0.0/8"] {
-        assert!(limited(clients).refusal.is_some(), "{clients}");
+        assert!(limited(clients).blocking_advice.is_some(), "{clients}");
     }
 }
 
 #[test]
-fn doas_and_su_lead_to_root_too() {
+fn doas_and_su_also_grant_root() {
     let bob = ("home/bob/.ssh/authorized_keys", KEY);
-    assert!(allows(&[bob, ("etc/doas.conf", "permit persist :bob as root\n")], ""));
-    assert!(!allows(&[bob, ("etc/doas.conf", "permit nopass bob cmd reboot\n")], ""));
+    assert!(allows_disabling_passwords(&[bob, ("etc/doas.conf", "permit persist :bob as root\n")], ""));
+    assert!(!allows_disabling_passwords(&[bob, ("etc/doas.conf", "permit nopass bob cmd reboot\n")], ""));
     let shadow = ("etc/shadow", "root:$y$r:::::::\nann:$y$a:::::::\nbob:$y$b:::::::\n");
-    assert!(!allows(&[bob, shadow], ""), "bob may not know the password");
-    assert!(allows(&[bob, shadow, ("etc/sudoers", "")], "") && !allows(&[shadow, ("etc/sudoers", "")], ""));
+    assert!(!allows_disabling_passwords(&[bob, shadow], ""), "bob may not know the password");
+    assert!(
+        allows_disabling_passwords(&[bob, shadow, ("etc/sudoers", "")], "")
+            && !allows_disabling_passwords(&[shadow, ("etc/sudoers", "")], "")
+    );
 }
