@@ -1,4 +1,4 @@
-//! An image as somebody names it, and the policy it is pulled by.
+//! An image reference in a manifest or in Helm values, and its effective pull policy.
 
 use oci::{Digest, Reference};
 use yaml_edit::Node;
@@ -6,36 +6,36 @@ use yaml_edit::Node;
 /// An image of a pod, or of a chart's values.
 #[derive(Clone, Debug)]
 pub(crate) struct Image<'n> {
-    /// The object it belongs to; none in Helm values.
+    /// Title of the object that contains the image. `None` in Helm values.
     pub(crate) object: Option<String>,
-    /// Its place in the document.
+    /// Path of the image in the document.
     pub(crate) field: String,
-    /// The line it is named on.
+    /// Line of the image's name.
     pub(crate) line: u32,
-    /// Where its name stands.
-    pub(crate) name: Name<'n>,
-    /// The mapping that names it.
+    /// The nodes that make up the image's name.
+    pub(crate) name: ImageName<'n>,
+    /// The mapping that contains the name.
     pub(crate) map: &'n Node,
-    /// What is written of its policy.
-    pub(crate) written: Option<&'n Node>,
-    /// The key a policy has there.
-    pub(crate) key: &'static str,
-    /// Who chooses where no policy is written.
-    pub(crate) chooser: Chooser,
+    /// The explicit pull policy, if there is one.
+    pub(crate) policy_node: Option<&'n Node>,
+    /// The key of the pull policy in that mapping.
+    pub(crate) policy_key: &'static str,
+    /// The component that chooses the policy if none is set.
+    pub(crate) defaulted_by: DefaultedBy,
 }
 
-/// Where the name of an image stands.
+/// The representation of an image's name in YAML.
 #[derive(Clone, Debug)]
-pub(crate) enum Name<'n> {
-    /// In one text.
-    Whole(&'n Node),
-    /// In several, as charts have it.
+pub(crate) enum ImageName<'n> {
+    /// A single string.
+    Single(&'n Node),
+    /// Separate values, as is usual in charts.
     Parts { repository: String, tag: Option<&'n Node>, digest: Option<DigestKey<'n>> },
-    /// In another file.
+    /// No name in this file: another file supplies it.
     Elsewhere,
 }
 
-/// The key in which a chart takes an image's digest.
+/// The key of a chart's values that holds an image's digest.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DigestKey<'n> {
     pub(crate) key: &'static str,
@@ -44,47 +44,47 @@ pub(crate) struct DigestKey<'n> {
     pub(crate) is_used: bool,
 }
 
-/// Who chooses a policy that is not written.
+/// The component that chooses the pull policy if none is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Chooser {
-    /// The API server, by the tag, when the object is made.
-    Cluster,
+pub(crate) enum DefaultedBy {
+    /// The API server, from the tag, when the object is created.
+    ApiServer,
     /// The chart's templates, or the controller of a custom resource.
     Chart,
 }
 
-/// What a name says.
+/// The result of parsing an image's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Said {
-    /// This; without tag and digest, the tag is the chart's own version.
-    Image(Reference),
-    /// Something is filled in later.
-    Unfilled,
-    /// No image has such a name.
-    Wrong(String),
-    /// Nothing.
-    Nothing,
+pub(crate) enum ParsedName {
+    /// A valid reference. Without a tag and a digest, the tag is the chart's own version.
+    Valid(Reference),
+    /// The name contains a placeholder that is substituted later.
+    Placeholder,
+    /// The name is invalid, for this reason.
+    Invalid(String),
+    /// There is no name.
+    Missing,
 }
 
-/// The policy in effect, if it can be told, and why.
+/// The effective pull policy, if it can be determined, and the reason for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Effect {
+pub(crate) struct EffectivePolicy {
     pub(crate) policy: Option<String>,
-    pub(crate) why: String,
+    pub(crate) reason: String,
 }
 
-fn text(node: Option<&Node>) -> Option<&str> {
+fn non_empty_text(node: Option<&Node>) -> Option<&str> {
     node.filter(|node| !node.is_null())?.text().filter(|text| !text.is_empty())
 }
 
 impl Image<'_> {
-    /// The name in one piece, as it is written.
+    /// Returns the name as one string, without applying defaults.
     pub(crate) fn written_name(&self) -> Option<String> {
         match &self.name {
-            Name::Whole(node) => text(Some(node)).map(str::to_owned),
-            Name::Parts { repository, tag, digest } => {
-                let tag = text(*tag).map(|tag| format!(":{tag}")).unwrap_or_default();
-                let digest = text(digest.filter(|digest| digest.is_used).map(|digest| digest.node));
+            ImageName::Single(node) => non_empty_text(Some(node)).map(str::to_owned),
+            ImageName::Parts { repository, tag, digest } => {
+                let tag = non_empty_text(*tag).map(|tag| format!(":{tag}")).unwrap_or_default();
+                let digest = non_empty_text(digest.filter(|digest| digest.is_used).map(|digest| digest.node));
                 let digest = digest.map_or_else(String::new, |digest| {
                     // Some templates write the algorithm themselves.
                     let is_bare = digest.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -92,70 +92,77 @@ impl Image<'_> {
                 });
                 Some(format!("{repository}{tag}{digest}"))
             }
-            Name::Elsewhere => None,
+            ImageName::Elsewhere => None,
         }
     }
 
-    /// What the name says.
-    pub(crate) fn said(&self) -> Said {
-        let Some(name) = self.written_name() else { return Said::Nothing };
+    /// Parses the image's name.
+    pub(crate) fn parse_name(&self) -> ParsedName {
+        let Some(name) = self.written_name() else { return ParsedName::Missing };
         match name.parse::<Reference>() {
-            _ if is_unfilled(&name) => Said::Unfilled,
-            Err(error) => Said::Wrong(error.to_string()),
+            _ if has_placeholder(&name) => ParsedName::Placeholder,
+            Err(error) => ParsedName::Invalid(error.to_string()),
             Ok(image) => match &self.name {
-                Name::Parts { tag, .. } if text(*tag).is_none() => {
-                    Said::Image(Reference { tag: None, ..image })
+                ImageName::Parts { tag, .. } if non_empty_text(*tag).is_none() => {
+                    ParsedName::Valid(Reference { tag: None, ..image })
                 }
-                _ => Said::Image(image),
+                _ => ParsedName::Valid(image),
             },
         }
     }
 
-    /// The policy in effect, once the image is named by this digest too.
-    pub(crate) fn effect(&self, pinned: Option<&Digest>) -> Effect {
-        let effect =
-            |policy: &str, why: &str| Effect { policy: Some(policy.to_owned()), why: why.to_owned() };
-        let unknown = |why: &str| Effect { policy: None, why: why.to_owned() };
-        match text(self.written) {
-            Some(policy) if is_unfilled(policy) => return unknown("it is a template value"),
-            Some(policy) => return effect(policy, "it is set there"),
-            None if self.chooser == Chooser::Chart && self.object.is_some() => {
+    /// Returns the effective policy. With `pinned`, returns the policy after that digest is added to the
+    /// name.
+    pub(crate) fn effective_policy(&self, pinned: Option<&Digest>) -> EffectivePolicy {
+        let determined = |policy: &str, reason: &str| EffectivePolicy {
+            policy: Some(policy.to_owned()),
+            reason: reason.to_owned(),
+        };
+        let unknown = |reason: &str| EffectivePolicy { policy: None, reason: reason.to_owned() };
+        match non_empty_text(self.policy_node) {
+            Some(policy) if has_placeholder(policy) => return unknown("it is a template value"),
+            Some(policy) => return determined(policy, "it is set there"),
+            None if self.defaulted_by == DefaultedBy::Chart && self.object.is_some() => {
                 return unknown("the controller of this kind chooses it");
             }
-            None if self.chooser == Chooser::Chart => return unknown("the chart's templates choose it"),
+            None if self.defaulted_by == DefaultedBy::Chart => {
+                return unknown("the chart's templates choose it");
+            }
             None => {}
         }
-        // As k8s.io/kubernetes has it in pkg/apis/core/v1/defaults.go: the tag counts even beside a digest,
-        // and who has a digest alone has no tag.
-        match self.said() {
-            Said::Image(image) => match (image.tag.as_deref(), &image.digest, pinned) {
-                (Some("latest"), None, Some(_)) if !self.is_tagged() => {
-                    effect("IfNotPresent", "the default of a digest without a tag")
+        // Mirrors `pkg/apis/core/v1/defaults.go` in `k8s.io/kubernetes`: the tag decides even if there is a
+        // digest, and a digest alone does not imply `latest`.
+        match self.parse_name() {
+            ParsedName::Valid(image) => match (image.tag.as_deref(), &image.digest, pinned) {
+                (Some("latest"), None, Some(_)) if !self.has_explicit_tag() => {
+                    determined("IfNotPresent", "the default of a digest without a tag")
                 }
-                (Some("latest"), _, _) => effect("Always", "the default of the tag latest, or none"),
-                (None, _, _) => effect("IfNotPresent", "the default of a digest without a tag"),
-                _ => effect("IfNotPresent", "the default of a tag other than latest"),
+                (Some("latest"), _, _) => determined("Always", "the default of the tag latest, or none"),
+                (None, _, _) => determined("IfNotPresent", "the default of a digest without a tag"),
+                _ => determined("IfNotPresent", "the default of a tag other than latest"),
             },
-            Said::Wrong(_) => effect("IfNotPresent", "the default of a name that cannot be read"),
-            Said::Unfilled => unknown("it depends on the tag, which is a template value"),
-            Said::Nothing => unknown("it depends on the tag, and the image is set elsewhere"),
+            ParsedName::Invalid(_) => determined("IfNotPresent", "the default of a name that cannot be read"),
+            ParsedName::Placeholder => unknown("it depends on the tag, which is a template value"),
+            ParsedName::Missing => unknown("it depends on the tag, and the image is set elsewhere"),
         }
     }
 
-    /// Whether a tag is written, rather than understood.
-    pub(crate) fn is_tagged(&self) -> bool {
+    /// Returns whether the name has an explicit tag.
+    pub(crate) fn has_explicit_tag(&self) -> bool {
         let name = self.written_name().unwrap_or_default();
         let last = name.split('@').next().and_then(|name| name.rsplit('/').next());
         last.is_some_and(|last| last.contains(':'))
     }
 }
 
-/// `{{ .Values.image }}`, `$(IMAGE)`, `${TAG}`, `$TAG`, `%TAG%`, `<image>`, and the capitals in which
-/// charts leave room for a name: `REGISTRY_NAME`.
-fn is_unfilled(text: &str) -> bool {
-    let is_room =
+/// Detects placeholders: `{{ .Values.image }}`, `$(IMAGE)`, `${TAG}`, `$TAG`, `%TAG%`, `<image>`, and
+/// upper-case ones in charts, such as `REGISTRY_NAME`.
+fn has_placeholder(text: &str) -> bool {
+    let is_upper_case_placeholder =
         |part: &str| part.contains('_') && part.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
-    text.contains(['$', '<', '%']) || text.contains("{{") || text.split(['/', ':', '@']).any(is_room)
+    text.contains(['$', '<', '%'])
+        || text.contains("{{")
+        || text.split(['/', ':', '@']).any(is_upper_case_placeholder)
 }
 
 #[cfg(test)]
@@ -163,7 +170,7 @@ mod tests {
     use super::*;
     use yaml_edit::Stream;
 
-    fn policy(name: &str, pinned: bool) -> Option<String> {
+    fn policy(name: &str, is_pinned: bool) -> Option<String> {
         let text = format!("image: \"{name}\"");
         let stream = Stream::parse(&text).unwrap();
         let map = &stream.documents[0].root;
@@ -171,17 +178,17 @@ mod tests {
             object: None,
             field: String::new(),
             line: 1,
-            name: Name::Whole(map.get("image").unwrap()),
+            name: ImageName::Single(map.get("image").unwrap()),
             map,
-            written: None,
-            key: "imagePullPolicy",
-            chooser: Chooser::Cluster,
+            policy_node: None,
+            policy_key: "imagePullPolicy",
+            defaulted_by: DefaultedBy::ApiServer,
         };
-        image.effect(pinned.then(|| Digest::sha256(b"")).as_ref()).policy
+        image.effective_policy(is_pinned.then(|| Digest::sha256(b"")).as_ref()).policy
     }
 
     #[test]
-    fn the_tag_decides_unless_somebody_says_otherwise() {
+    fn default_policy_depends_on_the_tag() {
         let digest = Digest::sha256(b"");
         for (name, expected) in [
             ("nginx", "Always"),
@@ -199,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_knows_what_a_name_says_that_is_filled_in_later() {
+    fn policy_is_unknown_for_a_name_with_a_placeholder() {
         for name in ["{{ .Values.image }}", "r.lan/app:$(TAG)", "$IMAGE", "REGISTRY_NAME/app:1", "<image>"] {
             assert_eq!(policy(name, false), None, "{name}");
         }

@@ -59,8 +59,8 @@
 //! - the file is a template, or a template fills in the policy
 //! - the file is encrypted by SOPS, or signed: by a sigstore annotation, or a signature such as `FILE.sig`
 //!
-//! The way back is git's, as for all that is kept there: `git restore FILE`. What was not committed yet
-//! comes back by what `apply` printed, unless somebody changed these lines since:
+//! To undo a change, use Git: `git restore FILE`. For changes that are not committed yet, revert the diff
+//! that `apply` printed, as long as these lines have not changed since:
 //!
 //! ```console
 //! $ cp shop.yaml mine.yaml; pull-policy apply --policy Always mine.yaml >changes
@@ -72,13 +72,16 @@
 //! 0 no problems found, or done; 1 findings, something could not be checked or changed, or changes pending; 2 invalid
 //! argument or file, or no image in it; 3 a registry is unavailable: try again.
 
+// `pods` (manifests) and `values` (Helm values) find each `Image`, `rules` checks it, and `report` collects
+// the results per file. `change` edits the files: `pin` resolves digests, and `target` chooses where to write
+// them, using the chart's `templates`.
 mod change;
 mod image;
 mod number;
 mod pin;
 mod pods;
+mod report;
 mod rules;
-mod sight;
 mod target;
 mod templates;
 mod values;
@@ -91,24 +94,24 @@ use gate_options::JunitArgs;
 use manifest_options::{ManifestArgs, ManifestFile};
 use records::Finding;
 
-use crate::change::Job;
-use crate::pods::Place;
+use crate::change::EditArgs;
+use crate::pods::PodPath;
+use crate::report::FileReport;
 use crate::rules::Rules;
-use crate::sight::Sight;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// List images and how they are pulled
     Get {
         /// Path to the pods in another kind, such as Rollout=spec.template.spec; may be repeated
         #[arg(long = "path", value_name = "KIND=PLACE")]
-        places: Vec<Place>,
+        places: Vec<PodPath>,
         #[command(flatten)]
         files: ManifestArgs,
     },
@@ -122,9 +125,9 @@ enum Verb {
         files: ManifestArgs,
     },
     /// Show what would change
-    Plan(Job),
+    Plan(EditArgs),
     /// Apply the changes
-    Apply(Job),
+    Apply(EditArgs),
 }
 
 fn main() -> ExitCode {
@@ -132,48 +135,48 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Get { places, files } => {
+    match &args.command {
+        Command::Get { places, files } => {
             let texts = files.read()?;
             let rules = Rules { places: places.clone(), ..Rules::default() };
-            let sights = look(&texts, &rules)?;
-            for sight in &sights {
-                sight.images.iter().try_for_each(|image| out.emit(image))?;
-                sight
+            let reports = check_files(&texts, &rules)?;
+            for report in &reports {
+                report.images.iter().try_for_each(|image| out.emit(image))?;
+                report
                     .findings
                     .iter()
                     .filter(|finding| finding.check == "read")
                     .for_each(manifest_options::warn_finding);
             }
-            Ok(Answer::from(sights.iter().all(|sight| !sight.is_partial())))
+            Ok(Answer::from(reports.iter().all(|report| !report.is_partial())))
         }
-        Verb::Check { rules, junit, files } => junit.report("pull-policy", |cases| {
+        Command::Check { rules, junit, files } => junit.report("pull-policy", |cases| {
             let texts = files.read()?;
             let findings: Vec<Finding> =
-                look(&texts, rules)?.into_iter().flat_map(|sight| sight.findings).collect();
+                check_files(&texts, rules)?.into_iter().flat_map(|report| report.findings).collect();
             cases.extend(findings.iter().map(Into::into));
             out.emit_findings(&findings)
         }),
-        Verb::Plan(job) => job.run(out, manifest_options::plan),
-        Verb::Apply(job) => job.run(out, manifest_options::apply),
+        Command::Plan(edit_args) => edit_args.run(out, manifest_options::plan),
+        Command::Apply(edit_args) => edit_args.run(out, manifest_options::apply),
     }
 }
 
-/// Looks at every file. Where there is nothing to judge, nothing is well.
-fn look(texts: &[ManifestFile], rules: &Rules) -> cli::Result<Vec<Sight>> {
-    let sight = |text: &ManifestFile| match Sight::of(&text.name, text.body(), rules) {
-        // One broken file does not keep the others from being judged.
-        Err(error) if texts.len() > 1 => Ok(Sight::broken(&text.name, &error)),
-        sight => sight,
+/// Checks every file. Fails if none has an image, so that an empty input does not pass.
+fn check_files(texts: &[ManifestFile], rules: &Rules) -> cli::Result<Vec<FileReport>> {
+    let check_file = |text: &ManifestFile| match FileReport::from_text(&text.name, text.body(), rules) {
+        // An unparsable file becomes a finding, so that the other files are still checked.
+        Err(error) if texts.len() > 1 => Ok(FileReport::from_error(&text.name, &error)),
+        result => result,
     };
-    let sights = texts.iter().map(sight).collect::<cli::Result<Vec<_>>>()?;
-    if sights.iter().all(Sight::is_empty) {
+    let reports = texts.iter().map(check_file).collect::<cli::Result<Vec<_>>>()?;
+    if reports.iter().all(FileReport::is_empty) {
         let names: Vec<_> = texts.iter().map(|text| text.name.as_str()).collect();
         return Err(Error::invalid(format!("reading {}", names.join(", ")), "no image in it"));
     }
-    let is_used = |place: &&Place| sights.iter().any(|sight| sight.kinds.contains(&place.kind));
-    for place in rules.places.iter().filter(|place| !is_used(place)) {
-        cli::warn(format!("--path {}=…: no object of this kind", place.kind));
+    let is_used = |pod_path: &&PodPath| reports.iter().any(|report| report.kinds.contains(&pod_path.kind));
+    for pod_path in rules.places.iter().filter(|pod_path| !is_used(pod_path)) {
+        cli::warn(format!("--path {}=…: no object of this kind", pod_path.kind));
     }
-    Ok(sights)
+    Ok(reports)
 }

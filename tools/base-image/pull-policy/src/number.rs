@@ -1,16 +1,16 @@
-//! Tags that are numbers to a chart's templates.
+//! Detects unquoted tags that Helm reads as numbers.
 
 use yaml_edit::{Node, Style, Value};
 
-/// What templates make of a text without quotes that YAML takes for a number, if that is something
-/// else: of `1.20` they make 1.2, of a date 2.0240101e+07.
-pub(crate) fn printed(node: &Node) -> Option<String> {
+/// Returns the text that templates render for an unquoted number, if it differs from the source: `1.20`
+/// becomes 1.2, and a date becomes 2.0240101e+07.
+pub(crate) fn rendered_if_different(node: &Node) -> Option<String> {
     let Value::Scalar(text, Style::Plain) = &node.value else { return None };
-    let number = number(&text.replace('_', ""))?;
-    let short = format!("{number:e}");
-    let (digits, exponent) = short.split_once('e')?;
+    let number = parse_yaml_number(&text.replace('_', ""))?;
+    let scientific = format!("{number:e}");
+    let (digits, exponent) = scientific.split_once('e')?;
     let exponent: i32 = exponent.parse().ok()?;
-    // As Go's %v writes numbers with a point, which all numbers of values are.
+    // Format like Go's `%v` for floats. Helm reads all numbers in values as floats.
     let printed = if (-4..6).contains(&exponent) {
         number.to_string()
     } else {
@@ -19,14 +19,16 @@ pub(crate) fn printed(node: &Node) -> Option<String> {
     (printed != *text).then_some(printed)
 }
 
-fn number(text: &str) -> Option<f64> {
+fn parse_yaml_number(text: &str) -> Option<f64> {
     let octal = text.strip_prefix('0').filter(|rest| !rest.is_empty());
-    let whole = octal.and_then(|digits| match digits.strip_prefix('x') {
+    let integer = octal.and_then(|digits| match digits.strip_prefix('x') {
         Some(digits) => u32::from_str_radix(digits, 16).ok(),
         None => u32::from_str_radix(digits, 8).ok(),
     });
-    let begins = text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first));
-    whole.map(f64::from).or_else(|| text.parse().ok().filter(|number: &f64| begins && number.is_finite()))
+    let starts_like_number = text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first));
+    integer
+        .map(f64::from)
+        .or_else(|| text.parse().ok().filter(|number: &f64| starts_like_number && number.is_finite()))
 }
 
 #[cfg(test)]
@@ -34,9 +36,9 @@ mod tests {
     use super::*;
     use yaml_edit::Stream;
 
-    // Helm 4.2.0 prints them so; the story manifests asks the one that is there.
+    // The expected values are those of Helm 4.2.0. The end-to-end test `manifests` checks the installed Helm.
     #[test]
-    fn a_version_without_quotes_may_lose_its_end() {
+    fn unquoted_numeric_tags_render_differently() {
         for (text, expected) in [
             ("1.20", Some("1.2")),
             ("20240101", Some("2.0240101e+07")),
@@ -57,7 +59,7 @@ mod tests {
             let text = format!("tag: {text}");
             let stream = Stream::parse(&text).unwrap();
             let tag = stream.documents[0].root.get("tag").unwrap();
-            assert_eq!(printed(tag).as_deref(), expected, "{text}");
+            assert_eq!(rendered_if_different(tag).as_deref(), expected, "{text}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Digests for tags: what the registry says they stand for today.
+//! Resolves tags to their current digests.
 
 use std::collections::HashMap;
 
@@ -6,31 +6,31 @@ use cli::{Context, Error, Result};
 use oci::{Digest, Reference};
 use registry::{Permission, Registries};
 
-/// Asks registries, each image once.
-pub(crate) struct Pins {
+/// Looks up digests in registries and caches them.
+pub(crate) struct DigestResolver {
     registries: Registries,
-    known: HashMap<Reference, Digest>,
+    cache: HashMap<Reference, Digest>,
 }
 
-impl Pins {
+impl DigestResolver {
     pub(crate) fn new(options: &registry_options::RegistryArgs) -> Result<Self> {
         let registries = Registries::new(options.access()?).context("reading arguments")?;
-        Ok(Self { registries, known: HashMap::new() })
+        Ok(Self { registries, cache: HashMap::new() })
     }
 
-    /// The digest of an image with all its platforms: nodes may differ in theirs.
+    /// Returns the digest that covers all platforms of an image, since nodes may have different ones.
     pub(crate) fn digest(&mut self, image: &Reference) -> Result<Digest> {
-        if let Some(digest) = self.known.get(image) {
+        if let Some(digest) = self.cache.get(image) {
             return Ok(digest.clone());
         }
-        let doing = format!("asking for {image}");
-        let found = self
+        let context = format!("asking for {image}");
+        let resolved = self
             .registries
             .repository(image, Permission::Pull)
             .and_then(|repository| repository.digest(image.digest_or_tag()))
-            .map_err(|error| registry_options::registry_error(&doing, error.code(), error))?;
-        let digest = found.ok_or_else(|| Error::invalid(&doing, "there is no such image"))?;
-        self.known.insert(image.clone(), digest.clone());
+            .map_err(|error| registry_options::registry_error(&context, error.code(), error))?;
+        let digest = resolved.ok_or_else(|| Error::invalid(&context, "there is no such image"))?;
+        self.cache.insert(image.clone(), digest.clone());
         Ok(digest)
     }
 }

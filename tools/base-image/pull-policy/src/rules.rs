@@ -1,14 +1,14 @@
-//! What is wanted of images, and how one does against it.
+//! Checks an image against the rules, and builds the findings.
 
 use clap::ValueEnum;
 use glob::Pattern;
 use records::{Finding, Rule, Severity, Status};
 
-use crate::image::{Effect, Image, Name, Said};
+use crate::image::{EffectivePolicy, Image, ImageName, ParsedName};
 use crate::number;
-use crate::pods::{Place, Strange};
+use crate::pods::{PodPath, UncheckedContainers};
 
-/// How the kubelet pulls an image.
+/// The kubelet's image pull policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Policy {
     /// Ask the registry each time a container starts
@@ -23,7 +23,7 @@ pub(crate) enum Policy {
 }
 
 impl Policy {
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Always => "Always",
             Self::IfNotPresent => "IfNotPresent",
@@ -31,12 +31,12 @@ impl Policy {
         }
     }
 
-    fn is(word: &str) -> bool {
-        [Self::Always, Self::IfNotPresent, Self::Never].iter().any(|policy| policy.word() == word)
+    fn is_valid_name(name: &str) -> bool {
+        [Self::Always, Self::IfNotPresent, Self::Never].iter().any(|policy| policy.as_str() == name)
     }
 }
 
-/// What is wanted.
+/// The requirements for images.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Rules {
     /// Required pull policy
@@ -50,30 +50,30 @@ pub(crate) struct Rules {
     pub(crate) forbid_tag: Vec<Pattern>,
     /// Path to the pods in another kind, such as Rollout=spec.template.spec; may be repeated
     #[arg(long = "path", value_name = "KIND=PLACE")]
-    pub(crate) places: Vec<Place>,
+    pub(crate) places: Vec<PodPath>,
 }
 
 const TOOL: &str = "pull-policy";
-const IMAGES: &str = "https://kubernetes.io/docs/concepts/containers/images/";
+const IMAGES_DOCS_URL: &str = "https://kubernetes.io/docs/concepts/containers/images/";
 
-const POLICY: Rule = Rule::new(TOOL, "policy", Severity::Medium, "").reference(IMAGES);
-const MOVING: Rule = Rule::new(TOOL, "moving-tag", Severity::Medium, "")
-    .reference(IMAGES)
+const POLICY: Rule = Rule::new(TOOL, "policy", Severity::Medium, "").reference(IMAGES_DOCS_URL);
+const MOVING_TAG: Rule = Rule::new(TOOL, "moving-tag", Severity::Medium, "")
+    .reference(IMAGES_DOCS_URL)
     .fix("use a version, or add the digest with `pull-policy apply --pin`");
 const TAG: Rule = Rule::new(TOOL, "tag", Severity::Medium, "").fix("use another tag");
 const DIGEST: Rule = Rule::new(TOOL, "digest", Severity::Medium, "a tag can move to another image")
     .fix("add it with `pull-policy apply --pin`");
-const NAME: Rule = Rule::new(TOOL, "image", Severity::High, "").reference(IMAGES);
+const NAME: Rule = Rule::new(TOOL, "image", Severity::High, "").reference(IMAGES_DOCS_URL);
 const REFUSED: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
 const READ: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
 
 impl Rules {
-    /// All that is to say of an image: its policy first, then what speaks against it.
-    pub(crate) fn judge(&self, file: &str, image: &Image) -> Vec<Finding> {
-        let said = image.said();
-        let mut findings = vec![self.policy(image)];
-        match &said {
-            Said::Image(reference) => {
+    /// Returns the findings for an image: first that for its policy, then any violations.
+    pub(crate) fn check(&self, file: &str, image: &Image) -> Vec<Finding> {
+        let parsed = image.parse_name();
+        let mut findings = vec![self.check_policy(image)];
+        match &parsed {
+            ParsedName::Valid(reference) => {
                 let (tag, is_pinned) = (reference.tag.as_deref(), reference.digest.is_some());
                 let forbidden = tag.filter(|_| !is_pinned).and_then(|tag| {
                     self.forbid_tag.iter().find(|pattern| pattern.matches(tag)).map(|pattern| (tag, pattern))
@@ -83,37 +83,41 @@ impl Rules {
                         .finding("", Status::Fail)
                         .with_current(tag)
                         .with_expected(format!("no tag like {pattern}"));
-                    findings.push(why(finding, "this tag is forbidden"));
+                    findings.push(with_reason(finding, "this tag is forbidden"));
                 } else if tag.is_none() && !is_pinned && !self.forbid_tag.is_empty() {
-                    findings
-                        .push(why(TAG.finding("", Status::Unknown), "the tag is the chart's own version"));
+                    findings.push(with_reason(
+                        TAG.finding("", Status::Unknown),
+                        "the tag is the chart's own version",
+                    ));
                 }
                 if self.require_digest && !is_pinned {
                     findings.push(DIGEST.finding("", Status::Fail).with_expected("NAME@sha256:…"));
                 }
                 if tag == Some("latest") && !is_pinned && forbidden.is_none() {
-                    findings.extend(moving(&image.effect(None)));
+                    findings.extend(moving_tag(&image.effective_policy(None)));
                 }
             }
-            Said::Wrong(error) => {
-                findings
-                    .push(why(NAME.finding("", Status::Fail), &format!("the kubelet refuses it: {error}")));
+            ParsedName::Invalid(error) => {
+                findings.push(with_reason(
+                    NAME.finding("", Status::Fail),
+                    &format!("the kubelet refuses it: {error}"),
+                ));
             }
-            Said::Unfilled | Said::Nothing => {
-                let later = match said {
-                    Said::Nothing => "the image is set elsewhere",
+            ParsedName::Placeholder | ParsedName::Missing => {
+                let reason = match parsed {
+                    ParsedName::Missing => "the image is set elsewhere",
                     _ => "part of the name is a template value",
                 };
                 if self.require_digest || !self.forbid_tag.is_empty() || findings[0].status == Status::Pass {
-                    findings.push(why(later_on(NAME.finding("", Status::Unknown)), later));
+                    findings.push(with_reason(with_render_hint(NAME.finding("", Status::Unknown)), reason));
                 }
             }
         }
-        if let Name::Parts { tag: Some(tag), .. } = &image.name
-            && let Some(printed) = number::printed(tag)
+        if let ImageName::Parts { tag: Some(tag), .. } = &image.name
+            && let Some(printed) = number::rendered_if_different(tag)
         {
-            let said = format!("without quotes the tag is a number: templates make {printed} of it");
-            let mut finding = why(NAME.finding("", Status::Fail), &said);
+            let reason = format!("without quotes the tag is a number: templates make {printed} of it");
+            let mut finding = with_reason(NAME.finding("", Status::Fail), &reason);
             finding.fix("write the tag in quotes");
             findings.push(finding);
         }
@@ -126,87 +130,94 @@ impl Rules {
         findings
     }
 
-    /// The policy in effect, against the one that is wanted.
-    fn policy(&self, image: &Image) -> Finding {
-        let Effect { policy, why: because } = image.effect(None);
+    /// Compares the effective policy with the required one.
+    fn check_policy(&self, image: &Image) -> Finding {
+        let EffectivePolicy { policy, reason } = image.effective_policy(None);
         let name = image.written_name().map(|name| format!("{name}: ")).unwrap_or_default();
-        let wanted = self.policy.map(Policy::word);
-        let (status, want) = match (policy.as_deref(), wanted) {
-            (Some(policy), _) if !Policy::is(policy) => (Status::Fail, Some("Always, IfNotPresent or Never")),
-            (Some(policy), Some(wanted)) if policy != wanted => (Status::Fail, Some(wanted)),
-            (None, Some(wanted)) => (Status::Unknown, Some(wanted)),
-            // Whoever chooses: a version that stays the same is the same by each policy.
-            (None, None) if matches!(image.said(), Said::Image(_)) => (Status::Pass, None),
+        let required = self.policy.map(Policy::as_str);
+        let (status, want) = match (policy.as_deref(), required) {
+            (Some(policy), _) if !Policy::is_valid_name(policy) => {
+                (Status::Fail, Some("Always, IfNotPresent or Never"))
+            }
+            (Some(policy), Some(required)) if policy != required => (Status::Fail, Some(required)),
+            (None, Some(required)) => (Status::Unknown, Some(required)),
+            // The policy is unknown, but a fixed version yields the same image under any policy.
+            (None, None) if matches!(image.parse_name(), ParsedName::Valid(_)) => (Status::Pass, None),
             (None, None) => (Status::Unknown, None),
             (Some(_), _) => (Status::Pass, None),
         };
         let finding = POLICY.finding("", status);
-        let finding = if status == Status::Unknown { later_on(finding) } else { finding };
+        let finding = if status == Status::Unknown { with_render_hint(finding) } else { finding };
         Finding {
             current: Some(policy.unwrap_or_else(|| "unknown".to_owned())),
             want: want.map(str::to_owned),
-            fix: match (status, wanted) {
-                (Status::Fail, Some(wanted)) => {
-                    Some(format!("set it with `pull-policy apply --policy {wanted}`"))
+            fix: match (status, required) {
+                (Status::Fail, Some(required)) => {
+                    Some(format!("set it with `pull-policy apply --policy {required}`"))
                 }
                 _ => finding.fix.clone(),
             },
-            why: format!("{name}{because}"),
+            why: format!("{name}{reason}"),
             ..finding
         }
     }
 }
 
-/// What a tag that moves does under a policy.
-fn moving(effect: &Effect) -> Option<Finding> {
-    Some(match effect.policy.as_deref()? {
-        "Always" => why(MOVING.finding("", Status::Warn), "each container start may use another version"),
-        _ => why(
-            MOVING.finding("", Status::Fail),
+/// Returns the finding for the tag `latest`, whose status depends on the policy.
+fn moving_tag(effective: &EffectivePolicy) -> Option<Finding> {
+    Some(match effective.policy.as_deref()? {
+        "Always" => {
+            with_reason(MOVING_TAG.finding("", Status::Warn), "each container start may use another version")
+        }
+        _ => with_reason(
+            MOVING_TAG.finding("", Status::Fail),
             "each node keeps the version it pulled first, so two nodes may run different versions",
         ),
     })
 }
 
-fn why(finding: Finding, why: &str) -> Finding {
+fn with_reason(finding: Finding, why: &str) -> Finding {
     Finding { why: why.to_owned(), ..finding }
 }
 
-fn later_on(finding: Finding) -> Finding {
+fn with_render_hint(finding: Finding) -> Finding {
     let fix = "check the rendered manifests: `helm template CHART | pull-policy check -`, or `kubectl kustomize FOLDER | pull-policy check -`";
     Finding { fix: Some(fix.to_owned()), ..finding }
 }
 
-/// Containers nobody says are a pod's.
-pub(crate) fn strange(file: &str, strange: &Strange) -> Finding {
-    let Strange { object, kind, line, place, is_alone } = strange;
-    let (what, when) =
-        if *is_alone { ("an image", "to check it") } else { ("containers", "if they belong to a pod") };
-    let mut finding = why(
+/// Builds the finding for containers in a kind that is not built in.
+pub(crate) fn unchecked(file: &str, unchecked: &UncheckedContainers) -> Finding {
+    let UncheckedContainers { object, kind, line, path, is_single_image } = unchecked;
+    let (contents, condition) = if *is_single_image {
+        ("an image", "to check it")
+    } else {
+        ("containers", "if they belong to a pod")
+    };
+    let mut finding = with_reason(
         READ.finding(object, Status::Unknown),
-        &format!("{place} has {what}, but {kind} is not a kind of Kubernetes itself"),
+        &format!("{path} has {contents}, but {kind} is not a kind of Kubernetes itself"),
     );
-    finding.file(file).line(*line).fix(format!("{when}, use --path {kind}={place}"));
+    finding.file(file).line(*line).fix(format!("{condition}, use --path {kind}={path}"));
     finding
 }
 
-/// A file whose images are not those that run.
-pub(crate) fn template(file: &str, line: u32, because: &str) -> Finding {
-    let mut finding = later_on(why(READ.finding(file, Status::Unknown), because));
+/// Builds the finding for a file whose images are determined only by rendering.
+pub(crate) fn unrendered_template(file: &str, line: u32, reason: &str) -> Finding {
+    let mut finding = with_render_hint(with_reason(READ.finding(file, Status::Unknown), reason));
     finding.file(file).line(line);
     finding
 }
 
-/// A change that plan and apply leave out.
-pub(crate) fn refused(file: &str, line: u32, target: &str, because: &str) -> Finding {
-    let mut finding = why(REFUSED.finding(target, Status::Fail), because);
+/// Builds the finding for a change that `plan` and `apply` refuse.
+pub(crate) fn refused(file: &str, line: u32, target: &str, reason: &str) -> Finding {
+    let mut finding = with_reason(REFUSED.finding(target, Status::Fail), reason);
     finding.file(file).line(line);
     finding
 }
 
-/// A file that nobody can read.
-pub(crate) fn broken(file: &str, error: &cli::Error) -> Finding {
-    let mut finding = why(READ.finding(file, Status::Fail), &error.to_string());
+/// Builds the finding for a file that cannot be parsed.
+pub(crate) fn unparsable_file(file: &str, error: &cli::Error) -> Finding {
+    let mut finding = with_reason(READ.finding(file, Status::Fail), &error.to_string());
     finding.file(file);
     finding
 }
@@ -217,26 +228,26 @@ mod tests {
     use manifests::ResolvedDocument;
     use yaml_edit::Stream;
 
-    /// What is found of a container, but for what passes.
-    fn found(container: &str, rules: &Rules) -> Vec<(String, Status)> {
+    /// Returns the check and status of each finding for a container that does not pass.
+    fn problems(container: &str, rules: &Rules) -> Vec<(String, Status)> {
         let text = format!("{{apiVersion: v1, kind: Pod, spec: {{containers: [{{{container}}}]}}}}");
         let stream = Stream::parse(&text).unwrap();
         let values = ResolvedDocument::new(&stream.documents[0].root);
-        let images = crate::sight::find(&values, rules).images;
-        let findings = images.iter().flat_map(|image| rules.judge("f", image));
+        let images = crate::report::find_images(&values, rules).images;
+        let findings = images.iter().flat_map(|image| rules.check("f", image));
         findings
-            .filter(|found| found.status != Status::Pass)
-            .map(|found| (found.check, found.status))
+            .filter(|finding| finding.status != Status::Pass)
+            .map(|finding| (finding.check, finding.status))
             .collect()
     }
 
-    fn one(check: &str, status: Status) -> Vec<(String, Status)> {
+    fn single(check: &str, status: Status) -> Vec<(String, Status)> {
         vec![(check.to_owned(), status)]
     }
 
-    /// checkov#535 and #4776, polaris#1058, appshield#132: a digest never moves, whatever tag is beside it.
+    /// checkov#535 and #4776, polaris#1058, appshield#132: a digest is immutable, whatever the tag.
     #[test]
-    fn what_has_a_digest_needs_neither_a_tag_nor_a_policy() {
+    fn image_with_a_digest_needs_neither_a_tag_nor_a_policy() {
         let digest = oci::Digest::sha256(b"");
         let forbid = Rules {
             forbid_tag: vec![Pattern::new("latest").unwrap()],
@@ -245,34 +256,34 @@ mod tests {
         };
         for name in [format!("nginx@{digest}"), format!("r.lan:5000/nginx:latest@{digest}")] {
             for policy in ["", ", imagePullPolicy: IfNotPresent", ", imagePullPolicy: Always"] {
-                assert_eq!(found(&format!("image: '{name}'{policy}"), &forbid), [], "{name}{policy}");
+                assert_eq!(problems(&format!("image: '{name}'{policy}"), &forbid), [], "{name}{policy}");
             }
         }
     }
 
-    /// kube-linter#232: no tag is latest; kubescape/regolibrary#351: no other word is.
+    /// kube-linter#232: a missing tag means `latest`. kubescape/regolibrary#351: no other tag does.
     #[test]
-    fn only_latest_and_no_tag_move() {
+    fn only_latest_or_a_missing_tag_is_a_moving_tag() {
         let rules = Rules::default();
         assert_eq!(
-            found("image: 'r.lan:5000/a', imagePullPolicy: IfNotPresent", &rules),
-            one("moving-tag", Status::Fail)
+            problems("image: 'r.lan:5000/a', imagePullPolicy: IfNotPresent", &rules),
+            single("moving-tag", Status::Fail)
         );
-        assert_eq!(found("image: a", &rules), one("moving-tag", Status::Warn));
-        assert_eq!(found("image: 'a:befacaad', imagePullPolicy: IfNotPresent", &rules), []);
+        assert_eq!(problems("image: a", &rules), single("moving-tag", Status::Warn));
+        assert_eq!(problems("image: 'a:befacaad', imagePullPolicy: IfNotPresent", &rules), []);
         let forbid = Rules { forbid_tag: vec![Pattern::new("latest").unwrap()], ..Rules::default() };
-        assert_eq!(found("image: a", &forbid), one("tag", Status::Fail));
+        assert_eq!(problems("image: a", &forbid), single("tag", Status::Fail));
     }
 
     #[test]
-    fn a_name_that_the_kubelet_refuses_fails_and_one_that_is_filled_in_later_is_unknown() {
+    fn invalid_name_fails_and_a_placeholder_is_unknown() {
         let rules = Rules::default();
-        assert_eq!(found("image: 'Nginx:1'", &rules), one("image", Status::Fail));
-        assert_eq!(found("image: '$(IMAGE)'", &rules), one("policy", Status::Unknown));
+        assert_eq!(problems("image: 'Nginx:1'", &rules), single("image", Status::Fail));
+        assert_eq!(problems("image: '$(IMAGE)'", &rules), single("policy", Status::Unknown));
         assert_eq!(
-            found("image: '$(IMAGE)', imagePullPolicy: Always", &rules),
-            one("image", Status::Unknown)
+            problems("image: '$(IMAGE)', imagePullPolicy: Always", &rules),
+            single("image", Status::Unknown)
         );
-        assert_eq!(found("image: 'a:1', imagePullPolicy: always", &rules), one("policy", Status::Fail));
+        assert_eq!(problems("image: 'a:1', imagePullPolicy: always", &rules), single("policy", Status::Fail));
     }
 }

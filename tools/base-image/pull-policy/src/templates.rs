@@ -1,9 +1,9 @@
-//! How the templates of a chart use a value. They are searched line by line, not rendered.
+//! Finds the uses of a value in the templates of a chart. Templates are searched line by line, not rendered.
 
 use std::fs;
 use std::path::Path;
 
-/// Rounds of following a value through variables and named templates.
+/// Limit for following a value through variables and named templates.
 const MAX_DEPTH: usize = 4;
 
 /// A line of a template.
@@ -12,40 +12,40 @@ pub(crate) struct Line {
     pub(crate) file: String,
     pub(crate) number: usize,
     text: String,
-    /// The named template that it is part of.
+    /// The named template (`define`) that contains the line.
     define: Option<String>,
-    /// The subchart, whose values are below this key.
+    /// The subchart that contains the line. Its values are below the key of this name.
     subchart: Option<String>,
 }
 
-/// A place at which a template prints or evaluates a value.
+/// A reference by which a template prints or evaluates a value.
 #[derive(Debug)]
-pub(crate) struct Use<'t> {
+pub(crate) struct ValueUse<'t> {
     pub(crate) line: &'t Line,
     /// The offset of the reference in the line.
-    at: usize,
+    offset: usize,
 }
 
-impl Use<'_> {
-    /// The text before the action that has the reference.
+impl ValueUse<'_> {
+    /// Returns the line's text before the action that contains the reference.
     fn prefix(&self) -> &str {
-        let before = &self.line.text[..self.at];
+        let before = &self.line.text[..self.offset];
         before.rfind("{{").map_or("", |start| &before[..start])
     }
 
-    /// Whether `TAG@DIGEST` works in place of a tag: it follows a colon in an image's name, or the
-    /// template cuts the digest off.
+    /// Returns whether `TAG@DIGEST` works instead of a tag: the value follows a colon in an image name, or
+    /// the template strips the digest.
     pub(crate) fn accepts_digest(&self) -> bool {
         let text = &self.line.text;
-        let is_cut =
+        let strips_digest =
             ["split", "regex"].iter().any(|function| text.contains(function)) && text.contains("\"@");
         let is_formatted = [":%s", ":%v", "%s%s", "\":\""].iter().any(|format| text.contains(format));
-        is_cut || self.prefix().ends_with(':') || (is_formatted && !text.contains("replace"))
+        strips_digest || self.prefix().ends_with(':') || (is_formatted && !text.contains("replace"))
     }
 
     /// Whether the template appends a tag to the value.
     pub(crate) fn appends_tag(&self) -> bool {
-        self.line.text[self.at..].split_once("}}").is_some_and(|(_, rest)| rest.starts_with(':'))
+        self.line.text[self.offset..].split_once("}}").is_some_and(|(_, rest)| rest.starts_with(':'))
     }
 
     /// Whether the template may append a digest to the value.
@@ -64,15 +64,15 @@ impl Use<'_> {
     }
 }
 
-/// The lines of a chart's templates that have actions.
+/// The lines of a chart's templates that contain actions.
 #[derive(Debug, Default)]
 pub(crate) struct Templates(Vec<Line>);
 
 impl Templates {
     /// Reads the templates of the chart that has this values file, and of its unpacked subcharts.
-    pub(crate) fn beside(values: &Path) -> Self {
+    pub(crate) fn for_values_file(values_file: &Path) -> Self {
         let mut templates = Self::default();
-        let mut directories = values.ancestors().skip(1).take(2);
+        let mut directories = values_file.ancestors().skip(1).take(2);
         let Some(chart) = directories.find(|directory| directory.join("Chart.yaml").exists()) else {
             return templates;
         };
@@ -95,7 +95,7 @@ impl Templates {
         }
     }
 
-    /// Adds a template. Values are one too, since charts pass them through `tpl`.
+    /// Adds a template. A values file counts as one, since charts pass values through `tpl`.
     pub(crate) fn add(&mut self, file: &str, text: &str, subchart: Option<&str>) {
         let mut define = None;
         for (index, text) in text.lines().enumerate() {
@@ -117,84 +117,87 @@ impl Templates {
     }
 
     /// Returns the uses of a key of the mapping at `field`, followed through variables and named templates.
-    pub(crate) fn uses(&self, field: &str, key: &str) -> Vec<Use<'_>> {
+    pub(crate) fn uses(&self, field: &str, key: &str) -> Vec<ValueUse<'_>> {
         let path: Vec<&str> = field.split('.').filter(|part| !part.is_empty()).chain([key]).collect();
-        let mut found = self.find(|line, word| refers_to(word, &path, line.subchart.as_deref()));
+        let mut pending = self.find(|line, token| refers_to(token, &path, line.subchart.as_deref()));
         let mut uses = Vec::new();
         for _ in 0..MAX_DEPTH {
             let mut followed = Vec::new();
-            for one in found {
-                let line = one.line;
-                let action = line.text[one.prefix().len()..one.at].trim_start_matches(['{', '-', ' ']);
-                let words: Vec<_> = action.split_whitespace().collect();
+            for usage in pending {
+                let line = usage.line;
+                let action =
+                    line.text[usage.prefix().len()..usage.offset].trim_start_matches(['{', '-', ' ']);
+                let tokens: Vec<_> = action.split_whitespace().collect();
                 let is_neighbour = |other: &Line| other.file == line.file && other.define == line.define;
-                match words[..] {
-                    _ if action.contains("semver") => uses.push(one),
+                match tokens[..] {
+                    _ if action.contains("semver") => uses.push(usage),
                     ["if" | "else", ..] => {}
                     ["with", ..] => {
                         let is_body = |other: &Line| (line.number..=line.number + 1).contains(&other.number);
                         followed.extend(
-                            self.find(|other, word| word == "." && is_neighbour(other) && is_body(other)),
+                            self.find(|other, token| token == "." && is_neighbour(other) && is_body(other)),
                         );
                     }
-                    [variable, ":=" | "=", ..] if !one.accepts_digest() => {
+                    [variable, ":=" | "=", ..] if !usage.accepts_digest() => {
                         let is_later = |other: &Line| is_neighbour(other) && other.number > line.number;
-                        followed.extend(self.find(|other, word| word == variable && is_later(other)));
+                        followed.extend(self.find(|other, token| token == variable && is_later(other)));
                     }
                     _ if line.define.is_some()
-                        && one.prefix().trim().is_empty()
-                        && !one.accepts_digest()
-                        && !one.is_digest() =>
+                        && usage.prefix().trim().is_empty()
+                        && !usage.accepts_digest()
+                        && !usage.is_digest() =>
                     {
                         let name = format!("\"{}\"", line.define.as_deref().unwrap_or_default());
                         let is_call =
                             |other: &Line| other.define != line.define && other.text.contains(&name);
                         followed.extend(
-                            self.find(|other, word| {
-                                ["include", "template"].contains(&word) && is_call(other)
+                            self.find(|other, token| {
+                                ["include", "template"].contains(&token) && is_call(other)
                             }),
                         );
                     }
-                    _ => uses.push(one),
+                    _ => uses.push(usage),
                 }
             }
-            followed.sort_by_key(|one| (&one.line.file, one.line.number, one.at));
-            followed.dedup_by_key(|one| (&one.line.file, one.line.number, one.at));
-            found = followed;
+            followed.sort_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
+            followed.dedup_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
+            pending = followed;
         }
         uses
     }
 
-    /// Returns the words inside actions for which `is_wanted` holds, except the targets of assignments.
-    fn find(&self, is_wanted: impl Fn(&Line, &str) -> bool) -> Vec<Use<'_>> {
+    /// Returns the tokens inside actions that satisfy `predicate`, except the targets of assignments.
+    fn find(&self, predicate: impl Fn(&Line, &str) -> bool) -> Vec<ValueUse<'_>> {
         let is_separator = |character: char| !character.is_ascii_alphanumeric() && !"._$".contains(character);
-        let mut found = Vec::new();
+        let mut uses = Vec::new();
         for line in &self.0 {
-            let mut at = 0;
-            for piece in line.text.split_inclusive(is_separator) {
-                let word = piece.trim_end_matches(is_separator);
-                if !word.is_empty() && is_wanted(line, word) {
-                    let (before, after) = (&line.text[..at], line.text[at + word.len()..].trim_start());
+            let mut offset = 0;
+            for chunk in line.text.split_inclusive(is_separator) {
+                let token = chunk.trim_end_matches(is_separator);
+                if !token.is_empty() && predicate(line, token) {
+                    let (before, after) =
+                        (&line.text[..offset], line.text[offset + token.len()..].trim_start());
                     let is_assigned = after.starts_with(":=") || after.starts_with('=');
                     if before.rfind("{{") > before.rfind("}}") && !is_assigned {
-                        found.push(Use { line, at });
+                        uses.push(ValueUse { line, offset });
                     }
                 }
-                at += piece.len();
+                offset += chunk.len();
             }
         }
-        found
+        uses
     }
 }
 
-/// Whether a word such as `.Values.image.tag`, or `.tag` inside `with`, may mean the value at this path.
-fn refers_to(word: &str, path: &[&str], subchart: Option<&str>) -> bool {
+/// Returns whether a token such as `.Values.image.tag`, or `.tag` inside `with`, may refer to the value at
+/// `path`.
+fn refers_to(token: &str, path: &[&str], subchart: Option<&str>) -> bool {
     let path = match (subchart, path) {
         (None, _) => path,
         (Some(subchart), [first, rest @ ..]) if subchart == *first => rest,
         _ => return false,
     };
-    let parts: Vec<&str> = word.split('.').skip(1).collect();
+    let parts: Vec<&str> = token.split('.').skip(1).collect();
     match parts.iter().position(|part| *part == "Values") {
         Some(root) => parts[root + 1..] == *path,
         None => !parts.is_empty() && path.ends_with(&parts),
@@ -208,17 +211,17 @@ mod tests {
     const IMAGE: &str =
         "image: \"{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}\"\n";
 
-    /// The lines that break if the tag has a digest.
-    fn broken(template: &str) -> Vec<usize> {
+    /// Returns the numbers of the lines that break if the tag includes a digest.
+    fn lines_broken_by_digest(template: &str) -> Vec<usize> {
         let mut templates = Templates::default();
         templates.add("t", template, None);
         let uses = templates.uses("image", "tag");
         assert!(!uses.is_empty(), "{template}");
-        uses.iter().filter(|one| !one.accepts_digest()).map(|one| one.line.number).collect()
+        uses.iter().filter(|usage| !usage.accepts_digest()).map(|usage| usage.line.number).collect()
     }
 
     #[test]
-    fn a_tag_in_the_name_of_an_image_takes_a_digest() {
+    fn tag_in_an_image_name_accepts_a_digest() {
         for template in [
             IMAGE,
             "{{- with .Values.image }}\nimage: {{ .repository }}:{{ .tag }}\n{{- end }}",
@@ -228,12 +231,12 @@ mod tests {
             "version: {{ .Values.image.tag | splitList \"@\" | first }}",
             &format!("{IMAGE}version: {{{{ .Values.proxy.image.tag }}}}\n# {{{{ .Values.image.tag }}}}"),
         ] {
-            assert_eq!(broken(template), [0; 0], "{template}");
+            assert_eq!(lines_broken_by_digest(template), [0; 0], "{template}");
         }
     }
 
     #[test]
-    fn a_tag_in_a_label_a_name_or_a_comparison_does_not() {
+    fn tag_in_a_label_name_or_comparison_does_not_accept_a_digest() {
         for (template, line) in [
             ("version: {{ .Values.image.tag | quote }}", 2),
             ("name: migrate-{{ $.Values.image.tag }}", 2),
@@ -245,7 +248,7 @@ mod tests {
                 6,
             ),
         ] {
-            assert_eq!(broken(&format!("{IMAGE}{template}")), [line], "{template}");
+            assert_eq!(lines_broken_by_digest(&format!("{IMAGE}{template}")), [line], "{template}");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Images in a chart's values.
+//! Finds the images in a chart's values.
 //!
-//! Charts write them in two ways, and their policy beside or inside:
+//! Charts use two forms, with the policy inside the image's mapping or next to the image:
 //!
 //! ```yaml
 //! image: {registry: registry.lan, repository: shop/api, tag: "1.4", digest: "", pullPolicy: Always}
@@ -10,89 +10,86 @@
 use manifests::ResolvedDocument;
 use yaml_edit::{Node, Value};
 
-use crate::image::{Chooser, DigestKey, Image, Name};
+use crate::image::{DefaultedBy, DigestKey, Image, ImageName};
 
-/// What charts call a policy.
-const KEYS: [&str; 2] = ["pullPolicy", "imagePullPolicy"];
+/// The keys that charts use for a pull policy.
+const POLICY_KEYS: [&str; 2] = ["pullPolicy", "imagePullPolicy"];
 
-/// What charts call a digest.
-const DIGESTS: [&str; 5] = ["digest", "sha", "sha256", "imageDigest", "imageSha"];
+/// The keys that charts use for a digest.
+const DIGEST_KEYS: [&str; 5] = ["digest", "sha", "sha256", "imageDigest", "imageSha"];
 
-/// Every image that the values name.
+/// Returns every image in the values.
 pub(crate) fn images<'n>(values: &ResolvedDocument<'n>) -> Vec<Image<'n>> {
-    let global =
-        values.get_path(values.root, &["global"]).and_then(|global| values.get_str(global, "imageRegistry"));
-    let mut found = Vec::new();
-    let mut search = Search { values, global, found: &mut found };
-    search.look(values.root, None, "", false);
-    found
+    let global_registry = values
+        .get_path(values.root, &["global"])
+        .and_then(|global_registry| values.get_str(global_registry, "imageRegistry"));
+    let mut images = Vec::new();
+    let mut search = ImageSearch { values, global_registry, images: &mut images };
+    search.visit(values.root, None, "", false);
+    images
 }
 
-/// The image that one mapping names itself: custom resources write them as charts do.
-pub(crate) fn image<'n>(values: &ResolvedDocument<'n>, map: &'n Node, place: &str) -> Option<Image<'n>> {
-    Search { values, global: None, found: &mut Vec::new() }.image(map, None, place, false)
+/// Returns the image that one mapping defines. Custom resources use the same forms as charts.
+pub(crate) fn image<'n>(values: &ResolvedDocument<'n>, map: &'n Node, path: &str) -> Option<Image<'n>> {
+    ImageSearch { values, global_registry: None, images: &mut Vec::new() }.image(map, None, path, false)
 }
 
-struct Search<'s, 'n> {
+struct ImageSearch<'s, 'n> {
     values: &'s ResolvedDocument<'n>,
-    /// The registry that stands for those of all images.
-    global: Option<&'n str>,
-    found: &'s mut Vec<Image<'n>>,
+    /// `global.imageRegistry`, which overrides the registry of every image.
+    global_registry: Option<&'n str>,
+    images: &'s mut Vec<Image<'n>>,
 }
 
-impl<'n> Search<'_, 'n> {
-    fn look(&mut self, node: &'n Node, parent: Option<&'n Node>, place: &str, in_list: bool) {
+impl<'n> ImageSearch<'_, 'n> {
+    fn visit(&mut self, node: &'n Node, parent: Option<&'n Node>, path: &str, in_list: bool) {
         match &node.value {
             Value::Map(entries) => {
-                self.found.extend(self.image(node, parent, place, in_list));
+                self.images.extend(self.image(node, parent, path, in_list));
                 for (key, value) in entries {
                     let Some(key) = key.text() else { continue };
-                    let dot = if place.is_empty() { "" } else { "." };
-                    self.look(value, Some(node), &format!("{place}{dot}{}", key.replace('.', "\\.")), false);
+                    let dot = if path.is_empty() { "" } else { "." };
+                    self.visit(value, Some(node), &format!("{path}{dot}{}", key.replace('.', "\\.")), false);
                 }
             }
             Value::List(items) => {
-                for (number, item) in items.iter().enumerate() {
-                    self.look(item, None, &format!("{place}[{number}]"), true);
+                for (index, item) in items.iter().enumerate() {
+                    self.visit(item, None, &format!("{path}[{index}]"), true);
                 }
             }
             Value::Scalar(..) | Value::Alias(_) => {}
         }
     }
 
-    fn image(
-        &self,
-        map: &'n Node,
-        parent: Option<&'n Node>,
-        place: &str,
-        in_list: bool,
-    ) -> Option<Image<'n>> {
+    fn image(&self, map: &'n Node, parent: Option<&'n Node>, path: &str, in_list: bool) -> Option<Image<'n>> {
         let values = self.values;
         let text = |key: &str| values.get_str(map, key);
         let get = |key: &str| values.get(map, key);
-        let policy = |map: &'n Node| KEYS.iter().find_map(|key| Some((*key, values.get(map, key)?)));
-        let last = place.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
-        let is_image = last.ends_with("image");
-        let has = |keys: &[&str]| keys.iter().any(|key| get(key).is_some());
+        let policy = |map: &'n Node| POLICY_KEYS.iter().find_map(|key| Some((*key, values.get(map, key)?)));
+        let last_key = path.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
+        let is_image = last_key.ends_with("image");
+        let has_any_key = |keys: &[&str]| keys.iter().any(|key| get(key).is_some());
         let is_used = text("useDigest") != Some("false");
-        let digests = DIGESTS.iter().filter_map(|key| Some(DigestKey { key, node: get(key)?, is_used }));
-        // Beside an image, `sha` may also be that of a commit.
+        let digests = DIGEST_KEYS.iter().filter_map(|key| Some(DigestKey { key, node: get(key)?, is_used }));
+        // Ignore a short `sha`: it may be a commit hash.
         let digest = digests
             .filter(|digest| digest.key == "digest" || text(digest.key).is_none_or(|text| text.len() >= 64))
             .min_by_key(|digest| text(digest.key).is_none());
         let repository = text("repository")
-            .filter(|_| has(&["tag", "digest", "registry"]) || digest.is_some() || policy(map).is_some())
-            .or_else(|| text("name").filter(|_| is_image && has(&["tag", "digest"])));
-        // Some have the last part of the name on its own: `repository: r.lan/team`, `image: api`.
+            .filter(|_| {
+                has_any_key(&["tag", "digest", "registry"]) || digest.is_some() || policy(map).is_some()
+            })
+            .or_else(|| text("name").filter(|_| is_image && has_any_key(&["tag", "digest"])));
+        // Some charts keep the last part of the name separate: `repository: r.lan/team`, `image: api`.
         let is_rest = |rest: &&str| !rest.contains(['/', ':', '@']) && !["true", "false"].contains(rest);
         let rest = text("repository").and(text("image")).filter(is_rest);
         let version = || get("version").filter(|_| text("version").is_some());
         let (name, line) = if let Some(repository) = repository.or_else(|| rest.and(text("repository"))) {
             let repository = rest.map_or(repository.to_owned(), |rest| format!("{repository}/{rest}"));
-            let registry = self.global.or_else(|| text("registry"));
+            let registry = self.global_registry.or_else(|| text("registry"));
             let repository = registry.map_or(repository.clone(), |host| format!("{host}/{repository}"));
             let tag = get("tag").or_else(|| rest.and_then(|_| version()));
-            (Name::Parts { repository, tag, digest }, tag.map_or(map.line, |tag| tag.line))
+            (ImageName::Parts { repository, tag, digest }, tag.map_or(map.line, |tag| tag.line))
         } else {
             let node =
                 get("image").filter(|node| !["true", "false"].contains(&node.text().unwrap_or_default()))?;
@@ -100,16 +97,27 @@ impl<'n> Search<'_, 'n> {
             let tag = get("imageTag").or_else(|| get("tag")).filter(|tag| tag.text().is_some());
             let has_digest =
                 !repository.contains('@') && digest.is_some_and(|digest| text(digest.key).is_some());
-            let parts = Name::Parts { repository: repository.to_owned(), tag, digest };
-            (if tag.is_some() || has_digest { parts } else { Name::Whole(node) }, node.line)
+            let parts = ImageName::Parts { repository: repository.to_owned(), tag, digest };
+            (if tag.is_some() || has_digest { parts } else { ImageName::Single(node) }, node.line)
         };
-        // What is said beside `image:` is said of it.
-        let around = parent.filter(|_| is_image).and_then(policy);
-        let (key, written) = policy(map).or(around).map_or((KEYS[1], None), |(key, node)| (key, Some(node)));
-        // Containers of a pod, which templates hand on as they are.
-        let is_container = in_list && has(&["name"]) && matches!(name, Name::Whole(_));
-        let chooser = if is_container { Chooser::Cluster } else { Chooser::Chart };
-        Some(Image { object: None, field: place.to_owned(), line, name, map, written, key, chooser })
+        // A policy next to an `image:` mapping applies to that image.
+        let sibling_policy = parent.filter(|_| is_image).and_then(policy);
+        let (policy_key, policy_node) = policy(map)
+            .or(sibling_policy)
+            .map_or((POLICY_KEYS[1], None), |(policy_key, node)| (policy_key, Some(node)));
+        // Templates pass a list of containers through unchanged, so the API server's default applies.
+        let is_container = in_list && has_any_key(&["name"]) && matches!(name, ImageName::Single(_));
+        let defaulted_by = if is_container { DefaultedBy::ApiServer } else { DefaultedBy::Chart };
+        Some(Image {
+            object: None,
+            field: path.to_owned(),
+            line,
+            name,
+            map,
+            policy_node,
+            policy_key,
+            defaulted_by,
+        })
     }
 }
 
@@ -118,18 +126,18 @@ mod tests {
     use super::*;
     use yaml_edit::Stream;
 
-    fn found(text: &str) -> Vec<String> {
+    fn find_images(text: &str) -> Vec<String> {
         let stream = Stream::parse(text).unwrap();
         let values = ResolvedDocument::new(&stream.documents[0].root);
-        let told = |image: &Image| {
-            let policy = image.effect(None).policy.unwrap_or_else(|| "?".to_owned());
+        let describe = |image: &Image| {
+            let policy = image.effective_policy(None).policy.unwrap_or_else(|| "?".to_owned());
             format!("{} {} {policy}", image.field, image.written_name().unwrap_or_default())
         };
-        images(&values).iter().map(told).collect()
+        images(&values).iter().map(describe).collect()
     }
 
     #[test]
-    fn images_are_found_however_their_names_are_split() {
+    fn finds_images_in_all_common_layouts() {
         for (text, image) in [
             (
                 "image: {registry: r.lan, repository: x/y, tag: 1, pullPolicy: Always}",
@@ -147,15 +155,18 @@ mod tests {
                 "image g.lan/x:1 ?",
             ),
         ] {
-            assert_eq!(found(text), [image], "{text}");
+            assert_eq!(find_images(text), [image], "{text}");
         }
-        assert!(found("image: true\nrepository: x\nimages: {a: b}").is_empty());
+        assert!(find_images("image: true\nrepository: x\nimages: {a: b}").is_empty());
     }
 
     #[test]
-    fn a_digest_counts_under_each_of_its_keys_unless_it_is_switched_off() {
+    fn reads_the_digest_from_any_known_key_unless_disabled() {
         let hex = "5e".repeat(32);
-        assert_eq!(found(&format!("a: {{image: 'x:v1', sha: {hex}}}")), [format!("a x:v1@sha256:{hex} ?")]);
+        assert_eq!(
+            find_images(&format!("a: {{image: 'x:v1', sha: {hex}}}")),
+            [format!("a x:v1@sha256:{hex} ?")]
+        );
         for (keys, is_pinned) in [
             (format!("sha: {hex}"), true),
             (format!("digest: '', sha256: 'sha256:{hex}'"), true),
@@ -164,7 +175,7 @@ mod tests {
         ] {
             let digest = if is_pinned { format!("@sha256:{hex}") } else { String::new() };
             assert_eq!(
-                found(&format!("image: {{repository: x, tag: v1, {keys}}}")),
+                find_images(&format!("image: {{repository: x, tag: v1, {keys}}}")),
                 [format!("image x:v1{digest} ?")]
             );
         }
