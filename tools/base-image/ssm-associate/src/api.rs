@@ -52,40 +52,43 @@ fn number_from_string<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64,
 }
 
 pub(crate) fn list_associations(
-    site: &mut ServiceClient,
+    client: &mut ServiceClient,
     request: &Value,
 ) -> Result<Vec<Association>, ApiError> {
     const OPERATION: &str = "ListAssociations";
-    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Associations")?)
+    aws::parse_response(OPERATION, client.call_paginated(OPERATION, request, "Associations")?)
 }
 
 /// Returns the `AssociationDescription` untyped, because an update has to repeat its settings.
-pub(crate) fn describe_association(site: &mut ServiceClient, id: &str) -> Result<Value, ApiError> {
+pub(crate) fn describe_association(client: &mut ServiceClient, id: &str) -> Result<Value, ApiError> {
     const OPERATION: &str = "DescribeAssociation";
-    let response = site.call(OPERATION, &json!({"AssociationId": id}))?;
+    let response = client.call(OPERATION, &json!({"AssociationId": id}))?;
     aws::parse_field::<Map<_, _>>(OPERATION, response, "AssociationDescription").map(Value::Object)
 }
 
-pub(crate) fn get_document(site: &mut ServiceClient, request: &Value) -> Result<GetDocumentResult, ApiError> {
+pub(crate) fn get_document(
+    client: &mut ServiceClient,
+    request: &Value,
+) -> Result<GetDocumentResult, ApiError> {
     const OPERATION: &str = "GetDocument";
-    aws::parse_response(OPERATION, site.call(OPERATION, request)?)
+    aws::parse_response(OPERATION, client.call(OPERATION, request)?)
 }
 
 pub(crate) fn describe_executions(
-    site: &mut ServiceClient,
+    client: &mut ServiceClient,
     request: &Value,
 ) -> Result<Vec<AssociationExecution>, ApiError> {
     const OPERATION: &str = "DescribeAssociationExecutions";
-    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "AssociationExecutions")?)
+    aws::parse_response(OPERATION, client.call_paginated(OPERATION, request, "AssociationExecutions")?)
 }
 
 pub(crate) fn describe_execution_targets(
-    site: &mut ServiceClient,
+    client: &mut ServiceClient,
     execution: &AssociationExecution,
 ) -> Result<Vec<AssociationExecutionTarget>, ApiError> {
     const OPERATION: &str = "DescribeAssociationExecutionTargets";
     let request = json!({"AssociationId": execution.association_id, "ExecutionId": execution.execution_id});
-    aws::parse_response(OPERATION, site.call_paginated(OPERATION, &request, "AssociationExecutionTargets")?)
+    aws::parse_response(OPERATION, client.call_paginated(OPERATION, &request, "AssociationExecutionTargets")?)
 }
 
 #[cfg(test)]

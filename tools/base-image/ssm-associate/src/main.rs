@@ -61,6 +61,9 @@
 //! failed, or the name is ambiguous or taken; 2 invalid document or argument, or access denied; 3 the
 //! service is unavailable, or machines are still busy after `--timeout`: try again.
 
+// `document` parses the input into a `Spec`, which yields an SSM document and an association. `Store` reads
+// and writes both for the plan/apply engine, using the comparison in `settings`. `status` polls the latest
+// execution.
 mod api;
 mod document;
 mod script;
@@ -83,17 +86,17 @@ use crate::store::Store;
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Job,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Job {
+enum Command {
     /// Print the SSM document that holds the script
     Render {
         #[command(flatten)]
         document: DocumentArg,
         #[command(flatten)]
-        script: Script,
+        script: ScriptArgs,
     },
     /// Follow the last run to its end, and show the result of each machine
     Status {
@@ -106,22 +109,22 @@ enum Job {
         timeout: Duration,
     },
     #[command(flatten)]
-    Keep(ObjectCommand<Place>),
+    Reconcile(ObjectCommand<ReconcileArgs>),
 }
 
-/// Where the script is.
+/// The option that names the script file.
 #[derive(Clone, Debug, Group)]
-struct Script {
+struct ScriptArgs {
     /// Script to run; standard input if `-` [default: the one in the document]
     #[arg(long, value_name = "FILE")]
     script: Option<Input>,
 }
 
-/// An account, and what runs there.
+/// The options of `check`, `plan`, `apply` and `undo`.
 #[derive(Clone, Debug, Group)]
-struct Place {
+struct ReconcileArgs {
     #[command(flatten)]
-    script: Script,
+    script: ScriptArgs,
     #[command(flatten)]
     ownership: AdoptArgs,
     #[command(flatten)]
@@ -133,44 +136,45 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Job::Render { document, script } => {
-            let spec = script.read(&document.file)?;
+    match &args.command {
+        Command::Render { document, script } => {
+            let spec = script.read_spec(&document.file)?;
             out.write(format!("{:#}\n", spec.content()?).as_bytes())?;
             Ok(Answer::Yes)
         }
-        Job::Status { document, account, timeout } => {
+        Command::Status { document, account, timeout } => {
             let spec = document.file.parse_document(document::parse)?;
-            let site = account.client(aws::SSM, &RunContext::with_timeout(**timeout)?)?;
-            status::follow(&mut Store::new(site), &spec.name, out)
+            let client = account.client(aws::SSM, &RunContext::with_timeout(**timeout)?)?;
+            status::follow(&mut Store::new(client), &spec.name, out)
         }
-        Job::Keep(verb) => keep(verb, out),
+        Command::Reconcile(command) => reconcile(command, out),
     }
 }
 
-fn keep(verb: &ObjectCommand<Place>, out: &mut Out) -> cli::Result {
-    let script = match verb {
+fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Result {
+    let script = match command {
         ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
             Some(&job.options().script)
         }
         ObjectCommand::Undo { .. } => None,
     };
-    let tells = matches!(verb, ObjectCommand::Plan(_) | ObjectCommand::Apply { .. });
-    // The document is read before the service is reached, and says which version of it is wanted there.
-    let read = RefCell::new(None::<(String, serde_json::Value)>);
-    let open = |place: &Place, look: &RunContext| {
-        let mut store = Store::new(place.account.client(aws::SSM, look)?);
-        if let Some((name, content)) = read.take() {
-            (store.tells, store.content) = (tells, Some(content));
-            store.find_conflict(&name, place.ownership.adopt)?;
+    let should_warn = matches!(command, ObjectCommand::Plan(_) | ObjectCommand::Apply { .. });
+    // The input is parsed before the store is opened, because the store looks up the SSM document version by
+    // its content.
+    let parsed = RefCell::new(None::<(String, serde_json::Value)>);
+    let open = |options: &ReconcileArgs, deadline: &RunContext| {
+        let mut store = Store::new(options.account.client(aws::SSM, deadline)?);
+        if let Some((name, content)) = parsed.take() {
+            (store.should_warn, store.desired_content) = (should_warn, Some(content));
+            store.find_conflict(&name, options.ownership.adopt)?;
         }
         Ok(store)
     };
-    verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
         let Some(script) = script else { return Ok(Vec::new()) };
-        let spec = script.read(input)?;
+        let spec = script.read_spec(input)?;
         let content = spec.content()?;
-        read.replace(Some((spec.name.clone(), content.clone())));
+        parsed.replace(Some((spec.name.clone(), content.clone())));
         Ok(vec![
             DesiredObject { name: format!("document/{}", spec.name), object: Some(content) },
             DesiredObject { name: format!("association/{}", spec.name), object: Some(spec.association()) },
@@ -178,15 +182,15 @@ fn keep(verb: &ObjectCommand<Place>, out: &mut Out) -> cli::Result {
     })
 }
 
-/// No script is longer: it has to fit in an SSM document.
-const SCRIPT_BYTES: u64 = 64 << 10;
+/// The size limit of a script, which has to fit in an SSM document.
+const MAX_SCRIPT_BYTES: u64 = 64 << 10;
 
-impl Script {
-    /// The document with its script.
-    fn read(&self, file: &Input) -> cli::Result<Spec> {
+impl ScriptArgs {
+    /// Parses the input document; `--script` overrides its script.
+    fn read_spec(&self, file: &Input) -> cli::Result<Spec> {
         let mut spec = file.parse_document(document::parse)?;
         if let Some(script) = &self.script {
-            spec.script = Some(script.read_text(SCRIPT_BYTES)?);
+            spec.script = Some(script.read_text(MAX_SCRIPT_BYTES)?);
         }
         Ok(spec)
     }

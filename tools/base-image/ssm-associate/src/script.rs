@@ -1,28 +1,28 @@
-//! The script as Systems Manager takes it.
+//! Converts a script into the `runCommand` lines of an SSM document.
 
 use data_encoding::BASE64;
 
-/// Its lines. Where something in it looks like a parameter, which Systems Manager would replace, it is
-/// packed, and unpacked on the machine.
+/// Splits a script into lines. A script that contains `{{`, which Systems Manager would replace as a
+/// parameter, is encoded in Base64 and wrapped in a script that decodes it on the instance.
 pub(crate) fn lines(script: &str) -> Vec<String> {
     let script = script.trim_start_matches('\u{feff}');
-    // `#!` counts only at the very beginning.
+    // A shebang only takes effect at the very start of the file.
     let script = if script.trim_start().starts_with("#!") { script.trim_start() } else { script };
     if !script.contains("{{") {
         return script.lines().map(str::to_owned).collect();
     }
-    // A file in /tmp may not be executed: the interpreter reads it.
+    // /tmp may be mounted `noexec`, so the decoded file is passed to the interpreter.
     let interpreter = script.lines().next().and_then(|line| line.strip_prefix("#!")).map(str::trim);
     let interpreter =
-        interpreter.filter(|words| !words.is_empty() && !words.contains("{{")).unwrap_or("/bin/sh");
+        interpreter.filter(|command| !command.is_empty() && !command.contains("{{")).unwrap_or("/bin/sh");
     let mut lines = vec![
         "#!/bin/sh".to_owned(),
         "script=$(mktemp) || exit 1".to_owned(),
         "trap 'rm -f \"$script\"' EXIT".to_owned(),
         "base64 -d >\"$script\" <<'END' || exit 1".to_owned(),
     ];
-    let packed = BASE64.encode(script.replace("\r\n", "\n").as_bytes());
-    let mut rest = &*packed;
+    let encoded = BASE64.encode(script.replace("\r\n", "\n").as_bytes());
+    let mut rest = &*encoded;
     while !rest.is_empty() {
         let (line, after) = rest.split_at(rest.len().min(76));
         lines.push(line.to_owned());
@@ -37,16 +37,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_looks_like_a_parameter_is_packed() {
+    fn encodes_a_script_with_parameter_syntax() {
         assert_eq!(lines("#!/bin/bash\r\necho a\n\nexit\n"), ["#!/bin/bash", "echo a", "", "exit"]);
-        let packed = lines("#!/bin/bash -e\ndocker inspect -f '{{.Id}}' x\n");
-        assert!(packed.iter().all(|line| !line.contains("{{")), "{packed:?}");
-        assert_eq!(packed.last().unwrap(), "/bin/bash -e \"$script\"");
+        let wrapped = lines("#!/bin/bash -e\ndocker inspect -f '{{.Id}}' x\n");
+        assert!(wrapped.iter().all(|line| !line.contains("{{")), "{wrapped:?}");
+        assert_eq!(wrapped.last().unwrap(), "/bin/bash -e \"$script\"");
     }
 
     // aws/amazon-ssm-agent#46
     #[test]
-    fn blanks_before_the_interpreter_do_not_hide_it() {
+    fn strips_whitespace_before_the_shebang() {
         assert_eq!(lines("\n  #!/bin/bash\n  true\n"), ["#!/bin/bash", "  true"]);
         assert_eq!(lines("  true\n"), ["  true"]);
     }

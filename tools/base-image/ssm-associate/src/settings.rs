@@ -1,12 +1,12 @@
-//! Compares an association with the document, and works out what to write.
+//! Compares a live association with the desired one, and merges them for an update.
 
 use plan_apply::is_superset;
 use serde_json::{Map, Value, json};
 
-use crate::store::twice;
+use crate::store::ambiguous_name_message;
 
-/// All of an association that an update sends: what it leaves out is taken away.
-const KEPT: [&str; 19] = [
+/// The fields that `UpdateAssociation` has to repeat, because it resets those that are omitted.
+const UPDATE_FIELDS: [&str; 19] = [
     "AlarmConfiguration",
     "ApplyOnlyAtCronInterval",
     "AssociationDispatchAssumeRole",
@@ -29,7 +29,7 @@ const KEPT: [&str; 19] = [
 ];
 
 /// The optional settings that the document has a key for. If it omits one, the default applies.
-const OPTIONAL: [&str; 6] = [
+const OPTIONAL_FIELDS: [&str; 6] = [
     "ApplyOnlyAtCronInterval",
     "ComplianceSeverity",
     "MaxConcurrency",
@@ -38,79 +38,84 @@ const OPTIONAL: [&str; 6] = [
     "ScheduleExpression",
 ];
 
-/// What of an association can be changed, with the values it has where nobody says any.
-pub(crate) fn kept(there: &Value) -> Value {
+/// Returns the updatable fields of an association, with defaults filled in and unset fields removed.
+pub(crate) fn updatable_fields(association: &Value) -> Value {
     let mut object = Map::new();
-    for (name, usual) in [("ApplyOnlyAtCronInterval", json!(false)), ("MaxConcurrency", json!("100%"))] {
-        object.insert(name.to_owned(), usual);
+    for (name, default) in [("ApplyOnlyAtCronInterval", json!(false)), ("MaxConcurrency", json!("100%"))] {
+        object.insert(name.to_owned(), default);
     }
-    for name in KEPT {
+    for name in UPDATE_FIELDS {
         let is_unset = |value: &Value| {
             value.is_null()
                 || *value == json!([])
                 || (name == "ComplianceSeverity" && *value == "UNSPECIFIED")
         };
-        if let Some(value) = there.get(name).filter(|value| !is_unset(value)) {
+        if let Some(value) = association.get(name).filter(|value| !is_unset(value)) {
             object.insert(name.to_owned(), value.clone());
         }
     }
     object.into()
 }
 
-/// Whether an association has the wanted settings, and the defaults of the optional ones that are omitted.
-pub(crate) fn same(there: &Value, wanted: &Value) -> bool {
-    let (there, wanted) = (kept(there), kept(wanted));
-    // AWS may add the bucket's region.
-    let folder = |of: &Value| {
-        of["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"].as_str().unwrap_or_default().to_owned()
+/// Whether an association has the desired settings, and the defaults of the optional ones that are omitted.
+pub(crate) fn is_up_to_date(live: &Value, desired: &Value) -> bool {
+    let (live, desired) = (updatable_fields(live), updatable_fields(desired));
+    // AWS may add the bucket's region to `OutputLocation`, so the key prefix is compared separately.
+    let key_prefix = |association: &Value| {
+        association["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
     };
-    is_superset(&there, &wanted)
-        && folder(&there) == folder(&wanted)
-        && OPTIONAL.iter().all(|field| there[*field].is_null() == wanted[*field].is_null())
+    is_superset(&live, &desired)
+        && key_prefix(&live) == key_prefix(&desired)
+        && OPTIONAL_FIELDS.iter().all(|field| live[*field].is_null() == desired[*field].is_null())
 }
 
-/// What stands there afterwards: an update takes away what it does not repeat. Or why it cannot stand
-/// there, and the way out.
-pub(crate) fn merged(
-    there: Option<&Value>,
-    wanted: &Value,
+/// Returns the SSM document or association to write. It repeats the unmanaged fields of `live`, which an
+/// update would otherwise reset. The error holds the reason for a conflict, and its fix.
+pub(crate) fn merge(
+    live: Option<&Value>,
+    desired: &Value,
     version: &str,
 ) -> std::result::Result<Value, (String, &'static str)> {
-    const OTHER: &str = "choose another name";
-    let nothing = json!({});
-    let there = there.unwrap_or(&nothing);
-    if wanted["schemaVersion"].is_string() {
-        let is_ours = *there == nothing || there["description"] == wanted["description"];
-        return if is_ours {
-            Ok(wanted.clone())
+    const RENAME_HINT: &str = "choose another name";
+    let empty = json!({});
+    let live = live.unwrap_or(&empty);
+    if desired["schemaVersion"].is_string() {
+        let is_managed = *live == empty || live["description"] == desired["description"];
+        return if is_managed {
+            Ok(desired.clone())
         } else {
-            Err(("a document that ssm-associate did not create".to_owned(), OTHER))
+            Err(("a document that ssm-associate did not create".to_owned(), RENAME_HINT))
         };
     }
-    if let Some(ids) = there["AssociationIds"].as_array() {
+    if let Some(ids) = live["AssociationIds"].as_array() {
         let ids: Vec<_> = ids.iter().filter_map(|id| id.as_str().map(str::to_owned)).collect();
-        return Err((twice(&ids), "aws ssm delete-association --association-id ID"));
+        return Err((ambiguous_name_message(&ids), "aws ssm delete-association --association-id ID"));
     }
-    if let Some(other) = there["Name"].as_str().filter(|name| wanted["Name"] != **name) {
-        return Err((format!("an association that runs {other}"), OTHER));
+    if let Some(other) = live["Name"].as_str().filter(|name| desired["Name"] != **name) {
+        return Err((format!("an association that runs {other}"), RENAME_HINT));
     }
-    let mut merged = there.clone();
-    let defaults = kept(&nothing);
+    let mut merged = live.clone();
+    let defaults = updatable_fields(&empty);
     if let Some(fields) = merged.as_object_mut() {
         fields.retain(|field, value| {
-            !OPTIONAL.contains(&field.as_str()) || !wanted[field].is_null() || defaults[field] == *value
+            !OPTIONAL_FIELDS.contains(&field.as_str())
+                || !desired[field].is_null()
+                || defaults[field] == *value
         });
     }
-    for (field, value) in wanted.as_object().into_iter().flatten() {
+    for (field, value) in desired.as_object().into_iter().flatten() {
         merged[field] = value.clone();
     }
-    if let Some(fields) = merged.as_object_mut().filter(|_| wanted["ScheduleExpression"].is_null()) {
+    if let Some(fields) = merged.as_object_mut().filter(|_| desired["ScheduleExpression"].is_null()) {
         fields.retain(|field, _| !field.starts_with("Schedule"));
     }
     if merged["ApplyOnlyAtCronInterval"] != true
         && let Some(field) =
             ["ScheduleOffset", "Duration"].into_iter().find(|field| !merged[*field].is_null())
-        && there["ApplyOnlyAtCronInterval"] == true
+        && live["ApplyOnlyAtCronInterval"] == true
     {
         return Err((format!("its {field} requires that it runs only on its schedule"), "set `now: false`"));
     }
@@ -123,12 +128,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_update_repeats_what_the_document_does_not_name() {
-        let there = kept(
+    fn an_update_repeats_unmanaged_fields() {
+        let live = updatable_fields(
             &json!({"AssociationId": "i", "Name": "base", "AssociationName": "base", "Parameters": {"a": ["b"]},
             "MaxErrors": "3", "AssociationVersion": "4", "CalendarNames": []}),
         );
-        let after = merged(Some(&there), &json!({"Name": "base", "MaxErrors": "1"}), "2").unwrap();
+        let after = merge(Some(&live), &json!({"Name": "base", "MaxErrors": "1"}), "2").unwrap();
         assert_eq!(
             after,
             json!({"Name": "base", "AssociationName": "base", "Parameters": {"a": ["b"]}, "MaxErrors": "1",
@@ -137,26 +142,26 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_schedule_any_more_runs_once() {
-        let there = json!({"Name": "base", "ScheduleExpression": "rate(1 day)", "ScheduleOffset": 1, "SyncCompliance": "MANUAL"});
-        let after = merged(Some(&there), &json!({"Name": "base"}), "2").unwrap();
+    fn omitting_the_schedule_removes_its_fields() {
+        let live = json!({"Name": "base", "ScheduleExpression": "rate(1 day)", "ScheduleOffset": 1, "SyncCompliance": "MANUAL"});
+        let after = merge(Some(&live), &json!({"Name": "base"}), "2").unwrap();
         assert_eq!(after, json!({"Name": "base", "SyncCompliance": "MANUAL", "DocumentVersion": "2"}));
     }
 
     #[test]
-    fn foreign_and_duplicate_objects_are_kept() {
-        let wanted = json!({"Name": "base"});
-        for there in [json!({"Name": "AWS-RunPatchBaseline"}), json!({"AssociationIds": ["1", "2"]})] {
-            assert!(merged(Some(&there), &wanted, "1").is_err(), "{there}");
+    fn rejects_foreign_and_duplicate_objects() {
+        let desired = json!({"Name": "base"});
+        for live in [json!({"Name": "AWS-RunPatchBaseline"}), json!({"AssociationIds": ["1", "2"]})] {
+            assert!(merge(Some(&live), &desired, "1").is_err(), "{live}");
         }
         let document = json!({"schemaVersion": "2.2", "description": "base, kept as code"});
-        assert!(merged(Some(&json!({"schemaVersion": "0.3"})), &document, "1").is_err());
-        assert!(merged(None, &document, "1").is_ok());
+        assert!(merge(Some(&json!({"schemaVersion": "0.3"})), &document, "1").is_err());
+        assert!(merge(None, &document, "1").is_ok());
     }
 
     #[test]
     fn an_omitted_setting_returns_to_its_default() {
-        let wanted = json!({"Name": "base", "ScheduleExpression": "cron(0 2 ? * * *)"});
+        let desired = json!({"Name": "base", "ScheduleExpression": "cron(0 2 ? * * *)"});
         for (field, value) in [
             ("ApplyOnlyAtCronInterval", json!(true)),
             ("MaxConcurrency", json!("1")),
@@ -164,18 +169,23 @@ mod tests {
             ("ComplianceSeverity", json!("HIGH")),
             ("OutputLocation", json!({"S3Location": {"OutputS3BucketName": "logs"}})),
         ] {
-            let mut there = wanted.clone();
-            there[field] = value;
-            assert!(!same(&there, &wanted), "{field}");
-            assert!(merged(Some(&there), &wanted, "1").unwrap()[field].is_null(), "{field}");
+            let mut live = desired.clone();
+            live[field] = value;
+            assert!(!is_up_to_date(&live, &desired), "{field}");
+            assert!(merge(Some(&live), &desired, "1").unwrap()[field].is_null(), "{field}");
         }
-        assert!(same(&json!({"ComplianceSeverity": "UNSPECIFIED", "MaxConcurrency": "100%"}), &json!({})));
+        assert!(is_up_to_date(
+            &json!({"ComplianceSeverity": "UNSPECIFIED", "MaxConcurrency": "100%"}),
+            &json!({})
+        ));
     }
 
     #[test]
-    fn an_output_without_its_folder_is_another_place() {
-        let top = json!({"OutputLocation": {"S3Location": {"OutputS3BucketName": "logs"}}});
-        let below = json!({"OutputLocation": {"S3Location": {"OutputS3BucketName": "logs", "OutputS3KeyPrefix": "a"}}});
-        assert!(!same(&below, &top) && same(&top, &top));
+    fn detects_a_removed_output_key_prefix() {
+        let without_prefix = json!({"OutputLocation": {"S3Location": {"OutputS3BucketName": "logs"}}});
+        let with_prefix = json!({"OutputLocation": {"S3Location": {"OutputS3BucketName": "logs", "OutputS3KeyPrefix": "a"}}});
+        assert!(
+            !is_up_to_date(&with_prefix, &without_prefix) && is_up_to_date(&without_prefix, &without_prefix)
+        );
     }
 }

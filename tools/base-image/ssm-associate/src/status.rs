@@ -1,4 +1,4 @@
-//! How the last run went.
+//! The `status` subcommand: waits for the latest execution of an association, and reports each instance.
 
 use std::time::Duration;
 
@@ -7,107 +7,119 @@ use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
 use crate::api::{self, AssociationExecution, AssociationExecutionTarget};
-use crate::store::{Store, twice};
+use crate::store::{Store, ambiguous_name_message};
 
-const RULE: Rule =
+const ASSOCIATION_DONE: Rule =
     Rule::new(env!("CARGO_PKG_NAME"), "association-done", Severity::High, "the script did not finish there")
         .fix("aws ssm list-command-invocations --instance-id ID --details shows what it printed");
 
-/// The first pause between looks, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
+/// The initial and the maximum interval between polls.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
 
-/// Waits for the end of the newest run, and prints a finding for each machine.
+/// Waits for the latest execution to end, and prints a finding for each instance.
 pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
-    let doing = format!("following {name}");
-    let association = match store.find(name)?.as_slice() {
-        [one] => store.describe(one)?,
-        [] => return Err(Error::invalid(doing, "there is no such association").hint("apply creates it")),
-        several => return out.emit_findings([RULE.unknown(name, &twice(several))]),
+    let context = format!("following {name}");
+    let association = match store.find_association_ids(name)?.as_slice() {
+        [id] => store.describe_association(id)?,
+        [] => return Err(Error::invalid(context, "there is no such association").hint("apply creates it")),
+        ids => return out.emit_findings([ASSOCIATION_DONE.unknown(name, &ambiguous_name_message(ids))]),
     };
-    let mut looks = 0;
+    let mut polls = 0;
     loop {
-        let question = json!({"AssociationId": association["AssociationId"]});
-        let runs = api::describe_executions(&mut store.site, &question).context(&doing)?;
-        let run = newest(&runs, &association);
-        let has_ended = run.is_some_and(|run| !is_open(run.status.as_deref()));
+        let request = json!({"AssociationId": association["AssociationId"]});
+        let executions = api::describe_executions(&mut store.client, &request).context(&context)?;
+        let execution = latest_execution(&executions, &association);
+        let has_ended = execution.is_some_and(|execution| !is_in_progress(execution.status.as_deref()));
         if !has_ended {
-            if run.is_none() && association["ApplyOnlyAtCronInterval"] == true {
-                return out
-                    .emit_findings([RULE.unknown(name, "it waits for its schedule and has not run yet")]);
+            if execution.is_none() && association["ApplyOnlyAtCronInterval"] == true {
+                return out.emit_findings([
+                    ASSOCIATION_DONE.unknown(name, "it waits for its schedule and has not run yet")
+                ]);
             }
-            looks += 1;
-            if store.site.wait(process::backoff_delay(PAUSES.0, PAUSES.1, looks)) {
+            polls += 1;
+            if store.client.wait(process::backoff_delay(POLL_INTERVALS.0, POLL_INTERVALS.1, polls)) {
                 continue;
             }
         }
-        let mut findings = run.map_or(Ok(Vec::new()), |run| machines(store, run, name))?;
+        let mut findings =
+            execution.map_or(Ok(Vec::new()), |execution| instance_findings(store, execution, name))?;
         if has_ended {
-            findings.extend(absent(&association, &findings));
+            findings.extend(missing_instance_findings(&association, &findings));
         }
-        let answer = out.emit_findings(&findings)?;
+        let result = out.emit_findings(&findings)?;
         if has_ended {
-            return Ok(answer);
+            return Ok(result);
         }
         out.flush()?;
-        let left = findings.iter().filter(|it| it.status == Status::Unknown).count();
-        return match answer {
-            // Nobody has to wait for the rest to know that it went wrong.
-            Answer::No if findings.iter().any(|it| it.status == Status::Fail) => Ok(Answer::No),
-            _ => {
-                Err(Error::unavailable(doing, format!("{left} machines are still running it"))
-                    .hint("--timeout"))
-            }
+        let pending = findings.iter().filter(|finding| finding.status == Status::Unknown).count();
+        return match result {
+            // One failure decides the result, even while other instances are still running.
+            Answer::No if findings.iter().any(|finding| finding.status == Status::Fail) => Ok(Answer::No),
+            _ => Err(Error::unavailable(context, format!("{pending} machines are still running it"))
+                .hint("--timeout")),
         };
     }
 }
 
-/// The newest run of the association as it is now; of one that only the clock starts, the newest at all.
-fn newest<'a>(runs: &'a [AssociationExecution], association: &Value) -> Option<&'a AssociationExecution> {
+/// Returns the latest execution of the association's current version. For an association that runs only on
+/// its schedule, any version counts.
+fn latest_execution<'a>(
+    executions: &'a [AssociationExecution],
+    association: &Value,
+) -> Option<&'a AssociationExecution> {
     let is_scheduled_only = association["ApplyOnlyAtCronInterval"] == true;
     let is_current = |version: &str| association["AssociationVersion"] == version;
-    let runs = runs
-        .iter()
-        .filter(|run| is_scheduled_only || run.association_version.as_deref().is_none_or(is_current));
-    let created_at = |run: &AssociationExecution| run.created_time.unwrap_or_default();
-    runs.max_by(|a, b| created_at(a).total_cmp(&created_at(b)))
+    let executions = executions.iter().filter(|execution| {
+        is_scheduled_only || execution.association_version.as_deref().is_none_or(is_current)
+    });
+    let created_at = |execution: &AssociationExecution| execution.created_time.unwrap_or_default();
+    executions.max_by(|a, b| created_at(a).total_cmp(&created_at(b)))
 }
 
-fn is_open(status: Option<&str>) -> bool {
+fn is_in_progress(status: Option<&str>) -> bool {
     matches!(status, Some("Pending" | "InProgress" | "Running" | "Delayed") | None)
 }
 
-fn machines(store: &mut Store, run: &AssociationExecution, name: &str) -> Result<Vec<Finding>> {
-    let found = api::describe_execution_targets(&mut store.site, run);
-    let found = found.context(format!("reading the results of {name}"))?;
-    if found.is_empty() {
-        return Ok(vec![RULE.unknown(name, "no machine fits its targets")]);
+fn instance_findings(
+    store: &mut Store,
+    execution: &AssociationExecution,
+    name: &str,
+) -> Result<Vec<Finding>> {
+    let targets = api::describe_execution_targets(&mut store.client, execution);
+    let targets = targets.context(format!("reading the results of {name}"))?;
+    if targets.is_empty() {
+        return Ok(vec![ASSOCIATION_DONE.unknown(name, "no machine fits its targets")]);
     }
-    Ok(found.iter().map(machine).collect())
+    Ok(targets.iter().map(instance_finding).collect())
 }
 
-/// Machines that are named, and that the run does not know: it succeeds without those not registered yet.
-fn absent(association: &Value, findings: &[Finding]) -> Vec<Finding> {
-    // Beside other targets, a named machine need not fit.
-    let named = match association["Targets"].as_array().map(Vec::as_slice) {
-        Some([one]) if one["Key"] == "InstanceIds" => one["Values"].as_array(),
+/// Reports the targeted instance IDs that have no finding: an execution succeeds without the instances that
+/// are not registered yet.
+fn missing_instance_findings(association: &Value, findings: &[Finding]) -> Vec<Finding> {
+    // If there are other targets too, a listed instance may not match them.
+    let instance_ids = match association["Targets"].as_array().map(Vec::as_slice) {
+        Some([target]) if target["Key"] == "InstanceIds" => target["Values"].as_array(),
         _ => None,
     };
-    let named = named.into_iter().flatten().filter_map(Value::as_str);
-    let absent = named.filter(|id| *id != "*" && findings.iter().all(|it| it.target != *id));
-    absent.map(|id| RULE.unknown(id, "it was not part of the run: Systems Manager may not know it")).collect()
+    let instance_ids = instance_ids.into_iter().flatten().filter_map(Value::as_str);
+    let missing =
+        instance_ids.filter(|id| *id != "*" && findings.iter().all(|finding| finding.target != *id));
+    missing
+        .map(|id| ASSOCIATION_DONE.unknown(id, "it was not part of the run: Systems Manager may not know it"))
+        .collect()
 }
 
-fn machine(target: &AssociationExecutionTarget) -> Finding {
+fn instance_finding(target: &AssociationExecutionTarget) -> Finding {
     let id = &target.resource_id;
     let detail = target.detailed_status.as_deref().filter(|detail| !detail.is_empty());
     match target.status.as_deref() {
-        Some("Success") => RULE.pass_if(id, true),
-        Some(status) if !is_open(Some(status)) => {
-            RULE.pass_if(id, false).with_current(detail.unwrap_or(status))
+        Some("Success") => ASSOCIATION_DONE.pass_if(id, true),
+        Some(status) if !is_in_progress(Some(status)) => {
+            ASSOCIATION_DONE.pass_if(id, false).with_current(detail.unwrap_or(status))
         }
-        _ => {
-            RULE.unknown(id, "it is still running, or not connected").with_current(detail.unwrap_or_default())
-        }
+        _ => ASSOCIATION_DONE
+            .unknown(id, "it is still running, or not connected")
+            .with_current(detail.unwrap_or_default()),
     }
 }
 
@@ -116,33 +128,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_of_what_it_was_before_is_not_the_one() {
-        let run = |id: &str, version: &str, created_time: f64| AssociationExecution {
+    fn ignores_executions_of_earlier_association_versions() {
+        let execution = |id: &str, version: &str, created_time: f64| AssociationExecution {
             association_id: "a-1".to_owned(),
             execution_id: id.to_owned(),
             association_version: Some(version.to_owned()),
             status: None,
             created_time: Some(created_time),
         };
-        let runs = [run("old", "1", 2.0), run("new", "2", 1.0)];
-        let newest = |association| newest(&runs, &association).map(|run| run.execution_id.clone());
-        assert_eq!(newest(json!({"AssociationVersion": "2"})), Some("new".into()));
-        assert_eq!(newest(json!({"AssociationVersion": "3"})), None);
+        let executions = [execution("old", "1", 2.0), execution("new", "2", 1.0)];
+        let latest_id = |association| {
+            latest_execution(&executions, &association).map(|execution| execution.execution_id.clone())
+        };
+        assert_eq!(latest_id(json!({"AssociationVersion": "2"})), Some("new".into()));
+        assert_eq!(latest_id(json!({"AssociationVersion": "3"})), None);
         assert_eq!(
-            newest(json!({"AssociationVersion": "3", "ApplyOnlyAtCronInterval": true})),
+            latest_id(json!({"AssociationVersion": "3", "ApplyOnlyAtCronInterval": true})),
             Some("old".into())
         );
     }
 
     // hashicorp/terraform-provider-aws#31175
     #[test]
-    fn a_named_machine_that_did_not_run_it_has_not_passed() {
-        let of = |ids: &[&str]| {
+    fn a_listed_instance_without_a_result_is_unknown() {
+        let findings_for = |ids: &[&str]| {
             let association = json!({"Targets": [{"Key": "InstanceIds", "Values": ids}]});
-            absent(&association, &[RULE.pass_if("i-1", true)])
+            missing_instance_findings(&association, &[ASSOCIATION_DONE.pass_if("i-1", true)])
         };
-        let found = of(&["i-1", "i-2"]);
-        assert!(found.len() == 1 && found[0].target == "i-2" && found[0].status == Status::Unknown);
-        assert!(of(&["*"]).is_empty());
+        let findings = findings_for(&["i-1", "i-2"]);
+        assert!(findings.len() == 1 && findings[0].target == "i-2" && findings[0].status == Status::Unknown);
+        assert!(findings_for(&["*"]).is_empty());
     }
 }
