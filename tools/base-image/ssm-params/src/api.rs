@@ -47,29 +47,32 @@ pub(crate) struct Parameter {
 }
 
 pub(crate) fn describe_parameters(
-    site: &mut ServiceClient,
+    client: &mut ServiceClient,
     request: &Value,
 ) -> Result<Vec<ParameterMetadata>, ApiError> {
     const OPERATION: &str = "DescribeParameters";
-    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Parameters")?)
+    aws::parse_response(OPERATION, client.call_paginated(OPERATION, request, "Parameters")?)
 }
 
 pub(crate) fn get_parameters_by_path(
-    site: &mut ServiceClient,
+    client: &mut ServiceClient,
     request: &Value,
 ) -> Result<Vec<Parameter>, ApiError> {
     const OPERATION: &str = "GetParametersByPath";
-    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Parameters")?)
+    aws::parse_response(OPERATION, client.call_paginated(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameters(site: &mut ServiceClient, request: &Value) -> Result<Vec<Parameter>, ApiError> {
+pub(crate) fn get_parameters(
+    client: &mut ServiceClient,
+    request: &Value,
+) -> Result<Vec<Parameter>, ApiError> {
     const OPERATION: &str = "GetParameters";
-    aws::parse_response(OPERATION, site.call_paginated(OPERATION, request, "Parameters")?)
+    aws::parse_response(OPERATION, client.call_paginated(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameter(site: &mut ServiceClient, request: &Value) -> Result<Parameter, ApiError> {
+pub(crate) fn get_parameter(client: &mut ServiceClient, request: &Value) -> Result<Parameter, ApiError> {
     const OPERATION: &str = "GetParameter";
-    aws::parse_field(OPERATION, site.call(OPERATION, request)?, "Parameter")
+    aws::parse_field(OPERATION, client.call(OPERATION, request)?, "Parameter")
 }
 
 #[cfg(test)]

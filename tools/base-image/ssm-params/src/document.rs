@@ -1,4 +1,4 @@
-//! The document.
+//! Parses and validates the input document, and loads the secrets that it refers to.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,78 +6,78 @@ use std::path::Path;
 use cli::{Context, Error, Result};
 use yaml::{Field, Problem, Problems, Value};
 
-use crate::DOCUMENT_BYTES;
+use crate::MAX_DOCUMENT_BYTES;
 use crate::name::Prefix;
-use crate::parameter::{ADVANCED, Content, Parameter, STANDARD_BYTES, fault};
+use crate::parameter::{ADVANCED_TIER, Content, MAX_STANDARD_BYTES, Parameter, value_error};
 
-/// Reads a document, or says all that is wrong with it.
+/// Parses the input document, or returns all its problems.
 pub(crate) fn parse(text: &str, prefix: &Prefix) -> std::result::Result<Vec<Parameter>, Vec<Problem>> {
-    let tree = yaml::parse_with_limit(text, DOCUMENT_BYTES)?;
+    let tree = yaml::parse_with_limit(text, MAX_DOCUMENT_BYTES)?;
     let problems = Problems::default();
-    let mut found = Vec::new();
+    let mut parameters = Vec::new();
     if let Some(mut keys) = Field::root(&tree, &problems).mapping() {
         keys.required("version", |field| field.integer(1..=1));
-        let all = keys.required("parameters", Field::entries).unwrap_or_default();
-        found.extend(all.iter().filter_map(|(name, field)| parameter(name, field, prefix)));
-        if all.is_empty() {
+        let entries = keys.required("parameters", Field::entries).unwrap_or_default();
+        parameters.extend(entries.iter().filter_map(|(name, field)| parse_parameter(name, field, prefix)));
+        if entries.is_empty() {
             keys.get("parameters").inspect(|field| field.report("none found"));
         }
         keys.finish();
     }
-    let wrong = problems.into_sorted();
-    if wrong.is_empty() { Ok(found) } else { Err(wrong) }
+    let errors = problems.into_sorted();
+    if errors.is_empty() { Ok(parameters) } else { Err(errors) }
 }
 
-fn parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Parameter> {
-    let name = prefix.with(name).map_err(|why| field.report(why)).ok()?;
-    let plain = |content| Parameter {
+fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Parameter> {
+    let name = prefix.join(name).map_err(|reason| field.report(reason)).ok()?;
+    let with_content = |content| Parameter {
         name: name.clone(),
         content,
-        about: None,
+        description: None,
         pattern: None,
-        key: None,
-        data: None,
+        kms_key: None,
+        data_type: None,
         tier: None,
     };
     if !matches!(field.value(), Value::Map(_)) {
-        return content(field, None).map(plain);
+        return parse_content(field, None).map(with_content);
     }
     let mut keys = field.mapping()?;
     let pattern = keys.optional("pattern", Field::text);
     let (value, secret) = (keys.get("value"), keys.get("secret"));
     let content = match (&value, &secret) {
-        (Some(value), None) => content(value, pattern.as_deref()),
-        (None, Some(secret)) => place(secret),
+        (Some(value), None) => parse_content(value, pattern.as_deref()),
+        (None, Some(secret)) => parse_secret_source(secret),
         _ => {
             field.report("it needs either a `value` or a `secret`");
             None
         }
     };
-    let about = keys.optional("about", |field| short(field, 1024));
-    let key = keys.optional("key", |field| short(field, 256));
-    if key.is_some() && secret.is_none() {
+    let description = keys.optional("about", |field| parse_limited_text(field, 1024));
+    let kms_key = keys.optional("key", |field| parse_limited_text(field, 256));
+    if kms_key.is_some() && secret.is_none() {
         field.report("only a `secret` is encrypted by a `key`");
     }
-    let data = keys.optional("data", |field| short(field, 128));
+    let data_type = keys.optional("data", |field| parse_limited_text(field, 128));
     let tier =
-        keys.optional("tier", |field| field.one_of(&[("standard", "Standard"), ("advanced", ADVANCED)]));
+        keys.optional("tier", |field| field.one_of(&[("standard", "Standard"), ("advanced", ADVANCED_TIER)]));
     let bytes = match &content {
         Some(Content::Text(text)) => text.len(),
         Some(Content::List(items)) => items.join(",").len(),
         _ => 0,
     };
-    if tier == Some("Standard") && bytes > STANDARD_BYTES {
-        field.report(format!("it has {bytes} bytes; the standard tier allows {STANDARD_BYTES}"));
+    if tier == Some("Standard") && bytes > MAX_STANDARD_BYTES {
+        field.report(format!("it has {bytes} bytes; the standard tier allows {MAX_STANDARD_BYTES}"));
     }
     keys.finish();
-    Some(Parameter { about, pattern, key, data, tier, ..plain(content?) })
+    Some(Parameter { description, pattern, kms_key, data_type, tier, ..with_content(content?) })
 }
 
-/// A text, a number or a list.
-fn content(field: &Field, pattern: Option<&str>) -> Option<Content> {
+/// Parses a string, number or list, and validates it against `pattern`.
+fn parse_content(field: &Field, pattern: Option<&str>) -> Option<Content> {
     let content = match field.value() {
         Value::List(_) => Content::List(field.list(|item| {
-            let text = scalar(item)?;
+            let text = scalar_string(item)?;
             if text.contains(',') {
                 item.report_with_hint(
                     "a list item cannot contain a comma: it would become two items",
@@ -86,24 +86,24 @@ fn content(field: &Field, pattern: Option<&str>) -> Option<Content> {
             }
             Some(text)
         })?),
-        _ => Content::Text(scalar(field)?),
+        _ => Content::Text(scalar_string(field)?),
     };
     let value = match &content {
         Content::List(items) => items.join(","),
         Content::Text(text) => text.clone(),
-        Content::Secret(_) | Content::Kept => return Some(content),
+        Content::Secret(_) | Content::UnmanagedSecret => return Some(content),
     };
-    if let Some(why) = fault(&value, pattern) {
-        field.report(why);
+    if let Some(reason) = value_error(&value, pattern) {
+        field.report(reason);
     }
     Some(content)
 }
 
-/// Parameters are texts, whatever they look like.
-fn scalar(field: &Field) -> Option<String> {
+/// Reads a value as a string, even if YAML types it as a number or boolean.
+fn scalar_string(field: &Field) -> Option<String> {
     match field.value() {
         Value::Text(text) | Value::Number(text) => Some(text.clone()),
-        Value::Boolean(yes) => Some(yes.to_string()),
+        Value::Boolean(value) => Some(value.to_string()),
         Value::Null => {
             field.report("a parameter cannot be empty");
             None
@@ -118,51 +118,55 @@ fn scalar(field: &Field) -> Option<String> {
     }
 }
 
-fn place(field: &Field) -> Option<Content> {
+fn parse_secret_source(field: &Field) -> Option<Content> {
     match field.value() {
-        Value::Text(word) if word == "kept" => Some(Content::Kept),
+        Value::Text(text) if text == "kept" => Some(Content::UnmanagedSecret),
         _ => field.parse::<fault::SecretRef>().map(Content::Secret),
     }
 }
 
-fn short(field: &Field, most: usize) -> Option<String> {
+fn parse_limited_text(field: &Field, max_chars: usize) -> Option<String> {
     let text = field.text()?;
-    if text.chars().count() > most {
-        field.report(format!("it has more than {most} characters"));
+    if text.chars().count() > max_chars {
+        field.report(format!("it has more than {max_chars} characters"));
     }
     Some(text)
 }
 
-/// A secret and where it is. It stays in memory.
+/// The value of a secret and its source, such as `env:NAME`. The value is only held in memory.
 pub(crate) struct Secret {
-    pub(crate) place: String,
+    pub(crate) source: String,
     pub(crate) value: String,
 }
 
-/// The secrets of a document, each by its parameter's name.
-pub(crate) fn secrets(wanted: &[Parameter]) -> Result<BTreeMap<String, Secret>> {
+/// Loads the secrets of a document, by parameter name.
+pub(crate) fn load_secrets(parameters: &[Parameter]) -> Result<BTreeMap<String, Secret>> {
     let mut secrets = BTreeMap::new();
-    for parameter in wanted {
-        let Content::Secret(place) = &parameter.content else { continue };
-        let value = value_at(place)?;
-        if let Some(why) = fault(&value, parameter.pattern.as_deref()) {
-            return Err(Error::invalid(format!("reading the secret {place} for {}", parameter.name), why));
+    for parameter in parameters {
+        let Content::Secret(source) = &parameter.content else { continue };
+        let value = read_secret(source)?;
+        if let Some(reason) = value_error(&value, parameter.pattern.as_deref()) {
+            return Err(Error::invalid(
+                format!("reading the secret {source} for {}", parameter.name),
+                reason,
+            ));
         }
-        secrets.insert(parameter.name.clone(), Secret { place: place.to_string(), value });
+        secrets.insert(parameter.name.clone(), Secret { source: source.to_string(), value });
     }
     Ok(secrets)
 }
 
-fn value_at(place: &fault::SecretRef) -> Result<String> {
-    let fault::SecretRef::File(path) = place else { return cli::read_secret(place) };
-    let doing = format!("reading the secret {place}");
-    let bytes = files::read(Path::new(path), DOCUMENT_BYTES).context(&doing)?;
-    let text = String::from_utf8(bytes).map_err(|_| Error::invalid(&doing, "not text"))?;
-    Ok(stored(&text).to_owned())
+fn read_secret(source: &fault::SecretRef) -> Result<String> {
+    let fault::SecretRef::File(path) = source else { return cli::read_secret(source) };
+    let context = format!("reading the secret {source}");
+    let bytes = files::read(Path::new(path), MAX_DOCUMENT_BYTES).context(&context)?;
+    let text = String::from_utf8(bytes).map_err(|_| Error::invalid(&context, "not text"))?;
+    Ok(trim_single_line(&text).to_owned())
 }
 
-/// One line is stored without its end. Several stay as they are: a private key needs its last line end.
-fn stored(text: &str) -> &str {
+/// Strips the line ending from a single line. Multi-line text is unchanged, because a private key needs its
+/// final newline.
+fn trim_single_line(text: &str) -> &str {
     let mut lines = text.lines();
     match (lines.next(), lines.next()) {
         (Some(line), None) => line,
@@ -175,16 +179,17 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn parsed(parameters: &str) -> std::result::Result<Vec<Parameter>, String> {
+    fn parse_with(parameters: &str) -> std::result::Result<Vec<Parameter>, String> {
         let text = format!("version: 1\nparameters:\n{parameters}");
-        let found = parse(&text, &"/base".parse().unwrap());
-        found.map_err(|wrong| wrong.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
+        let result = parse(&text, &"/base".parse().unwrap());
+        result.map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
     }
 
     #[test]
-    fn what_a_parameter_is_shows_in_how_it_is_written() {
-        let found = parsed("  a: 0644\n  b: [x, 2]\n  c: {secret: env:C}\n  d: {secret: kept}\n").unwrap();
-        let objects: Vec<_> = found.iter().map(Parameter::object).collect();
+    fn infers_the_parameter_type_from_the_yaml_value() {
+        let parameters =
+            parse_with("  a: 0644\n  b: [x, 2]\n  c: {secret: env:C}\n  d: {secret: kept}\n").unwrap();
+        let objects: Vec<_> = parameters.iter().map(Parameter::object).collect();
         assert_eq!(
             objects,
             [
@@ -197,8 +202,8 @@ mod tests {
     }
 
     #[test]
-    fn what_amazon_would_refuse_is_told_with_its_line() {
-        for (parameter, why) in [
+    fn reports_invalid_parameters_with_their_line() {
+        for (parameter, expected) in [
             ("a: ''", "cannot be empty"),
             ("a: 'x {{ssm:/b}}'", "cannot refer"),
             ("a: {value: x, pattern: '^[0-9]+$'}", "its own pattern"),
@@ -209,18 +214,21 @@ mod tests {
             ("a b: x", "letters"),
             ("a:", "cannot be empty"),
         ] {
-            let wrong = parsed(&format!("  ok: 1\n  {parameter}\n")).unwrap_err();
-            assert!(wrong.starts_with("line 4") && wrong.contains(why), "{parameter}: {wrong}");
-            assert!(!wrong.contains("hunter2"));
+            let message = parse_with(&format!("  ok: 1\n  {parameter}\n")).unwrap_err();
+            assert!(message.starts_with("line 4") && message.contains(expected), "{parameter}: {message}");
+            assert!(!message.contains("hunter2"));
         }
-        assert!(parsed(&format!("  a: {}\n", "x".repeat(8193))).unwrap_err().contains("8193 bytes"));
-        assert!(parsed(&format!("  a: {{value: {}, tier: standard}}\n", "x".repeat(4097))).is_err());
-        assert!(parsed("  {}\n").unwrap_err().contains("none found"));
+        assert!(parse_with(&format!("  a: {}\n", "x".repeat(8193))).unwrap_err().contains("8193 bytes"));
+        assert!(parse_with(&format!("  a: {{value: {}, tier: standard}}\n", "x".repeat(4097))).is_err());
+        assert!(parse_with("  {}\n").unwrap_err().contains("none found"));
     }
 
     // segmentio/chamber#226
     #[test]
-    fn a_file_of_several_lines_keeps_its_last_line_end() {
-        assert_eq!(["word\n", "word\r\n", "word", "a\nb\n"].map(stored), ["word", "word", "word", "a\nb\n"]);
+    fn a_multi_line_secret_keeps_its_final_newline() {
+        assert_eq!(
+            ["word\n", "word\r\n", "word", "a\nb\n"].map(trim_single_line),
+            ["word", "word", "word", "a\nb\n"]
+        );
     }
 }

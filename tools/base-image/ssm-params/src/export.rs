@@ -1,53 +1,57 @@
-//! The document of what is there.
+//! The `export` subcommand: renders the live parameters as an input document.
 
 use quoting::yaml_string;
 use serde_json::Value;
 
-use crate::parameter::{ADVANCED, SECURE, STANDARD_BYTES};
+use crate::parameter::{ADVANCED_TIER, MAX_STANDARD_BYTES, SECURE_STRING};
 use crate::store::Store;
 
-pub(crate) fn document(store: &Store) -> String {
+pub(crate) fn render_document(store: &Store) -> String {
     let mut text = String::from("version: 1\nparameters:");
-    for (name, there) in store.tree() {
-        text += &format!("\n  {}: {}", key(name), written(there));
+    for (name, live) in store.parameters() {
+        text += &format!("\n  {}: {}", yaml_key(name), render_parameter(live));
     }
-    // What has no parameters is no document yet, but the form is there to be filled in.
+    // Without parameters the output is not a valid document, but it serves as a skeleton.
     if text.ends_with(':') { text + " {}\n" } else { text + "\n" }
 }
 
-fn written(there: &Value) -> String {
-    let said = |name: &str| there[name].as_str().unwrap_or_default();
-    let value = said("Value");
-    let content = match said("Type") {
+fn render_parameter(live: &Value) -> String {
+    let field = |name: &str| live[name].as_str().unwrap_or_default();
+    let value = field("Value");
+    let content = match field("Type") {
         "StringList" => {
             let items: Vec<_> = value.split(',').map(yaml_string).collect();
             format!("[{}]", items.join(", "))
         }
         _ => yaml_string(value),
     };
-    let mut more = String::new();
-    let more_of =
+    let mut settings = String::new();
+    let setting_names =
         [("about", "Description"), ("pattern", "AllowedPattern"), ("key", "KeyId"), ("data", "DataType")];
-    for (ours, theirs) in more_of {
-        if !said(theirs).is_empty() {
-            more += &format!(", {ours}: {}", yaml_string(said(theirs)));
+    for (document_key, api_field) in setting_names {
+        if !field(api_field).is_empty() {
+            settings += &format!(", {document_key}: {}", yaml_string(field(api_field)));
         }
     }
-    if said("Tier") == ADVANCED && value.len() <= STANDARD_BYTES {
-        more += ", tier: advanced";
+    if field("Tier") == ADVANCED_TIER && value.len() <= MAX_STANDARD_BYTES {
+        settings += ", tier: advanced";
     }
-    match said("Type") {
-        SECURE => format!("{{secret: kept{more}}}"),
-        _ if more.is_empty() => content,
-        _ => format!("{{value: {content}{more}}}"),
+    match field("Type") {
+        SECURE_STRING => format!("{{secret: kept{settings}}}"),
+        _ if settings.is_empty() => content,
+        _ => format!("{{value: {content}{settings}}}"),
     }
 }
 
-/// A name that reads as a text without quotes, unless it looks like something else.
-fn key(name: &str) -> String {
-    let is_word = name.starts_with(|c: char| c.is_ascii_alphabetic());
-    let other = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
-    if is_word && !other.contains(&&*name.to_ascii_lowercase()) { name.to_owned() } else { yaml_string(name) }
+/// Renders a name as a YAML key, quoted if YAML could read it as something other than a string.
+fn yaml_key(name: &str) -> String {
+    let starts_with_letter = name.starts_with(|c: char| c.is_ascii_alphabetic());
+    let keywords = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
+    if starts_with_letter && !keywords.contains(&&*name.to_ascii_lowercase()) {
+        name.to_owned()
+    } else {
+        yaml_string(name)
+    }
 }
 
 #[cfg(test)]
@@ -58,7 +62,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_exported_reads_as_what_was_there() {
+    fn exported_parameters_round_trip() {
         let objects = [
             json!({"Type": "String", "Value": "a: \"b\"\n#é"}),
             json!({"Type": "String", "Value": "x", "Description": "d", "AllowedPattern": "^x$"}),
@@ -68,12 +72,12 @@ mod tests {
         let lines: Vec<_> = objects
             .iter()
             .zip(["1", "true", "x/y.z", "no"])
-            .map(|(it, name)| format!("  {}: {}", key(name), written(it)))
+            .map(|(object, name)| format!("  {}: {}", yaml_key(name), render_parameter(object)))
             .collect();
         let text = format!("version: 1\nparameters:\n{}\n", lines.join("\n"));
-        let found = document::parse(&text, &"/b".parse().unwrap()).unwrap();
-        let names: Vec<_> = found.iter().map(|it| &*it.name).collect();
+        let parameters = document::parse(&text, &"/b".parse().unwrap()).unwrap();
+        let names: Vec<_> = parameters.iter().map(|parameter| &*parameter.name).collect();
         assert_eq!(names, ["/b/1", "/b/true", "/b/x/y.z", "/b/no"]);
-        assert_eq!(found.iter().map(Parameter::object).collect::<Vec<_>>(), objects);
+        assert_eq!(parameters.iter().map(Parameter::object).collect::<Vec<_>>(), objects);
     }
 }

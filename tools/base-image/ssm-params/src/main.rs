@@ -72,6 +72,9 @@
 //! document or argument, or access denied; 3 the service is unavailable, or this machine's clock is wrong:
 //! try again.
 
+// `document` parses the input into `Parameter`s and loads their secrets. `Store` caches the parameters below
+// the prefix and writes them for the plan/apply engine. `settings` compares and merges them, and `tags`
+// records their owner.
 mod api;
 mod document;
 mod export;
@@ -97,26 +100,26 @@ use crate::store::{Mode, Options, Store};
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Job,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Job {
+enum Command {
     /// Print existing parameters as a document
     Export {
         #[command(flatten)]
-        place: Place,
+        location: LocationArgs,
         /// Time limit for the whole run
         #[arg(long, value_name = "TIME", default_value = "5m")]
         timeout: Duration,
     },
     #[command(flatten)]
-    Keep(ObjectCommand<Tree>),
+    Reconcile(ObjectCommand<ReconcileArgs>),
 }
 
-/// A tree of an account.
+/// The account and the path prefix of a parameter hierarchy.
 #[derive(Clone, Debug, Group)]
-struct Place {
+struct LocationArgs {
     /// Prefix of all parameter names, such as /base/web
     #[arg(long, value_name = "PATH")]
     prefix: Prefix,
@@ -124,9 +127,9 @@ struct Place {
     account: AccountArgs,
 }
 
-/// The tree, and what may be removed there.
+/// The options of `check`, `plan`, `apply` and `undo`.
 #[derive(Clone, Debug, Group)]
-struct Tree {
+struct ReconcileArgs {
     /// Delete parameters that the document does not name
     #[arg(long)]
     prune: bool,
@@ -136,65 +139,70 @@ struct Tree {
     #[command(flatten)]
     ownership: AdoptArgs,
     #[command(flatten)]
-    place: Place,
+    location: LocationArgs,
 }
 
-/// No document is longer.
-const DOCUMENT_BYTES: u64 = 16 << 20;
+/// The size limit of the input document, and of a secret file.
+const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Job::Export { place, timeout } => {
-            let store = place.store(&RunContext::with_timeout(**timeout)?, Options::default())?;
-            if store.tree().next().is_none() {
-                cli::warn(format!("there is no parameter below {}", place.prefix));
+    match &args.command {
+        Command::Export { location, timeout } => {
+            let store = location.open_store(&RunContext::with_timeout(**timeout)?, Options::default())?;
+            if store.parameters().next().is_none() {
+                cli::warn(format!("there is no parameter below {}", location.prefix));
             }
-            out.write(export::document(&store).as_bytes())?;
+            out.write(export::render_document(&store).as_bytes())?;
             Ok(Answer::Yes)
         }
-        Job::Keep(verb) => keep(verb, out),
+        Command::Reconcile(command) => reconcile(command, out),
     }
 }
 
-fn keep(verb: &ObjectCommand<Tree>, out: &mut Out) -> cli::Result {
-    let prefix = match verb {
+fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Result {
+    let prefix = match command {
         ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
-            Some(&job.options().place.prefix)
+            Some(&job.options().location.prefix)
         }
         ObjectCommand::Undo { .. } => None,
     };
-    let mode = match verb {
+    let mode = match command {
         ObjectCommand::Check(_) | ObjectCommand::Plan(_) => Mode::Inspect,
         ObjectCommand::Apply { .. } => Mode::Apply,
         ObjectCommand::Undo { .. } => Mode::Undo,
     };
-    // The document is read before the service is reached, and says which secrets are compared there.
-    let read = RefCell::new((BTreeMap::new(), BTreeMap::new()));
-    let open = |tree: &Tree, look: &RunContext| {
-        let (prune, prune_secrets, adopt) = (tree.prune, tree.prune_secrets, tree.ownership.adopt);
-        let mut store = tree.place.store(look, Options { mode, prune, prune_secrets, adopt })?;
-        let (wanted, secrets) = read.take();
-        store.compare(wanted, secrets)?;
+    // The input is parsed before the store is opened, because it determines which secrets are decrypted and
+    // compared.
+    let parsed = RefCell::new((BTreeMap::new(), BTreeMap::new()));
+    let open = |args: &ReconcileArgs, deadline: &RunContext| {
+        let (prune, prune_secrets, adopt) = (args.prune, args.prune_secrets, args.ownership.adopt);
+        let mut store = args.location.open_store(deadline, Options { mode, prune, prune_secrets, adopt })?;
+        let (desired, secrets) = parsed.take();
+        store.set_desired(desired, secrets)?;
         Ok(store)
     };
-    verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
         let Some(prefix) = prefix else { return Ok(Vec::new()) };
-        let wanted = input.parse_document_with_limit(DOCUMENT_BYTES, |text| document::parse(text, prefix))?;
-        let objects =
-            wanted.iter().map(|it| DesiredObject { name: it.name.clone(), object: Some(it.object()) });
+        let parameters =
+            input.parse_document_with_limit(MAX_DOCUMENT_BYTES, |text| document::parse(text, prefix))?;
+        let objects = parameters.iter().map(|parameter| DesiredObject {
+            name: parameter.name.clone(),
+            object: Some(parameter.object()),
+        });
         let objects = objects.collect();
-        let by_name = wanted.iter().map(|it| (it.name.clone(), it.object())).collect();
-        read.replace((by_name, document::secrets(&wanted)?));
+        let by_name =
+            parameters.iter().map(|parameter| (parameter.name.clone(), parameter.object())).collect();
+        parsed.replace((by_name, document::load_secrets(&parameters)?));
         Ok(objects)
     })
 }
 
-impl Place {
-    fn store(&self, look: &RunContext, options: Options) -> cli::Result<Store> {
-        Store::open(self.account.client(aws::SSM, look)?, self.prefix.clone(), options)
+impl LocationArgs {
+    fn open_store(&self, deadline: &RunContext, options: Options) -> cli::Result<Store> {
+        Store::open(self.account.client(aws::SSM, deadline)?, self.prefix.clone(), options)
     }
 }

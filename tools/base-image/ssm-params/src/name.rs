@@ -1,14 +1,15 @@
-//! What parameters may be called.
+//! Validates parameter names and path prefixes.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A hierarchy has so many levels.
-const LEVELS: usize = 15;
-/// A name counts with its ARN, which takes 45 characters and more before it.
-const NAME_CHARS: usize = 1011 - 45;
+/// The maximum depth of a parameter hierarchy.
+const MAX_LEVELS: usize = 15;
+/// The length limit of a name. AWS's limit of 1011 characters includes the rest of the ARN, which takes at
+/// least 45.
+const MAX_NAME_CHARS: usize = 1011 - 45;
 
-/// Where a tree begins: `/base/web`.
+/// The root path of a parameter hierarchy, such as `/base/web`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Prefix(String);
 
@@ -18,7 +19,7 @@ impl FromStr for Prefix {
     fn from_str(text: &str) -> Result<Self, String> {
         let path = text.strip_suffix('/').unwrap_or(text);
         match path.strip_prefix('/') {
-            Some(rest) if !rest.is_empty() => full(path).map(Self),
+            Some(rest) if !rest.is_empty() => validate_name(path).map(Self),
             _ => Err("the prefix must be a path such as /base".to_owned()),
         }
     }
@@ -31,30 +32,30 @@ impl fmt::Display for Prefix {
 }
 
 impl Prefix {
-    /// A parameter's whole name.
-    pub(crate) fn with(&self, name: &str) -> Result<String, String> {
+    /// Returns the validated full name for a name relative to this prefix.
+    pub(crate) fn join(&self, name: &str) -> Result<String, String> {
         if name.starts_with('/') {
-            let below = name.strip_prefix(&self.0).and_then(|rest| rest.strip_prefix('/'));
-            return Err(match below {
-                Some(below) => format!("leave out the --prefix: write `{below}`"),
+            let relative = name.strip_prefix(&self.0).and_then(|rest| rest.strip_prefix('/'));
+            return Err(match relative {
+                Some(relative) => format!("leave out the --prefix: write `{relative}`"),
                 None => format!("it is not below --prefix, which is {self}"),
             });
         }
-        full(&format!("{self}/{name}"))
+        validate_name(&format!("{self}/{name}"))
     }
 
-    /// A name as the document has it; none if it is not below.
-    pub(crate) fn without<'a>(&self, name: &'a str) -> Option<&'a str> {
+    /// Returns a full name relative to this prefix; `None` if it is not below the prefix.
+    pub(crate) fn strip<'a>(&self, name: &'a str) -> Option<&'a str> {
         name.strip_prefix(&self.0)?.strip_prefix('/')
     }
 }
 
-/// A whole name that Amazon takes.
-fn full(name: &str) -> Result<String, String> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-    let mut parts = name[1..].split('/');
-    let first = parts.clone().next().unwrap_or_default().to_ascii_lowercase();
-    if parts.any(|part| part.is_empty() || !part.chars().all(is_plain)) {
+/// Validates a full name against the rules of Parameter Store.
+fn validate_name(name: &str) -> Result<String, String> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+    let mut segments = name[1..].split('/');
+    let first = segments.clone().next().unwrap_or_default().to_ascii_lowercase();
+    if segments.any(|segment| segment.is_empty() || !segment.chars().all(is_allowed)) {
         return Err(
             "a name has the letters a-z, A-Z, digits, `_`, `.` and `-`, with `/` between levels".into()
         );
@@ -62,11 +63,11 @@ fn full(name: &str) -> Result<String, String> {
     if first.starts_with("aws") || first.starts_with("ssm") {
         return Err("names that begin with aws or ssm are reserved".to_owned());
     }
-    if name.matches('/').count() > LEVELS {
-        return Err(format!("it has more than {LEVELS} levels"));
+    if name.matches('/').count() > MAX_LEVELS {
+        return Err(format!("it has more than {MAX_LEVELS} levels"));
     }
-    if name.len() > NAME_CHARS {
-        return Err(format!("it has more than {NAME_CHARS} characters"));
+    if name.len() > MAX_NAME_CHARS {
+        return Err(format!("it has more than {MAX_NAME_CHARS} characters"));
     }
     Ok(name.to_owned())
 }
@@ -76,19 +77,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_one_that_amazon_takes() {
+    fn validates_names_like_parameter_store() {
         let base: Prefix = "/base/".parse().unwrap();
-        assert_eq!(base.with("sysctl/net.ipv4.ip_forward").unwrap(), "/base/sysctl/net.ipv4.ip_forward");
-        assert!(base.with("/base/a").unwrap_err().contains("write `a`"));
-        assert!(base.with("/basement/a").unwrap_err().contains("not below"));
+        assert_eq!(base.join("sysctl/net.ipv4.ip_forward").unwrap(), "/base/sysctl/net.ipv4.ip_forward");
+        assert!(base.join("/base/a").unwrap_err().contains("write `a`"));
+        assert!(base.join("/basement/a").unwrap_err().contains("not below"));
         let deep = ["a"; 15].join("/");
-        for bad in ["", "a b", "a//b", "a/", "é", &deep, &"x".repeat(970)] {
-            assert!(base.with(bad).is_err(), "{bad}");
+        for invalid in ["", "a b", "a//b", "a/", "é", &deep, &"x".repeat(970)] {
+            assert!(base.join(invalid).is_err(), "{invalid}");
         }
-        assert!(base.with(&deep[2..]).is_ok(), "15 levels");
-        for bad in ["", "/", "base", "/aws/x", "/SSMx", "//"] {
-            assert!(bad.parse::<Prefix>().is_err(), "{bad}");
+        assert!(base.join(&deep[2..]).is_ok(), "15 levels");
+        for invalid in ["", "/", "base", "/aws/x", "/SSMx", "//"] {
+            assert!(invalid.parse::<Prefix>().is_err(), "{invalid}");
         }
-        assert_eq!((base.without("/base/a/b"), base.without("/basement")), (Some("a/b"), None));
+        assert_eq!((base.strip("/base/a/b"), base.strip("/basement")), (Some("a/b"), None));
     }
 }

@@ -1,4 +1,4 @@
-//! The tags that record which document owns a parameter, and which of its settings the document made.
+//! The tags that record which document owns a parameter, and which of its settings the document set.
 
 use aws::{ApiError, ErrorClass};
 use aws_change::{Tags, foreign_owner, parse_tags};
@@ -10,7 +10,7 @@ pub(crate) const OWNER_TAG: &str = "bareplane-owner";
 /// Holds a claim for each optional setting that the document names: its field, and a hash of its value.
 const CLAIMS_TAG: &str = "bareplane-fields";
 /// The optional settings that AWS can reset.
-pub(crate) const RESETTABLE: [&str; 4] = ["Description", "AllowedPattern", "KeyId", "DataType"];
+pub(crate) const RESETTABLE_FIELDS: [&str; 4] = ["Description", "AllowedPattern", "KeyId", "DataType"];
 
 fn claim(object: &Value, field: &str) -> Option<String> {
     let hash = files::sha256_hex(object[field].as_str()?.as_bytes());
@@ -23,10 +23,10 @@ fn claims(object: &Value) -> impl Iterator<Item = &str> {
 
 /// Whether an apply gave the field its current value.
 pub(crate) fn is_claimed(live: &Value, field: &str) -> bool {
-    claim(live, field).is_some_and(|claim| claims(live).any(|known| known == claim))
+    claim(live, field).is_some_and(|claim| claims(live).any(|recorded| recorded == claim))
 }
 
-/// The tool or other document that owns a parameter.
+/// Returns the other tool or document that owns a parameter.
 pub(crate) fn other_owner(live: &Value, prefix: &str) -> Option<String> {
     let tags = parse_tags(&live["Tags"]);
     match tags.get(OWNER_TAG) {
@@ -36,8 +36,8 @@ pub(crate) fn other_owner(live: &Value, prefix: &str) -> Option<String> {
     }
 }
 
-/// Sets the owner of `object`, and claims these of its fields.
-pub(crate) fn mark<'a>(object: &mut Value, prefix: &str, fields: impl Iterator<Item = &'a str>) {
+/// Sets the owner tag of `object`, and claims `fields` in the claims tag.
+pub(crate) fn set_ownership<'a>(object: &mut Value, prefix: &str, fields: impl Iterator<Item = &'a str>) {
     let claims: Vec<_> = fields.filter_map(|field| claim(object, field)).collect();
     let mut tags = parse_tags(&object["Tags"]);
     tags.insert(OWNER_TAG.to_owned(), prefix.to_owned());
@@ -49,27 +49,27 @@ pub(crate) fn mark<'a>(object: &mut Value, prefix: &str, fields: impl Iterator<I
     object["Tags"] = json!(tags);
 }
 
-/// The tags for the time of the write. Tags and settings cannot change in one request, so they claim the
-/// old and the new settings: a killed run leaves no setting unclaimed.
+/// Returns the tags to hold during a write. Tags and settings cannot change in one request, so these claim
+/// both the old and the new settings: a killed run leaves no setting unclaimed.
 pub(crate) fn transitional(live: &Value, object: &Value) -> Tags {
-    let old = RESETTABLE.into_iter().chain(["Tier"]).filter(|field| is_claimed(live, field));
+    let old = RESETTABLE_FIELDS.into_iter().chain(["Tier"]).filter(|field| is_claimed(live, field));
     let old = old.filter_map(|field| claim(live, field)).filter(|old| claims(object).all(|new| new != old));
-    let all: Vec<_> = claims(object).map(str::to_owned).chain(old).collect();
+    let combined: Vec<_> = claims(object).map(str::to_owned).chain(old).collect();
     let mut tags = parse_tags(&object["Tags"]);
-    if !all.is_empty() {
-        tags.insert(CLAIMS_TAG.to_owned(), all.join(" "));
+    if !combined.is_empty() {
+        tags.insert(CLAIMS_TAG.to_owned(), combined.join(" "));
     }
     tags
 }
 
-/// The tags of a new parameter, for `PutParameter`. Only AWS may set those that start with `aws:`.
+/// Returns the tags of a new parameter, for `PutParameter`. Only AWS may set those that start with `aws:`.
 pub(crate) fn for_creation(object: &Value) -> Vec<Value> {
     let tags = parse_tags(&object["Tags"]).into_iter().filter(|(key, _)| !key.starts_with("aws:"));
     tags.map(|(key, value)| json!({"Key": key, "Value": value})).collect()
 }
 
-/// Changes our two tags, and no others. A login that may not tag gets a warning.
-pub(crate) fn update(site: &mut ServiceClient, name: &str, old: &Tags, new: &Tags) -> Result<(), ApiError> {
+/// Updates the owner and claims tags, and no others. Missing permission to tag causes only a warning.
+pub(crate) fn update(client: &mut ServiceClient, name: &str, old: &Tags, new: &Tags) -> Result<(), ApiError> {
     let changed = [OWNER_TAG, CLAIMS_TAG].into_iter().filter(|key| old.get(*key) != new.get(*key));
     let (set, removed): (Vec<_>, Vec<_>) = changed.partition(|key| new.contains_key(*key));
     let set = set.into_iter().map(|key| json!({"Key": key, "Value": new.get(key)})).collect();
@@ -77,19 +77,19 @@ pub(crate) fn update(site: &mut ServiceClient, name: &str, old: &Tags, new: &Tag
     let requests: [(_, _, Vec<Value>); 2] =
         [("AddTagsToResource", "Tags", set), ("RemoveTagsFromResource", "TagKeys", removed)];
     for (operation, field, list) in requests.into_iter().filter(|(.., list)| !list.is_empty()) {
-        match site.call(operation, &json!({"ResourceType": "Parameter", "ResourceId": name, field: list})) {
-            Err(refusal) if matches!(refusal.class, ErrorClass::Auth | ErrorClass::Rejected) => {
-                warn_untagged(name, &refusal)
+        match client.call(operation, &json!({"ResourceType": "Parameter", "ResourceId": name, field: list})) {
+            Err(error) if matches!(error.class, ErrorClass::Auth | ErrorClass::Rejected) => {
+                warn_untagged(name, &error);
             }
-            reply => reply.map(drop)?,
+            result => result.map(drop)?,
         }
     }
     Ok(())
 }
 
-pub(crate) fn warn_untagged(name: &str, refusal: &ApiError) {
+pub(crate) fn warn_untagged(name: &str, error: &ApiError) {
     cli::warn_with_hint(
-        format!("tagging {name}: {}: settings that the document drops later may stay", refusal.code),
+        format!("tagging {name}: {}: settings that the document drops later may stay", error.code),
         "allow ssm:AddTagsToResource, ssm:RemoveTagsFromResource and ssm:ListTagsForResource",
     );
 }
