@@ -1,36 +1,37 @@
-//! Settings as records.
+//! Converts a manifest's settings to records for the `get` subcommand.
 
 use calico::{InstallMethod, Setting, SettingKind, SettingState, encap_name, pool_encapsulations};
 use cidr::Family;
 use cli::Input;
 use cluster_records::{CalicoSetting, CalicoState};
 
-/// What the manifest says, in its order, wrappings last.
+/// Returns a record for each setting in manifest order, followed by those for encapsulation.
 pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> {
     let plain = settings.iter().filter_map(|setting| {
-        let word = word(setting.kind)?;
-        // What canal leaves to flannel is no news.
-        let idle = setting.install_method == InstallMethod::Canal && setting.state == SettingState::Absent;
+        let name = setting_name(setting.kind)?;
+        // Canal leaves these settings to flannel, so their absence is not worth reporting.
+        let is_unused =
+            setting.install_method == InstallMethod::Canal && setting.state == SettingState::Absent;
         let value = setting.value.clone();
-        (!idle).then(|| record(setting, file, word, value))
+        (!is_unused).then(|| record(setting, file, name, value))
     });
-    let wrapped = pool_encapsulations(settings)
+    let encapsulations = pool_encapsulations(settings)
         .into_iter()
-        .filter(|wrapping| wrapping.setting.install_method != InstallMethod::Canal);
-    let wrapped = wrapped.map(|wrapping| {
-        let value = wrapping.encap.map_or(wrapping.raw_value, |encap| encap_name(encap).to_owned());
-        let known = wrapping.encap.map(|encap| encap_name(encap).to_owned());
-        let record = record(wrapping.setting, file, "encap", Some(value));
+        .filter(|config| config.setting.install_method != InstallMethod::Canal);
+    let encapsulations = encapsulations.map(|config| {
+        let value = config.encap.map_or(config.raw_value, |encap| encap_name(encap).to_owned());
+        let effective = config.encap.map(|encap| encap_name(encap).to_owned());
+        let record = record(config.setting, file, "encap", Some(value));
         CalicoSetting {
-            value: record.value.filter(|_| wrapping.setting.state == SettingState::Active),
-            effective: known,
+            value: record.value.filter(|_| config.setting.state == SettingState::Active),
+            effective,
             ..record
         }
     });
-    plain.chain(wrapped).collect()
+    plain.chain(encapsulations).collect()
 }
 
-fn word(name: SettingKind) -> Option<&'static str> {
+fn setting_name(name: SettingKind) -> Option<&'static str> {
     Some(match name {
         SettingKind::Cidr => "cidr",
         SettingKind::FlannelNetwork => "network",
@@ -38,7 +39,7 @@ fn word(name: SettingKind) -> Option<&'static str> {
         SettingKind::Autodetect => "autodetect",
         SettingKind::Mtu => "mtu",
         SettingKind::Backend => "backend",
-        // Wrappings come on their own.
+        // Encapsulation settings are combined into records of their own.
         SettingKind::Encap
         | SettingKind::Ipip
         | SettingKind::Vxlan
@@ -48,20 +49,20 @@ fn word(name: SettingKind) -> Option<&'static str> {
     })
 }
 
-fn record(setting: &Setting, file: &Input, word: &str, value: Option<String>) -> CalicoSetting {
+fn record(setting: &Setting, file: &Input, name: &str, value: Option<String>) -> CalicoSetting {
     let default = match (setting.kind, setting.family) {
         (SettingKind::BlockSize, Some(Family::V6)) => Some("122"),
         (SettingKind::BlockSize, _) => Some("26"),
         (SettingKind::Autodetect, _) => Some("first-found"),
         _ => None,
     };
-    let counts = setting.state == SettingState::Active;
+    let is_active = setting.state == SettingState::Active;
     CalicoSetting {
         file: file.to_string(),
         line: setting.line,
         object: setting.object.clone(),
         field: setting.field.clone(),
-        setting: word.to_owned(),
+        setting: name.to_owned(),
         family: setting.family.map(|family| if family == Family::V4 { "ipv4" } else { "ipv6" }.to_owned()),
         state: match setting.state {
             SettingState::Active => CalicoState::Active,
@@ -71,8 +72,8 @@ fn record(setting: &Setting, file: &Input, word: &str, value: Option<String>) ->
         },
         effective: value
             .clone()
-            .filter(|_| counts)
-            .or_else(|| default.filter(|_| !counts).map(str::to_owned)),
+            .filter(|_| is_active)
+            .or_else(|| default.filter(|_| !is_active).map(str::to_owned)),
         value,
     }
 }

@@ -99,9 +99,12 @@
 //! `set` supports IPv4 alone or with IPv6. IPv6 alone also needs `assign_ipv4`,
 //! `IP` and `CALICO_ROUTER_ID`.
 
+// The `calico` crate extracts the settings from the manifest. `get` prints them, `check` validates them, and
+// `pools` compares them with a cluster's IP pools. `edit` writes new values and checks the edited manifest
+// before it is printed.
 mod check;
+mod edit;
 mod get;
-mod job;
 mod pools;
 
 use std::process::ExitCode;
@@ -113,17 +116,17 @@ use records::{Action, Change};
 use yaml_edit::Stream;
 
 use crate::check::Manifest;
-use crate::job::{Job, Source, one_standard_input};
-use crate::pools::Pool;
+use crate::edit::{EditArgs, InputArgs, ensure_single_stdin};
+use crate::pools::IpPool;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Print the manifest's network settings
     Get {
         /// The manifest; standard input if `-`
@@ -136,17 +139,17 @@ enum Verb {
         #[arg(long, value_name = "FILE")]
         platform: Option<Input>,
         #[command(flatten)]
-        source: Source,
+        source: InputArgs,
     },
     /// Show what set would change
     Plan {
         #[command(flatten)]
-        job: Job,
+        edit_args: EditArgs,
     },
     /// Print the manifest with the new values
     Set {
         #[command(flatten)]
-        job: Job,
+        edit_args: EditArgs,
     },
 }
 
@@ -155,32 +158,34 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Get { file } => {
-            let text = file.read_text(LIMIT_BYTES)?;
+    match &args.command {
+        Command::Get { file } => {
+            let text = file.read_text(MAX_INPUT_BYTES)?;
             let stream = parse(&text, file)?;
-            get::records(&settings(&stream, file)?, file).iter().try_for_each(|record| out.emit(record))?;
+            get::records(&read_settings(&stream, file)?, file)
+                .iter()
+                .try_for_each(|record| out.emit(record))?;
             Ok(Answer::Yes)
         }
-        Verb::Check { platform, source } => {
-            one_standard_input([Some(&source.file), source.pools.as_ref(), platform.as_ref()])?;
+        Command::Check { platform, source } => {
+            ensure_single_stdin([Some(&source.file), source.pools.as_ref(), platform.as_ref()])?;
             let platform = platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
-            let pools = source.pools()?;
-            let text = source.file.read_text(LIMIT_BYTES)?;
-            let findings = judge(&text, &source.file, platform.as_ref(), &pools)?;
+            let pools = source.read_pools()?;
+            let text = source.file.read_text(MAX_INPUT_BYTES)?;
+            let findings = check_manifest(&text, &source.file, platform.as_ref(), &pools)?;
             out.emit_findings(findings)
         }
-        Verb::Plan { job } => {
-            let edited = job.edited()?;
+        Command::Plan { edit_args } => {
+            let edited = edit_args.edit()?;
             let is_changed = edited.is_usable() && edited.before != edited.after;
             if is_changed {
-                out.emit(&change(&job.source.file, &edited.before, &edited.after))?;
+                out.emit(&change_record(&edit_args.source.file, &edited.before, &edited.after))?;
             }
             let answer = out.emit_findings(&edited.failures)?;
             Ok(if is_changed { Answer::No } else { answer })
         }
-        Verb::Set { job } => {
-            let edited = job.edited()?;
+        Command::Set { edit_args } => {
+            let edited = edit_args.edit()?;
             if edited.is_usable() {
                 out.write(edited.after.as_bytes())?;
             }
@@ -189,32 +194,33 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-const LIMIT_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
+const MAX_INPUT_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
 
 fn parse<'t>(text: &'t str, file: &Input) -> cli::Result<Stream<'t>> {
     let stream = Stream::parse(text).context(format!("reading {file}"));
-    stream.map_err(|error| if let Some(odd) = typography::hint(text) { error.hint(odd) } else { error })
+    stream.map_err(|error| if let Some(hint) = typography::hint(text) { error.hint(hint) } else { error })
 }
 
-fn settings<'s>(stream: &'s Stream<'_>, file: &Input) -> cli::Result<Vec<calico::Setting<'s>>> {
+fn read_settings<'s>(stream: &'s Stream<'_>, file: &Input) -> cli::Result<Vec<calico::Setting<'s>>> {
     calico::find_settings(stream, false).context(format!("reading {file}"))
 }
 
-fn judge(
+/// Checks the manifest on its own, against the platform document, and against the cluster's IP pools.
+fn check_manifest(
     text: &str,
     file: &Input,
     platform: Option<&Platform>,
-    pools: &[Pool],
+    pools: &[IpPool],
 ) -> cli::Result<Vec<records::Finding>> {
     let stream = parse(text, file)?;
-    let settings = settings(&stream, file)?;
+    let settings = read_settings(&stream, file)?;
     let manifest = Manifest { file: file.to_string(), settings: &settings, platform };
     let mut findings = manifest.findings();
     findings.extend(pools::findings(&manifest, pools));
     Ok(findings)
 }
 
-fn change(file: &Input, before: &str, after: &str) -> Change {
+fn change_record(file: &Input, before: &str, after: &str) -> Change {
     let name = file.to_string();
     let path = matches!(file, Input::File(_)).then(|| name.clone());
     let diff = similar::TextDiff::from_lines(before, after).unified_diff().header(&name, &name).to_string();
