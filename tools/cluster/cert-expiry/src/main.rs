@@ -58,7 +58,9 @@
 //!
 //! Older versions of a file NAME-current.pem are ignored.
 
-mod judge;
+// `source` collects certificate chains from files, kubeconfigs and servers into a `Scan`. `record` converts
+// them to records, `checks` produces the findings, and `metrics` turns both into Prometheus series.
+mod checks;
 mod metrics;
 mod record;
 mod source;
@@ -70,23 +72,23 @@ use std::time::{Instant, SystemTime};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
 
-use crate::judge::Judge;
+use crate::checks::Checker;
 use crate::source::{Scan, Source};
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Print certificates and their problems
-    Scan(Job),
+    Scan(ScanArgs),
 }
 
 #[derive(clap::Args)]
-struct Job {
+struct ScanArgs {
     /// Directories, files, kubeconfigs or HOST:PORT [default: those of kubeadm]
     #[arg(value_name = "SOURCE")]
     sources: Vec<Source>,
@@ -117,28 +119,29 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let Verb::Scan(job) = &args.verb;
-    let platform = job.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
-    let scan = Scan::of(&job.sources, job.expected.as_deref(), Instant::now() + *job.timeout)?;
-    let judge = Judge {
-        at: job.at.map_or_else(SystemTime::now, Into::into),
-        warn: *job.warn,
-        crit: *job.crit.min(job.warn),
+    let Command::Scan(options) = &args.command;
+    let platform = options.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
+    let scan =
+        Scan::collect(&options.sources, options.expected.as_deref(), Instant::now() + *options.timeout)?;
+    let checker = Checker {
+        now: options.at.map_or_else(SystemTime::now, Into::into),
+        warn_threshold: *options.warn,
+        critical_threshold: *options.crit.min(options.warn),
         platform: platform.as_ref(),
     };
-    let records = record::records(&scan, judge.at);
+    let records = record::records(&scan, checker.now);
     records.iter().try_for_each(|record| out.emit(record))?;
-    let findings = judge.findings(&scan);
+    let findings = checker.findings(&scan);
     findings.iter().try_for_each(|finding| out.emit(finding))?;
-    job.metrics.write_families(&metrics::series(&records, &findings))?;
-    match (scan.wrong, scan.silent.first()) {
-        (wrong, _) if !wrong.is_empty() => {
-            let missing = wrong.iter().any(|why| why.ends_with("no such file or directory"));
-            let error = Error::invalid_all("reading certificates", wrong);
-            Err(if missing { error.hint("a server is named HOST:PORT") } else { error })
+    options.metrics.write_families(&metrics::series(&records, &findings))?;
+    match (scan.errors, scan.unreachable.first()) {
+        (errors, _) if !errors.is_empty() => {
+            let is_file_missing = errors.iter().any(|message| message.ends_with("no such file or directory"));
+            let error = Error::invalid_all("reading certificates", errors);
+            Err(if is_file_missing { error.hint("a server is named HOST:PORT") } else { error })
         }
-        (_, Some((server, failure))) if scan.seen.is_empty() => {
-            let more = if scan.silent.len() > 1 { ", nor does any other server" } else { "" };
+        (_, Some((server, failure))) if scan.chains.is_empty() => {
+            let more = if scan.unreachable.len() > 1 { ", nor does any other server" } else { "" };
             Err(Error::unavailable(format!("asking {server}"), format!("{failure}{more}")))
         }
         _ => Ok(Answer::from(findings.is_empty())),

@@ -1,4 +1,4 @@
-//! What there is for Prometheus.
+//! Prometheus metrics for the scan.
 
 use std::collections::BTreeSet;
 
@@ -6,18 +6,19 @@ use cli::MetricFamily;
 use cluster_records::Certificate;
 use records::{Finding, Status};
 
-/// When each certificate ends, and how many findings there are.
+/// Returns the expiry time of each certificate, and the numbers of warnings and failures.
 pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<MetricFamily<'a>> {
-    let mut known = BTreeSet::new();
-    let ends = records.iter().filter(|record| known.insert((&record.source, &record.field, &record.serial)));
-    let ends = ends.map(|record| {
+    let mut unique_keys = BTreeSet::new();
+    let expiries =
+        records.iter().filter(|record| unique_keys.insert((&record.source, &record.field, &record.serial)));
+    let expiries = expiries.map(|record| {
         let labels = vec![
             ("source", record.source.clone()),
             ("field", record.field.clone().unwrap_or_default()),
             ("subject", record.subject.clone()),
             ("serial", record.serial.clone()),
         ];
-        (labels, record.not_after.parse::<cli::Timestamp>().map_or(f64::NAN, unix))
+        (labels, record.not_after.parse::<cli::Timestamp>().map_or(f64::NAN, unix_seconds))
     });
     let count = |statuses: &[Status]| {
         let count = findings.iter().filter(|finding| statuses.contains(&finding.status)).count();
@@ -27,7 +28,7 @@ pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<M
         MetricFamily {
             name: "cert_expiry_not_after_timestamp_seconds",
             help: "When the certificate ends.",
-            values: ends.collect(),
+            values: expiries.collect(),
         },
         MetricFamily {
             name: "cert_expiry_warnings",
@@ -42,7 +43,7 @@ pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<M
     ]
 }
 
-fn unix(time: cli::Timestamp) -> f64 {
-    let since = std::time::SystemTime::from(time).duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0.0, |since| since.as_secs_f64())
+fn unix_seconds(time: cli::Timestamp) -> f64 {
+    let since_epoch = std::time::SystemTime::from(time).duration_since(std::time::UNIX_EPOCH);
+    since_epoch.map_or(0.0, |since_epoch| since_epoch.as_secs_f64())
 }

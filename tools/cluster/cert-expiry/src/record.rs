@@ -1,56 +1,58 @@
-//! Certificates as records.
+//! Converts certificates to output records.
 
 use std::time::SystemTime;
 
-use crate::source::{Place, Scan, Seen};
+use crate::source::{ChainEntry, Origin, Scan};
 
-/// A record for every certificate.
-pub(crate) fn records(scan: &Scan, at: SystemTime) -> Vec<cluster_records::Certificate> {
-    scan.seen
+/// Returns a record for each certificate of each chain.
+pub(crate) fn records(scan: &Scan, now: SystemTime) -> Vec<cluster_records::Certificate> {
+    scan.chains
         .iter()
-        .flat_map(|seen| (0_u32..).zip(&seen.chain).map(move |one| record(seen, one, at)))
+        .flat_map(|entry| (0_u32..).zip(&entry.chain).map(move |item| record(entry, item, now)))
         .collect()
 }
 
 fn record(
-    seen: &Seen,
-    (position, own): (u32, &x509::Certificate),
-    at: SystemTime,
+    entry: &ChainEntry,
+    (position, certificate): (u32, &x509::Certificate),
+    now: SystemTime,
 ) -> cluster_records::Certificate {
-    let (field, leads_to) = match &seen.place {
-        Place::Kubeconfig { field, .. } => (Some(field.clone()), None),
-        Place::File { leads_to, .. } => (None, leads_to.as_ref().map(|path| path.display().to_string())),
-        Place::Server(_) => (None, None),
+    let (field, leads_to) = match &entry.origin {
+        Origin::Kubeconfig { field, .. } => (Some(field.clone()), None),
+        Origin::File { link_target, .. } => {
+            (None, link_target.as_ref().map(|path| path.display().to_string()))
+        }
+        Origin::Server(_) => (None, None),
     };
-    let addresses = own.ip_addresses.iter().map(ToString::to_string);
+    let addresses = certificate.ip_addresses.iter().map(ToString::to_string);
     cluster_records::Certificate {
-        source: seen.source.clone(),
+        source: entry.source.clone(),
         field,
         leads_to,
         position,
-        subject: own.subject.clone(),
-        issuer: own.issuer.clone(),
-        serial: own.serial.clone(),
-        not_before: moment(own.not_before),
-        not_after: moment(own.not_after),
-        remaining_s: remaining(own.not_after, at),
-        sans: own.dns_names.iter().cloned().chain(addresses).collect(),
-        is_ca: own.is_ca,
-        key: own.key_type.clone(),
-        sha256: own.sha256.clone(),
+        subject: certificate.subject.clone(),
+        issuer: certificate.issuer.clone(),
+        serial: certificate.serial.clone(),
+        not_before: format_time(certificate.not_before),
+        not_after: format_time(certificate.not_after),
+        remaining_s: seconds_until(certificate.not_after, now),
+        sans: certificate.dns_names.iter().cloned().chain(addresses).collect(),
+        is_ca: certificate.is_ca,
+        key: certificate.key_type.clone(),
+        sha256: certificate.sha256.clone(),
     }
 }
 
-/// Certificates count whole seconds.
-pub(crate) fn moment(time: SystemTime) -> String {
+/// Formats a time as RFC 3339 in whole seconds, the precision of X.509 validity times.
+pub(crate) fn format_time(time: SystemTime) -> String {
     cli::rfc3339(time).to_string().replace(".000Z", "Z")
 }
 
-/// Seconds from one time to another; negative if the first is over.
-pub(crate) fn remaining(end: SystemTime, at: SystemTime) -> i64 {
-    let seconds = |distance: std::time::Duration| i64::try_from(distance.as_secs()).unwrap_or(i64::MAX);
-    match end.duration_since(at) {
-        Ok(left) => seconds(left),
-        Err(over) => -seconds(over.duration()),
+/// Returns the seconds from `now` until `end`; negative if `end` has passed.
+pub(crate) fn seconds_until(end: SystemTime, now: SystemTime) -> i64 {
+    let seconds = |duration: std::time::Duration| i64::try_from(duration.as_secs()).unwrap_or(i64::MAX);
+    match end.duration_since(now) {
+        Ok(remaining) => seconds(remaining),
+        Err(overdue) => -seconds(overdue.duration()),
     }
 }

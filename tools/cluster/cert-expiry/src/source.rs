@@ -1,4 +1,4 @@
-//! Where certificates are: folders, files, kubeconfigs, servers.
+//! Reads certificates from directories, files, kubeconfigs and TLS servers.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -12,7 +12,7 @@ use cli::{Context, Error, HostPort};
 use probe::{Cause, Failure, Phase, Target, Trust};
 use x509::{Certificate, CertificateSource};
 
-/// Where to look.
+/// A path or server given on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Path(PathBuf),
@@ -22,7 +22,7 @@ pub(crate) enum Source {
 impl FromStr for Source {
     type Err = Infallible;
 
-    /// What is there is a path; what is not, and has a port, a server.
+    /// Parses `HOST:PORT` as a server unless such a path exists; any other text is a path.
     fn from_str(text: &str) -> Result<Self, Infallible> {
         Ok(match text.parse() {
             Ok(server) if !Path::new(text).exists() => Self::Server(server),
@@ -31,228 +31,250 @@ impl FromStr for Source {
     }
 }
 
-/// A chain of certificates, and where it was seen.
+/// A certificate chain, and the file or server it came from.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
-    /// The file, or HOST:PORT.
+pub(crate) struct ChainEntry {
+    /// The file path or `HOST:PORT`, as shown in records.
     pub(crate) source: String,
-    /// Where exactly.
-    pub(crate) place: Place,
-    /// Which of the named sources it belongs to: authorities lie beside what they signed.
-    pub(crate) group: usize,
-    /// At least one certificate, the holder's own first.
+    pub(crate) origin: Origin,
+    /// Index of the command-line source. A certificate's CA is expected in the same source.
+    pub(crate) source_index: usize,
+    /// The certificates, leaf first. Never empty.
     pub(crate) chain: Vec<Certificate>,
 }
 
-/// Where a chain was seen.
+/// The origin of a certificate chain.
 #[derive(Clone, Debug)]
-pub(crate) enum Place {
-    /// In a PEM file, and where its link leads.
-    File { path: PathBuf, leads_to: Option<PathBuf> },
-    /// In a kubeconfig: field and line.
+pub(crate) enum Origin {
+    /// A certificate file, with its target if it is a symbolic link.
+    File { path: PathBuf, link_target: Option<PathBuf> },
+    /// A field of a kubeconfig, with its line number.
     Kubeconfig { path: PathBuf, field: String, line: u32 },
-    /// Shown by a server.
+    /// A server's TLS handshake.
     Server(HostPort),
 }
 
-/// Everything there was.
+/// The chains and errors collected from all sources.
 #[derive(Debug, Default)]
 pub(crate) struct Scan {
-    pub(crate) seen: Vec<Seen>,
-    /// The file every server should show.
+    pub(crate) chains: Vec<ChainEntry>,
+    /// The `--file` path and its certificate, which every server should present.
     pub(crate) expected: Option<(PathBuf, Certificate)>,
-    /// Servers that did not answer, and why.
-    pub(crate) silent: Vec<(HostPort, Failure)>,
-    /// Files that are not what they should be.
-    pub(crate) wrong: Vec<String>,
+    /// Servers that did not respond, each with the failure.
+    pub(crate) unreachable: Vec<(HostPort, Failure)>,
+    /// Error messages for sources that are unreadable or invalid.
+    pub(crate) errors: Vec<String>,
 }
 
-/// Far above any certificate or kubeconfig.
-const LIMIT_BYTES: u64 = 1 << 20;
-const LIMIT_DEPTH: usize = 8;
-/// Endings of files that hold certificates.
-const ENDINGS: [&str; 5] = ["crt", "pem", "cer", "conf", "kubeconfig"];
-/// What a node of kubeadm has.
-const USUAL: [&str; 2] = ["/etc/kubernetes", "/var/lib/kubelet/pki"];
+/// Size limit for an input file; far above any real certificate or kubeconfig.
+const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_DIRECTORY_DEPTH: usize = 8;
+/// Extensions of the files that a directory scan reads.
+const EXTENSIONS: [&str; 5] = ["crt", "pem", "cer", "conf", "kubeconfig"];
+/// Certificate directories of a kubeadm node, scanned if no source is given.
+const DEFAULT_DIRECTORIES: [&str; 2] = ["/etc/kubernetes", "/var/lib/kubelet/pki"];
 
 impl Scan {
-    /// Reads the sources; servers are asked all at once.
+    /// Reads all sources. Servers are contacted concurrently.
     ///
     /// # Errors
-    /// Fails if there is nothing to look at, or `expected` cannot be read.
-    pub(crate) fn of(sources: &[Source], expected: Option<&Path>, deadline: Instant) -> cli::Result<Self> {
-        let usual: Vec<_> = USUAL.iter().map(Path::new).filter(|path| path.exists()).collect();
-        let usual: Vec<_> = usual.iter().map(|path| Source::Path((*path).to_owned())).collect();
-        let sources = if sources.is_empty() { &usual } else { sources };
+    /// Fails if there is no source to scan, or `expected` cannot be read.
+    pub(crate) fn collect(
+        sources: &[Source],
+        expected: Option<&Path>,
+        deadline: Instant,
+    ) -> cli::Result<Self> {
+        let defaults: Vec<_> =
+            DEFAULT_DIRECTORIES.iter().map(Path::new).filter(|path| path.exists()).collect();
+        let defaults: Vec<_> = defaults.iter().map(|path| Source::Path((*path).to_owned())).collect();
+        let sources = if sources.is_empty() { &defaults } else { sources };
         if sources.is_empty() {
-            let why = format!("found none of {}", USUAL.join(" nor "));
+            let reason = format!("found none of {}", DEFAULT_DIRECTORIES.join(" nor "));
             return Err(
-                Error::invalid("looking for certificates", why).hint("name folders, files or HOST:PORT")
+                Error::invalid("looking for certificates", reason).hint("name folders, files or HOST:PORT")
             );
         }
         let mut scan = Self::default();
         if let Some(path) = expected {
-            let doing = "reading what servers should show";
-            let pem = files::read(path, LIMIT_BYTES).context(doing)?;
-            let own = x509::parse_certificates(&pem)
+            let context = "reading what servers should show";
+            let pem = files::read(path, MAX_FILE_BYTES).context(context)?;
+            let leaf = x509::parse_certificates(&pem)
                 .context(format!("reading {}", path.display()))?
                 .into_iter()
                 .next();
-            scan.expected = own.map(|own| (path.to_owned(), own));
+            scan.expected = leaf.map(|leaf| (path.to_owned(), leaf));
         }
         let mut servers = Vec::new();
-        for (group, source) in sources.iter().enumerate() {
+        for (source_index, source) in sources.iter().enumerate() {
             match source {
-                Source::Server(server) => servers.push((group, server)),
+                Source::Server(server) => servers.push((source_index, server)),
                 Source::Path(path) if path.is_dir() => {
-                    let before = scan.seen.len();
-                    scan.folder(path, group, 0);
-                    if scan.seen.len() == before && scan.wrong.is_empty() {
-                        scan.wrong.push(format!("{}: no certificate in it", path.display()));
+                    let count_before = scan.chains.len();
+                    scan.scan_directory(path, source_index, 0);
+                    if scan.chains.len() == count_before && scan.errors.is_empty() {
+                        scan.errors.push(format!("{}: no certificate in it", path.display()));
                     }
                 }
-                Source::Path(path) => scan.file(path, group, true),
+                Source::Path(path) => scan.scan_file(path, source_index, true),
             }
         }
-        scan.servers(&servers, deadline);
+        scan.scan_servers(&servers, deadline);
         Ok(scan)
     }
 
-    fn folder(&mut self, folder: &Path, group: usize, depth: usize) {
-        let entries = match fs::read_dir(folder) {
+    fn scan_directory(&mut self, directory: &Path, source_index: usize, depth: usize) {
+        let entries = match fs::read_dir(directory) {
             Ok(entries) => entries.flatten().map(|entry| entry.path()).collect::<BTreeSet<_>>(),
-            Err(error) => return self.wrong.push(format!("{}: {}", folder.display(), said(error))),
+            Err(error) => {
+                return self.errors.push(format!("{}: {}", directory.display(), error_message(error)));
+            }
         };
         let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let current: Vec<_> = entries
+        let rotated_prefixes: Vec<_> = entries
             .iter()
             .filter_map(|path| name(path).strip_suffix("-current.pem").map(|stem| format!("{stem}-")))
             .collect();
         for path in &entries {
             let name = name(path);
-            let old = |stem: &String| name.starts_with(stem) && !name.ends_with("-current.pem");
-            let ending = path.extension().unwrap_or_default().to_string_lossy().into_owned();
-            if path.is_dir() && !path.is_symlink() && depth < LIMIT_DEPTH {
-                self.folder(path, group, depth + 1);
-            } else if ENDINGS.contains(&ending.as_str()) && !current.iter().any(old) && path.is_file() {
-                self.file(path, group, false);
+            let is_old_version = |stem: &String| name.starts_with(stem) && !name.ends_with("-current.pem");
+            let extension = path.extension().unwrap_or_default().to_string_lossy().into_owned();
+            if path.is_dir() && !path.is_symlink() && depth < MAX_DIRECTORY_DEPTH {
+                self.scan_directory(path, source_index, depth + 1);
+            } else if EXTENSIONS.contains(&extension.as_str())
+                && !rotated_prefixes.iter().any(is_old_version)
+                && path.is_file()
+            {
+                self.scan_file(path, source_index, false);
             }
         }
     }
 
-    /// Reads a file; in a folder, what is something else altogether is passed over.
-    fn file(&mut self, path: &Path, group: usize, named: bool) {
+    /// Reads a certificate file or kubeconfig. Other kinds of file are skipped unless they were named
+    /// explicitly.
+    fn scan_file(&mut self, path: &Path, source_index: usize, is_explicit: bool) {
         let source = path.display().to_string();
-        let content = match read(path) {
+        let content = match read_file(path) {
             Ok(content) => content,
-            Err(why) => return self.wrong.push(why),
+            Err(reason) => return self.errors.push(reason),
         };
         let text = String::from_utf8_lossy(&content);
-        let configured = path.extension().is_some_and(|ending| ending == "conf" || ending == "kubeconfig");
-        if text.contains("-----BEGIN ") || !(configured || named && text.contains("clusters")) {
-            // Keys, requests, parameters.
-            let other = text.contains("-----BEGIN ") && !text.contains("-----BEGIN CERTIFICATE-----");
-            match certificates(&content) {
+        let has_config_extension =
+            path.extension().is_some_and(|extension| extension == "conf" || extension == "kubeconfig");
+        if text.contains("-----BEGIN ") || !(has_config_extension || is_explicit && text.contains("clusters"))
+        {
+            // PEM files can also hold keys, signing requests or parameters.
+            let is_other_pem = text.contains("-----BEGIN ") && !text.contains("-----BEGIN CERTIFICATE-----");
+            match parse_certificates(&content) {
                 Ok(chain) => {
-                    let leads_to = path.is_symlink().then(|| fs::canonicalize(path).ok()).flatten();
-                    let place = Place::File { path: path.to_owned(), leads_to };
-                    self.seen.push(Seen { source, place, group, chain });
+                    let link_target = path.is_symlink().then(|| fs::canonicalize(path).ok()).flatten();
+                    let origin = Origin::File { path: path.to_owned(), link_target };
+                    self.chains.push(ChainEntry { source, origin, source_index, chain });
                 }
-                Err(_) if other && !named => {}
-                Err(error) => self.wrong.push(format!("{source}: {error}")),
+                Err(_) if is_other_pem && !is_explicit => {}
+                Err(error) => self.errors.push(format!("{source}: {error}")),
             }
-        } else if named || text.contains("clusters") {
+        } else if is_explicit || text.contains("clusters") {
             match x509::kubeconfig_certificates(&text) {
-                Ok(held) => held.into_iter().for_each(|held| self.held(path, held, group)),
+                Ok(entries) => {
+                    entries
+                        .into_iter()
+                        .for_each(|entry| self.add_kubeconfig_entry(path, entry, source_index));
+                }
                 Err(problems) => {
-                    self.wrong.extend(problems.iter().map(|problem| format!("{source}: {problem}")));
+                    self.errors.extend(problems.iter().map(|problem| format!("{source}: {problem}")));
                 }
             }
         }
     }
 
-    fn held(&mut self, kubeconfig: &Path, held: x509::KubeconfigEntry, group: usize) {
+    fn add_kubeconfig_entry(&mut self, kubeconfig: &Path, entry: x509::KubeconfigEntry, source_index: usize) {
         let source = kubeconfig.display().to_string();
-        let chain = match held.source {
+        let chain = match entry.source {
             CertificateSource::Embedded(chain) => chain,
             CertificateSource::File(file) => {
                 let path = kubeconfig.parent().unwrap_or(Path::new("")).join(&file);
-                let chain = read(&path).and_then(|pem| certificates(&pem).map_err(|error| error.to_string()));
+                let chain = read_file(&path)
+                    .and_then(|pem| parse_certificates(&pem).map_err(|error| error.to_string()));
                 match chain {
                     Ok(chain) => chain,
-                    Err(why) => {
-                        let place = format!("{source}: line {}: {}", held.line, held.field);
-                        return self.wrong.push(format!("{place}: {why}"));
+                    Err(reason) => {
+                        let location = format!("{source}: line {}: {}", entry.line, entry.field);
+                        return self.errors.push(format!("{location}: {reason}"));
                     }
                 }
             }
         };
-        let place = Place::Kubeconfig { path: kubeconfig.to_owned(), field: held.field, line: held.line };
-        self.seen.push(Seen { source, place, group, chain });
+        let origin = Origin::Kubeconfig { path: kubeconfig.to_owned(), field: entry.field, line: entry.line };
+        self.chains.push(ChainEntry { source, origin, source_index, chain });
     }
 
-    fn servers(&mut self, servers: &[(usize, &HostPort)], deadline: Instant) {
-        let answers: Vec<_> = thread::scope(|scope| {
-            let asking = servers.iter().map(|(_, server)| scope.spawn(move || ask(server, deadline)));
-            // All are asked before the first answer is waited for.
-            asking.collect::<Vec<_>>().into_iter().map(thread::ScopedJoinHandle::join).collect()
+    fn scan_servers(&mut self, servers: &[(usize, &HostPort)], deadline: Instant) {
+        let results: Vec<_> = thread::scope(|scope| {
+            let handles =
+                servers.iter().map(|(_, server)| scope.spawn(move || fetch_chain(server, deadline)));
+            // Collect first, so that all threads start before the first one is joined.
+            handles.collect::<Vec<_>>().into_iter().map(thread::ScopedJoinHandle::join).collect()
         });
-        for ((group, server), answer) in servers.iter().zip(answers) {
-            let (source, place) = (server.to_string(), Place::Server((*server).clone()));
-            match answer.unwrap_or_else(|_| Err(Unseen::Wrong("no certificate found".into()))) {
-                Ok(chain) => self.seen.push(Seen { source, place, group: *group, chain }),
-                Err(Unseen::Silent(failure)) => self.silent.push(((*server).clone(), failure)),
-                Err(Unseen::Wrong(why)) => self.wrong.push(format!("{server}: {why}")),
+        for ((source_index, server), result) in servers.iter().zip(results) {
+            let (source, origin) = (server.to_string(), Origin::Server((*server).clone()));
+            match result.unwrap_or_else(|_| Err(FetchError::Invalid("no certificate found".into()))) {
+                Ok(chain) => {
+                    self.chains.push(ChainEntry { source, origin, source_index: *source_index, chain });
+                }
+                Err(FetchError::Unreachable(failure)) => self.unreachable.push(((*server).clone(), failure)),
+                Err(FetchError::Invalid(reason)) => self.errors.push(format!("{server}: {reason}")),
             }
         }
     }
 }
 
-/// Why a server's certificates were not seen.
-enum Unseen {
-    /// It did not answer.
-    Silent(Failure),
-    /// It never will.
-    Wrong(String),
+/// Failure to get a server's certificate chain.
+enum FetchError {
+    /// The server did not respond; a retry may succeed.
+    Unreachable(Failure),
+    /// A permanent error, such as a port without TLS.
+    Invalid(String),
 }
 
-/// What a server shows.
-fn ask(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>, Unseen> {
-    let wrong = |why: &dyn std::error::Error| Unseen::Wrong(why.to_string());
+/// Connects to a server without verifying it, and returns the chain it presents.
+fn fetch_chain(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>, FetchError> {
+    let invalid = |cause: &dyn std::error::Error| FetchError::Invalid(cause.to_string());
     let url = format!("https://{server}/");
     let target = Target::new(&url, &Trust::Insecure, None, deadline).map_err(|error| match error {
-        probe::Error::Resolve { ref source, .. } => Unseen::Silent(Failure {
+        probe::Error::Resolve { ref source, .. } => FetchError::Unreachable(Failure {
             cause: Cause::Other,
-            message: format!("cannot resolve the name: {}", said(source)),
+            message: format!("cannot resolve the name: {}", error_message(source)),
         }),
-        error => wrong(&error),
+        error => invalid(&error),
     })?;
     let chain =
         target.certificate_chain(deadline).map_err(|(phase, failure)| match (phase, failure.cause) {
-            (Phase::Tls, Cause::Tls | Cause::Other) => Unseen::Wrong(format!("no TLS: {failure}")),
-            _ => Unseen::Silent(Failure { cause: failure.cause, message: said(failure) }),
+            (Phase::Tls, Cause::Tls | Cause::Other) => FetchError::Invalid(format!("no TLS: {failure}")),
+            _ => FetchError::Unreachable(Failure { cause: failure.cause, message: error_message(failure) }),
         })?;
     let chain: Result<Vec<_>, _> = chain.iter().map(|der| Certificate::from_der(der)).collect();
-    match chain.map_err(|error| wrong(&error))? {
-        none if none.is_empty() => Err(Unseen::Wrong("the server presents no certificate".into())),
+    match chain.map_err(|error| invalid(&error))? {
+        empty if empty.is_empty() => Err(FetchError::Invalid("the server presents no certificate".into())),
         chain => Ok(chain),
     }
 }
 
-/// The certificates of a file: PEM, or one in DER.
-fn certificates(content: &[u8]) -> Result<Vec<Certificate>, x509::Error> {
+/// Parses PEM certificates, or a single certificate in DER.
+fn parse_certificates(content: &[u8]) -> Result<Vec<Certificate>, x509::Error> {
     match content.first() {
-        // SEQUENCE, which no text begins with.
-        Some(0x30) if !content.is_ascii() => Certificate::from_der(content).map(|own| vec![own]),
+        // DER starts with the SEQUENCE tag. That byte is also ASCII `0`, hence the test for binary content.
+        Some(0x30) if !content.is_ascii() => {
+            Certificate::from_der(content).map(|certificate| vec![certificate])
+        }
         _ => x509::parse_certificates(content),
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    files::read(path, LIMIT_BYTES).map_err(said)
+fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+    files::read(path, MAX_FILE_BYTES).map_err(error_message)
 }
 
-/// An error as messages have it.
-fn said(error: impl std::error::Error) -> String {
+/// Formats an error the way `cli::Error` formats its cause.
+fn error_message(error: impl std::error::Error) -> String {
     Err::<(), _>(error).invalid("").map_or_else(|error| error.to_string(), |()| String::new())
 }
