@@ -74,10 +74,13 @@
 //! seconds. A clock that is less than twenty seconds slow looks like a slow
 //! kubelet.
 
-mod ask;
-mod judge;
+// `snapshot` queries a live cluster, and `objects` reads saved kubectl output; both yield a `Snapshot`.
+// `external` reads the records of vip-status and etcd-check. `checks` compares these with the platform
+// document and returns the findings.
+mod checks;
+mod external;
 mod objects;
-mod told;
+mod snapshot;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -89,26 +92,26 @@ use cli::{Error, Input, Out, Progress};
 use fault::FaultKind;
 use platform::Platform;
 
-use crate::ask::Seen;
-use crate::told::Told;
+use crate::external::ExternalRecords;
+use crate::snapshot::Snapshot;
 
-/// Between two looks of one that waits.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Delay between two rounds of checks with `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Run the checks
-    Run(Job),
+    Run(RunArgs),
 }
 
 #[derive(Group)]
-struct Job {
+struct RunArgs {
     /// The kubeconfig, such as /etc/kubernetes/admin.conf
     #[arg(long, value_name = "FILE", required_unless_present = "objects")]
     kubeconfig: Option<PathBuf>,
@@ -117,10 +120,10 @@ struct Job {
     objects: Option<Input>,
     /// Run only these checks
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
-    checks: Vec<Area>,
+    checks: Vec<CheckGroup>,
     /// Skip these checks
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
-    skip: Vec<Area>,
+    skip: Vec<CheckGroup>,
     /// Records of vip-status from the balancers
     #[arg(long, value_name = "FILE")]
     vip: Option<Input>,
@@ -141,9 +144,9 @@ struct Job {
     file: Input,
 }
 
-/// What can be looked at.
+/// A group of checks, as named in `--checks` and `--skip`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Area {
+enum CheckGroup {
     Nodes,
     Versions,
     Addresses,
@@ -160,53 +163,63 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let Verb::Run(job) = &args.verb;
-    let end = Instant::now() + *job.wait;
-    let platform = job.file.parse_document(platform::parse)?;
-    let told = Told::read(job.vip.as_ref(), job.etcd.as_ref())?;
-    let areas = job.areas()?;
+    let Command::Run(options) = &args.command;
+    let wait_deadline = Instant::now() + *options.wait;
+    let platform = options.file.parse_document(platform::parse)?;
+    let external = ExternalRecords::read(options.vip.as_ref(), options.etcd.as_ref())?;
+    let groups = options.selected_groups()?;
     let progress = Progress::default();
-    let found = loop {
-        let found = job.look(&platform, &areas, Instant::now() + *job.timeout);
-        let found = found.map(|seen| judge::findings(&platform, &seen, &told, &areas, *job.max_skew));
-        let not_yet = match &found {
-            Ok(found) => found
+    let findings = loop {
+        let result = options.take_snapshot(&platform, &groups, Instant::now() + *options.timeout);
+        let result = result
+            .map(|snapshot| checks::findings(&platform, &snapshot, &external, &groups, *options.max_skew));
+        let retry_reason = match &result {
+            Ok(findings) => findings
                 .iter()
                 .find(|finding| finding.is_failing())
-                .map(|bad| format!("{}: {}", bad.target, bad.check)),
+                .map(|finding| format!("{}: {}", finding.target, finding.check)),
             Err(error) => (error.kind() == FaultKind::Unavailable).then(|| error.to_string()),
         };
-        match not_yet {
-            Some(why) if Instant::now() + PAUSE < end => progress.update(format!("not yet well: {why}")),
-            _ => break found?,
+        match retry_reason {
+            Some(reason) if Instant::now() + POLL_INTERVAL < wait_deadline => {
+                progress.update(format!("not yet well: {reason}"));
+            }
+            _ => break result?,
         }
-        thread::sleep(PAUSE);
+        thread::sleep(POLL_INTERVAL);
     };
-    out.emit_findings(found)
+    out.emit_findings(findings)
 }
 
-impl Job {
-    /// What was chosen; of objects alone not everything can be told.
-    fn areas(&self) -> cli::Result<Vec<Area>> {
-        let possible = |area: &Area| self.objects.is_none() || objects::AREAS.contains(area);
-        if self.checks.iter().any(|area| !possible(area)) {
-            let why = "vip, api, etcd and time need a live cluster";
+impl RunArgs {
+    /// Returns the selected check groups. Fails if `--checks` names one that needs a live cluster and
+    /// `--objects` is given.
+    fn selected_groups(&self) -> cli::Result<Vec<CheckGroup>> {
+        let is_available =
+            |group: &CheckGroup| self.objects.is_none() || objects::OFFLINE_GROUPS.contains(group);
+        if self.checks.iter().any(|group| !is_available(group)) {
+            let reason = "vip, api, etcd and time need a live cluster";
             return Err(
-                Error::invalid("reading arguments", why).hint("give --kubeconfig in place of --objects")
+                Error::invalid("reading arguments", reason).hint("give --kubeconfig in place of --objects")
             );
         }
-        let chosen = |area: &Area| self.checks.is_empty() || self.checks.contains(area);
-        let all = Area::value_variants().iter().copied().filter(possible).filter(chosen);
-        Ok(all.filter(|area| !self.skip.contains(area)).collect())
+        let is_selected = |group: &CheckGroup| self.checks.is_empty() || self.checks.contains(group);
+        let groups = CheckGroup::value_variants().iter().copied().filter(is_available).filter(is_selected);
+        Ok(groups.filter(|group| !self.skip.contains(group)).collect())
     }
 
-    fn look(&self, platform: &Platform, areas: &[Area], deadline: Instant) -> cli::Result<Seen> {
+    fn take_snapshot(
+        &self,
+        platform: &Platform,
+        groups: &[CheckGroup],
+        deadline: Instant,
+    ) -> cli::Result<Snapshot> {
         if let Some(input) = &self.objects {
             return objects::read(input);
         }
         let path = self.kubeconfig.as_deref().unwrap_or(Path::new("/etc/kubernetes/admin.conf"));
         let config = kubernetes::Config::load(path)
             .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.messages()))?;
-        Seen::of(&config, platform, areas, deadline)
+        Snapshot::fetch(&config, platform, groups, deadline)
     }
 }

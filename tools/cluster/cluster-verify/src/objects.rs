@@ -1,4 +1,4 @@
-//! A cluster as kubectl printed it, for where nobody can be asked.
+//! Builds a snapshot from saved `kubectl get -o json` output, for a cluster that cannot be reached.
 
 use std::time::SystemTime;
 
@@ -7,17 +7,17 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::Area;
-use crate::ask::{DNS, Seen, Told, Untold};
+use crate::CheckGroup;
+use crate::snapshot::{DNS_SERVICE_NAMES, FetchError, FetchResult, Snapshot};
 
-/// A large cluster with all its services.
-const LIMIT_BYTES: u64 = 256 << 20;
+/// Input size limit; enough for a large cluster with all its services.
+const MAX_INPUT_BYTES: u64 = 256 << 20;
 
-/// What can be told from objects alone.
-pub(crate) const AREAS: [Area; 5] =
-    [Area::Nodes, Area::Versions, Area::Addresses, Area::Coredns, Area::Calico];
+/// The check groups that work on saved objects.
+pub(crate) const OFFLINE_GROUPS: [CheckGroup; 5] =
+    [CheckGroup::Nodes, CheckGroup::Versions, CheckGroup::Addresses, CheckGroup::Coredns, CheckGroup::Calico];
 
-/// `kubectl get … -o json`: a list, or a single object.
+/// Output of `kubectl get … -o json`. A single object has no `items`.
 #[derive(Deserialize)]
 struct List {
     #[serde(default)]
@@ -25,66 +25,74 @@ struct List {
     items: Option<Vec<Value>>,
 }
 
-/// Reads what kubectl printed.
-pub(crate) fn read(input: &Input) -> cli::Result<Seen> {
-    let doing = || format!("reading {input}");
-    let value: Value = input.parse_json(LIMIT_BYTES, |text| serde_json::from_slice(text))?;
-    let list = List::deserialize(&value).invalid(doing())?;
+/// Reads a list of objects printed by kubectl.
+pub(crate) fn read(input: &Input) -> cli::Result<Snapshot> {
+    let context = || format!("reading {input}");
+    let value: Value = input.parse_json(MAX_INPUT_BYTES, |text| serde_json::from_slice(text))?;
+    let list = List::deserialize(&value).invalid(context())?;
     match list.items {
-        Some(items) if list.kind.ends_with("List") => seen(&items),
-        _ => Err(Error::invalid(doing(), "is not what `kubectl get … -o json` prints")),
+        Some(items) if list.kind.ends_with("List") => build_snapshot(&items),
+        _ => Err(Error::invalid(context(), "is not what `kubectl get … -o json` prints")),
     }
     .map_err(|error| {
         error.hint("kubectl get -A nodes,deployments,services,endpointslices,daemonsets,ippools -o json")
     })
 }
 
-fn seen(items: &[Value]) -> cli::Result<Seen> {
-    let dns = |value: &Value| {
-        DNS.iter().any(|name| value["metadata"]["labels"]["kubernetes.io/service-name"] == *name)
+fn build_snapshot(items: &[Value]) -> cli::Result<Snapshot> {
+    let is_dns_slice = |value: &Value| {
+        DNS_SERVICE_NAMES
+            .iter()
+            .any(|name| value["metadata"]["labels"]["kubernetes.io/service-name"] == *name)
     };
-    let calico = |value: &Value| value["metadata"]["name"] == "calico-node";
-    let in_system = |name: &'static str| {
+    let is_calico_node = |value: &Value| value["metadata"]["name"] == "calico-node";
+    let in_kube_system = |name: &'static str| {
         move |value: &Value| {
             value["metadata"]["name"] == name && value["metadata"]["namespace"] == "kube-system"
         }
     };
-    Ok(Seen {
-        nodes: all(items, "Node", |_| true)?,
-        leases: Err(Untold::default()),
-        coredns: one(items, "Deployment", in_system("coredns"))?,
-        dns_service: one(items, "Service", |value| DNS.iter().any(|name| in_system(name)(value)))?,
-        dns_endpoints: all(items, "EndpointSlice", dns)?,
-        calico: one(items, "DaemonSet", calico)?,
-        pools: all(items, "IPPool", |_| true)?,
+    Ok(Snapshot {
+        nodes: find_all(items, "Node", |_| true)?,
+        leases: Err(FetchError::default()),
+        coredns: find_one(items, "Deployment", in_kube_system("coredns"))?,
+        dns_service: find_one(items, "Service", |value| {
+            DNS_SERVICE_NAMES.iter().any(|name| in_kube_system(name)(value))
+        })?,
+        dns_endpoints: find_all(items, "EndpointSlice", is_dns_slice)?,
+        calico: find_one(items, "DaemonSet", is_calico_node)?,
+        pools: find_all(items, "IPPool", |_| true)?,
         servers: Vec::new(),
         vips: Vec::new(),
-        now: SystemTime::now(),
+        taken_at: SystemTime::now(),
     })
 }
 
-/// The objects of a kind; if there is none, perhaps nobody asked for them.
-fn all<T: DeserializeOwned>(
+/// Returns the objects of `kind` that match `filter`. If the list has none of that kind, the result is
+/// unknown, because the user may not have exported them.
+fn find_all<T: DeserializeOwned>(
     items: &[Value],
     kind: &str,
-    which: impl Fn(&Value) -> bool,
-) -> cli::Result<Told<Vec<T>>> {
+    filter: impl Fn(&Value) -> bool,
+) -> cli::Result<FetchResult<Vec<T>>> {
     let of_kind: Vec<_> = items.iter().filter(|item| item["kind"] == kind).collect();
     if of_kind.is_empty() {
-        return Ok(Err(Untold { why: format!("there is no {kind} among the objects"), missing: false }));
+        return Ok(Err(FetchError {
+            message: format!("there is no {kind} among the objects"),
+            is_not_found: false,
+        }));
     }
-    let chosen = of_kind.into_iter().filter(|item| which(item));
-    chosen
+    let matching = of_kind.into_iter().filter(|item| filter(item));
+    matching
         .map(|item| T::deserialize(item.clone()).invalid(format!("reading a {kind}")))
         .collect::<cli::Result<_>>()
         .map(Ok)
 }
 
-fn one<T: DeserializeOwned>(
+fn find_one<T: DeserializeOwned>(
     items: &[Value],
     kind: &str,
-    which: impl Fn(&Value) -> bool,
-) -> cli::Result<Told<T>> {
-    let missing = || Untold { why: format!("no such {kind}"), missing: true };
-    Ok(all(items, kind, which)?.and_then(|found| found.into_iter().next().ok_or_else(missing)))
+    filter: impl Fn(&Value) -> bool,
+) -> cli::Result<FetchResult<T>> {
+    let not_found = || FetchError { message: format!("no such {kind}"), is_not_found: true };
+    Ok(find_all(items, kind, filter)?.and_then(|objects| objects.into_iter().next().ok_or_else(not_found)))
 }

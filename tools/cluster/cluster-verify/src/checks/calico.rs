@@ -1,12 +1,12 @@
-//! Whether Calico runs everywhere, and hands out the platform's addresses.
+//! Checks that Calico runs on every node and is configured as in the platform document.
 
 use cidr::{Cidr, Family};
 use kubernetes::{DaemonSet, IpPool, Node};
 use platform::{Cni, Platform};
 use records::{Finding, Rule, Severity, Status};
 
-use super::{CLUSTER, hosts, joined, rule};
-use crate::ask::Seen;
+use super::{CLUSTER, comma_list, node_hosts, rule};
+use crate::snapshot::Snapshot;
 
 const NODES: Rule =
     rule("calico-ready", Severity::High, "without Calico, pods cannot reach pods on other nodes")
@@ -33,40 +33,41 @@ const WIREGUARD: Rule =
     rule("calico-wireguard", Severity::High, "only nodes with a WireGuard key encrypt their traffic")
         .fix("set wireguardEnabled in the FelixConfiguration default, or correct cluster.cni.wireguard");
 
-pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
+pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
     let Some(cni) = &platform.cluster.cni else {
-        let why = "the platform names no network plugin";
-        return vec![NODES.not_applicable(CLUSTER, why), POOL.not_applicable(CLUSTER, why)];
+        let reason = "the platform names no network plugin";
+        return vec![NODES.not_applicable(CLUSTER, reason), POOL.not_applicable(CLUSTER, reason)];
     };
-    let nodes = match &seen.calico {
-        Err(untold) if untold.missing => {
+    let readiness = match &snapshot.calico {
+        Err(error) if error.is_not_found => {
             NODES.finding("calico-node", Status::Fail).with_current("no such daemon set")
         }
-        Err(untold) => NODES.unknown("calico-node", &untold.why),
-        Ok(set) => {
-            let (ready, desired) = (set.status.number_ready, set.status.desired_number_scheduled);
-            let all = seen.nodes.as_ref().map_or_else(|_| hosts(platform).count(), Vec::len);
-            // `desired` may lag behind a node that left: what counts is one on each that is there.
+        Err(error) => NODES.unknown("calico-node", &error.message),
+        Ok(daemon_set) => {
+            let (ready, desired) =
+                (daemon_set.status.number_ready, daemon_set.status.desired_number_scheduled);
+            let node_count = snapshot.nodes.as_ref().map_or_else(|_| node_hosts(platform).count(), Vec::len);
+            // `desired` can still count a removed node, so compare with the number of existing nodes.
             let finding =
-                NODES.pass_if("calico-node", usize::try_from(ready).is_ok_and(|ready| ready >= all));
+                NODES.pass_if("calico-node", usize::try_from(ready).is_ok_and(|ready| ready >= node_count));
             finding
                 .with_current(format!("{ready} ready, {desired} wanted"))
-                .with_expected(format!("{all} ready"))
+                .with_expected(format!("{node_count} ready"))
         }
     };
     let network = &platform.network;
-    let mut found = vec![nodes];
-    for wanted in [network.pod_cidr, network.pod_cidr6].into_iter().flatten() {
-        found.push(match &seen.pools {
-            Err(untold) if untold.missing => POOL.unknown(CLUSTER, "the API shows no pools"),
-            Err(untold) => POOL.unknown(CLUSTER, &untold.why),
-            Ok(pools) => pool(wanted, pools),
+    let mut findings = vec![readiness];
+    for pod_cidr in [network.pod_cidr, network.pod_cidr6].into_iter().flatten() {
+        findings.push(match &snapshot.pools {
+            Err(error) if error.is_not_found => POOL.unknown(CLUSTER, "the API shows no pools"),
+            Err(error) => POOL.unknown(CLUSTER, &error.message),
+            Ok(pools) => check_pool_cidrs(pod_cidr, pools),
         });
     }
-    found.extend(seen.pools.iter().flatten().flat_map(|pool| pool_differences(cni, pool)));
-    found.extend(seen.calico.iter().flat_map(|set| container_differences(cni, set)));
-    found.extend(seen.nodes.iter().flatten().filter_map(|node| wireguard_difference(cni, node)));
-    found
+    findings.extend(snapshot.pools.iter().flatten().flat_map(|pool| pool_differences(cni, pool)));
+    findings.extend(snapshot.calico.iter().flat_map(|daemon_set| container_differences(cni, daemon_set)));
+    findings.extend(snapshot.nodes.iter().flatten().filter_map(|node| wireguard_difference(cni, node)));
+    findings
 }
 
 fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
@@ -75,10 +76,10 @@ fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let wanted = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
-    let size = spec.block_size.filter(|size| *size != wanted);
+    let expected = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
+    let size = spec.block_size.filter(|size| *size != expected);
     let size =
-        size.map(|size| BLOCK_SIZE.finding(name, Status::Fail).with_current(size).with_expected(wanted));
+        size.map(|size| BLOCK_SIZE.finding(name, Status::Fail).with_current(size).with_expected(expected));
     // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
     let has_modes = family == Family::V4 && (spec.ipip_mode.is_some() || spec.vxlan_mode.is_some());
     let [ipip, vxlan] = [&spec.ipip_mode, &spec.vxlan_mode]
@@ -93,15 +94,15 @@ fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
     size.into_iter().chain(encap).collect()
 }
 
-fn container_differences(cni: &Cni, set: &DaemonSet) -> Vec<Finding> {
-    let containers = set.spec["template"]["spec"]["containers"].as_array().into_iter().flatten();
-    let mut found = Vec::new();
+fn container_differences(cni: &Cni, daemon_set: &DaemonSet) -> Vec<Finding> {
+    let containers = daemon_set.spec["template"]["spec"]["containers"].as_array().into_iter().flatten();
+    let mut findings = Vec::new();
     for container in containers.filter(|container| container["name"] == "calico-node") {
         let image = container["image"].as_str().and_then(|image| image.split('@').next()?.rsplit('/').next());
         if let Some((_, tag)) = image.and_then(|image| image.split_once(':'))
             && tag.trim_start_matches('v') != cni.calico.trim_start_matches('v')
         {
-            found.push(
+            findings.push(
                 VERSION.finding("calico-node", Status::Fail).with_current(tag).with_expected(&cni.calico),
             );
         }
@@ -110,7 +111,7 @@ fn container_differences(cni: &Cni, set: &DaemonSet) -> Vec<Finding> {
         if let Some(method) = method.and_then(|variable| variable["value"].as_str())
             && method != cni.autodetect
         {
-            found.push(
+            findings.push(
                 AUTODETECT
                     .finding("calico-node", Status::Fail)
                     .with_current(method)
@@ -118,7 +119,7 @@ fn container_differences(cni: &Cni, set: &DaemonSet) -> Vec<Finding> {
             );
         }
     }
-    found
+    findings
 }
 
 fn wireguard_difference(cni: &Cni, node: &Node) -> Option<Finding> {
@@ -133,21 +134,21 @@ fn wireguard_difference(cni: &Cni, node: &Node) -> Option<Finding> {
     })
 }
 
-/// The pools of one family: all inside the platform's network, best the network itself.
-fn pool(wanted: Cidr, pools: &[IpPool]) -> Finding {
+/// Checks the enabled pools of one address family. All must lie inside `pod_cidr`, and one should equal it.
+fn check_pool_cidrs(pod_cidr: Cidr, pools: &[IpPool]) -> Finding {
     let enabled = pools.iter().filter(|pool| !pool.spec.disabled);
-    let family: Vec<Cidr> = enabled
+    let cidrs: Vec<Cidr> = enabled
         .filter_map(|pool| pool.spec.cidr.parse::<Cidr>().ok())
-        .filter(|cidr| cidr.family() == wanted.family())
+        .filter(|cidr| cidr.family() == pod_cidr.family())
         .collect();
-    let status = if family.is_empty() || !family.iter().all(|cidr| wanted.covers(cidr)) {
+    let status = if cidrs.is_empty() || !cidrs.iter().all(|cidr| pod_cidr.covers(cidr)) {
         Status::Fail
-    } else if family.contains(&wanted) {
+    } else if cidrs.contains(&pod_cidr) {
         Status::Pass
     } else {
-        // On purpose perhaps: a pool a rack.
+        // Smaller pools may be intended, such as one per rack.
         Status::Warn
     };
-    let finding = POOL.finding(CLUSTER, status).with_expected(wanted);
-    if family.is_empty() { finding.with_current("no pool") } else { finding.with_current(joined(family)) }
+    let finding = POOL.finding(CLUSTER, status).with_expected(pod_cidr);
+    if cidrs.is_empty() { finding.with_current("no pool") } else { finding.with_current(comma_list(cidrs)) }
 }

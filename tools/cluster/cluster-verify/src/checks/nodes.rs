@@ -1,12 +1,12 @@
-//! Whether the nodes are those of the platform, and well.
+//! Checks that the nodes match the platform's hosts and are healthy.
 
 use kubernetes::Node;
 use platform::{Host, Platform, Role};
 use records::{Finding, Rule, Severity, Status};
 
-use super::{hosts, joined, rule};
+use super::{comma_list, node_hosts, rule};
 
-pub(super) const UNTOLD: Rule =
+pub(super) const LIST_UNAVAILABLE: Rule =
     rule("nodes", Severity::Critical, "nodes cannot be judged without the list of nodes");
 const MISSING: Rule = rule("node-missing", Severity::High, "a host that never joined runs no workload")
     .fix("kubeadm-join on that host, or take it out of the platform");
@@ -33,29 +33,29 @@ const TAINT: Rule = rule(
 )
 .fix("kubectl taint node NODE node-role.kubernetes.io/control-plane:NoSchedule, with a - behind it to take it away");
 
-const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+const CONTROL_PLANE_TAINT: &str = "node-role.kubernetes.io/control-plane";
 
-pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for host in hosts(platform) {
+pub(super) fn check(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for host in node_hosts(platform) {
         match nodes.iter().find(|node| platform.matches_node_name(host, &node.metadata.name)) {
-            None => found.push(MISSING.finding(&host.name, Status::Fail)),
+            None => findings.push(MISSING.finding(&host.name, Status::Fail)),
             Some(node) => {
-                found.extend(health(node));
-                found.extend([role(node, host), taint(node, host)]);
+                findings.extend(check_health(node));
+                findings.extend([check_role(node, host), check_taint(node, host)]);
             }
         }
     }
     for node in nodes {
-        if !hosts(platform).any(|host| platform.matches_node_name(host, &node.metadata.name)) {
-            found.push(EXTRA.finding(&node.metadata.name, Status::Fail));
-            found.extend(health(node));
+        if !node_hosts(platform).any(|host| platform.matches_node_name(host, &node.metadata.name)) {
+            findings.push(EXTRA.finding(&node.metadata.name, Status::Fail));
+            findings.extend(check_health(node));
         }
     }
-    found
+    findings
 }
 
-fn health(node: &Node) -> Vec<Finding> {
+fn check_health(node: &Node) -> Vec<Finding> {
     let name = &node.metadata.name;
     let ready = match node.ready_condition() {
         Some(ready) if ready.status == "True" => READY.finding(name, Status::Pass).with_current("ready"),
@@ -64,30 +64,31 @@ fn health(node: &Node) -> Vec<Finding> {
         }
         None => READY.finding(name, Status::Fail).with_current("its kubelet has never reported"),
     };
-    let mut found = vec![ready.with_expected("ready")];
-    let pressed = node.status.conditions.iter().filter(|condition| {
+    let mut findings = vec![ready.with_expected("ready")];
+    let pressures = node.status.conditions.iter().filter(|condition| {
         let kind = condition.kind.as_str();
         (kind.ends_with("Pressure") || kind == "NetworkUnavailable") && condition.status == "True"
     });
-    let pressed = joined(pressed.map(|condition| &condition.kind));
-    if !pressed.is_empty() {
-        found.push(PRESSURE.finding(name, Status::Fail).with_current(pressed));
+    let pressures = comma_list(pressures.map(|condition| &condition.kind));
+    if !pressures.is_empty() {
+        findings.push(PRESSURE.finding(name, Status::Fail).with_current(pressures));
     }
     if node.spec.unschedulable {
-        found.push(CORDONED.finding(name, Status::Warn));
+        findings.push(CORDONED.finding(name, Status::Warn));
     }
-    found
+    findings
 }
 
-fn role(node: &Node, host: &Host) -> Finding {
-    let word = |is: bool| if is { "control-plane" } else { "none" };
-    let (is, should) = (node.is_control_plane(), host.has_role(Role::ControlPlane));
-    ROLE.pass_if(&host.name, is == should).with_current(word(is)).with_expected(word(should))
+fn check_role(node: &Node, host: &Host) -> Finding {
+    let label = |is_control_plane: bool| if is_control_plane { "control-plane" } else { "none" };
+    let (actual, expected) = (node.is_control_plane(), host.has_role(Role::ControlPlane));
+    ROLE.pass_if(&host.name, actual == expected).with_current(label(actual)).with_expected(label(expected))
 }
 
-fn taint(node: &Node, host: &Host) -> Finding {
-    let has = node.spec.taints.iter().any(|taint| taint.key == CONTROL_PLANE && taint.effect == "NoSchedule");
-    let should = host.has_role(Role::ControlPlane) && !host.has_role(Role::Worker);
-    let word = |is: bool| if is { "NoSchedule" } else { "none" };
-    TAINT.pass_if(&host.name, has == should).with_current(word(has)).with_expected(word(should))
+fn check_taint(node: &Node, host: &Host) -> Finding {
+    let actual =
+        node.spec.taints.iter().any(|taint| taint.key == CONTROL_PLANE_TAINT && taint.effect == "NoSchedule");
+    let expected = host.has_role(Role::ControlPlane) && !host.has_role(Role::Worker);
+    let label = |is_tainted: bool| if is_tainted { "NoSchedule" } else { "none" };
+    TAINT.pass_if(&host.name, actual == expected).with_current(label(actual)).with_expected(label(expected))
 }

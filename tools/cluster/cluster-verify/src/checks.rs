@@ -1,0 +1,76 @@
+//! The checks: pure functions of the cluster snapshot and the platform document.
+
+mod addresses;
+mod api;
+mod calico;
+mod coredns;
+mod etcd;
+mod nodes;
+mod time;
+mod versions;
+mod vip;
+
+use std::time::Duration;
+
+use platform::{Host, Platform, Role};
+use records::{Finding, Rule, Severity};
+
+use crate::CheckGroup;
+use crate::external::ExternalRecords;
+use crate::snapshot::Snapshot;
+
+/// The target of findings that concern the whole cluster.
+const CLUSTER: &str = "cluster";
+
+/// Runs the checks of `groups`, in that order.
+pub(crate) fn findings(
+    platform: &Platform,
+    snapshot: &Snapshot,
+    external: &ExternalRecords,
+    groups: &[CheckGroup],
+    max_skew: Duration,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    // Report a missing node list once, not in every check that needs it.
+    let needing_nodes = [CheckGroup::Nodes, CheckGroup::Versions, CheckGroup::Addresses, CheckGroup::Time];
+    if let Err(error) = &snapshot.nodes
+        && groups.iter().any(|group| needing_nodes.contains(group))
+    {
+        findings.push(nodes::LIST_UNAVAILABLE.unknown(CLUSTER, &error.message));
+    }
+    let nodes = snapshot.nodes.as_deref().unwrap_or_default();
+    for group in groups {
+        findings.extend(match group {
+            CheckGroup::Nodes if snapshot.nodes.is_err() => Vec::new(),
+            CheckGroup::Nodes => nodes::check(platform, nodes),
+            CheckGroup::Versions => versions::check(platform, nodes, &snapshot.servers),
+            CheckGroup::Addresses => addresses::check(platform, nodes),
+            CheckGroup::Vip => vip::check(platform, &snapshot.vips, external.vips.as_deref()),
+            CheckGroup::Api => api::check(&snapshot.servers),
+            CheckGroup::Etcd => etcd::check(&snapshot.servers, external.etcd.as_ref()),
+            CheckGroup::Coredns => coredns::check(platform, snapshot),
+            CheckGroup::Calico => calico::check(platform, snapshot),
+            CheckGroup::Time => time::check(nodes, snapshot, max_skew),
+        });
+    }
+    findings
+}
+
+/// Defines a check of this command.
+const fn rule(check: &'static str, severity: Severity, reason: &'static str) -> Rule {
+    Rule::new(env!("CARGO_PKG_NAME"), check, severity, reason)
+}
+
+/// Returns the hosts that should be nodes. An etcd-only host does not register a kubelet.
+fn node_hosts(platform: &Platform) -> impl Iterator<Item = &Host> {
+    platform.hosts.iter().filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker))
+}
+
+fn comma_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod fixtures;
+#[cfg(test)]
+mod tests;

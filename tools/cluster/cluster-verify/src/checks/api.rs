@@ -1,0 +1,31 @@
+//! Checks that each API server is ready.
+
+use records::{Finding, Rule, Severity};
+
+use super::{comma_list, rule};
+use crate::snapshot::ApiServer;
+
+const READY: Rule =
+    rule("api-ready", Severity::High, "a balancer only sends clients to API servers that are ready")
+        .fix("crictl logs of kube-apiserver on that host");
+
+pub(super) fn check(servers: &[ApiServer]) -> Vec<Finding> {
+    servers.iter().map(|server| check_ready(&READY, server)).collect()
+}
+
+/// Passes if `/readyz` succeeds. Otherwise fails, with the failed readiness checks or the connection error.
+pub(super) fn check_ready(rule: &Rule, server: &ApiServer) -> Finding {
+    let finding = match &server.health {
+        Ok(health) if health.ok => rule.pass_if(&server.name, true).with_current("ready"),
+        Ok(health) if health.failed.is_empty() => {
+            rule.pass_if(&server.name, false).with_current(format!("answers {}", health.status))
+        }
+        Ok(health) => {
+            rule.pass_if(&server.name, false).with_current(format!("failed: {}", comma_list(&health.failed)))
+        }
+        Err(error) => {
+            rule.pass_if(&server.name, false).with_current(format!("{}: {}", server.url, error.message))
+        }
+    };
+    finding.with_expected("ready")
+}

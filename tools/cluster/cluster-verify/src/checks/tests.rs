@@ -1,0 +1,288 @@
+//! Tests that each fault produces its finding and no other.
+
+use std::time::Duration;
+
+use clap::ValueEnum;
+use load_balancing_records::VipVerdict;
+use records::{Finding, Status};
+use serde_json::{Value, json};
+
+use super::fixtures::{NOW, healthy, node, nodes, platform, server, snapshot_with_nodes};
+use crate::CheckGroup;
+use crate::external::ExternalRecords;
+use crate::snapshot::{FetchError, Snapshot};
+
+const MAX_SKEW: Duration = Duration::from_secs(2);
+
+fn all_findings(snapshot: &Snapshot, external: &ExternalRecords) -> Vec<Finding> {
+    super::findings(&platform(), snapshot, external, CheckGroup::value_variants(), MAX_SKEW)
+}
+
+/// Returns the applicable findings that do not pass, as `STATUS CHECK TARGET`.
+fn problems(snapshot: &Snapshot) -> Vec<String> {
+    non_passing(snapshot, &ExternalRecords::default())
+        .into_iter()
+        .filter(|line| !line.starts_with("NotApplicable"))
+        .collect()
+}
+
+fn non_passing(snapshot: &Snapshot, external: &ExternalRecords) -> Vec<String> {
+    let findings =
+        all_findings(snapshot, external).into_iter().filter(|finding| finding.status != Status::Pass);
+    findings.map(|finding| format!("{:?} {} {}", finding.status, finding.check, finding.target)).collect()
+}
+
+/// Returns the problems of the example cluster after `change` is applied to one node.
+fn problems_with_node(name: &str, change: impl Fn(&mut Value)) -> Vec<String> {
+    let mut nodes = nodes();
+    nodes.iter_mut().filter(|node| node["metadata"]["name"] == name).for_each(change);
+    problems(&snapshot_with_nodes(nodes))
+}
+
+#[test]
+fn healthy_cluster_passes_all_checks() {
+    assert_eq!(problems(&healthy()), Vec::<String>::new());
+    let checks = all_findings(&healthy(), &ExternalRecords::default());
+    assert_eq!(checks.iter().filter(|finding| finding.status == Status::NotApplicable).count(), 2);
+}
+
+#[test]
+fn reports_missing_and_extra_nodes() {
+    let mut cluster_nodes = nodes();
+    cluster_nodes.retain(|node| node["metadata"]["name"] != "w2");
+    assert_eq!(problems(&snapshot_with_nodes(cluster_nodes.clone())), ["Fail node-missing w2"]);
+    cluster_nodes.push(node("w9", "10.77.0.39", 39));
+    assert_eq!(problems(&snapshot_with_nodes(cluster_nodes)), ["Fail node-missing w2", "Fail node-extra w9"]);
+}
+
+#[test]
+fn reports_not_ready_pressured_and_cordoned_nodes() {
+    let down = |node: &mut Value| {
+        node["status"]["conditions"] =
+            json!([{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]);
+    };
+    assert_eq!(problems_with_node("w1", down), ["Fail node-ready w1", "Unknown node-clock w1"]);
+    let under_pressure = |node: &mut Value| node["status"]["conditions"][0]["status"] = "True".into();
+    assert_eq!(problems_with_node("w1", under_pressure), ["Fail node-pressure w1"]);
+    assert_eq!(
+        problems_with_node("w1", |node| node["spec"]["unschedulable"] = true.into()),
+        ["Warn node-cordoned w1"]
+    );
+}
+
+#[test]
+fn reports_wrong_roles_and_taints() {
+    assert_eq!(problems_with_node("cp1", |node| node["spec"]["taints"] = json!([])), ["Fail node-taint cp1"]);
+    assert_eq!(
+        problems_with_node("cp1", |node| node["metadata"]["labels"] = json!({})),
+        ["Fail node-role cp1"]
+    );
+}
+
+#[test]
+fn reports_version_mismatch_and_skew() {
+    let with_kubelet = |version: &'static str| {
+        problems_with_node("w1", move |node| node["status"]["nodeInfo"]["kubeletVersion"] = version.into())
+    };
+    assert_eq!(with_kubelet("v1.36.2"), ["Fail kubelet-version w1"]);
+    assert_eq!(with_kubelet("v1.33.9"), ["Fail kubelet-version w1"]);
+    assert_eq!(with_kubelet("v1.32.9"), ["Fail kubelet-version w1", "Fail kubelet-skew w1"]);
+    assert_eq!(with_kubelet("v1.37.0"), ["Fail kubelet-version w1", "Fail kubelet-skew w1"]);
+    assert_eq!(with_kubelet(""), ["Unknown kubelet-version w1"]);
+    let mut skewed = healthy();
+    skewed.servers[0].version.as_mut().unwrap().git_version = "v1.34.0".to_owned();
+    let actual = problems(&skewed);
+    assert_eq!(actual[..2], ["Fail api-version cp1", "Fail api-skew cluster"]);
+    assert_eq!(actual.len(), 7, "every kubelet is newer than cp1's API server: {actual:?}");
+}
+
+#[test]
+fn reports_wrong_node_addresses_and_pod_cidrs() {
+    let with_address = |address: &'static str| {
+        problems_with_node("w1", move |node| node["status"]["addresses"][0]["address"] = address.into())
+    };
+    assert_eq!(with_address("10.77.0.99"), ["Fail node-address w1"]);
+    assert_eq!(with_address("10.77.0.100"), ["Fail node-address w1", "Fail vip-internal-ip w1"]);
+    assert_eq!(
+        problems_with_node("w1", |node| node["status"]["addresses"] = Value::Null),
+        ["Fail node-address w1"]
+    );
+    assert_eq!(
+        problems_with_node("w1", |node| node["spec"]["podCIDRs"] = json!(["10.245.0.0/24"])),
+        ["Fail pod-cidr w1"]
+    );
+    assert_eq!(problems_with_node("w1", |node| node["spec"]["podCIDRs"] = json!(["10.244.0.0/17"])).len(), 4);
+    assert_eq!(problems_with_node("w1", |node| node["spec"]["podCIDRs"] = Value::Null), ["Warn pod-cidr w1"]);
+}
+
+#[test]
+fn reports_unready_and_unreachable_api_servers() {
+    let mut unready = healthy();
+    let health = unready.servers[1].health.as_mut().unwrap();
+    (health.ok, health.failed, health.passed) = (false, vec!["etcd".to_owned()], vec![]);
+    assert_eq!(problems(&unready), ["Fail api-ready cp2", "Fail etcd-reached cp2"]);
+    let findings = all_findings(&unready, &ExternalRecords::default());
+    let ready =
+        findings.iter().find(|finding| finding.check == "api-ready" && finding.target == "cp2").unwrap();
+    assert_eq!(ready.current.as_deref(), Some("failed: etcd"));
+    let mut unreachable = healthy();
+    let error = FetchError { message: "connection refused".to_owned(), is_not_found: false };
+    unreachable.servers[1].health = Err(error.clone());
+    unreachable.servers[1].version = Err(error.clone());
+    unreachable.servers[1].date = None;
+    assert_eq!(
+        problems(&unreachable),
+        [
+            "Unknown api-version cp2",
+            "Fail api-ready cp2",
+            "Unknown etcd-reached cp2",
+            "Unknown api-clock cp2"
+        ]
+    );
+    unreachable = healthy();
+    unreachable.vips[0].health = Err(error);
+    assert_eq!(problems(&unreachable), ["Fail vip-api 10.77.0.100"]);
+}
+
+fn vip_holder_problems(records: &[(&str, bool, VipVerdict)]) -> Vec<String> {
+    let vips = records.iter().map(|(host, local, verdict)| {
+        let record =
+            json!({"record": "vip", "vip": "10.77.0.100", "verdict": verdict, "local": local, "holders": []});
+        (Some((*host).to_owned()), serde_json::from_value(record).unwrap())
+    });
+    let external = ExternalRecords { vips: Some(vips.collect()), etcd: None };
+    non_passing(&healthy(), &external).into_iter().filter(|line| line.contains("vip-holder")).collect()
+}
+
+#[test]
+fn requires_exactly_one_vip_holder() {
+    use VipVerdict as V;
+    assert_eq!(vip_holder_problems(&[("lb1", true, V::One), ("lb2", false, V::One)]), Vec::<String>::new());
+    let fail = ["Fail vip-holder 10.77.0.100"];
+    assert_eq!(vip_holder_problems(&[("lb1", true, V::Duplicate), ("lb2", true, V::Duplicate)]), fail);
+    assert_eq!(vip_holder_problems(&[("lb1", true, V::One), ("lb2", true, V::One)]), fail);
+    assert_eq!(vip_holder_problems(&[("lb1", false, V::None), ("lb2", false, V::None)]), fail);
+    assert_eq!(vip_holder_problems(&[("lb1", true, V::Stale), ("lb2", false, V::One)]), fail);
+    assert_eq!(vip_holder_problems(&[("w1", true, V::One)]), fail);
+    assert_eq!(vip_holder_problems(&[]), ["Unknown vip-holder 10.77.0.100"]);
+}
+
+#[test]
+fn forwards_etcd_check_findings() {
+    let quorum = |status: &str| -> Finding {
+        serde_json::from_value(
+            json!({"record": "finding", "tool": "etcd-check", "target": "cluster", "check": "quorum",
+            "status": status, "severity": "critical", "why": "w", "current": "2 of 3 voters answer"}),
+        )
+        .unwrap()
+    };
+    let lines = |findings: Vec<Finding>| {
+        non_passing(&healthy(), &ExternalRecords { vips: None, etcd: Some((vec![], findings)) })
+            .into_iter()
+            .filter(|line| line.contains("etcd"))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(lines(vec![quorum("pass")]), Vec::<String>::new());
+    assert_eq!(lines(vec![quorum("fail")]), ["Fail etcd-quorum cluster"]);
+    let stale = Finding { check: "stale-member".to_owned(), target: "cp9".to_owned(), ..quorum("fail") };
+    assert_eq!(lines(vec![quorum("pass"), stale]), ["Fail etcd-found cp9"]);
+    assert_eq!(lines(vec![]), ["Unknown etcd-quorum cluster"]);
+}
+
+#[test]
+fn reports_broken_coredns_deployment_service_and_endpoints() {
+    let mut degraded = healthy();
+    degraded.coredns.as_mut().unwrap().status.ready_replicas = 1;
+    assert_eq!(problems(&degraded), ["Fail coredns-ready kube-system/coredns"]);
+    degraded.coredns.as_mut().unwrap().spec.replicas = None;
+    assert_eq!(problems(&degraded), ["Warn coredns-ready kube-system/coredns"]);
+    let mut no_endpoints = healthy();
+    no_endpoints.dns_endpoints = Ok(vec![]);
+    assert_eq!(problems(&no_endpoints), ["Fail dns-endpoints kube-system/kube-dns"]);
+    let mut bad_service = healthy();
+    bad_service.dns_service.as_mut().unwrap().spec.cluster_ips = vec!["10.97.0.10".to_owned()];
+    assert_eq!(problems(&bad_service), ["Fail dns-service kube-system/kube-dns"]);
+    bad_service.dns_service = Err(FetchError { message: "answered 404".to_owned(), is_not_found: true });
+    assert_eq!(problems(&bad_service), ["Fail dns-service kube-system/kube-dns"]);
+}
+
+#[test]
+fn checks_calico_pools_and_readiness() {
+    let pools = |cidrs: &[&str]| {
+        let mut snapshot = healthy();
+        let pools = cidrs.iter().map(|cidr| json!({"spec": {"cidr": cidr}}));
+        snapshot.pools = Ok(serde_json::from_value(pools.collect()).unwrap());
+        problems(&snapshot)
+    };
+    assert_eq!(pools(&["10.244.0.0/16", "fd00::/48"]), Vec::<String>::new());
+    assert_eq!(pools(&["10.244.0.0/17", "10.244.128.0/17"]), ["Warn calico-pool cluster"]);
+    for cidrs in [&["192.168.0.0/16"][..], &[], &["10.244.0.0/16", "192.168.0.0/16"], &["10.0.0.0/8"]] {
+        assert_eq!(pools(cidrs), ["Fail calico-pool cluster"], "{cidrs:?}");
+    }
+    let mut partly_ready = healthy();
+    partly_ready.calico.as_mut().unwrap().status.number_ready = 4;
+    assert_eq!(problems(&partly_ready), ["Fail calico-ready calico-node"]);
+    let mut no_pools = healthy();
+    no_pools.pools = Err(FetchError { message: "answered 404".to_owned(), is_not_found: true });
+    assert_eq!(problems(&no_pools), ["Unknown calico-pool cluster"]);
+}
+
+#[test]
+fn reports_clock_skew() {
+    let mut skewed = healthy();
+    skewed.servers[2] = server("cp3");
+    skewed.servers[2].date = Some((NOW + Duration::from_secs(104), NOW + Duration::from_secs(100)));
+    assert_eq!(problems(&skewed), ["Fail api-clock cp3"]);
+    let with_renew_time = |text: &str| {
+        let mut snapshot = healthy();
+        snapshot.leases.as_mut().unwrap()[3].spec.renew_time = Some(text.to_owned());
+        problems(&snapshot)
+    };
+    assert_eq!(with_renew_time("1970-01-01T00:01:41Z"), Vec::<String>::new());
+    assert_eq!(with_renew_time("1970-01-01T00:01:43Z"), ["Fail node-clock w1"]);
+    assert_eq!(with_renew_time("1970-01-01T00:01:19Z"), Vec::<String>::new());
+    assert_eq!(with_renew_time("1970-01-01T00:01:17Z"), ["Fail node-clock w1"]);
+    assert_eq!(with_renew_time("nonsense"), ["Unknown node-clock w1"]);
+}
+
+#[test]
+fn reports_an_unavailable_node_list_once() {
+    let mut snapshot = healthy();
+    snapshot.nodes = Err(FetchError { message: "no answer in time".to_owned(), is_not_found: false });
+    assert_eq!(problems(&snapshot), ["Unknown nodes cluster"]);
+}
+
+#[test]
+fn checks_the_version_of_a_node_with_a_fully_qualified_name() {
+    let actual = problems_with_node("w1", |node| {
+        node["metadata"]["name"] = json!("w1.dc.test");
+        node["status"]["nodeInfo"]["kubeletVersion"] = json!("v1.36.1");
+    });
+    assert_eq!(actual, ["Fail kubelet-version w1.dc.test"]);
+}
+
+#[test]
+fn calico_settings_that_differ_from_the_platform_are_reported() {
+    let with_settings = |block_size: u8, vxlan: &str, tag: &str, method: &str| {
+        let mut snapshot = healthy();
+        let pool = json!([{"metadata": {"name": "pool"},
+            "spec": {"cidr": "10.244.0.0/16", "blockSize": block_size, "vxlanMode": vxlan}}]);
+        snapshot.pools = Ok(serde_json::from_value(pool).unwrap());
+        snapshot.calico.as_mut().unwrap().spec = json!({"template": {"spec": {"containers": [{"name": "calico-node",
+            "image": format!("mirror.test:5000/calico/node:{tag}"),
+            "env": [{"name": "IP_AUTODETECTION_METHOD", "value": method}]}]}}});
+        problems(&snapshot)
+    };
+    assert_eq!(with_settings(26, "CrossSubnet", "v3.31.7", "kubernetes-internal-ip"), Vec::<String>::new());
+    let expected = [
+        "Fail calico-block-size pool",
+        "Fail calico-encap pool",
+        "Fail calico-version calico-node",
+        "Fail calico-autodetect calico-node",
+    ];
+    assert_eq!(with_settings(24, "Never", "v3.29.0", "first-found"), expected);
+    let encrypting = problems_with_node("w1", |node| {
+        node["metadata"]["annotations"] = json!({"projectcalico.org/WireguardPublicKey": "k"});
+    });
+    assert_eq!(encrypting, ["Fail calico-wireguard w1"]);
+}
