@@ -1,4 +1,4 @@
-//! Tells the backups of different clusters apart, by the IDs of their members.
+//! Identifies the cluster of a backup by its member IDs.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -6,14 +6,15 @@ use std::fs::File;
 use etcd::bolt::{self, Origin};
 
 /// The IDs of a cluster's current and former members.
-pub(crate) type Members = BTreeSet<Vec<u8>>;
+pub(crate) type MemberIds = BTreeSet<Vec<u8>>;
 
-/// Returns the origin of a bolt file; none if it is too damaged to tell.
+/// Returns the origin of a bolt file, or `None` if the file is too damaged to identify.
 pub(crate) fn origin(file: &File) -> Option<Origin> {
     bolt::read_origin(file, file.metadata().ok()?.len()).ok()
 }
 
-/// etcd remembers removed members, so two backups of one cluster always have a member in common.
-pub(crate) fn is_same(one: &Members, other: &Members) -> bool {
-    one == other || !one.is_disjoint(other)
+/// Returns whether two backups are of the same cluster. etcd remembers removed members, so such backups
+/// always have a member in common.
+pub(crate) fn is_same(left: &MemberIds, right: &MemberIds) -> bool {
+    left == right || !left.is_disjoint(right)
 }

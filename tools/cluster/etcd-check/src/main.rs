@@ -89,13 +89,16 @@
 //! To restore a backup, use `etcdutl snapshot restore` (before etcd 3.5: `etcdctl
 //! snapshot restore`).
 
+// `connect` turns the options into a `Connector`, with which `survey` queries all members. `record` prints
+// the resulting `Survey`, and `checks` evaluates it. `save` streams a snapshot into a `StagedFile`. `verify`
+// and `prune` work on backup files only.
+mod checks;
 mod cluster;
-mod judge;
-mod part;
+mod connect;
 mod prune;
-mod reach;
 mod record;
 mod save;
+mod staged_file;
 mod survey;
 mod verify;
 
@@ -106,25 +109,25 @@ use std::time::{Duration, Instant};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error};
 
-use crate::prune::Keep;
-use crate::reach::Options;
+use crate::connect::ConnectArgs;
+use crate::prune::Retention;
 use crate::survey::Survey;
 
-/// So long members may take to answer before a backup is taken.
-const SURVEY: Duration = Duration::from_secs(10);
+/// Time limit for querying the members before a backup.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Check the health of all members
     Check {
         #[command(flatten)]
-        options: Options,
+        options: ConnectArgs,
         /// Time limit for the whole run
         #[arg(long, value_name = "DURATION", default_value = "10s")]
         timeout: cli::Duration,
@@ -132,7 +135,7 @@ enum Verb {
     /// Take a backup
     Save {
         #[command(flatten)]
-        options: Options,
+        options: ConnectArgs,
         /// Write the backup to FILE, replacing an existing one
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
@@ -152,20 +155,20 @@ enum Verb {
     /// Delete old backups
     Prune {
         #[command(subcommand)]
-        verb: Prune,
+        command: PruneCommand,
     },
 }
 
 #[derive(Subcommand)]
-enum Prune {
+enum PruneCommand {
     /// Show what would be deleted
-    Plan(Pruned),
+    Plan(PruneArgs),
     /// Delete old backups
-    Apply(Pruned),
+    Apply(PruneArgs),
 }
 
 #[derive(clap::Args)]
-struct Pruned {
+struct PruneArgs {
     /// The directory of the backups
     #[arg(value_name = "DIR")]
     directory: PathBuf,
@@ -177,10 +180,10 @@ struct Pruned {
     keep_days: Option<u32>,
 }
 
-impl Pruned {
-    fn keep(&self) -> Keep {
+impl PruneArgs {
+    fn retention(&self) -> Retention {
         let day = Duration::from_hours(24);
-        Keep { whole: self.keep as usize, younger: self.keep_days.map(|days| day * days) }
+        Retention { valid_count: self.keep as usize, max_age: self.keep_days.map(|days| day * days) }
     }
 }
 
@@ -189,51 +192,55 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
-    match &args.verb {
-        Verb::Check { options, timeout } => {
-            let reach = options.reach()?;
-            let survey = Survey::of(&reach, **timeout)?;
-            survey.seen.iter().try_for_each(|seen| out.emit(&record::record(seen)))?;
-            answered(&survey)?;
-            out.emit_findings(judge::findings(&survey, reach.hosts.as_deref()))
+    match &args.command {
+        Command::Check { options, timeout } => {
+            let connector = options.connector()?;
+            let survey = Survey::collect(&connector, **timeout)?;
+            survey.nodes.iter().try_for_each(|node| out.emit(&record::record(node)))?;
+            ensure_any_response(&survey)?;
+            out.emit_findings(checks::findings(&survey, connector.hosts.as_deref()))
         }
-        Verb::Save { options, out: target, force, timeout } => {
+        Command::Save { options, out: target, force, timeout } => {
             let deadline = Instant::now() + **timeout;
-            let reach = options.reach()?;
-            let survey = Survey::of(&reach, SURVEY.min(**timeout))?;
-            answered(&survey)?;
+            let connector = options.connector()?;
+            let survey = Survey::collect(&connector, SURVEY_TIMEOUT.min(**timeout))?;
+            ensure_any_response(&survey)?;
             if !save::guard(&survey, *force, out)? {
                 return Ok(Answer::No);
             }
-            save::save(&reach, &survey, target, *force, deadline, out)
+            save::save(&connector, &survey, target, *force, deadline, out)
         }
-        Verb::Verify { files } => {
-            let mut all = true;
+        Command::Verify { files } => {
+            let mut all_valid = true;
             for file in files {
-                let backup = verify::file(file)?;
-                all &= backup.ok;
+                let backup = verify::verify_file(file)?;
+                all_valid &= backup.ok;
                 out.emit(&backup)?;
             }
-            Ok(Answer::from(all))
+            Ok(Answer::from(all_valid))
         }
-        Verb::Prune { verb: Prune::Plan(pruned) } => prune::plan(&pruned.directory, pruned.keep(), out),
-        Verb::Prune { verb: Prune::Apply(pruned) } => prune::apply(&pruned.directory, pruned.keep(), out),
+        Command::Prune { command: PruneCommand::Plan(options) } => {
+            prune::plan(&options.directory, options.retention(), out)
+        }
+        Command::Prune { command: PruneCommand::Apply(options) } => {
+            prune::apply(&options.directory, options.retention(), out)
+        }
     }
 }
 
-/// Without any member there is nothing to judge.
-fn answered(survey: &Survey) -> cli::Result<()> {
-    if survey.answers().next().is_some() {
+/// Fails if no member responded.
+fn ensure_any_response(survey: &Survey) -> cli::Result<()> {
+    if survey.responses().next().is_some() {
         return Ok(());
     }
-    let failures: Vec<_> = survey.seen.iter().filter_map(|seen| seen.failure.as_ref()).collect();
+    let failures: Vec<_> = survey.nodes.iter().filter_map(|node| node.failure.as_ref()).collect();
     let mut reasons: Vec<_> = failures.iter().map(|(_, text)| text.as_str()).collect();
     reasons.dedup();
-    let why = format!("none answers: {}", reasons.join("; "));
-    let doing = "asking for the members";
-    // Wrong certificates stay wrong, whoever else is down.
-    if failures.iter().any(|(word, _)| ["tls", "invalid", "denied"].contains(word)) {
-        return Err(Error::invalid(doing, why));
+    let reason = format!("none answers: {}", reasons.join("; "));
+    let context = "asking for the members";
+    // A TLS or permission error is permanent, so a retry cannot help even if other members are only down.
+    if failures.iter().any(|(code, _)| ["tls", "invalid", "denied"].contains(code)) {
+        return Err(Error::invalid(context, reason));
     }
-    Err(Error::unavailable(doing, why))
+    Err(Error::unavailable(context, reason))
 }

@@ -1,9 +1,8 @@
-//! Letting old backups go.
+//! Deletes old backups.
 //!
-//! Files are looked at from the youngest to the oldest until enough whole
-//! backups are found; what is older goes, whole or broken. A file is known as
-//! a backup by its content, never by its name. Only the cluster of the youngest
-//! whole backup is pruned.
+//! Files are verified from newest to oldest until enough valid backups are found; older ones are deleted,
+//! valid or not. A backup is recognized by its content, never by its name. Only backups of the same cluster
+//! as the newest valid one are pruned.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,57 +12,60 @@ use cli::{Answer, Context, StepReporter};
 use etcd::bolt::{self, Origin};
 use records::{Action, Change};
 
-use crate::cluster::{self, Members};
+use crate::cluster::{self, MemberIds};
 use crate::verify;
 
-/// What to keep.
+/// The retention policy for backups.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Keep {
-    /// So many whole backups; at least one.
-    pub(crate) whole: usize,
-    /// And whatever is younger.
-    pub(crate) younger: Option<Duration>,
+pub(crate) struct Retention {
+    /// Number of valid backups to keep; at least one.
+    pub(crate) valid_count: usize,
+    /// Backups up to this age are kept as well.
+    pub(crate) max_age: Option<Duration>,
 }
 
-/// A backup, whole or not.
+/// A backup file, valid or damaged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Found {
+struct BackupFile {
     path: PathBuf,
     modified: SystemTime,
-    /// None if it is too damaged to tell.
-    members: Option<Members>,
-    /// Set once it is verified.
+    /// The cluster's member IDs; `None` if the file is too damaged to read them.
+    members: Option<MemberIds>,
+    /// Set once the file has been verified.
     sha256: Option<String>,
 }
 
-/// What goes, the oldest first, and whether there is any whole backup at all.
+/// The backups to delete, oldest first, and whether any valid backup exists.
 struct Plan {
-    goes: Vec<Found>,
-    any_whole: bool,
+    to_delete: Vec<BackupFile>,
+    has_valid_backup: bool,
 }
 
-pub(crate) fn plan(directory: &Path, keep: Keep, out: &mut cli::Out) -> cli::Result {
-    let plan = planned(directory, keep, SystemTime::now())?;
-    for found in &plan.goes {
-        out.emit(&change(found, directory))?;
+pub(crate) fn plan(directory: &Path, retention: Retention, out: &mut cli::Out) -> cli::Result {
+    let plan = build_plan(directory, retention, SystemTime::now())?;
+    for file in &plan.to_delete {
+        out.emit(&delete_record(file, directory))?;
     }
-    answer(&plan, plan.goes.is_empty(), out)
+    conclude(&plan, plan.to_delete.is_empty(), out)
 }
 
-pub(crate) fn apply(directory: &Path, keep: Keep, out: &mut cli::Out) -> cli::Result {
-    let plan = planned(directory, keep, SystemTime::now())?;
-    for found in &plan.goes {
-        // Whoever wrote to it since wants it.
-        if fs::metadata(&found.path).and_then(|now| now.modified()).is_ok_and(|now| now == found.modified) {
-            files::remove(&found.path).context("removing a backup")?;
-            out.emit(&change(found, directory))?;
+pub(crate) fn apply(directory: &Path, retention: Retention, out: &mut cli::Out) -> cli::Result {
+    let plan = build_plan(directory, retention, SystemTime::now())?;
+    for file in &plan.to_delete {
+        // Skip a file that was modified after planning: it may hold a new backup.
+        if fs::metadata(&file.path)
+            .and_then(|current| current.modified())
+            .is_ok_and(|current| current == file.modified)
+        {
+            files::remove(&file.path).context("removing a backup")?;
+            out.emit(&delete_record(file, directory))?;
         }
     }
-    answer(&plan, true, out)
+    conclude(&plan, true, out)
 }
 
-fn answer(plan: &Plan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result {
-    if !plan.any_whole {
+fn conclude(plan: &Plan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result {
+    if !plan.has_valid_backup {
         StepReporter::new(out).failed("prune", "guard")?;
         cli::warn_with_hint("no complete backup found: nothing removed", "take one: etcd-check save");
         return Ok(Answer::No);
@@ -71,50 +73,61 @@ fn answer(plan: &Plan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result {
     Ok(Answer::from(nothing_to_do))
 }
 
-fn planned(directory: &Path, keep: Keep, now: SystemTime) -> cli::Result<Plan> {
-    let all = backups(directory)?;
-    let mut own: Option<Members> = None;
-    let (mut whole, mut kept_revision, mut others) = (0, None, 0);
-    let mut old = Vec::new();
-    for found in all {
-        if own.as_ref().zip(found.members.as_ref()).is_some_and(|(own, its)| !cluster::is_same(own, its)) {
-            others += 1;
+fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::Result<Plan> {
+    let candidates = list_backups(directory)?;
+    let mut cluster_ids: Option<MemberIds> = None;
+    let (mut valid_count, mut kept_revision, mut foreign_count) = (0, None, 0);
+    let mut expired = Vec::new();
+    for file in candidates {
+        if cluster_ids
+            .as_ref()
+            .zip(file.members.as_ref())
+            .is_some_and(|(cluster_ids, file_ids)| !cluster::is_same(cluster_ids, file_ids))
+        {
+            foreign_count += 1;
             continue;
         }
-        let backup = verify::file(&found.path)?;
+        let backup = verify::verify_file(&file.path)?;
         let revision = backup.revision.filter(|_| backup.ok);
-        let age = now.duration_since(found.modified).unwrap_or_default();
-        if whole >= keep.whole && keep.younger.is_none_or(|younger| age > younger) {
-            old.push((Found { sha256: backup.sha256, ..found }, revision));
+        let age = now.duration_since(file.modified).unwrap_or_default();
+        if valid_count >= retention.valid_count && retention.max_age.is_none_or(|max_age| age > max_age) {
+            expired.push((BackupFile { sha256: backup.sha256, ..file }, revision));
         } else if backup.ok {
-            whole += 1;
+            valid_count += 1;
             kept_revision = kept_revision.max(revision);
-            own = own.or(found.members);
-        } else if whole < keep.whole {
-            cli::warn(format!("{}: damaged, not counted as a backup", found.path.display()));
+            cluster_ids = cluster_ids.or(file.members);
+        } else if valid_count < retention.valid_count {
+            cli::warn(format!("{}: damaged, not counted as a backup", file.path.display()));
         }
     }
-    if others > 0 {
-        let why = format!("backups of another cluster are left alone: {others} in {}", directory.display());
-        cli::warn_with_hint(why, "give each cluster its own directory");
-        old.retain(|(found, _)| found.members.is_some());
+    if foreign_count > 0 {
+        let warning =
+            format!("backups of another cluster are left alone: {foreign_count} in {}", directory.display());
+        cli::warn_with_hint(warning, "give each cluster its own directory");
+        expired.retain(|(file, _)| file.members.is_some());
     }
-    // Copying files or a step of the clock changes their order.
-    let latest = old.iter().map(|(_, revision)| *revision).max().filter(|latest| *latest > kept_revision);
-    if let Some(at) = old.iter().position(|(_, revision)| Some(*revision) == latest) {
-        cli::warn(format!("{}: kept, because it has the latest revision", old.remove(at).0.path.display()));
+    // Copying files or a clock change can reorder modification times, so always keep the latest revision.
+    let latest = expired.iter().map(|(_, revision)| *revision).max().filter(|latest| *latest > kept_revision);
+    if let Some(index) = expired.iter().position(|(_, revision)| Some(*revision) == latest) {
+        cli::warn(format!(
+            "{}: kept, because it has the latest revision",
+            expired.remove(index).0.path.display()
+        ));
     }
-    Ok(Plan { goes: old.into_iter().rev().map(|(found, _)| found).collect(), any_whole: whole > 0 })
+    Ok(Plan {
+        to_delete: expired.into_iter().rev().map(|(file, _)| file).collect(),
+        has_valid_backup: valid_count > 0,
+    })
 }
 
-/// The backups of a directory, the youngest first.
-fn backups(directory: &Path) -> cli::Result<Vec<Found>> {
-    let doing = || format!("reading {}", directory.display());
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory).context(doing())? {
-        let entry = entry.context(doing())?;
-        let hidden = entry.file_name().to_string_lossy().starts_with('.');
-        if hidden || !entry.file_type().context(doing())?.is_file() {
+/// Lists the backups in a directory, newest first.
+fn list_backups(directory: &Path) -> cli::Result<Vec<BackupFile>> {
+    let context = || format!("reading {}", directory.display());
+    let mut backups = Vec::new();
+    for entry in fs::read_dir(directory).context(context())? {
+        let entry = entry.context(context())?;
+        let is_hidden = entry.file_name().to_string_lossy().starts_with('.');
+        if is_hidden || !entry.file_type().context(context())?.is_file() {
             continue;
         }
         let file = fs::File::open(entry.path()).context(format!("reading {}", entry.path().display()))?;
@@ -123,19 +136,19 @@ fn backups(directory: &Path) -> cli::Result<Vec<Found>> {
             None if bolt::has_magic(&file) => None,
             _ => continue,
         };
-        let modified = entry.metadata().and_then(|file| file.modified()).context(doing())?;
-        found.push(Found { path: entry.path(), modified, members, sha256: None });
+        let modified = entry.metadata().and_then(|file| file.modified()).context(context())?;
+        backups.push(BackupFile { path: entry.path(), modified, members, sha256: None });
     }
-    found.sort_by(|one, other| (other.modified, &other.path).cmp(&(one.modified, &one.path)));
-    Ok(found)
+    backups.sort_by(|a, b| (b.modified, &b.path).cmp(&(a.modified, &a.path)));
+    Ok(backups)
 }
 
-fn change(found: &Found, directory: &Path) -> Change {
+fn delete_record(file: &BackupFile, directory: &Path) -> Change {
     Change {
         target: directory.display().to_string(),
-        path: Some(found.path.display().to_string()),
+        path: Some(file.path.display().to_string()),
         action: Action::Delete,
-        before_sha256: found.sha256.clone(),
+        before_sha256: file.sha256.clone(),
         after_sha256: None,
         diff: None,
     }
@@ -145,10 +158,10 @@ fn change(found: &Found, directory: &Path) -> Change {
 mod tests {
     use super::*;
 
-    const REAL: &[u8] =
+    const SNAPSHOT: &[u8] =
         include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/etcd.db"));
 
-    /// A directory of files, each a day older than the one before.
+    /// Creates a directory of files, each one day older than the previous one.
     fn directory(files: &[(&str, &[u8])]) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         for (age, (name, content)) in files.iter().enumerate() {
@@ -164,65 +177,65 @@ mod tests {
         SystemTime::UNIX_EPOCH + Duration::from_hours(500_000)
     }
 
-    fn goes(dir: &tempfile::TempDir, whole: usize, days: Option<u64>) -> (Vec<String>, bool) {
-        let younger = days.map(|days| Duration::from_hours(days * 24));
-        let plan = planned(dir.path(), Keep { whole, younger }, now()).unwrap();
+    fn deletions(dir: &tempfile::TempDir, valid_count: usize, days: Option<u64>) -> (Vec<String>, bool) {
+        let max_age = days.map(|days| Duration::from_hours(days * 24));
+        let plan = build_plan(dir.path(), Retention { valid_count, max_age }, now()).unwrap();
         let names =
-            plan.goes.iter().map(|found| found.path.file_name().unwrap().to_string_lossy().into_owned());
-        (names.collect(), plan.any_whole)
+            plan.to_delete.iter().map(|file| file.path.file_name().unwrap().to_string_lossy().into_owned());
+        (names.collect(), plan.has_valid_backup)
     }
 
     #[test]
-    fn the_oldest_go_and_the_youngest_stay() {
-        let dir = directory(&[("a", REAL), ("b", REAL), ("c", REAL), ("d", REAL)]);
-        assert_eq!(goes(&dir, 2, None).0, ["d", "c"]);
-        assert_eq!(goes(&dir, 4, None).0, [""; 0]);
+    fn deletes_the_oldest_and_keeps_the_newest() {
+        let dir = directory(&[("a", SNAPSHOT), ("b", SNAPSHOT), ("c", SNAPSHOT), ("d", SNAPSHOT)]);
+        assert_eq!(deletions(&dir, 2, None).0, ["d", "c"]);
+        assert_eq!(deletions(&dir, 4, None).0, [""; 0]);
     }
 
     #[test]
-    fn a_broken_backup_does_not_count_and_goes_when_it_is_old() {
-        let broken = &REAL[..20_000];
-        let dir = directory(&[("a", broken), ("b", REAL), ("c", broken), ("d", REAL), ("e", broken)]);
-        assert_eq!(goes(&dir, 2, None).0, ["e"]);
-        assert_eq!(goes(&dir, 1, None).0, ["e", "d", "c"]);
+    fn damaged_backups_do_not_count_and_are_deleted_when_old() {
+        let broken = &SNAPSHOT[..20_000];
+        let dir = directory(&[("a", broken), ("b", SNAPSHOT), ("c", broken), ("d", SNAPSHOT), ("e", broken)]);
+        assert_eq!(deletions(&dir, 2, None).0, ["e"]);
+        assert_eq!(deletions(&dir, 1, None).0, ["e", "d", "c"]);
     }
 
     #[test]
-    fn without_any_whole_backup_nothing_goes() {
-        let dir = directory(&[("a", &REAL[..20_000]), ("b", &REAL[..8192])]);
-        assert_eq!(goes(&dir, 1, None), (vec![], false));
+    fn deletes_nothing_without_a_valid_backup() {
+        let dir = directory(&[("a", &SNAPSHOT[..20_000]), ("b", &SNAPSHOT[..8192])]);
+        assert_eq!(deletions(&dir, 1, None), (vec![], false));
     }
 
     #[test]
-    fn what_is_young_stays_however_many_there_are() {
-        let dir = directory(&[("a", REAL), ("b", REAL), ("c", REAL), ("d", REAL)]);
-        assert_eq!(goes(&dir, 1, Some(2)).0, ["d"]);
+    fn keeps_recent_backups_beyond_the_count() {
+        let dir = directory(&[("a", SNAPSHOT), ("b", SNAPSHOT), ("c", SNAPSHOT), ("d", SNAPSHOT)]);
+        assert_eq!(deletions(&dir, 1, Some(2)).0, ["d"]);
     }
 
     #[test]
-    fn what_is_no_backup_is_never_touched() {
-        let dir = directory(&[("a", REAL), ("b", b"notes"), (".c", REAL), ("etcd-2020.db", b"")]);
+    fn ignores_files_that_are_not_backups() {
+        let dir = directory(&[("a", SNAPSHOT), ("b", b"notes"), (".c", SNAPSHOT), ("etcd-2020.db", b"")]);
         fs::create_dir(dir.path().join("sub")).unwrap();
         std::os::unix::fs::symlink("a", dir.path().join("link")).unwrap();
-        assert_eq!(goes(&dir, 1, None), (vec![], true));
+        assert_eq!(deletions(&dir, 1, None), (vec![], true));
     }
 
     #[test]
-    fn a_database_that_is_no_snapshot_is_never_touched() {
-        let dir = directory(&[("a", REAL), ("db", &REAL[..REAL.len() - 32])]);
-        assert_eq!(goes(&dir, 1, None), (vec![], true));
+    fn ignores_a_database_that_is_not_a_snapshot() {
+        let dir = directory(&[("a", SNAPSHOT), ("db", &SNAPSHOT[..SNAPSHOT.len() - 32])]);
+        assert_eq!(deletions(&dir, 1, None), (vec![], true));
     }
 
     #[test]
-    fn no_damaged_byte_makes_the_origin_panic() {
+    fn reading_the_origin_never_panics_on_a_damaged_byte() {
         assert!(
-            matches!(bolt::read_origin(REAL, REAL.len() as u64), Ok(Origin::Snapshot(members)) if !members.is_empty())
+            matches!(bolt::read_origin(SNAPSHOT, SNAPSHOT.len() as u64), Ok(Origin::Snapshot(members)) if !members.is_empty())
         );
-        let mut damaged = REAL.to_vec();
-        for at in 0..damaged.len() {
-            damaged[at] ^= 0xff;
-            let _ = bolt::read_origin(damaged.as_slice(), REAL.len() as u64);
-            damaged[at] ^= 0xff;
+        let mut damaged = SNAPSHOT.to_vec();
+        for offset in 0..damaged.len() {
+            damaged[offset] ^= 0xff;
+            let _ = bolt::read_origin(damaged.as_slice(), SNAPSHOT.len() as u64);
+            damaged[offset] ^= 0xff;
         }
     }
 }

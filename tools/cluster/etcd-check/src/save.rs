@@ -1,4 +1,4 @@
-//! Taking a backup.
+//! The `save` subcommand: downloads a snapshot, verifies it and stores it atomically.
 
 use std::cmp::Reverse;
 use std::fs::File;
@@ -12,21 +12,22 @@ use etcd::{Snapshot, SnapshotHasher};
 use nix::sys::statvfs::fstatvfs;
 use process::StopSignal;
 
-use crate::part::Part;
-use crate::reach::Reach;
+use crate::connect::Connector;
+use crate::staged_file::StagedFile;
 use crate::survey::Survey;
-use crate::{cluster, judge, verify};
+use crate::{checks, cluster, verify};
 
-/// So long one wait for the member lasts, before signals are looked at.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// A member that is nobody's leader serves its snapshot without slowing writes down.
-const LAG_ENTRIES: u64 = 1_000;
+/// Maximum time to wait for a snapshot chunk before checking for signals.
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum Raft lag at which a member still counts as up to date when choosing the snapshot source.
+const MAX_LAG_ENTRIES: u64 = 1_000;
 
-/// Refuses if the snapshot would not be worth having; true if it may be taken.
+/// Prints the findings that block a backup, and returns whether to proceed: if there are none, or with
+/// `force`.
 pub(crate) fn guard(survey: &Survey, force: bool, out: &mut cli::Out) -> cli::Result<bool> {
-    let spoiled: Vec<_> = judge::findings(survey, None).into_iter().filter(judge::spoils_a_backup).collect();
-    spoiled.iter().try_for_each(|finding| out.emit(finding))?;
-    if spoiled.is_empty() {
+    let blockers: Vec<_> = checks::findings(survey, None).into_iter().filter(checks::blocks_backup).collect();
+    blockers.iter().try_for_each(|finding| out.emit(finding))?;
+    if blockers.is_empty() {
         return Ok(true);
     }
     if force {
@@ -37,9 +38,9 @@ pub(crate) fn guard(survey: &Survey, force: bool, out: &mut cli::Out) -> cli::Re
     Ok(false)
 }
 
-/// Streams the database of the healthiest member to `target`, checks it, and puts it in its place.
+/// Streams a snapshot from the healthiest member, verifies it, and renames it to `target`.
 pub(crate) fn save(
-    reach: &Reach,
+    connector: &Connector,
     survey: &Survey,
     target: &Path,
     force: bool,
@@ -47,39 +48,40 @@ pub(crate) fn save(
     out: &mut cli::Out,
 ) -> cli::Result {
     let start = Instant::now();
-    let url =
-        healthiest(survey).ok_or_else(|| Error::unavailable("taking a snapshot", "no member answers"))?;
-    let asking = || format!("taking a snapshot of {url}");
-    let clients = reach.clients(&[url.to_owned()])?;
-    let client = clients.first().ok_or_else(|| Error::invalid(asking(), "no endpoint"))?;
-    let mut snapshot = client.snapshot(deadline).context(asking())?;
-    // Not before: until the member begins to answer, a signal ends the run, which has left nothing yet.
+    let url = healthiest_endpoint(survey)
+        .ok_or_else(|| Error::unavailable("taking a snapshot", "no member answers"))?;
+    let context = || format!("taking a snapshot of {url}");
+    let clients = connector.clients(&[url.to_owned()])?;
+    let client = clients.first().ok_or_else(|| Error::invalid(context(), "no endpoint"))?;
+    let mut snapshot = client.snapshot(deadline).context(context())?;
+    // Catch signals only from here on. Until the member responds, there is no file to clean up.
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    let part = Part::beside(target)?;
+    let staged = StagedFile::create(target)?;
     let mut trailer = SnapshotHasher::default();
-    let mut room = None;
-    while let Some(piece) =
-        next(&mut snapshot, deadline, &stop).map_err(|why| Error::unavailable(asking(), why))?
+    let mut space_checked = None;
+    while let Some(chunk) =
+        next_chunk(&mut snapshot, deadline, &stop).map_err(|reason| Error::unavailable(context(), reason))?
     {
-        // Better refused now than with a disk full for everybody else.
-        if room.is_none() {
-            room = Some(enough_room(&part, target, piece.bytes.len() as u64 + piece.remaining_bytes)?);
+        // Fail early instead of filling a disk that other services use.
+        if space_checked.is_none() {
+            space_checked =
+                Some(ensure_free_space(&staged, target, chunk.bytes.len() as u64 + chunk.remaining_bytes)?);
         }
-        trailer.update(&piece.bytes);
-        part.file().write_all(&piece.bytes).context(format!("writing {}", target.display()))?;
+        trailer.update(&chunk.bytes);
+        staged.file().write_all(&chunk.bytes).context(format!("writing {}", target.display()))?;
     }
-    let backup = verify::judge(target, part.file(), &trailer.finish(), start);
-    if let Some(why) = &backup.error_text {
-        return Err(Error::unavailable(asking(), format!("the snapshot is incomplete: {why}")));
+    let backup = verify::evaluate(target, staged.file(), &trailer.finish(), start);
+    if let Some(reason) = &backup.error_text {
+        return Err(Error::unavailable(context(), format!("the snapshot is incomplete: {reason}")));
     }
-    if !force && is_of_another_cluster(target, part.file()) {
-        let why =
+    if !force && is_of_another_cluster(target, staged.file()) {
+        let reason =
             format!("{} is a backup of another cluster, or of this one before a restore", target.display());
-        cli::warn_with_hint(why, "choose another name, or replace it with --force");
+        cli::warn_with_hint(reason, "choose another name, or replace it with --force");
         StepReporter::new(out).failed("save", "guard")?;
         return Ok(Answer::No);
     }
-    part.place()?;
+    staged.commit()?;
     let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     out.emit(&cluster_records::EtcdBackup { endpoint: Some(url.to_owned()), elapsed_ms, ..backup })?;
     Ok(Answer::Yes)
@@ -93,8 +95,8 @@ fn is_of_another_cluster(target: &Path, new: &File) -> bool {
     }
 }
 
-/// The next piece, unless a signal comes or time is up; else why not.
-fn next(
+/// Returns the next snapshot chunk, or an error message on a signal, timeout or stream error.
+fn next_chunk(
     snapshot: &mut Snapshot,
     deadline: Instant,
     stop: &StopSignal,
@@ -103,38 +105,40 @@ fn next(
         if stop.is_requested() {
             return Err("interrupted".to_owned());
         }
-        let until = deadline.min(Instant::now() + PATIENCE);
-        match snapshot.next_chunk(until) {
-            Err(etcd::Error::Timeout) if until < deadline => {}
-            next => return next.map_err(|error| error.to_string()),
+        let poll_deadline = deadline.min(Instant::now() + SIGNAL_POLL_INTERVAL);
+        match snapshot.next_chunk(poll_deadline) {
+            Err(etcd::Error::Timeout) if poll_deadline < deadline => {}
+            result => return result.map_err(|error| error.to_string()),
         }
     }
 }
 
-fn enough_room(part: &Part, target: &Path, bytes: u64) -> cli::Result<()> {
-    let doing = || format!("writing {}", target.display());
-    let disk = fstatvfs(part.file()).unavailable(doing())?;
+fn ensure_free_space(staged: &StagedFile, target: &Path, bytes: u64) -> cli::Result<()> {
+    let context = || format!("writing {}", target.display());
+    let disk = fstatvfs(staged.file()).unavailable(context())?;
     let free = disk.blocks_available().saturating_mul(disk.fragment_size());
     if free < bytes {
-        let why =
+        let reason =
             format!("the disk is full: {} MiB needed, {} MiB free", bytes.div_ceil(1 << 20), free >> 20);
-        return Err(Error::unavailable(doing(), why));
+        return Err(Error::unavailable(context(), reason));
     }
     Ok(())
 }
 
-/// The URL of the member to ask: one that agrees with the others rather than
-/// not, is not behind, has raised no alarm, follows rather than leads, is quick.
-fn healthiest(survey: &Survey) -> Option<&str> {
-    let farthest = survey.answers().map(|(_, answer)| answer.status.raft_index).max().unwrap_or_default();
-    let best = survey.answers().max_by_key(|(_, answer)| {
-        let status = &answer.status;
-        let own = answer.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
-        let quick = answer.agreed.as_ref().ok().map(|took| Reverse(*took));
-        let near = farthest.saturating_sub(status.raft_index) <= LAG_ENTRIES;
-        let sound = own.count() == 0;
-        let follows = status.leader != Some(status.member_id);
-        (answer.agreed.is_ok(), !status.is_learner, near, sound, follows, quick)
+/// Returns the URL of the best snapshot source. In order of priority, that member reaches consensus, is a
+/// voter, is up to date, has no alarm, is a follower (so that writes are not slowed), and has the lowest
+/// latency.
+fn healthiest_endpoint(survey: &Survey) -> Option<&str> {
+    let max_index =
+        survey.responses().map(|(_, response)| response.status.raft_index).max().unwrap_or_default();
+    let best = survey.responses().max_by_key(|(_, response)| {
+        let status = &response.status;
+        let raised = response.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
+        let speed = response.consensus.as_ref().ok().map(|latency| Reverse(*latency));
+        let is_up_to_date = max_index.saturating_sub(status.raft_index) <= MAX_LAG_ENTRIES;
+        let has_no_alarm = raised.count() == 0;
+        let is_follower = status.leader != Some(status.member_id);
+        (response.consensus.is_ok(), !status.is_learner, is_up_to_date, has_no_alarm, is_follower, speed)
     });
     best?.0.endpoint.as_deref()
 }

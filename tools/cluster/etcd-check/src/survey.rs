@@ -1,190 +1,199 @@
-//! Asking every member there is.
+//! Discovers all members of the cluster and queries their state.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use etcd::{Alarm, AlarmKind, Client, Member, Members, Metrics, Status};
 
-use crate::reach::{Reach, host_at};
+use crate::connect::{Connector, find_host};
 
-/// Far above the metrics of a member.
-const METRICS_BYTES: u64 = 16 << 20;
+/// Size limit for a metrics response; far above the real size.
+const MAX_METRICS_BYTES: u64 = 16 << 20;
 
-/// What all members together told.
+/// The state of all members, as they reported it.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
-    /// The members of the membership, in its order; then endpoints nobody knows whose they are.
-    pub(crate) seen: Vec<Seen>,
-    /// The membership as the member knows it that has applied most; `None` if none answered.
+    /// The members in member-list order, followed by endpoints that match no member.
+    pub(crate) nodes: Vec<NodeState>,
+    /// The member list of the member with the highest Raft index; `None` if no member returned one.
     pub(crate) members: Option<Members>,
 }
 
-/// One member, or an endpoint behind which there should be one.
+/// A member or an unmatched endpoint, and the result of querying it.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
-    /// What the membership says of it; `None` if nothing.
+pub(crate) struct NodeState {
+    /// The entry in the member list; `None` if the endpoint matches none.
     pub(crate) member: Option<Member>,
-    /// The platform's host it runs on.
+    /// Name of the platform host that the member runs on.
     pub(crate) host: Option<String>,
-    /// Where it was asked.
+    /// The URL that was queried.
     pub(crate) endpoint: Option<String>,
-    /// What it said.
-    pub(crate) answer: Option<Answer>,
-    /// Why it said nothing: a word, and the reason.
+    /// The member's state, if it responded.
+    pub(crate) response: Option<MemberResponse>,
+    /// The error code and message, if the query failed.
     pub(crate) failure: Option<(&'static str, String)>,
 }
 
-/// What a member said.
+/// The state that a responding member reported.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct MemberResponse {
     pub(crate) status: Status,
-    /// The membership as it knows it; `None` of a learner, which is not asked for it.
+    /// This member's view of the member list; `None` for a learner, which does not serve it.
     pub(crate) members: Option<Members>,
-    /// Its alarms, and those of others; `None` if it did not say.
+    /// The alarms of all members; `None` if that request failed.
     pub(crate) alarms: Option<Vec<Alarm>>,
-    /// How long agreeing with a majority took, or why it did not.
-    pub(crate) agreed: Result<Duration, String>,
-    /// `None` if nobody could be asked for them.
+    /// The latency of a request that needs a quorum, or its error message.
+    pub(crate) consensus: Result<Duration, String>,
+    /// The member's metrics; `None` if no metrics endpoint responded.
     pub(crate) metrics: Option<Metrics>,
 }
 
-/// An endpoint, and what came of asking it.
-struct Asked {
+/// An endpoint, and the result of its status and member-list requests.
+struct Probe {
     client: Client,
-    said: etcd::Result<(Status, Option<Members>)>,
+    result: etcd::Result<(Status, Option<Members>)>,
 }
 
 impl Survey {
-    /// Asks the endpoints, then the members these know of, then everybody who answered for the rest.
-    pub(crate) fn of(reach: &Reach, timeout: Duration) -> cli::Result<Self> {
+    /// Queries the configured endpoints, then any further members that they list, and finally fetches details
+    /// from all that responded.
+    pub(crate) fn collect(connector: &Connector, timeout: Duration) -> cli::Result<Self> {
         let start = Instant::now();
-        let mut asked = ask(reach.clients(&reach.urls)?, start + timeout / 3);
-        let members = best(&asked);
+        let mut probes = probe_endpoints(connector.clients(&connector.urls)?, start + timeout / 3);
+        let members = newest_member_list(&probes);
         if let Some(members) = &members {
-            let more = unheard(members, &asked);
-            asked.extend(ask(reach.clients(&more)?, start + timeout * 2 / 3));
+            let discovered = untried_urls(members, &probes);
+            probes.extend(probe_endpoints(connector.clients(&discovered)?, start + timeout * 2 / 3));
         }
-        // Whoever was asked last may know more.
-        let members = best(&asked);
-        let metrics = reach.metrics();
+        // The members queried last may have a newer member list.
+        let members = newest_member_list(&probes);
+        let metrics = connector.fetch_extra_metrics();
         let deadline = start + timeout;
-        let answers: Vec<_> = thread::scope(|scope| {
-            let examine = |asked| scope.spawn(|| examined(asked, reach, deadline));
-            let running: Vec<_> = asked.into_iter().map(examine).collect();
-            running.into_iter().filter_map(|one| one.join().ok()).collect()
+        let nodes: Vec<_> = thread::scope(|scope| {
+            let spawn = |probe| scope.spawn(|| fetch_details(probe, connector, deadline));
+            let handles: Vec<_> = probes.into_iter().map(spawn).collect();
+            handles.into_iter().filter_map(|handle| handle.join().ok()).collect()
         });
-        let mut survey = Self { seen: arrange(answers, members.as_ref()), members };
+        let mut survey = Self { nodes: match_to_members(nodes, members.as_ref()), members };
         survey.add_metrics(&metrics);
-        for seen in &mut survey.seen {
-            let endpoint = seen.endpoint.as_deref().and_then(etcd::url_host);
-            let peers = seen.member.iter().flat_map(Member::peer_hosts);
-            let hosts = || reach.hosts.iter().flatten();
-            seen.host =
-                peers.chain(endpoint).find_map(|at| host_at(hosts(), at)).map(|host| host.name.clone());
+        for node in &mut survey.nodes {
+            let endpoint = node.endpoint.as_deref().and_then(etcd::url_host);
+            let peers = node.member.iter().flat_map(Member::peer_hosts);
+            let hosts = || connector.hosts.iter().flatten();
+            node.host = peers
+                .chain(endpoint)
+                .find_map(|address| find_host(hosts(), address))
+                .map(|host| host.name.clone());
         }
         Ok(survey)
     }
 
-    /// Those that answered.
-    pub(crate) fn answers(&self) -> impl Iterator<Item = (&Seen, &Answer)> {
-        self.seen.iter().filter_map(|seen| Some((seen, seen.answer.as_ref()?)))
+    /// Returns the members that responded, with their responses.
+    pub(crate) fn responses(&self) -> impl Iterator<Item = (&NodeState, &MemberResponse)> {
+        self.nodes.iter().filter_map(|node| Some((node, node.response.as_ref()?)))
     }
 
-    /// Metrics from elsewhere say themselves whose they are.
+    /// Assigns metrics from `--metrics-url` to members by the member ID that they contain.
     fn add_metrics(&mut self, metrics: &[Metrics]) {
-        for answer in self.seen.iter_mut().filter_map(|seen| seen.answer.as_mut()) {
-            let own = metrics.iter().find(|metrics| metrics.member_id == Some(answer.status.member_id));
-            answer.metrics = own.copied().or(answer.metrics);
+        for response in self.nodes.iter_mut().filter_map(|node| node.response.as_mut()) {
+            let matching =
+                metrics.iter().find(|metrics| metrics.member_id == Some(response.status.member_id));
+            response.metrics = matching.copied().or(response.metrics);
         }
     }
 }
 
-fn ask(clients: Vec<Client>, deadline: Instant) -> Vec<Asked> {
-    // A learner refuses to tell the membership.
-    let said = |client: &Client| {
+fn probe_endpoints(clients: Vec<Client>, deadline: Instant) -> Vec<Probe> {
+    // A learner rejects the member-list request.
+    let query = |client: &Client| {
         let status = client.status(deadline)?;
         let members = (!status.is_learner).then(|| client.members(deadline)).transpose()?;
         Ok((status, members))
     };
     thread::scope(|scope| {
-        let running: Vec<_> = clients
+        let handles: Vec<_> = clients
             .into_iter()
-            .map(|client| scope.spawn(move || Asked { said: said(&client), client }))
+            .map(|client| scope.spawn(move || Probe { result: query(&client), client }))
             .collect();
-        running.into_iter().filter_map(|one| one.join().ok()).collect()
+        handles.into_iter().filter_map(|handle| handle.join().ok()).collect()
     })
 }
 
-/// The membership of whoever has applied most: the others are behind.
-fn best(asked: &[Asked]) -> Option<Members> {
-    let said = asked.iter().filter_map(|asked| asked.said.as_ref().ok());
-    let told = said.filter_map(|(status, members)| Some((status, members.as_ref()?)));
-    told.max_by_key(|(status, _)| status.raft_index).map(|(_, members)| members.clone())
+/// Returns the member list of the member with the highest Raft index, since the others may be out of date.
+fn newest_member_list(probes: &[Probe]) -> Option<Members> {
+    let results = probes.iter().filter_map(|probe| probe.result.as_ref().ok());
+    let lists = results.filter_map(|(status, members)| Some((status, members.as_ref()?)));
+    lists.max_by_key(|(status, _)| status.raft_index).map(|(_, members)| members.clone())
 }
 
-/// Where members can be asked that have not been heard of.
-fn unheard(members: &Members, asked: &[Asked]) -> Vec<String> {
-    let answered =
-        |member: &&Member| asked.iter().any(|a| a.said.as_ref().is_ok_and(|(s, _)| s.member_id == member.id));
-    let is_new = |url: &&String| !asked.iter().any(|asked| same(asked.client.url(), url));
-    let silent = members.list.iter().filter(|member| !answered(member));
-    silent.filter_map(|member| member.client_urls.iter().find(is_new)).cloned().collect()
+/// Returns an untried client URL for each listed member that has not responded.
+fn untried_urls(members: &Members, probes: &[Probe]) -> Vec<String> {
+    let has_responded = |member: &&Member| {
+        probes.iter().any(|a| a.result.as_ref().is_ok_and(|(s, _)| s.member_id == member.id))
+    };
+    let is_new = |url: &&String| !probes.iter().any(|probe| is_same_url(probe.client.url(), url));
+    let missing = members.list.iter().filter(|member| !has_responded(member));
+    missing.filter_map(|member| member.client_urls.iter().find(is_new)).cloned().collect()
 }
 
-fn same(one: &str, other: &str) -> bool {
-    one.trim_end_matches('/') == other.trim_end_matches('/')
+fn is_same_url(left: &str, right: &str) -> bool {
+    left.trim_end_matches('/') == right.trim_end_matches('/')
 }
 
-/// The rest of what a member has to say, if it says anything at all.
-fn examined(asked: Asked, reach: &Reach, deadline: Instant) -> Seen {
-    let endpoint = Some(asked.client.url().to_owned());
-    match asked.said {
+/// Fetches the alarms, metrics and consensus latency of a member that responded, or classifies the error of
+/// one that did not.
+fn fetch_details(probe: Probe, connector: &Connector, deadline: Instant) -> NodeState {
+    let endpoint = Some(probe.client.url().to_owned());
+    match probe.result {
         Err(error) => {
-            let told = (error.code(), error.to_string());
-            let cut_off = !["refused", "timeout", "tls"].contains(&told.0);
-            let cause = if cut_off { reach.tls_failure_at(asked.client.url(), deadline) } else { None };
-            Seen { endpoint, failure: Some(cause.unwrap_or(told)), ..Seen::default() }
+            let failure = (error.code(), error.to_string());
+            let may_be_tls_error = !["refused", "timeout", "tls"].contains(&failure.0);
+            let cause =
+                if may_be_tls_error { connector.probe_tls_error(probe.client.url(), deadline) } else { None };
+            NodeState { endpoint, failure: Some(cause.unwrap_or(failure)), ..NodeState::default() }
         }
         Ok((status, members)) => {
-            let alarms = asked.client.alarms(deadline).ok();
-            let url = format!("{}/metrics", asked.client.url().trim_end_matches('/'));
-            let metrics = reach.metrics_at(&url, deadline);
+            let alarms = probe.client.alarms(deadline).ok();
+            let url = format!("{}/metrics", probe.client.url().trim_end_matches('/'));
+            let metrics = connector.fetch_metrics(&url, deadline);
             let start = Instant::now();
-            let agreed = asked.client.check_quorum(deadline);
-            let agreed = agreed.map(|()| start.elapsed()).map_err(|error| error.to_string());
-            let answer = Some(Answer { status, members, alarms, agreed, metrics });
-            Seen { endpoint, answer, ..Seen::default() }
+            let consensus = probe.client.check_quorum(deadline);
+            let consensus = consensus.map(|()| start.elapsed()).map_err(|error| error.to_string());
+            let response = Some(MemberResponse { status, members, alarms, consensus, metrics });
+            NodeState { endpoint, response, ..NodeState::default() }
         }
     }
 }
 
-/// Every member of the membership with what came of asking it, then the endpoints that are left.
-fn arrange(mut asked: Vec<Seen>, members: Option<&Members>) -> Vec<Seen> {
-    let mut seen = Vec::new();
+/// Pairs each listed member with the result of its endpoint, and appends the endpoints that match no member.
+fn match_to_members(mut unmatched: Vec<NodeState>, members: Option<&Members>) -> Vec<NodeState> {
+    let mut nodes = Vec::new();
     for member in members.iter().flat_map(|members| &members.list) {
-        let answered =
-            |one: &Seen| one.answer.as_ref().is_some_and(|answer| answer.status.member_id == member.id);
-        let listed = |one: &Seen| {
-            let url = one.endpoint.as_deref().unwrap_or_default();
-            one.answer.is_none() && member.client_urls.iter().any(|client| same(client, url))
+        let has_member_id = |node: &NodeState| {
+            node.response.as_ref().is_some_and(|response| response.status.member_id == member.id)
         };
-        let found = asked.iter().position(answered).or_else(|| asked.iter().position(listed));
-        let one = found.map(|at| asked.remove(at)).unwrap_or_default();
+        let has_member_url = |node: &NodeState| {
+            let url = node.endpoint.as_deref().unwrap_or_default();
+            node.response.is_none() && member.client_urls.iter().any(|client| is_same_url(client, url))
+        };
+        let position =
+            unmatched.iter().position(has_member_id).or_else(|| unmatched.iter().position(has_member_url));
+        let node = position.map(|index| unmatched.remove(index)).unwrap_or_default();
         // Two endpoints may lead to one member.
-        asked.retain(|other| !answered(other) && !listed(other));
-        seen.push(Seen { member: Some(member.clone()), ..one });
+        unmatched.retain(|other| !has_member_id(other) && !has_member_url(other));
+        nodes.push(NodeState { member: Some(member.clone()), ..node });
     }
-    seen.extend(asked);
-    seen
+    nodes.extend(unmatched);
+    nodes
 }
 
-/// The metrics behind a URL; `None` if there are none.
-pub(crate) fn metrics(client: &http_client::Client, url: &str, deadline: Instant) -> Option<Metrics> {
-    let answer = client.get(url, deadline).and_then(http_client::Response::error_for_status).ok()?;
-    Some(Metrics::parse(&answer.text(METRICS_BYTES).ok()?))
+/// Fetches and parses the metrics at `url`; `None` on any error.
+pub(crate) fn fetch_metrics(client: &http_client::Client, url: &str, deadline: Instant) -> Option<Metrics> {
+    let response = client.get(url, deadline).and_then(http_client::Response::error_for_status).ok()?;
+    Some(Metrics::parse(&response.text(MAX_METRICS_BYTES).ok()?))
 }
 
-/// An alarm's name in records.
+/// Returns the name of an alarm kind as used in records.
 pub(crate) fn alarm_name(kind: AlarmKind) -> String {
     match kind {
         AlarmKind::Nospace => "nospace".to_owned(),

@@ -1,4 +1,4 @@
-//! Whom to ask, and how.
+//! Connection options: the endpoints to query and the TLS settings for them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -11,15 +11,15 @@ use platform::{Host, Role};
 
 use crate::survey;
 
-/// etcd's port for clients.
-const PORT: u16 = 2379;
-/// How often a server is asked what it holds against us.
-const TRIES: usize = 5;
-/// The metrics of this machine are here or nowhere.
+/// etcd's client port.
+const CLIENT_PORT: u16 = 2379;
+/// Number of requests made to obtain a server's TLS alert.
+const TLS_PROBE_ATTEMPTS: usize = 5;
+/// Time limit for all `--metrics-url` requests. It is short because these endpoints are expected to be local.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Args, Debug)]
-pub(crate) struct Options {
+pub(crate) struct ConnectArgs {
     /// Members to ask, as URL or HOST:PORT [default: the platform's etcd hosts]
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     endpoints: Vec<String>,
@@ -39,43 +39,44 @@ pub(crate) struct Options {
     file: Option<Input>,
 }
 
-/// Whom to ask, and how.
+/// The endpoints to query, with the TLS settings and HTTP client to reach them.
 #[derive(Debug)]
-pub(crate) struct Reach {
+pub(crate) struct Connector {
     pub(crate) urls: Vec<String>,
-    /// The hosts the platform wants etcd on; `None` without a platform.
+    /// The platform's etcd hosts; `None` without a platform document.
     pub(crate) hosts: Option<Vec<Host>>,
     tls: Tls,
     http: http_client::Client,
     metrics_urls: Vec<String>,
 }
 
-impl Options {
-    pub(crate) fn reach(&self) -> cli::Result<Reach> {
+impl ConnectArgs {
+    pub(crate) fn connector(&self) -> cli::Result<Connector> {
         let file = match &self.file {
             None if self.endpoints.is_empty() => Some(&Input::Stdin),
             file => file.as_ref(),
         };
         let hosts = file.map(etcd_hosts).transpose()?;
         let urls = match &hosts {
-            Some(hosts) if self.endpoints.is_empty() => hosts.iter().filter_map(url_of).collect(),
-            _ => self.endpoints.iter().map(|endpoint| self.url(endpoint)).collect(),
+            Some(hosts) if self.endpoints.is_empty() => hosts.iter().filter_map(client_url).collect(),
+            _ => self.endpoints.iter().map(|endpoint| self.endpoint_url(endpoint)).collect(),
         };
-        let pair = self.cert.as_deref().zip(self.key.as_deref());
-        let tls = Tls::from_files(self.ca.as_deref(), pair).context("reading certificates")?;
+        let cert_and_key = self.cert.as_deref().zip(self.key.as_deref());
+        let tls = Tls::from_files(self.ca.as_deref(), cert_and_key).context("reading certificates")?;
         let trust = self.ca.as_deref().map(http_client::Trust::ca_file).transpose();
-        let identity = pair.map(|(cert, key)| http_client::Identity::from_files(cert, key)).transpose();
+        let identity =
+            cert_and_key.map(|(cert, key)| http_client::Identity::from_files(cert, key)).transpose();
         let options = http_client::Options {
             trust: trust.context("reading certificates")?.unwrap_or_default(),
             identity: identity.context("reading certificates")?,
             ..http_client::Options::default()
         };
         let http = http_client::Client::new(&options).context("using the certificates")?;
-        Ok(Reach { urls, hosts, tls, http, metrics_urls: self.metrics_url.clone() })
+        Ok(Connector { urls, hosts, tls, http, metrics_urls: self.metrics_url.clone() })
     }
 
-    /// As etcdctl takes it: without a scheme it is TLS if there is a CA to believe.
-    fn url(&self, endpoint: &str) -> String {
+    /// Adds a missing scheme as etcdctl does: `https` if a CA is given, otherwise `http`.
+    fn endpoint_url(&self, endpoint: &str) -> String {
         let scheme = if self.ca.is_some() { "https" } else { "http" };
         if endpoint.contains("://") { endpoint.to_owned() } else { format!("{scheme}://{endpoint}") }
     }
@@ -85,18 +86,23 @@ fn etcd_hosts(file: &Input) -> cli::Result<Vec<Host>> {
     Ok(file.parse_document(platform::parse)?.with_role(Role::Etcd).cloned().collect())
 }
 
-/// kubeadm's members speak TLS to their clients, always.
-fn url_of(host: &Host) -> Option<String> {
-    host.addresses().next().map(|address| format!("https://{}", SocketAddr::new(address, PORT)))
+/// Returns a host's client URL. etcd members set up by kubeadm always use TLS.
+fn client_url(host: &Host) -> Option<String> {
+    host.addresses().next().map(|address| format!("https://{}", SocketAddr::new(address, CLIENT_PORT)))
 }
 
-/// The host that has an address, or that name.
-pub(crate) fn host_at<'a>(mut hosts: impl Iterator<Item = &'a Host>, at: &str) -> Option<&'a Host> {
-    let address = at.parse::<IpAddr>().ok();
-    hosts.find(|host| host.name == at || host.addresses().any(|own| Some(own) == address))
+/// Finds the host with this name or address.
+pub(crate) fn find_host<'a>(
+    mut hosts: impl Iterator<Item = &'a Host>,
+    name_or_address: &str,
+) -> Option<&'a Host> {
+    let address = name_or_address.parse::<IpAddr>().ok();
+    hosts.find(|host| {
+        host.name == name_or_address || host.addresses().any(|candidate| Some(candidate) == address)
+    })
 }
 
-impl Reach {
+impl Connector {
     pub(crate) fn clients(&self, urls: &[String]) -> cli::Result<Vec<Client>> {
         let client = |url: &String| Client::new(url, &self.tls).context("reading arguments");
         let hint = |error: Error| {
@@ -107,26 +113,26 @@ impl Reach {
         urls.iter().map(client).collect::<cli::Result<_>>().map_err(hint)
     }
 
-    /// What the URLs of metrics tell.
-    pub(crate) fn metrics(&self) -> Vec<Metrics> {
-        let soon = Instant::now() + METRICS_TIMEOUT;
-        self.metrics_urls.iter().filter_map(|url| self.metrics_at(url, soon)).collect()
+    /// Fetches the metrics of each `--metrics-url`, skipping those that fail.
+    pub(crate) fn fetch_extra_metrics(&self) -> Vec<Metrics> {
+        let deadline = Instant::now() + METRICS_TIMEOUT;
+        self.metrics_urls.iter().filter_map(|url| self.fetch_metrics(url, deadline)).collect()
     }
 
-    /// Why the two sides do not believe each other; `None` if that is not the trouble.
+    /// Returns the error code and message if TLS with `url` fails, otherwise `None`.
     ///
-    /// A server that wants a certificate closes after the handshake (RFC 8446,
-    /// section 4.6.2). A request on its way then fails before its alert is
-    /// read, now and then: so it is asked more than once.
-    pub(crate) fn tls_failure_at(&self, url: &str, deadline: Instant) -> Option<(&'static str, String)> {
+    /// A server that requires a client certificate closes the connection after the handshake (RFC 8446,
+    /// section 4.6.2). A request in flight sometimes fails before the alert is read, so the request is
+    /// retried.
+    pub(crate) fn probe_tls_error(&self, url: &str, deadline: Instant) -> Option<(&'static str, String)> {
         let url = format!("{}/health", url.trim_end_matches('/'));
-        (0..TRIES).find_map(|_| match self.http.get(&url, deadline) {
+        (0..TLS_PROBE_ATTEMPTS).find_map(|_| match self.http.get(&url, deadline) {
             Err(http_client::Error::Tls { text, .. }) => Some(("tls", text)),
             _ => None,
         })
     }
 
-    pub(crate) fn metrics_at(&self, url: &str, deadline: Instant) -> Option<Metrics> {
-        survey::metrics(&self.http, url, deadline)
+    pub(crate) fn fetch_metrics(&self, url: &str, deadline: Instant) -> Option<Metrics> {
+        survey::fetch_metrics(&self.http, url, deadline)
     }
 }
