@@ -74,7 +74,9 @@
 //!
 //! Links are followed. Owner, mode and line endings (LF or CRLF) are kept.
 
-mod judge;
+// `checks` compares /etc/hosts and the cloud-init settings with the platform document, and returns a report
+// of findings and desired files. The `plan_apply` crate prints, applies or undoes that report.
+mod checks;
 
 use std::process::ExitCode;
 
@@ -88,11 +90,11 @@ use platform::Platform;
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Print the block
     Render {
         /// The platform document; standard input if `-`
@@ -100,13 +102,13 @@ enum Verb {
         file: Input,
     },
     /// Check the file against the platform document
-    Check(Job),
+    Check(TargetArgs),
     /// Show what would change
-    Plan(Job),
+    Plan(TargetArgs),
     /// Apply the changes
     Apply {
         #[command(flatten)]
-        job: Job,
+        options: TargetArgs,
         #[command(flatten)]
         keep: KeepArgs,
     },
@@ -115,9 +117,9 @@ enum Verb {
 }
 
 #[derive(Group)]
-struct Job {
+struct TargetArgs {
     #[command(flatten)]
-    place: RootArgs,
+    target: RootArgs,
     /// The platform document; standard input if `-`
     #[arg(default_value = "-")]
     file: Input,
@@ -128,64 +130,64 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Render { file } => render(&file.parse_document(platform::parse)?, out),
-        Verb::Check(job) => {
-            let looked = job.look(&job.platform()?, None)?;
-            plan_apply::check(&looked.tree, &looked.report, out)
+    match &args.command {
+        Command::Render { file } => render(&file.parse_document(platform::parse)?, out),
+        Command::Check(options) => {
+            let inspection = options.inspect(&options.platform()?, None)?;
+            plan_apply::check(&inspection.tree, &inspection.report, out)
         }
-        Verb::Plan(job) => {
-            let looked = job.look(&job.platform()?, None)?.sound()?;
-            plan_apply::plan_report(&looked.tree, &looked.report, out)
+        Command::Plan(options) => {
+            let inspection = options.inspect(&options.platform()?, None)?.require_valid_markers()?;
+            plan_apply::plan_report(&inspection.tree, &inspection.report, out)
         }
-        Verb::Apply { job, keep } => {
-            let platform = job.platform()?;
-            let looked = job.look(&platform, Some(out))?.sound()?;
-            plan_apply::apply(&looked.tree, &looked.report.desired, keep.keep, out)?;
-            plan_apply::verify(&looked.report, &job.look(&platform, None)?.report, out)
+        Command::Apply { options, keep } => {
+            let platform = options.platform()?;
+            let inspection = options.inspect(&platform, Some(out))?.require_valid_markers()?;
+            plan_apply::apply(&inspection.tree, &inspection.report.desired, keep.keep, out)?;
+            plan_apply::verify(&inspection.report, &options.inspect(&platform, None)?.report, out)
         }
-        Verb::Undo(undo) => undo.run(judge::TOOL, out),
+        Command::Undo(undo) => undo.run(checks::TOOL, out),
     }
 }
 
 fn render(platform: &Platform, out: &mut Out) -> cli::Result {
-    let block = conf::hosts::render_block(&platform.cluster.name, &judge::lines(platform), "\n");
+    let block = conf::hosts::render_block(&platform.cluster.name, &checks::block_lines(platform), "\n");
     out.write(block.as_bytes())?;
     Ok(Answer::Yes)
 }
 
-/// What was found on a machine, and what is wanted of it.
-struct Looked {
+/// The findings and desired files for a host, with the file tree to apply them to.
+struct Inspection {
     tree: FileTree,
     report: InspectionReport,
 }
 
-impl Job {
+impl TargetArgs {
     fn platform(&self) -> cli::Result<Platform> {
         self.file.parse_document(platform::parse)
     }
 
-    /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.find_host(platform)?;
-        let tree = self.place.tree(judge::TOOL, &host.name)?;
+    /// Inspects the host. With `recover`, as in `apply`, first cleans up after a killed run.
+    fn inspect(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Inspection> {
+        let host = self.target.find_host(platform)?;
+        let tree = self.target.tree(checks::TOOL, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
-        let report = judge::look(&Machine::tree(&self.place.root), platform, host);
-        Ok(Looked { tree, report: report.context("looking at the machine")? })
+        let report = checks::inspect(&Machine::tree(&self.target.root), platform, host);
+        Ok(Inspection { tree, report: report.context("looking at the machine")? })
     }
 }
 
-impl Looked {
-    /// Refuses where the marks are damaged.
-    fn sound(self) -> cli::Result<Self> {
-        let damage: Vec<_> = judge::damage(&self.report).collect();
-        if damage.is_empty() {
+impl Inspection {
+    /// Fails if the block markers are damaged.
+    fn require_valid_markers(self) -> cli::Result<Self> {
+        let errors: Vec<_> = checks::marker_errors(&self.report).collect();
+        if errors.is_empty() {
             return Ok(self);
         }
-        let doing = format!("reading {}", judge::FILE);
-        Err(Error::invalid_all(doing, damage)
+        let context = format!("reading {}", checks::HOSTS_FILE);
+        Err(Error::invalid_all(context, errors)
             .hint("repair the markers, or delete them and the lines between"))
     }
 }

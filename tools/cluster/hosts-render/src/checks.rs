@@ -1,0 +1,398 @@
+//! Checks /etc/hosts against the platform document, and computes its desired content.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+
+use cidr::Family;
+use conf::hosts::{Entry, Hosts, ManagedBlock};
+use file_transaction::{DesiredEntry, InspectionReport};
+use node::Machine;
+use platform::{Host, HostsLine, Platform, Role};
+use records::{Finding, Status};
+
+pub(crate) const TOOL: &str = "hosts-render";
+pub(crate) const HOSTS_FILE: &str = "/etc/hosts";
+
+/// Lines written before the block if the file is missing or empty.
+const LOCALHOST_LINES: &str = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n";
+
+const MARKERS_CHECK: &str = "hosts-marks";
+
+/// Returns the lines of the managed block.
+pub(crate) fn block_lines(platform: &Platform) -> Vec<String> {
+    all_names(platform).map(|line| line.to_string()).collect()
+}
+
+fn all_names(platform: &Platform) -> impl Iterator<Item = HostsLine> {
+    platform.hosts.iter().flat_map(|host| platform.hosts_lines(host)).chain(platform.api_hosts_lines())
+}
+
+/// Returns the names that a node needs to join: those of the nodes and the API, not of the balancers.
+fn required_names(platform: &Platform) -> impl Iterator<Item = HostsLine> {
+    let nodes =
+        platform.hosts.iter().filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
+    nodes.flat_map(|host| platform.hosts_lines(host)).chain(platform.api_hosts_lines())
+}
+
+/// Checks a host's /etc/hosts and cloud-init settings.
+pub(crate) fn inspect(machine: &Machine, platform: &Platform, host: &Host) -> node::Result<InspectionReport> {
+    let bytes = machine.read_bytes(HOSTS_FILE)?.unwrap_or_default();
+    let mut report = InspectionReport::new(TOOL, &host.name);
+    check_cloud_init(machine, &mut report)?;
+    if let Some(desired) = check_hosts(&Hosts::new(bytes), platform, host, &mut report) {
+        report.desired.push(machine.with_content(HOSTS_FILE, desired.as_bytes()));
+    }
+    Ok(report)
+}
+
+/// Checks `manage_etc_hosts`, which makes cloud-init rewrite the file at every boot, and plans a drop-in that
+/// disables it.
+fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> node::Result<()> {
+    const DIRECTORY: &str = "/etc/cloud/cloud.cfg.d";
+    const DROP_IN_PATH: &str = "/etc/cloud/cloud.cfg.d/99-zz-hosts-render.cfg";
+    const DROP_IN_CONTENT: &str =
+        "# By hosts-render: the block in /etc/hosts has to stay.\nmanage_etc_hosts: false\n";
+    let drop_ins =
+        machine.list_with_extension(DIRECTORY, "cfg").into_iter().map(|name| format!("{DIRECTORY}/{name}"));
+    let mut effective = None;
+    for path in ["/etc/cloud/cloud.cfg".to_owned()].into_iter().chain(drop_ins) {
+        let text = machine.read_text(&path)?.unwrap_or_default();
+        if let Some((line, value)) = manage_etc_hosts(&text) {
+            effective = Some((path, line, value.to_owned()));
+        }
+    }
+    if let Some((path, line, value)) = effective.filter(|(.., value)| is_rewriting(value)) {
+        let reason = "cloud-init rewrites the file at every boot, which removes the block";
+        let finding = report.fail_fixable("hosts-cloud-init", reason).file(path).line(line);
+        finding.current(format!("manage_etc_hosts: {value}")).want("manage_etc_hosts: false");
+        report.desired.push(DesiredEntry::file(DROP_IN_PATH, DROP_IN_CONTENT, 0o644));
+    }
+    // User data overrides all configuration files and cannot be edited here.
+    let user_data = "/var/lib/cloud/instance/cloud-config.txt";
+    let text = machine.read_text(user_data)?.unwrap_or_default();
+    if let Some((line, value)) = manage_etc_hosts(&text).filter(|(_, value)| is_rewriting(value)) {
+        let reason = "set in the instance's user data: cloud-init rewrites the file at every boot";
+        let finding = report.fail("hosts-cloud-init", reason).file(user_data).line(line);
+        finding.current(format!("manage_etc_hosts: {value}")).fix("remove it from the instance's user data");
+    }
+    Ok(())
+}
+
+/// Returns the line number and value of the last top-level `manage_etc_hosts` setting.
+fn manage_etc_hosts(text: &str) -> Option<(u32, &str)> {
+    let lines = (1..).zip(text.lines());
+    let values = lines.filter_map(|(line, text)| Some((line, text.strip_prefix("manage_etc_hosts:")?)));
+    values.last().map(|(line, value)| {
+        (line, value.split('#').next().unwrap_or(value).trim().trim_matches(['"', '\'']))
+    })
+}
+
+/// Returns whether a `manage_etc_hosts` value replaces the file: true values and `template` do; `localhost`
+/// only adds a line.
+fn is_rewriting(value: &str) -> bool {
+    ["true", "yes", "on", "template"].iter().any(|keyword| value.eq_ignore_ascii_case(keyword))
+}
+
+/// Returns an error message for each damaged marker.
+pub(crate) fn marker_errors(report: &InspectionReport) -> impl Iterator<Item = String> {
+    let findings = report.findings.iter().map(|item| &item.finding);
+    findings
+        .filter(|finding| finding.check == MARKERS_CHECK && finding.status == Status::Fail)
+        .map(|finding| format!("line {}: {}", finding.line.unwrap_or_default(), finding.why))
+}
+
+/// Adds findings to `report` and returns the desired file; `None` if it is up to date or its markers are
+/// damaged.
+fn check_hosts(
+    current: &Hosts,
+    platform: &Platform,
+    host: &Host,
+    report: &mut InspectionReport,
+) -> Option<Hosts> {
+    let cluster = &platform.cluster.name;
+    let blocks = match current.managed_blocks() {
+        Ok(blocks) => blocks,
+        Err(errors) => {
+            for error in errors {
+                let finding = report.fail(MARKERS_CHECK, error.problem.to_string());
+                finding
+                    .file(HOSTS_FILE)
+                    .line(error.line)
+                    .fix("repair the marker, or delete the block's lines");
+            }
+            return None;
+        }
+    };
+    let managed = blocks.iter().find(|block| block.name == *cluster);
+    let mut desired = current.clone();
+    if current.as_bytes().is_empty() {
+        desired = Hosts::new(LOCALHOST_LINES);
+    }
+    // Cannot fail: the markers were validated above.
+    let _ = desired.set_block(cluster, &block_lines(platform));
+    let is_outside = |entry: &Entry| {
+        managed.is_none_or(|managed| !(managed.first_line..=managed.last_line).contains(&entry.line))
+    };
+    // An administrator may already have listed the names outside the block.
+    let unmanaged: Vec<_> = current.entries().filter(is_outside).collect();
+    let is_listed = |line: HostsLine| {
+        let has_name =
+            |entry: &Entry| entry.names.iter().any(|name| line.names.contains(&name.to_lowercase()));
+        unmanaged.iter().any(|entry| entry.address == line.address && has_name(entry))
+    };
+    if desired == *current {
+        report.pass("hosts-block", "the block matches the platform").file(HOSTS_FILE).line =
+            managed.map(|block| block.first_line);
+    } else if managed.is_none() && required_names(platform).all(is_listed) {
+        let reason = "the names are there, but not in the managed block";
+        report.warn_fixable("hosts-block", reason).file(HOSTS_FILE);
+    } else {
+        let reason = "hosts that do not know each other's names cannot join the cluster";
+        report.fail_fixable("hosts-block", reason).file(HOSTS_FILE).line =
+            managed.map(|block| block.first_line);
+    }
+    for block in blocks.iter().filter(|block| block.name != *cluster) {
+        check_renamed_cluster(block, &unmanaged, platform, report);
+    }
+    check_unmanaged_lines(unmanaged.into_iter(), platform, host, report);
+    check_localhost(&desired, report);
+    (desired != *current).then_some(desired)
+}
+
+/// Reports another block that has a control plane node of this cluster: the cluster was renamed.
+fn check_renamed_cluster(
+    block: &ManagedBlock,
+    entries: &[Entry],
+    platform: &Platform,
+    report: &mut InspectionReport,
+) {
+    let is_listed = |line: HostsLine| {
+        let mut inside =
+            entries.iter().filter(|entry| (block.first_line..=block.last_line).contains(&entry.line));
+        inside.any(|entry| {
+            entry.address == line.address && entry.names.iter().any(|name| line.names.contains(name))
+        })
+    };
+    if platform.with_role(Role::ControlPlane).flat_map(|host| platform.hosts_lines(host)).any(is_listed) {
+        let reason =
+            "this block lists the cluster's nodes under another cluster name, and is no longer updated";
+        let finding = report.fail("hosts-renamed", reason).file(HOSTS_FILE).line(block.first_line);
+        finding.current(&block.name).want(&platform.cluster.name);
+        finding.fix(format!(
+            "if the cluster was renamed, delete lines {} to {}",
+            block.first_line, block.last_line
+        ));
+    }
+}
+
+/// Checks the lines outside the managed block for conflicts and duplicates.
+fn check_unmanaged_lines(
+    entries: impl Iterator<Item = Entry>,
+    platform: &Platform,
+    host: &Host,
+    report: &mut InspectionReport,
+) {
+    let mut platform_addresses: BTreeMap<String, Vec<IpAddr>> = BTreeMap::new();
+    for line in all_names(platform) {
+        for name in line.names {
+            platform_addresses.entry(name).or_default().push(line.address);
+        }
+    }
+    let own_names: Vec<String> = platform.hosts_lines(host).flat_map(|line| line.names).collect();
+    let mut first_lines: HashMap<(String, Family), u32> = HashMap::new();
+    for entry in entries {
+        let mut names_by_problem: BTreeMap<NameProblem, Vec<&str>> = BTreeMap::new();
+        for name in &entry.names {
+            let lower = name.to_lowercase();
+            let problem = match platform_addresses.get(&lower) {
+                Some(addresses) if addresses.contains(&entry.address) => NameProblem::Duplicate,
+                Some(_) if own_names.contains(&lower) && entry.address.is_loopback() => NameProblem::Loopback,
+                Some(_) => NameProblem::Conflict,
+                None => {
+                    let first = *first_lines
+                        .entry((lower, Family::from_address(entry.address)))
+                        .or_insert(entry.line);
+                    if first != entry.line {
+                        let finding = report.warn("hosts-duplicate", format!("line {first} names it too"));
+                        finding
+                            .file(HOSTS_FILE)
+                            .line(entry.line)
+                            .current(format!("{} {name}", entry.address));
+                    }
+                    continue;
+                }
+            };
+            names_by_problem.entry(problem).or_default().push(name);
+            if *name != lower {
+                let finding = report.warn("hosts-case", "Kubernetes only accepts lower-case names");
+                finding.file(HOSTS_FILE).line(entry.line).current(name).want(lower).reference("RFC 1123");
+            }
+        }
+        for (problem, names) in names_by_problem {
+            let addresses = platform_addresses[&names[0].to_lowercase()].iter().map(ToString::to_string);
+            let names = names.join(" ");
+            let finding = problem.add_finding(report).file(HOSTS_FILE).line(entry.line);
+            finding.current(format!("{} {names}", entry.address));
+            finding.want(format!("{} {}", addresses.collect::<Vec<_>>().join(", "), names.to_lowercase()));
+            finding.fix(format!("remove {names} from the line"));
+        }
+    }
+}
+
+/// A problem with a platform name on a line outside the block.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum NameProblem {
+    Duplicate,
+    Loopback,
+    Conflict,
+}
+
+impl NameProblem {
+    fn add_finding(self, report: &mut InspectionReport) -> &mut Finding {
+        match self {
+            Self::Duplicate => report.warn(
+                "hosts-duplicate",
+                "already in the block; this line would keep an old address when the block changes",
+            ),
+            Self::Loopback => report
+                .warn(
+                    "hosts-loopback",
+                    "the host's own name resolves to an address that other hosts cannot reach",
+                )
+                .reference("kubernetes-sigs/kubespray#2368"),
+            Self::Conflict => {
+                report.fail("hosts-conflict", "the name has two addresses, and either may be used")
+            }
+        }
+    }
+}
+
+/// Checks that localhost is a loopback address. Many programs rely on it, including the kubelet's health
+/// check.
+fn check_localhost(hosts: &Hosts, report: &mut InspectionReport) {
+    let is_localhost = |entry: &Entry| entry.names.iter().any(|name| name.eq_ignore_ascii_case("localhost"));
+    let entries: Vec<Entry> = hosts.entries().filter(is_localhost).collect();
+    if let Some(remote) = entries.iter().find(|entry| !entry.address.is_loopback()) {
+        report
+            .fail("hosts-localhost", "localhost points to another machine")
+            .file(HOSTS_FILE)
+            .line(remote.line)
+            .current(remote.address.to_string())
+            .want("127.0.0.1");
+    } else if let Some(first) = entries.first() {
+        report.pass("hosts-localhost", "localhost is this machine").file(HOSTS_FILE).line(first.line);
+    } else {
+        report
+            .warn("hosts-localhost", "no line for localhost, which some resolvers need")
+            .file(HOSTS_FILE)
+            .want("127.0.0.1 localhost")
+            .fix("add the line")
+            .reference("kubernetes-sigs/kubespray#2368");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PLATFORM: &str =
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
+
+    /// Returns the check, status and line of each finding that does not pass, except for `hosts-block`.
+    fn problems(text: &str) -> Vec<(String, Status, Option<u32>)> {
+        let with_domain = PLATFORM.replace("network:\n", "network:\n  domain: lab.example\n");
+        let platform = platform::parse(&with_domain).unwrap();
+        let mut report = InspectionReport::new(TOOL, "cp1");
+        check_hosts(&Hosts::new(text), &platform, platform.host("cp1").unwrap(), &mut report);
+        let findings = report.findings.into_iter().map(|item| item.finding);
+        findings
+            .filter(|finding| finding.status != Status::Pass && finding.check != "hosts-block")
+            .map(|finding| (finding.check, finding.status, finding.line))
+            .collect()
+    }
+
+    fn single_problem(text: &str) -> (String, Status, Option<u32>) {
+        let mut actual = problems(&format!("127.0.0.1 localhost\n{text}"));
+        assert_eq!(actual.len(), 1, "{actual:?}");
+        actual.remove(0)
+    }
+
+    #[test]
+    fn loopback_address_warns_for_the_own_name_and_fails_for_another() {
+        let warning = ("hosts-loopback".into(), Status::Warn, Some(2));
+        assert_eq!(single_problem("127.0.1.1 cp1\n"), warning);
+        assert_eq!(single_problem("127.0.1.1 cp1.lab.example\n"), warning);
+        assert_eq!(single_problem("127.0.1.1 cp2\n"), ("hosts-conflict".into(), Status::Fail, Some(2)));
+    }
+
+    #[test]
+    fn conflicting_address_fails_and_duplicate_warns() {
+        assert_eq!(single_problem("10.77.0.99 w1\n"), ("hosts-conflict".into(), Status::Fail, Some(2)));
+        assert_eq!(single_problem("10.77.0.31 w1 shop\n"), ("hosts-duplicate".into(), Status::Warn, Some(2)));
+        assert!(problems("127.0.0.1 localhost\n10.77.0.31 shop\n10.9.9.9 w1.other.example\n").is_empty());
+    }
+
+    #[test]
+    fn names_listed_outside_the_block_only_warn() {
+        let block_status = |text: &str| {
+            let platform = platform::parse(PLATFORM).unwrap();
+            let mut report = InspectionReport::new(TOOL, "cp1");
+            check_hosts(&Hosts::new(text), &platform, platform.host("cp1").unwrap(), &mut report);
+            report
+                .findings
+                .into_iter()
+                .find(|item| item.finding.check == "hosts-block")
+                .unwrap()
+                .finding
+                .status
+        };
+        let all_nodes = "10.77.0.21 cp1\n10.77.0.22 cp2\n10.77.0.23 cp3\n10.77.0.31 w1\n10.77.0.32 w2\n";
+        assert_eq!(block_status(all_nodes), Status::Warn, "the balancers need no name here");
+        assert_eq!(block_status(&all_nodes.replace("10.77.0.32 w2", "")), Status::Fail);
+    }
+
+    #[test]
+    fn reports_upper_case_in_addition_to_other_problems() {
+        let actual = problems("127.0.0.1 localhost\n10.77.0.31 W1\n");
+        let checks: Vec<_> = actual.iter().map(|(check, ..)| check.as_str()).collect();
+        assert_eq!(checks, ["hosts-case", "hosts-duplicate"]);
+    }
+
+    #[test]
+    fn reports_duplicate_names_within_an_address_family() {
+        assert_eq!(
+            single_problem("::1 localhost\n10.0.0.1 a\n10.0.0.2 A\n"),
+            ("hosts-duplicate".into(), Status::Warn, Some(4))
+        );
+    }
+
+    #[test]
+    fn parses_manage_etc_hosts() {
+        assert_eq!(
+            manage_etc_hosts("a: 1\nmanage_etc_hosts: localhost\nmanage_etc_hosts: 'True' # x\n"),
+            Some((3, "True"))
+        );
+        assert_eq!(manage_etc_hosts("  manage_etc_hosts: true\n# manage_etc_hosts: true\n"), None);
+        assert!(is_rewriting("True") && is_rewriting("template"));
+        assert!(!is_rewriting("localhost") && !is_rewriting("false") && !is_rewriting(""));
+    }
+
+    #[test]
+    fn requires_localhost_on_a_loopback_address() {
+        assert_eq!(problems("10.0.0.1 a\n"), [("hosts-localhost".into(), Status::Warn, None)]);
+        assert_eq!(problems("10.0.0.1 localhost\n"), [("hosts-localhost".into(), Status::Fail, Some(1))]);
+        assert!(problems("").is_empty(), "an empty file gets its lines");
+    }
+
+    #[test]
+    fn reports_the_block_of_a_renamed_cluster_but_not_of_another_cluster() {
+        let renamed = |line: &str| {
+            let actual = problems(&format!(
+                "127.0.0.1 localhost\n# BEGIN bareplane old\n{line}\n# END bareplane old\n"
+            ));
+            actual.contains(&("hosts-renamed".into(), Status::Fail, Some(2)))
+        };
+        assert!(renamed("10.77.0.22 cp2"));
+        assert!(!renamed("10.77.0.11 lb1"), "two clusters may share a balancer");
+    }
+}
