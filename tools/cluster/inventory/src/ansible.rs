@@ -1,4 +1,4 @@
-//! What Ansible asks an inventory script: `--list` and `--host NAME`.
+//! Ansible's dynamic inventory protocol: `--list` and `--host NAME`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,13 @@ use serde_json::{Map, Value, json};
 
 use crate::text::addresses;
 
-/// The whole inventory. With `_meta` Ansible never asks for single hosts.
+/// Builds the whole inventory. It includes `_meta`, so that Ansible does not call `--host` for each host.
 pub(crate) fn list(platform: &Platform) -> Value {
     let hosts: Vec<_> = platform.host_entries().collect();
-    let variables: Map<_, _> = hosts.iter().map(|host| (host.name.clone(), variables(host))).collect();
+    let variables: Map<_, _> = hosts.iter().map(|host| (host.name.clone(), host_variables(host))).collect();
     let groups = groups(&hosts);
     for (name, group) in &groups {
-        if let [first, second, ..] = group.means.iter().collect::<Vec<_>>()[..] {
+        if let [first, second, ..] = group.origins.iter().collect::<Vec<_>>()[..] {
             cli::warn(format!(
                 "{first} and {second} both become Ansible's group {name}: group names allow letters, digits and _ only"
             ));
@@ -24,12 +24,12 @@ pub(crate) fn list(platform: &Platform) -> Value {
         .into_iter()
         .filter(|group| groups.contains_key(*group))
         .collect();
-    let mut top: Vec<&str> =
+    let mut top_level: Vec<&str> =
         groups.keys().map(String::as_str).filter(|group| !in_cluster.contains(group)).collect();
-    top.push("k8s_cluster");
+    top_level.push("k8s_cluster");
     let mut inventory = json!({
         "_meta": {"hostvars": variables},
-        "all": {"children": top, "vars": shared(platform)},
+        "all": {"children": top_level, "vars": cluster_variables(platform)},
         "k8s_cluster": {"children": in_cluster},
     });
     for (group, members) in groups {
@@ -38,19 +38,19 @@ pub(crate) fn list(platform: &Platform) -> Value {
     inventory
 }
 
-/// The variables of one host.
+/// Returns the variables of the named host, or `None` if there is no such host.
 pub(crate) fn host(platform: &Platform, name: &str) -> Option<Value> {
-    platform.host_entries().find(|host| host.name == name).map(|host| variables(&host))
+    platform.host_entries().find(|host| host.name == name).map(|host| host_variables(&host))
 }
 
-/// A group of hosts, and the roles and labels it stands for.
+/// An Ansible group, and the roles and labels that map to its name.
 #[derive(Default)]
 struct Group<'a> {
     hosts: Vec<&'a str>,
-    means: BTreeSet<String>,
+    origins: BTreeSet<String>,
 }
 
-/// Groups by role and by label.
+/// Groups the hosts by role and by label.
 fn groups(hosts: &[HostEntry]) -> BTreeMap<String, Group<'_>> {
     let mut groups: BTreeMap<String, Group> = BTreeMap::new();
     for host in hosts {
@@ -64,12 +64,15 @@ fn groups(hosts: &[HostEntry]) -> BTreeMap<String, Group<'_>> {
             (group.to_owned(), format!("the role {role}"))
         });
         let labels = host.labels.iter().map(|(key, value)| {
-            (format!("{}_{}", word(key), word(value)), format!("the label {key}={value}"))
+            (
+                format!("{}_{}", sanitize_group_name(key), sanitize_group_name(value)),
+                format!("the label {key}={value}"),
+            )
         });
-        for (name, means) in roles.chain(labels) {
+        for (name, origin) in roles.chain(labels) {
             let group = groups.entry(name).or_default();
-            group.means.insert(means);
-            // Two labels may end up as the same word.
+            group.origins.insert(origin);
+            // Two labels of one host can map to the same group name.
             if group.hosts.last() != Some(&host.name.as_str()) {
                 group.hosts.push(&host.name);
             }
@@ -78,24 +81,24 @@ fn groups(hosts: &[HostEntry]) -> BTreeMap<String, Group<'_>> {
     groups
 }
 
-/// A text as a word of letters of any language, digits and `_`: what Ansible takes in a group's name.
-fn word(text: &str) -> String {
+/// Replaces all but Unicode letters and digits with `_`, as Ansible requires for group names.
+fn sanitize_group_name(text: &str) -> String {
     text.chars().map(|c| if c.is_alphanumeric() { c } else { '_' }).collect()
 }
 
-/// A value that Ansible takes as it is: text with braces would be a template to run.
-fn as_it_is(value: &mut Value) {
+/// Marks strings with Jinja delimiters as unsafe, so that Ansible does not evaluate them as templates.
+fn mark_templates_unsafe(value: &mut Value) {
     match value {
-        Value::String(text) if ["{{", "{%", "{#"].iter().any(|sign| text.contains(sign)) => {
+        Value::String(text) if ["{{", "{%", "{#"].iter().any(|delimiter| text.contains(delimiter)) => {
             *value = json!({"__ansible_unsafe": text});
         }
-        Value::Array(items) => items.iter_mut().for_each(as_it_is),
-        Value::Object(fields) => fields.values_mut().for_each(as_it_is),
+        Value::Array(items) => items.iter_mut().for_each(mark_templates_unsafe),
+        Value::Object(fields) => fields.values_mut().for_each(mark_templates_unsafe),
         _ => {}
     }
 }
 
-fn variables(host: &HostEntry) -> Value {
+fn host_variables(host: &HostEntry) -> Value {
     let mut variables = json!({
         "ansible_host": addresses(host).next(),
         "ansible_port": host.ssh.port,
@@ -104,7 +107,7 @@ fn variables(host: &HostEntry) -> Value {
         "node_labels": host.labels,
         "kubernetes_version": host.kubernetes,
     });
-    let some = [
+    let optional = [
         ("ansible_user", json!(host.ssh.user)),
         ("ansible_ssh_private_key_file", json!(host.ssh.key)),
         ("ip", json!(host.ip)),
@@ -115,24 +118,24 @@ fn variables(host: &HostEntry) -> Value {
         ("bmc_kind", json!(host.bmc.as_ref().map(|bmc| &bmc.kind))),
         ("os", json!(host.os)),
     ];
-    // Ansible tells undefined from null: what is unknown stays undefined.
-    for (name, value) in some.into_iter().filter(|(_, value)| !value.is_null()) {
+    // Ansible distinguishes undefined from null, so unset values are left out.
+    for (name, value) in optional.into_iter().filter(|(_, value)| !value.is_null()) {
         variables[name] = value;
     }
-    as_it_is(&mut variables);
+    mark_templates_unsafe(&mut variables);
     variables
 }
 
-fn shared(platform: &Platform) -> Value {
+fn cluster_variables(platform: &Platform) -> Value {
     let network = &platform.network;
-    let both =
+    let both_families =
         |v4: Option<cidr::Cidr>, v6: Option<cidr::Cidr>| -> Vec<_> { v4.into_iter().chain(v6).collect() };
     json!({
         "cluster_name": platform.cluster.name,
         "api_vips": network.vips,
         "api_port": platform.balanced_port(),
-        "pod_cidrs": both(network.pod_cidr, network.pod_cidr6),
-        "service_cidrs": both(network.service_cidr, network.service_cidr6),
+        "pod_cidrs": both_families(network.pod_cidr, network.pod_cidr6),
+        "service_cidrs": both_families(network.service_cidr, network.service_cidr6),
         "dns_domain": network.dns_domain,
     })
 }
@@ -143,7 +146,7 @@ mod tests {
 
     const EXAMPLE: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 
-    fn labelled(first: &str, second: &str) -> Platform {
+    fn platform_with_zones(first: &str, second: &str) -> Platform {
         let text =
             EXAMPLE.replace("0.31}, labels: {zone: a}", &format!("0.31}}, labels: {{zone: '{first}'}}"));
         let text = text.replace("ipmi}, labels: {zone: b}", &format!("ipmi}}, labels: {{zone: '{second}'}}"));
@@ -151,24 +154,24 @@ mod tests {
     }
 
     #[test]
-    fn places_of_any_language_are_groups_of_their_own() {
-        let all = list(&labelled("Łódź", "Jerez"));
-        assert_eq!(all["zone_Łódź"], json!({"hosts": ["w1"]}));
-        assert_eq!(all["zone_Jerez"], json!({"hosts": ["w2"]}));
+    fn keeps_non_ascii_letters_in_group_names() {
+        let inventory = list(&platform_with_zones("Łódź", "Jerez"));
+        assert_eq!(inventory["zone_Łódź"], json!({"hosts": ["w1"]}));
+        assert_eq!(inventory["zone_Jerez"], json!({"hosts": ["w2"]}));
     }
 
     #[test]
-    fn a_group_knows_what_it_stands_for() {
-        let platform = labelled("a-1", "a.1");
+    fn records_the_labels_that_share_a_group_name() {
+        let platform = platform_with_zones("a-1", "a.1");
         let hosts: Vec<_> = platform.host_entries().collect();
         let groups = groups(&hosts);
         assert_eq!(groups["zone_a_1"].hosts, ["w1", "w2"]);
-        assert_eq!(groups["zone_a_1"].means.len(), 2);
+        assert_eq!(groups["zone_a_1"].origins.len(), 2);
     }
 
     #[test]
-    fn braces_in_a_label_are_no_template() {
-        let host = host(&labelled("{{ item }}", "{a}"), "w1").unwrap();
+    fn marks_labels_with_jinja_braces_as_unsafe() {
+        let host = host(&platform_with_zones("{{ item }}", "{a}"), "w1").unwrap();
         assert_eq!(host["node_labels"]["zone"], json!({"__ansible_unsafe": "{{ item }}"}));
     }
 }

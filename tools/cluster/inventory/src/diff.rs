@@ -1,4 +1,4 @@
-//! In what two documents differ.
+//! Compares two platform documents.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::value::normalised;
 
-/// Every field that is not the same in both, by path.
+/// Returns the fields that differ, sorted by path.
 pub(crate) fn differences(before: &Platform, after: &Platform) -> cli::Result<Vec<Difference>> {
     let (mut old, mut new) = (BTreeMap::new(), BTreeMap::new());
     flatten(&normalised(before)?, String::new(), &mut old);
@@ -23,28 +23,28 @@ pub(crate) fn differences(before: &Platform, after: &Platform) -> cli::Result<Ve
     Ok(differences.collect())
 }
 
-/// Leaves and lists of leaves; items with a name go by it, so that a moved
-/// host is the same host.
-fn flatten(value: &Value, path: String, into: &mut BTreeMap<String, String>) {
+/// Maps each scalar and each list of scalars to its path. Objects in a list are keyed by name, so that
+/// reordering hosts is not a difference.
+fn flatten(value: &Value, path: String, leaves: &mut BTreeMap<String, String>) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {
-            for (key, below) in fields {
+            for (key, child) in fields {
                 let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-                flatten(below, path, into);
+                flatten(child, path, leaves);
             }
         }
         Value::Array(items) if items.iter().any(Value::is_object) => {
             for item in items {
                 let name = item["name"].as_str().unwrap_or_default();
-                flatten(item, format!("{path}[{name}]"), into);
+                flatten(item, format!("{path}[{name}]"), leaves);
             }
         }
-        Value::String(text) => drop(into.insert(path, text.clone())),
+        Value::String(text) => drop(leaves.insert(path, text.clone())),
         Value::Array(items) => {
             let items: Vec<_> = items.iter().map(|item| item.as_str().unwrap_or_default()).collect();
-            into.insert(path, items.join(","));
+            leaves.insert(path, items.join(","));
         }
-        leaf => drop(into.insert(path, leaf.to_string())),
+        leaf => drop(leaves.insert(path, leaf.to_string())),
     }
 }

@@ -1,4 +1,4 @@
-//! Hosts for those who watch them.
+//! Renders hosts for service discovery in Prometheus and Zabbix.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use crate::text::addresses;
 
-/// Target groups of Prometheus's file-based service discovery, one a host.
+/// Renders one target group per host for Prometheus's file-based service discovery.
 pub(crate) fn prometheus(hosts: &[HostEntry], port: u16) -> String {
     let groups: Vec<_> = hosts
         .iter()
@@ -16,10 +16,10 @@ pub(crate) fn prometheus(hosts: &[HostEntry], port: u16) -> String {
             let mut labels = Map::new();
             labels.insert("cluster".into(), json!(host.cluster));
             labels.insert("host".into(), json!(host.name));
-            // Commas at both ends let a rule match `.*,etcd,.*` without care for the place.
+            // Commas at both ends let a relabel rule match `.*,etcd,.*` at any position in the list.
             labels.insert("roles".into(), json!(format!(",{},", host.roles.join(","))));
             for (key, value) in &host.labels {
-                let name = format!("label_{}", word(key));
+                let name = format!("label_{}", sanitize_label_name(key));
                 if labels.contains_key(&name) {
                     cli::warn(format!(
                         "{}: two labels become {name} in Prometheus; {key} is kept",
@@ -34,7 +34,7 @@ pub(crate) fn prometheus(hosts: &[HostEntry], port: u16) -> String {
     format!("{:#}\n", Value::Array(groups))
 }
 
-/// Rows of a Zabbix low-level discovery rule, one a host.
+/// Renders one row per host for a Zabbix low-level discovery rule.
 pub(crate) fn zabbix(hosts: &[HostEntry]) -> String {
     let rows: Vec<_> = hosts
         .iter()
@@ -54,7 +54,7 @@ pub(crate) fn zabbix(hosts: &[HostEntry]) -> String {
     format!("{}\n", Value::Array(rows))
 }
 
-/// A text as a word of letters, digits and `_`.
-fn word(text: &str) -> String {
+/// Replaces all but ASCII letters and digits with `_`, as Prometheus requires for label names.
+fn sanitize_label_name(text: &str) -> String {
     text.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
 }

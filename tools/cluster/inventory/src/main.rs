@@ -58,6 +58,8 @@
 //!
 //! `platform.yaml` is described in bareplane-platform(5).
 
+// The `platform` crate parses and validates the document. Each module here renders one view of it: `ansible`,
+// `discovery` (Prometheus, Zabbix), `text` (/etc/hosts, `ssh_config`), `value` (JSON) and `diff`.
 mod ansible;
 mod diff;
 mod discovery;
@@ -77,14 +79,14 @@ use platform::{Platform, Selector};
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<Verb>,
+    command: Option<Command>,
     #[command(flatten)]
-    script: Script,
+    script: ScriptArgs,
 }
 
-/// What Ansible asks an inventory script.
+/// Options that Ansible passes to an inventory script.
 #[derive(Group)]
-struct Script {
+struct ScriptArgs {
     /// Print the Ansible inventory, when called by Ansible
     #[arg(long)]
     list: bool,
@@ -94,7 +96,7 @@ struct Script {
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Report all errors in the document
     Validate {
         /// The platform document; standard input if `-`
@@ -124,15 +126,15 @@ enum Verb {
         file: Input,
     },
     /// Print the records of all hosts
-    Nodes(View),
+    Nodes(SelectionArgs),
     /// Print lines for /etc/hosts
-    Hosts(View),
+    Hosts(SelectionArgs),
     /// Print entries for `ssh_config`
-    SshConfig(View),
+    SshConfig(SelectionArgs),
     /// Print the inventory for Ansible
     Ansible {
         #[command(flatten)]
-        script: Script,
+        script: ScriptArgs,
         /// The platform document; by default as when called by Ansible
         file: Option<Input>,
     },
@@ -142,10 +144,10 @@ enum Verb {
         #[arg(long, value_name = "PORT", default_value_t = 9100)]
         port: u16,
         #[command(flatten)]
-        view: View,
+        view: SelectionArgs,
     },
     /// Print the hosts for Zabbix low-level discovery
-    Zabbix(View),
+    Zabbix(SelectionArgs),
     /// Show the differences between two documents
     Diff {
         /// The first document; standard input if `-`
@@ -155,9 +157,9 @@ enum Verb {
     },
 }
 
-/// Some hosts of a document.
+/// A platform document and an optional host filter.
 #[derive(Group)]
-struct View {
+struct SelectionArgs {
     /// Only hosts that match this expression
     #[arg(long, value_name = "EXPR")]
     select: Option<Selector>,
@@ -166,26 +168,26 @@ struct View {
     file: Input,
 }
 
-impl View {
+impl SelectionArgs {
     fn hosts(&self) -> cli::Result<Vec<HostEntry>> {
         let platform = self.file.parse_document(platform::parse)?;
-        warn_of_members(&platform);
-        self.select.iter().for_each(|select| warn_of_labels(select, &platform));
-        let wanted = |host: &HostEntry| self.select.as_ref().is_none_or(|select| select.matches(host));
-        Ok(platform.host_entries().filter(wanted).collect())
+        warn_implicit_etcd_members(&platform);
+        self.select.iter().for_each(|select| warn_unknown_labels(select, &platform));
+        let is_selected = |host: &HostEntry| self.select.as_ref().is_none_or(|select| select.matches(host));
+        Ok(platform.host_entries().filter(is_selected).collect())
     }
 }
 
-/// Says where etcd is though the document does not.
-fn warn_of_members(platform: &Platform) {
-    let unsaid =
+/// Warns of control planes that count as etcd members although the document does not give them that role.
+fn warn_implicit_etcd_members(platform: &Platform) {
+    let implicit =
         platform.hosts.iter().filter(|host| host.is_implicit_etcd_member).map(|host| host.name.as_str());
-    let unsaid = unsaid.collect::<Vec<_>>().join(", ");
-    if !unsaid.is_empty() {
-        let way = "give them the role, or give etcd hosts that are no control planes";
+    let implicit = implicit.collect::<Vec<_>>().join(", ");
+    if !implicit.is_empty() {
+        let hint = "give them the role, or give etcd hosts that are no control planes";
         cli::warn_with_hint(
-            format!("{unsaid} counted as members of etcd: kubeadm runs one on each control plane"),
-            way,
+            format!("{implicit} counted as members of etcd: kubeadm runs one on each control plane"),
+            hint,
         );
     }
 }
@@ -195,92 +197,100 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
-    let Some(verb) = &args.verb else { return script(&args.script, None, out) };
-    match verb {
-        Verb::Validate { file } => file.parse_document(platform::parse).map(|_| Answer::Yes),
-        Verb::Normalise { file } => show(&value::normalised(&file.parse_document(platform::parse)?)?, out),
-        Verb::Get { path, file } => match value::at(&file.parse_document(platform::parse)?, path)? {
-            Some(found) => show(&found, out),
+    let Some(command) = &args.command else { return run_inventory_script(&args.script, None, out) };
+    match command {
+        Command::Validate { file } => file.parse_document(platform::parse).map(|_| Answer::Yes),
+        Command::Normalise { file } => {
+            print_value(&value::normalised(&file.parse_document(platform::parse)?)?, out)
+        }
+        Command::Get { path, file } => match value::lookup(&file.parse_document(platform::parse)?, path)? {
+            Some(node) => print_value(&node, out),
             None => Ok(Answer::No),
         },
-        Verb::Select { expression, file } => {
+        Command::Select { expression, file } => {
             let platform = file.parse_document(platform::parse)?;
-            warn_of_members(&platform);
-            warn_of_labels(expression, &platform);
-            records(platform.host_entries().filter(|host| expression.matches(host)), out)
+            warn_implicit_etcd_members(&platform);
+            warn_unknown_labels(expression, &platform);
+            emit_hosts(platform.host_entries().filter(|host| expression.matches(host)), out)
         }
-        Verb::Nodes(view) => records(view.hosts()?, out),
-        Verb::Hosts(view) => {
+        Command::Nodes(view) => emit_hosts(view.hosts()?, out),
+        Command::Hosts(view) => {
             let text = text::hosts(&view.file.parse_document(platform::parse)?, view.select.as_ref());
             out.write(text.as_bytes())?;
             Ok(Answer::from(!text.is_empty()))
         }
-        Verb::SshConfig(view) => lines(&view.hosts()?, text::ssh_config, out),
-        Verb::Ansible { script: asked, file } => script(asked, file.as_ref(), out),
-        Verb::PrometheusSd { port, view } => lines(&view.hosts()?, |h| discovery::prometheus(h, *port), out),
-        Verb::Zabbix(view) => lines(&view.hosts()?, discovery::zabbix, out),
-        Verb::Diff { before, after } => {
+        Command::SshConfig(view) => print_rendered(&view.hosts()?, text::ssh_config, out),
+        Command::Ansible { script: options, file } => run_inventory_script(options, file.as_ref(), out),
+        Command::PrometheusSd { port, view } => {
+            print_rendered(&view.hosts()?, |h| discovery::prometheus(h, *port), out)
+        }
+        Command::Zabbix(view) => print_rendered(&view.hosts()?, discovery::zabbix, out),
+        Command::Diff { before, after } => {
             if before == after && *before == Input::Stdin {
                 return Err(Error::invalid("reading arguments", "only one document can be standard input"));
             }
-            let found = diff::differences(
+            let differences = diff::differences(
                 &before.parse_document(platform::parse)?,
                 &after.parse_document(platform::parse)?,
             )?;
-            found.iter().try_for_each(|difference| out.emit(difference))?;
-            Ok(Answer::from(found.is_empty()))
+            differences.iter().try_for_each(|difference| out.emit(difference))?;
+            Ok(Answer::from(differences.is_empty()))
         }
     }
 }
 
-/// Says which labels of an expression no host has: it means none by them.
-fn warn_of_labels(select: &Selector, platform: &Platform) {
-    let known: BTreeSet<_> = platform.host_entries().flat_map(|host| host.labels.into_keys()).collect();
-    for label in select.labels().into_iter().filter(|label| !known.contains(*label)) {
-        let known = known.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        cli::warn_with_hint(format!("no host has a label {label}"), format!("there are: {known}"));
+/// Warns of labels in the selector that no host has.
+fn warn_unknown_labels(select: &Selector, platform: &Platform) {
+    let existing: BTreeSet<_> = platform.host_entries().flat_map(|host| host.labels.into_keys()).collect();
+    for label in select.labels().into_iter().filter(|label| !existing.contains(*label)) {
+        let existing = existing.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        cli::warn_with_hint(format!("no host has a label {label}"), format!("there are: {existing}"));
     }
 }
 
-/// Answers Ansible, from the file given or the one it is set up with.
-fn script(asked: &Script, file: Option<&Input>, out: &mut cli::Out) -> cli::Result {
-    if !asked.list && asked.host.is_none() {
+/// Handles Ansible's `--list` or `--host`, reading `file` or else the default document.
+fn run_inventory_script(options: &ScriptArgs, file: Option<&Input>, out: &mut cli::Out) -> cli::Result {
+    if !options.list && options.host.is_none() {
         let hint = "try `inventory validate platform.yaml`, or --help";
         return Err(Error::invalid("reading arguments", "a verb, --list or --host is missing").hint(hint));
     }
     let platform: Platform = match file {
         Some(file) => file.parse_document(platform::parse)?,
-        None => source::of_script()?.parse_document(platform::parse)?,
+        None => source::find_document()?.parse_document(platform::parse)?,
     };
-    match &asked.host {
-        None => show(&ansible::list(&platform), out),
+    match &options.host {
+        None => print_value(&ansible::list(&platform), out),
         Some(name) => match ansible::host(&platform, name) {
-            Some(variables) => show(&variables, out),
+            Some(variables) => print_value(&variables, out),
             None => Err(Error::invalid("reading arguments", format!("no host named {name}"))),
         },
     }
 }
 
-fn records(hosts: impl IntoIterator<Item = HostEntry>, out: &mut cli::Out) -> cli::Result {
-    let mut any = Answer::No;
+fn emit_hosts(hosts: impl IntoIterator<Item = HostEntry>, out: &mut cli::Out) -> cli::Result {
+    let mut answer = Answer::No;
     for host in hosts {
-        any = Answer::Yes;
+        answer = Answer::Yes;
         out.emit(&host)?;
     }
-    Ok(any)
+    Ok(answer)
 }
 
-fn lines(hosts: &[HostEntry], render: impl Fn(&[HostEntry]) -> String, out: &mut cli::Out) -> cli::Result {
+fn print_rendered(
+    hosts: &[HostEntry],
+    render: impl Fn(&[HostEntry]) -> String,
+    out: &mut cli::Out,
+) -> cli::Result {
     out.write(render(hosts).as_bytes())?;
     Ok(Answer::from(!hosts.is_empty()))
 }
 
-/// Text as it is, all else as JSON.
-fn show(value: &serde_json::Value, out: &mut cli::Out) -> cli::Result {
-    let shown = match value {
+/// Prints a string unquoted, and any other value as JSON.
+fn print_value(value: &serde_json::Value, out: &mut cli::Out) -> cli::Result {
+    let output = match value {
         serde_json::Value::String(text) => format!("{text}\n"),
         other => format!("{other:#}\n"),
     };
-    out.write(shown.as_bytes())?;
+    out.write(output.as_bytes())?;
     Ok(Answer::Yes)
 }

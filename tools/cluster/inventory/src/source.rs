@@ -1,25 +1,27 @@
-//! Where the document comes from.
+//! Locates the platform document when Ansible runs the program.
 
 use std::env;
 use std::path::{Path, PathBuf};
 
 use cli::{Error, Input};
 
-/// The document of an inventory script: Ansible gives it no arguments of ours.
-pub(crate) fn of_script() -> cli::Result<Input> {
+/// Finds the document: in `BAREPLANE_PLATFORM`, next to the script, or in the working directory. Ansible
+/// cannot pass a path as an argument.
+pub(crate) fn find_document() -> cli::Result<Input> {
     if let Some(path) = env::var_os("BAREPLANE_PLATFORM").filter(|path| !path.is_empty()) {
         return Ok(Input::File(path.into()));
     }
-    let called = env::args_os().next().map(PathBuf::from).unwrap_or_default();
-    // Beside the link, not beside what it points to.
-    let beside = called.parent().unwrap_or(Path::new("")).join("platform.yaml");
-    if called.components().count() > 1 && beside.exists() {
-        return Ok(Input::File(beside));
+    let script_path = env::args_os().next().map(PathBuf::from).unwrap_or_default();
+    // Look next to the symbolic link, not next to its target.
+    let sibling = script_path.parent().unwrap_or(Path::new("")).join("platform.yaml");
+    if script_path.components().count() > 1 && sibling.exists() {
+        return Ok(Input::File(sibling));
     }
-    let here = PathBuf::from("platform.yaml");
-    if here.exists() {
-        return Ok(Input::File(here));
+    let in_working_dir = PathBuf::from("platform.yaml");
+    if in_working_dir.exists() {
+        return Ok(Input::File(in_working_dir));
     }
-    let why = "no platform document: set BAREPLANE_PLATFORM, or put platform.yaml here or beside this script";
-    Err(Error::invalid("looking for the platform document", why))
+    let reason =
+        "no platform document: set BAREPLANE_PLATFORM, or put platform.yaml here or beside this script";
+    Err(Error::invalid("looking for the platform document", reason))
 }

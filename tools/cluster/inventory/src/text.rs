@@ -1,4 +1,4 @@
-//! Hosts as lines of other programs' files.
+//! Renders hosts as lines for /etc/hosts and `ssh_config`.
 
 use std::fmt::Write;
 use std::net::IpAddr;
@@ -6,21 +6,21 @@ use std::net::IpAddr;
 use host_records::HostEntry;
 use platform::{Platform, Selector};
 
-/// Addresses of a host, IPv4 first.
+/// Returns a host's addresses, IPv4 first.
 pub(crate) fn addresses(host: &HostEntry) -> impl Iterator<Item = IpAddr> {
     host.ip.map(IpAddr::V4).into_iter().chain(host.ip6.map(IpAddr::V6))
 }
 
-/// Lines of /etc/hosts, one an address; the API's too where nobody asked for some hosts alone.
+/// Renders one /etc/hosts line per address. The API name is included only if there is no selector.
 pub(crate) fn hosts(platform: &Platform, select: Option<&Selector>) -> String {
-    let wanted = platform.host_entries().map(|entry| select.is_none_or(|select| select.matches(&entry)));
-    let hosts = platform.hosts.iter().zip(wanted).filter(|(_, wanted)| *wanted);
+    let selected = platform.host_entries().map(|entry| select.is_none_or(|select| select.matches(&entry)));
+    let hosts = platform.hosts.iter().zip(selected).filter(|(_, is_selected)| *is_selected);
     let lines = hosts.flat_map(|(host, _)| platform.hosts_lines(host));
     let api = platform.api_hosts_lines().filter(|_| select.is_none());
     lines.chain(api).map(|line| format!("{line}\n")).collect()
 }
 
-/// Entries of `ssh_config`.
+/// Renders an `ssh_config` entry for each host.
 pub(crate) fn ssh_config(hosts: &[HostEntry]) -> String {
     let mut text = String::new();
     for host in hosts {

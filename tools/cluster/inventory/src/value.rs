@@ -1,11 +1,11 @@
-//! The document as JSON: sorted, and looked up by path.
+//! Converts the document to sorted JSON, and looks up values by path.
 
 use cli::Context;
 use platform::Platform;
 use serde_json::{Map, Value};
 
-/// The document with every default filled in, keys sorted: the same document
-/// gives the same bytes, however it was written.
+/// Returns the document with all defaults filled in and keys sorted, so that equivalent documents give the
+/// same bytes.
 pub(crate) fn normalised(platform: &Platform) -> cli::Result<Value> {
     Ok(sorted(serde_json::to_value(platform).invalid("printing the document")?))
 }
@@ -22,16 +22,19 @@ fn sorted(value: Value) -> Value {
     }
 }
 
-/// The value at a path such as `network.vips[0]` or `hosts[cp1].ip`; null is none.
-pub(crate) fn at(platform: &Platform, path: &str) -> cli::Result<Option<Value>> {
-    let whole = normalised(platform)?;
-    let steps = path.split(['.', '[']).map(|step| step.trim_end_matches(']')).filter(|step| !step.is_empty());
-    let found = steps.into_iter().try_fold(&whole, |value, step| match value {
-        Value::Array(items) => match step.parse::<usize>() {
-            Ok(number) => items.get(number),
-            Err(_) => items.iter().find(|item| item["name"] == step),
+/// Returns the value at a path such as `network.vips[0]` or `hosts[cp1].ip`; `None` if it is missing or null.
+pub(crate) fn lookup(platform: &Platform, path: &str) -> cli::Result<Option<Value>> {
+    let root = normalised(platform)?;
+    let segments = path
+        .split(['.', '['])
+        .map(|segment| segment.trim_end_matches(']'))
+        .filter(|segment| !segment.is_empty());
+    let found = segments.into_iter().try_fold(&root, |value, segment| match value {
+        Value::Array(items) => match segment.parse::<usize>() {
+            Ok(index) => items.get(index),
+            Err(_) => items.iter().find(|item| item["name"] == segment),
         },
-        other => other.get(step),
+        other => other.get(segment),
     });
     Ok(found.filter(|value| !value.is_null()).cloned())
 }
