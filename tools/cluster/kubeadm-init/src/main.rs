@@ -88,6 +88,9 @@
 //! kubeadm reads its configuration from a pipe, so that no secret appears in
 //! arguments or readable files.
 
+// `options` resolves the command line into an `InitContext`, which renders kubeadm's configuration and builds
+// its command line. This file runs the preflight checks and the subcommands; the `kubeadm` crate compares a
+// running node with its settings.
 mod options;
 
 use std::path::PathBuf;
@@ -102,31 +105,31 @@ use kubeadm::{
 };
 use records::Status;
 
-use crate::options::{Job, Looked};
+use crate::options::{InitArgs, InitContext};
 
-/// So long somebody may take to answer at the cluster's address.
-const ANSWER: Duration = Duration::from_secs(5);
-/// So long kubeadm keeps the certificates it uploads (kubeadm, constants.DefaultCertTokenDuration).
-const CERTIFICATES: Duration = Duration::from_hours(2);
+/// Time limit for the request that detects an existing cluster at the endpoint.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Lifetime of the certificates that kubeadm uploads (`constants.DefaultCertTokenDuration` in kubeadm).
+const UPLOADED_CERTS_TTL: Duration = Duration::from_hours(2);
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Command,
+    command: Command,
 }
 
 #[derive(Subcommand)]
 enum Command {
     /// Print kubeadm's configuration, without secrets
-    Render(Job),
+    Render(InitArgs),
     /// Check this machine for problems
-    Check(Job),
+    Check(InitArgs),
     /// Show what would be done
-    Plan(Job),
+    Plan(InitArgs),
     /// Start the control plane
     Apply {
         #[command(flatten)]
-        job: Job,
+        options: InitArgs,
         /// Save credentials for other nodes in FILE [default: /var/lib/bareplane/kubeadm/credentials.json]
         #[arg(long, value_name = "FILE")]
         credentials: Option<PathBuf>,
@@ -144,79 +147,82 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Command::Render(job) => {
-            out.write(job.look()?.document(None)?.as_bytes())?;
+    match &args.command {
+        Command::Render(options) => {
+            out.write(options.resolve()?.render_config(None)?.as_bytes())?;
             Ok(Answer::Yes)
         }
-        Command::Check(job) => {
-            let looked = job.look()?;
-            looked.document(None)?;
-            let stage = looked.stage()?;
-            let mut judge = judge(&looked, stage)?;
+        Command::Check(options) => {
+            let ctx = options.resolve()?;
+            ctx.render_config(None)?;
+            let stage = ctx.stage()?;
+            let mut checker = preflight(&ctx, stage)?;
             match stage {
                 Stage::ControlPlane => {
-                    judge.findings.extend(looked.compare(InspectionScope::Cluster)?.findings)
+                    checker.findings.extend(ctx.compare(InspectionScope::Cluster)?.findings);
                 }
                 Stage::Unfinished { operation: Operation::Init, .. } => {
-                    let why = "the control plane was not set up completely";
-                    judge
-                        .add_finding("unfinished-change", Status::Fail, why)
+                    let reason = "the control plane was not set up completely";
+                    checker
+                        .add_finding("unfinished-change", Status::Fail, reason)
                         .fix("`kubeadm-init apply` continues");
                 }
                 _ => {}
             }
-            out.emit_findings(judge.findings)
+            out.emit_findings(checker.findings)
         }
-        Command::Plan(job) => {
-            let looked = job.look()?;
-            let change = kubeadm::change_record(looked.host(), Some(&looked.document(None)?));
-            let stage = looked.stage()?;
+        Command::Plan(options) => {
+            let ctx = options.resolve()?;
+            let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
+            let stage = ctx.stage()?;
             if stage == Stage::ControlPlane {
-                return report(&looked.compare(InspectionScope::Cluster)?, out);
+                return report(&ctx.compare(InspectionScope::Cluster)?, out);
             }
-            let judge = judge(&looked, stage)?;
-            if judge.has_conflicting_state() {
-                return report(&judge, out);
+            let checker = preflight(&ctx, stage)?;
+            if checker.has_conflicting_state() {
+                return report(&checker, out);
             }
-            judge.failures_and_warnings().for_each(cli::warn_finding);
-            cli::verbose(format!("would run: {}", looked.call(stage, String::new(), ANSWER).command_line()));
+            checker.failures_and_warnings().for_each(cli::warn_finding);
+            cli::verbose(format!(
+                "would run: {}",
+                ctx.kubeadm_call(stage, String::new(), REQUEST_TIMEOUT).command_line()
+            ));
             out.emit(&change)?;
             Ok(Answer::No)
         }
-        Command::Apply { job, credentials, timeout, force } => {
-            let looked = job.look()?;
-            looked.document(None)?;
-            let stage = looked.stage()?;
+        Command::Apply { options, credentials, timeout, force } => {
+            let ctx = options.resolve()?;
+            ctx.render_config(None)?;
+            let stage = ctx.stage()?;
             if stage == Stage::ControlPlane {
                 if *force {
-                    looked.desired()?.accept_unobservable(&looked.site).context("recording the settings")?;
+                    ctx.desired()?.accept_unobservable(&ctx.site).context("recording the settings")?;
                 }
-                return report(&looked.compare(InspectionScope::Cluster)?, out);
+                return report(&ctx.compare(InspectionScope::Cluster)?, out);
             }
-            let judge = judge(&looked, stage)?;
-            if judge.has_failures() && !force {
-                judge.failures().try_for_each(|one| out.emit(one))?;
+            let checker = preflight(&ctx, stage)?;
+            if checker.has_failures() && !force {
+                checker.failures().try_for_each(|finding| out.emit(finding))?;
                 StepReporter::new(out).failed("check", "guard")?;
                 return Ok(Answer::No);
             }
-            judge.failures_and_warnings().for_each(cli::warn_finding);
-            apply(&looked, stage, credentials.clone(), **timeout, out)
+            checker.failures_and_warnings().for_each(cli::warn_finding);
+            apply(&ctx, stage, credentials.clone(), **timeout, out)
         }
     }
 }
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
-fn report(judge: &NodeChecker, out: &mut Out) -> cli::Result {
-    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
-    let remaining: Vec<_> = judge.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
+fn report(checker: &NodeChecker, out: &mut Out) -> cli::Result {
+    checker.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
+    let remaining: Vec<_> = checker.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
     plan_apply::report_remaining(0, &remaining, out)
 }
 
-/// Everything that can be told before anything is changed.
-fn judge(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
-    let mut judge = looked.judge();
-    let (status, why) = match stage {
+/// Runs the checks that precede any change to the machine.
+fn preflight(ctx: &InitContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
+    let mut checker = ctx.new_checker();
+    let (status, reason) = match stage {
         Stage::Uninitialized => (Status::Pass, "no kubeadm files yet"),
         Stage::ControlPlane => (Status::Pass, "this is a control plane already"),
         Stage::Unfinished { operation: Operation::Init, .. } => {
@@ -226,94 +232,95 @@ fn judge(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
         Stage::Worker => (Status::Fail, "this machine is already a worker of a cluster"),
         Stage::Inconsistent => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
     };
-    let found = judge.add_finding("stage", status, why);
-    found.file = Some("/etc/kubernetes".into());
+    let finding = checker.add_finding("stage", status, reason);
+    finding.file = Some("/etc/kubernetes".into());
     if status == Status::Fail {
-        found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
+        finding.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
-    let is_reset = looked.site.is_reset().context("looking at /etc/kubernetes")?;
+    let is_reset = ctx.site.is_reset().context("looking at /etc/kubernetes")?;
     if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) && !is_reset {
         // kubeadm would continue with the certificates and etcd data of the earlier document.
-        judge.findings.extend(looked.compare(InspectionScope::Tree)?.critical_failures().cloned());
+        checker.findings.extend(ctx.compare(InspectionScope::Tree)?.critical_failures().cloned());
     }
-    if !looked.live {
-        judge.add_finding(
+    if !ctx.is_live {
+        checker.add_finding(
             "machine",
             Status::NotApplicable,
             "an image tree has no addresses, no runtime and no network",
         );
-        return Ok(judge);
+        return Ok(checker);
     }
-    judge.check_address();
-    judge.check_versions(&looked.kubeadm);
-    judge.check_runtime(&looked.init.cri_socket);
+    checker.check_address();
+    checker.check_versions(&ctx.kubeadm);
+    checker.check_runtime(&ctx.init.cri_socket);
     if is_reset {
-        cluster(&looked.endpoint()?, &mut judge);
+        check_no_existing_cluster(&ctx.endpoint()?, &mut checker);
     }
-    Ok(judge)
+    Ok(checker)
 }
 
-/// Whether a cluster is there already. Nobody at all is no fault: balancers
-/// hold the address only while they have an API server to send clients to.
-fn cluster(endpoint: &str, judge: &mut NodeChecker) {
-    let there = cluster_info::fetch(endpoint, Instant::now() + ANSWER)
+/// Fails if a cluster already responds at `endpoint`. No response is fine: balancers hold the address only
+/// while they have an API server.
+fn check_no_existing_cluster(endpoint: &str, checker: &mut NodeChecker) {
+    let cluster_exists = cluster_info::fetch(endpoint, Instant::now() + REQUEST_TIMEOUT)
         .is_ok_and(|info| info.contains("cluster-info"));
-    let found = if there {
-        let why = "a cluster already answers at this address: a second one would hide it";
-        let found = judge.add_finding("cluster", Status::Fail, why);
-        found.fix =
+    let finding = if cluster_exists {
+        let reason = "a cluster already answers at this address: a second one would hide it";
+        let finding = checker.add_finding("cluster", Status::Fail, reason);
+        finding.fix =
             Some("`kubeadm-join renew` on one of its control planes, then `kubeadm-join apply` here".into());
-        found
+        finding
     } else {
-        judge.add_finding("cluster", Status::Pass, "no cluster answers at its address yet")
+        checker.add_finding("cluster", Status::Pass, "no cluster answers at its address yet")
     };
-    found.current = Some(endpoint.to_owned());
+    finding.current = Some(endpoint.to_owned());
 }
 
 fn apply(
-    looked: &Looked,
+    ctx: &InitContext,
     stage: Stage,
-    kept: Option<PathBuf>,
+    credentials_path: Option<PathBuf>,
     timeout: Duration,
     out: &mut Out,
 ) -> cli::Result {
     let mut credentials = Credentials {
-        endpoint: looked.endpoint()?,
+        endpoint: ctx.endpoint()?,
         ca_cert_hash: String::new(),
         token: Some(Token::generate().context("creating a token")?),
-        token_expires: Some(SystemTime::now() + Duration::from_hours(looked.init.token_ttl_hours.into())),
+        token_expires: Some(SystemTime::now() + Duration::from_hours(ctx.init.token_ttl_hours.into())),
         certificate_key: Some(CertificateKey::generate().context("creating a certificate key")?),
         certificate_key_expires: None,
     };
-    let document = looked.document(Some(&credentials))?;
-    let change = kubeadm::change_record(looked.host(), Some(&looked.document(None)?));
-    let mut call = looked.call(stage, document, timeout);
+    let document = ctx.render_config(Some(&credentials))?;
+    let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
+    let mut call = ctx.kubeadm_call(stage, document, timeout);
     call.secrets = credentials.secrets();
-    let desired = looked.desired()?;
-    let _lock = looked.site.start_run(Operation::Init).context("beginning")?;
+    let desired = ctx.desired()?;
+    let _lock = ctx.site.start_run(Operation::Init).context("beginning")?;
     let mut steps = StepReporter::new(out);
     if let Err(failure) = call.run() {
-        looked.site.fail_run(Operation::Init, stage, &failure).context("ending")?;
+        ctx.site.fail_run(Operation::Init, stage, &failure).context("ending")?;
         steps.failed("kubeadm-init", failure.code())?;
-        return refused(failure, &call);
+        return handle_failure(failure, &call);
     }
     steps.done("kubeadm-init")?;
-    // kubeadm keeps them from now on at the latest.
-    credentials.certificate_key_expires = Some(SystemTime::now() + CERTIFICATES);
-    let ca = looked.site.path("/etc/kubernetes/pki/ca.crt");
+    // kubeadm has uploaded the certificates by now, so this is the latest possible expiry.
+    credentials.certificate_key_expires = Some(SystemTime::now() + UPLOADED_CERTS_TTL);
+    let ca = ctx.site.path("/etc/kubernetes/pki/ca.crt");
     let ca = files::read(&ca, 1 << 20).context("reading the cluster's CA")?;
     credentials.ca_cert_hash = kubeadm::ca_pin(&ca).context("reading the cluster's CA")?;
-    let path = kept.unwrap_or_else(|| looked.site.path("/var/lib/bareplane/kubeadm/credentials.json"));
+    let path =
+        credentials_path.unwrap_or_else(|| ctx.site.path("/var/lib/bareplane/kubeadm/credentials.json"));
     credentials.store(&path).context("keeping the credentials")?;
-    desired.store_baseline(&looked.judge(), &looked.site).context("recording the settings")?;
-    looked.site.finish_run(Operation::Init).context("ending")?;
+    desired.store_baseline(&ctx.new_checker(), &ctx.site).context("recording the settings")?;
+    ctx.site.finish_run(Operation::Init).context("ending")?;
     out.emit(&change)?;
     out.emit(&credentials.to_record(Some(&path), SystemTime::now()))?;
-    report(&looked.compare(InspectionScope::Host)?, out)
+    report(&ctx.compare(InspectionScope::Host)?, out)
 }
 
-/// What kubeadm's own checks refuse is an answer; the rest is none.
-fn refused(failure: kubeadm::RunError, call: &Invocation) -> cli::Result {
+/// Maps a failure of kubeadm's preflight checks to status 1, and any other failure to an error.
+fn handle_failure(failure: kubeadm::RunError, call: &Invocation) -> cli::Result {
     match failure {
         kubeadm::RunError::Preflight(reasons) => {
             reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));

@@ -1,4 +1,4 @@
-//! The command line, made into what is asked for.
+//! Command-line options, and the context that is resolved from them.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use kubeadm::{
 use plan_apply::RootArgs;
 use platform::{Host, Platform};
 
-/// What every verb wants to know.
+/// Options shared by all subcommands.
 #[derive(Args)]
-pub(crate) struct Job {
+pub(crate) struct InitArgs {
     /// This machine's name in the platform document [default: its hostname]
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
@@ -23,7 +23,7 @@ pub(crate) struct Job {
     root: PathBuf,
     /// Version of kubeadm's configuration format
     #[arg(long, value_name = "VERSION", default_value = "v1beta4")]
-    config_version: Version,
+    config_version: ConfigVersion,
     /// A DNS name for the API instead of the virtual address
     #[arg(long, value_name = "NAME")]
     endpoint: Option<String>,
@@ -78,38 +78,38 @@ pub(crate) struct Job {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Version {
+enum ConfigVersion {
     V1beta3,
     V1beta4,
 }
 
-/// The document read, the host found.
-pub(crate) struct Looked {
+/// The parsed platform document, the target host, and the settings for `kubeadm init`.
+pub(crate) struct InitContext {
     pub(crate) platform: Platform,
-    at: usize,
+    host_index: usize,
     pub(crate) site: NodeRoot,
-    /// Whether this is the running machine.
-    pub(crate) live: bool,
+    /// Whether the target is the running machine, not an image tree.
+    pub(crate) is_live: bool,
     pub(crate) init: InitOptions,
     pub(crate) kubeadm: PathBuf,
-    words: Vec<String>,
+    extra_args: Vec<String>,
 }
 
-impl Job {
-    pub(crate) fn look(&self) -> cli::Result<Looked> {
+impl InitArgs {
+    pub(crate) fn resolve(&self) -> cli::Result<InitContext> {
         let platform = self.file.parse_document(platform::parse)?;
-        let place = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let name = place.find_host(&platform)?.name.clone();
-        let at = platform.hosts.iter().position(|host| host.name == name).unwrap_or_default();
-        let mut words = self.words.clone();
+        let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
+        let name = target.find_host(&platform)?.name.clone();
+        let host_index = platform.hosts.iter().position(|host| host.name == name).unwrap_or_default();
+        let mut extra_args = self.words.clone();
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
-        if !place.is_live() {
-            words.extend(["--rootfs".to_owned(), root.display().to_string()]);
+        if !target.is_live() {
+            extra_args.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
         let init = InitOptions {
             api_version: match self.config_version {
-                Version::V1beta3 => ApiVersion::V1Beta3,
-                Version::V1beta4 => ApiVersion::V1Beta4,
+                ConfigVersion::V1beta3 => ApiVersion::V1Beta3,
+                ConfigVersion::V1beta4 => ApiVersion::V1Beta4,
             },
             endpoint: self.endpoint.clone(),
             extra_sans: self.san.clone(),
@@ -142,25 +142,26 @@ impl Job {
                 .collect::<cli::Result<_>>()?,
             redact_secrets: true,
         };
-        Ok(Looked {
-            at,
+        Ok(InitContext {
+            host_index,
             site: NodeRoot::new(root),
-            live: place.is_live(),
+            is_live: target.is_live(),
             init,
             kubeadm: self.kubeadm.clone(),
-            words,
+            extra_args,
             platform,
         })
     }
 }
 
-impl Looked {
+impl InitContext {
     pub(crate) fn host(&self) -> &Host {
-        &self.platform.hosts[self.at]
+        &self.platform.hosts[self.host_index]
     }
 
-    /// What kubeadm reads; with secrets if they are given, for the pipe alone.
-    pub(crate) fn document(&self, secrets: Option<&Credentials>) -> cli::Result<String> {
+    /// Renders kubeadm's configuration. With `secrets`, the result must only be written to kubeadm's standard
+    /// input.
+    pub(crate) fn render_config(&self, secrets: Option<&Credentials>) -> cli::Result<String> {
         let mut init = self.init.clone();
         if let Some(secrets) = secrets {
             init.token.clone_from(&secrets.token);
@@ -175,7 +176,7 @@ impl Looked {
         self.site.stage_for(Operation::Init).context("looking at /etc/kubernetes")
     }
 
-    pub(crate) fn judge(&self) -> NodeChecker<'_> {
+    pub(crate) fn new_checker(&self) -> NodeChecker<'_> {
         NodeChecker::new("kubeadm-init", &self.platform, self.host())
     }
 
@@ -186,30 +187,24 @@ impl Looked {
 
     /// Compares the node with the documents; `access` applies if it is this machine.
     pub(crate) fn compare(&self, access: InspectionScope) -> cli::Result<NodeChecker<'_>> {
-        let mut judge = self.judge();
-        let access = if self.live { access } else { InspectionScope::Tree };
-        judge.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
-        Ok(judge)
+        let mut checker = self.new_checker();
+        let access = if self.is_live { access } else { InspectionScope::Tree };
+        checker.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
+        Ok(checker)
     }
 
     pub(crate) fn endpoint(&self) -> cli::Result<String> {
         kubeadm::control_plane_endpoint(&self.platform, &self.init).context("reading the platform")
     }
 
-    /// `kubeadm init`; a run that was begun left files its checks would stumble over.
-    pub(crate) fn call(&self, stage: Stage, document: String, timeout: Duration) -> Invocation {
-        let mut words: Vec<_> =
-            ["init", "--config", "/dev/stdin", "--upload-certs"].map(str::to_owned).into();
+    /// Builds the `kubeadm init` call. When resuming, ignores the preflight errors that the files of the
+    /// unfinished run would cause.
+    pub(crate) fn kubeadm_call(&self, stage: Stage, config: String, timeout: Duration) -> Invocation {
+        let mut args: Vec<_> = ["init", "--config", "/dev/stdin", "--upload-certs"].map(str::to_owned).into();
         if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) {
-            words.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.words));
+            args.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.extra_args));
         }
-        words.extend(self.words.iter().cloned());
-        Invocation {
-            program: self.kubeadm.clone(),
-            args: words,
-            config: document,
-            secrets: Vec::new(),
-            timeout,
-        }
+        args.extend(self.extra_args.iter().cloned());
+        Invocation { program: self.kubeadm.clone(), args, config, secrets: Vec::new(), timeout }
     }
 }
