@@ -1,4 +1,4 @@
-//! Joining: what speaks against it, and doing it.
+//! Preflight checks for a join, and the `apply` subcommand.
 
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -8,51 +8,54 @@ use kubeadm::cluster_info::VerifyError;
 use kubeadm::{Credentials, NodeChecker, Operation, RunError, Stage, cluster_info};
 use records::Status;
 
-use crate::options::Looked;
+use crate::options::JoinContext;
 
-/// So long the cluster may take to answer.
-pub(crate) const ANSWER: Duration = Duration::from_secs(5);
-/// So long the cluster may stumble. While a control plane joins, its only API server may not be
-/// ready, and then no balancer holds its address. And before its controllers sign with a new
-/// token they may have to elect a leader, which takes them 15 s and more where machines are busy.
-const STUMBLE: Duration = Duration::from_secs(90);
-/// Between two questions.
-const PAUSE: Duration = Duration::from_millis(300);
+/// Time limit for one request to the cluster.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time to wait for a cluster that is briefly unavailable. While a control plane joins, the only API server
+/// may be unready, and then no balancer holds the address. The controllers may also have to elect a leader
+/// before they sign cluster-info with a new token, which takes 15 s or more on busy machines.
+const CLUSTER_READY_TIMEOUT: Duration = Duration::from_secs(90);
+/// Delay between two requests for cluster-info.
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Everything that can be told before anything is changed.
-pub(crate) fn judge(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
-    let mut judge = machine(looked, stage)?;
-    if let Some(known) = looked.known().filter(|_| looked.live && !looked.is_in(stage)) {
-        cluster(known, &mut judge);
+/// Runs the checks that precede any change to the machine.
+pub(crate) fn preflight(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
+    let mut checker = check_machine(ctx, stage)?;
+    if let Some(credentials) = ctx.credentials().filter(|_| ctx.is_live && !ctx.has_joined(stage)) {
+        check_cluster(credentials, &mut checker);
     }
-    Ok(judge)
+    Ok(checker)
 }
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
-pub(crate) fn report(judge: &NodeChecker, out: &mut Out) -> cli::Result {
-    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
-    plan_apply::report_remaining(0, &judge.failures().cloned().collect::<Vec<_>>(), out)
+pub(crate) fn report(checker: &NodeChecker, out: &mut Out) -> cli::Result {
+    checker.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
+    plan_apply::report_remaining(0, &checker.failures().cloned().collect::<Vec<_>>(), out)
 }
 
-/// The same for somebody who is going to join: a cluster's address is waited for.
-fn judge_patiently(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
-    let mut judge = machine(looked, stage)?;
-    if let Some(known) = looked.known().filter(|_| looked.live) {
-        let endpoint = &known.endpoint;
-        if !judge.has_failures() && kubeadm::wait_for_endpoint(endpoint, ANSWER).is_err() {
-            cli::verbose(format!("no service listens at {endpoint}: waiting up to {} s", STUMBLE.as_secs()));
-            // The finding says what came of it.
-            kubeadm::wait_for_endpoint(endpoint, STUMBLE).ok();
+/// Like [`preflight`], but first waits for the cluster's endpoint to accept connections.
+fn preflight_with_wait(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
+    let mut checker = check_machine(ctx, stage)?;
+    if let Some(credentials) = ctx.credentials().filter(|_| ctx.is_live) {
+        let endpoint = &credentials.endpoint;
+        if !checker.has_failures() && kubeadm::wait_for_endpoint(endpoint, REQUEST_TIMEOUT).is_err() {
+            cli::verbose(format!(
+                "no service listens at {endpoint}: waiting up to {} s",
+                CLUSTER_READY_TIMEOUT.as_secs()
+            ));
+            // `check_cluster` reports the outcome as a finding.
+            kubeadm::wait_for_endpoint(endpoint, CLUSTER_READY_TIMEOUT).ok();
         }
-        cluster(known, &mut judge);
+        check_cluster(credentials, &mut checker);
     }
-    Ok(judge)
+    Ok(checker)
 }
 
-/// What can be told without the cluster.
-fn machine(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
-    let mut judge = looked.judge();
-    let (status, why) = match (stage, looked.control_plane) {
+/// Runs the checks that need no connection to the cluster.
+fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
+    let mut checker = ctx.new_checker();
+    let (status, reason) = match (stage, ctx.is_control_plane) {
         (Stage::Uninitialized, _) => (Status::Pass, "no kubeadm files yet"),
         (Stage::ControlPlane, true) | (Stage::Worker, false) => (Status::Pass, "this machine has joined"),
         (Stage::Unfinished { operation: Operation::Join, .. }, _) => {
@@ -67,133 +70,136 @@ fn machine(looked: &Looked, stage: Stage) -> cli::Result<NodeChecker<'_>> {
         (Stage::Worker, true) => (Status::Fail, "this machine is already a worker of a cluster"),
         (Stage::Inconsistent, _) => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
     };
-    let found = judge.add_finding("stage", status, why);
-    found.file = Some("/etc/kubernetes".into());
+    let finding = checker.add_finding("stage", status, reason);
+    finding.file = Some("/etc/kubernetes".into());
     if status == Status::Fail {
-        found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
+        finding.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
     if matches!(stage, Stage::Unfinished { operation: Operation::Join, .. })
-        && !looked.site.is_reset().context("looking at /etc/kubernetes")?
+        && !ctx.site.is_reset().context("looking at /etc/kubernetes")?
     {
         // The unfinished join may have been one to another cluster.
-        judge.findings.extend(looked.compare()?.critical_failures().cloned());
+        checker.findings.extend(ctx.compare()?.critical_failures().cloned());
     }
-    let needs_credentials = !looked.is_in(stage);
-    if let Some(known) = looked.known().filter(|_| needs_credentials) {
-        credentials(known, looked.control_plane, &mut judge);
+    let needs_credentials = !ctx.has_joined(stage);
+    if let Some(credentials) = ctx.credentials().filter(|_| needs_credentials) {
+        check_credential_expiry(credentials, ctx.is_control_plane, &mut checker);
     } else if needs_credentials {
-        let why = "no credentials given, so they cannot be checked";
-        let found = judge.add_finding("token", Status::Unknown, why);
-        found.fix = Some("`kubeadm-join renew` on a control plane, then --credentials".into());
+        let reason = "no credentials given, so they cannot be checked";
+        let finding = checker.add_finding("token", Status::Unknown, reason);
+        finding.fix = Some("`kubeadm-join renew` on a control plane, then --credentials".into());
     }
-    if !looked.live {
-        judge.add_finding(
+    if !ctx.is_live {
+        checker.add_finding(
             "machine",
             Status::NotApplicable,
             "an image tree has no addresses, no runtime and no network",
         );
-        return Ok(judge);
+        return Ok(checker);
     }
-    judge.check_address();
-    judge.check_versions(&looked.kubeadm);
-    judge.check_runtime(&looked.socket);
-    Ok(judge)
+    checker.check_address();
+    checker.check_versions(&ctx.kubeadm);
+    checker.check_runtime(&ctx.socket);
+    Ok(checker)
 }
 
-/// Whether the token and the key still hold, as far as their times are known.
-fn credentials(known: &Credentials, control_plane: bool, judge: &mut NodeChecker) {
-    let key = known.certificate_key_expires.filter(|_| control_plane);
-    for (check, what, expires) in
-        [("token", "the token", known.token_expires), ("certificate-key", "the certificate key", key)]
-    {
+/// Checks that the token and the certificate key have not expired, if their expiry times are known.
+fn check_credential_expiry(credentials: &Credentials, is_control_plane: bool, checker: &mut NodeChecker) {
+    let key_expires = credentials.certificate_key_expires.filter(|_| is_control_plane);
+    for (check, label, expires) in [
+        ("token", "the token", credentials.token_expires),
+        ("certificate-key", "the certificate key", key_expires),
+    ] {
         let Some(expires) = expires else { continue };
-        let at = cli::rfc3339(expires).to_string();
-        let found = match expires.duration_since(SystemTime::now()) {
-            Ok(left) => judge.add_finding(
+        let expires_at = cli::rfc3339(expires).to_string();
+        let finding = match expires.duration_since(SystemTime::now()) {
+            Ok(remaining) => checker.add_finding(
                 check,
                 Status::Pass,
-                format!("{what} is valid for {}", crate::secrets::rough(left)),
+                format!("{label} is valid for {}", crate::secrets::format_duration(remaining)),
             ),
-            Err(over) => {
-                let ago = crate::secrets::rough(over.duration());
-                let found = judge.add_finding(check, Status::Fail, format!("{what} expired {ago} ago"));
-                found.fix = Some("`kubeadm-join renew` on a control plane".into());
-                found
+            Err(overdue) => {
+                let ago = crate::secrets::format_duration(overdue.duration());
+                let finding = checker.add_finding(check, Status::Fail, format!("{label} expired {ago} ago"));
+                finding.fix = Some("`kubeadm-join renew` on a control plane".into());
+                finding
             }
         };
-        found.current = Some(at);
+        finding.current = Some(expires_at);
     }
 }
 
-/// Whether the cluster is the one the credentials are for. A new token takes
-/// its controllers a moment to sign with, and so does an address on its way
-/// from one balancer to the other.
-fn cluster(known: &Credentials, judge: &mut NodeChecker) {
-    judge.check_endpoint(&known.endpoint, ANSWER);
-    let Some(token) = &known.token else { return };
-    // What is refused anyway is not waited for.
-    let deadline = Instant::now() + if judge.has_failures() { ANSWER } else { STUMBLE };
+/// Checks that the cluster matches the credentials. Retries, because the controllers take a moment to sign
+/// with a new token, and the virtual address may be moving between balancers.
+fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
+    checker.check_endpoint(&credentials.endpoint, REQUEST_TIMEOUT);
+    let Some(token) = &credentials.token else { return };
+    // Do not wait long if another check has already failed.
+    let deadline =
+        Instant::now() + if checker.has_failures() { REQUEST_TIMEOUT } else { CLUSTER_READY_TIMEOUT };
     let verdict = loop {
-        let verdict = cluster_info::fetch(&known.endpoint, Instant::now() + ANSWER)
-            .map(|info| cluster_info::verify(&info, token, Some(&known.ca_cert_hash)));
-        let may_change = matches!(verdict, Ok(Err(VerifyError::Unsigned(_))) | Err(_));
-        if !may_change || Instant::now() + PAUSE > deadline {
+        let verdict = cluster_info::fetch(&credentials.endpoint, Instant::now() + REQUEST_TIMEOUT)
+            .map(|info| cluster_info::verify(&info, token, Some(&credentials.ca_cert_hash)));
+        let should_retry = matches!(verdict, Ok(Err(VerifyError::Unsigned(_))) | Err(_));
+        if !should_retry || Instant::now() + RETRY_INTERVAL > deadline {
             break verdict;
         }
-        thread::sleep(PAUSE);
+        thread::sleep(RETRY_INTERVAL);
     };
-    let found = match verdict {
-        Ok(Ok(_)) => {
-            judge.add_finding("cluster-info", Status::Pass, "the cluster is the one the credentials are for")
-        }
-        Ok(Err(distrust)) => {
-            let found = judge.add_finding("cluster-info", Status::Fail, distrust.to_string());
-            found.fix = Some("run `kubeadm-join renew` on a control plane, and check the address".into());
-            found
+    let finding = match verdict {
+        Ok(Ok(_)) => checker.add_finding(
+            "cluster-info",
+            Status::Pass,
+            "the cluster is the one the credentials are for",
+        ),
+        Ok(Err(error)) => {
+            let finding = checker.add_finding("cluster-info", Status::Fail, error.to_string());
+            finding.fix = Some("run `kubeadm-join renew` on a control plane, and check the address".into());
+            finding
         }
         Err(error) => {
-            let found = judge.add_finding(
+            let finding = checker.add_finding(
                 "cluster-info",
                 Status::Fail,
                 format!("the cluster does not identify itself: {error}"),
             );
-            found.fix = Some("check that its API servers are up: `lb-stats`, `cluster-verify`".into());
-            found
+            finding.fix = Some("check that its API servers are up: `lb-stats`, `cluster-verify`".into());
+            finding
         }
     };
-    found.current = Some(known.endpoint.clone());
+    finding.current = Some(credentials.endpoint.clone());
 }
 
-pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut Out) -> cli::Result {
-    let stage = looked.stage()?;
-    let desired = looked.desired()?;
-    if looked.is_in(stage) {
+pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut Out) -> cli::Result {
+    let stage = ctx.stage()?;
+    let desired = ctx.desired()?;
+    if ctx.has_joined(stage) {
         if force {
-            desired.accept_unobservable(&looked.site).context("recording the settings")?;
+            desired.accept_unobservable(&ctx.site).context("recording the settings")?;
         }
-        return report(&looked.compare()?, out);
+        return report(&ctx.compare()?, out);
     }
-    let change = kubeadm::change_record(looked.host(), Some(&looked.document(true)?));
-    // Registering is the last thing a worker does.
-    let is_done = !looked.control_plane
+    let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(true)?));
+    // Registration is a worker's last step, so a registered worker needs no further kubeadm run.
+    let is_done = !ctx.is_control_plane
         && matches!(stage, Stage::Unfinished { operation: Operation::Join, is_registered: true });
-    if !is_done || looked.compare()?.critical_failures().next().is_some() {
-        let judge = if force { judge(looked, stage)? } else { judge_patiently(looked, stage)? };
-        if judge.has_failures() && !force {
-            judge.failures().try_for_each(|one| out.emit(one))?;
+    if !is_done || ctx.compare()?.critical_failures().next().is_some() {
+        let checker = if force { preflight(ctx, stage)? } else { preflight_with_wait(ctx, stage)? };
+        if checker.has_failures() && !force {
+            checker.failures().try_for_each(|finding| out.emit(finding))?;
             StepReporter::new(out).failed("check", "guard")?;
             return Ok(Answer::No);
         }
-        judge.failures_and_warnings().for_each(cli::warn_finding);
+        checker.failures_and_warnings().for_each(cli::warn_finding);
     }
-    let call = looked.call(stage, looked.document(false)?, timeout);
-    let _lock = looked.site.start_run(Operation::Join).context("beginning")?;
+    let call = ctx.kubeadm_call(stage, ctx.render_config(false)?, timeout);
+    let _lock = ctx.site.start_run(Operation::Join).context("beginning")?;
     let mut steps = StepReporter::new(out);
     if !is_done && let Err(failure) = call.run() {
-        looked.site.fail_run(Operation::Join, stage, &failure).context("ending")?;
+        ctx.site.fail_run(Operation::Join, stage, &failure).context("ending")?;
         steps.failed("kubeadm-join", failure.code())?;
         return match failure {
-            // What its own checks refuse is an answer; the rest is none.
+            // A failure of kubeadm's preflight checks gives status 1; any other failure is an error.
             RunError::Preflight(reasons) => {
                 reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
                 Ok(Answer::No)
@@ -202,8 +208,8 @@ pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut O
         };
     }
     steps.done("kubeadm-join")?;
-    desired.store_baseline(&looked.judge(), &looked.site).context("recording the settings")?;
-    looked.site.finish_run(Operation::Join).context("ending")?;
+    desired.store_baseline(&ctx.new_checker(), &ctx.site).context("recording the settings")?;
+    ctx.site.finish_run(Operation::Join).context("ending")?;
     out.emit(&change)?;
-    report(&looked.compare()?, out)
+    report(&ctx.compare()?, out)
 }

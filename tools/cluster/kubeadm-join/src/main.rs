@@ -81,6 +81,9 @@
 //! If `apply` is interrupted, `check` fails until you run it again. To undo a join,
 //! use `kubeadm reset`.
 
+// `options` resolves the command line into a `JoinContext`, and `apply` runs the preflight checks and
+// `kubeadm join` with it. `renew` and `secrets` hold the subcommands that create, parse and verify join
+// credentials.
 mod apply;
 mod options;
 mod renew;
@@ -93,26 +96,26 @@ use cli::{Answer, Context, Out};
 use kubeadm::{Operation, Stage};
 use records::Status;
 
-use crate::options::Job;
+use crate::options::JoinArgs;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Command,
+    command: Command,
 }
 
 #[derive(Subcommand)]
 enum Command {
     /// Print kubeadm's configuration, without secrets
-    Render(Job),
+    Render(JoinArgs),
     /// Check for problems that prevent joining
-    Check(Job),
+    Check(JoinArgs),
     /// Show what would be done
-    Plan(Job),
+    Plan(JoinArgs),
     /// Join the cluster
     Apply {
         #[command(flatten)]
-        job: Job,
+        options: JoinArgs,
         /// Time limit for kubeadm
         #[arg(long, value_name = "TIME", default_value = "10m")]
         timeout: cli::Duration,
@@ -121,17 +124,17 @@ enum Command {
         force: bool,
     },
     /// Create new credentials, on a control plane
-    Renew(renew::Renew),
+    Renew(renew::RenewArgs),
     /// Create a token that someone else adds to the cluster
-    MintToken(secrets::Mint),
+    MintToken(secrets::MintTokenArgs),
     /// Read credentials from kubeadm's output
-    Parse(secrets::Parse),
+    Parse(secrets::ParseArgs),
     /// Print the hash of a cluster's CA certificate
-    CaHash(secrets::CaHash),
+    CaHash(secrets::CaHashArgs),
     /// Check that a cluster matches the credentials
-    VerifyClusterInfo(secrets::Verify),
+    VerifyClusterInfo(secrets::VerifyArgs),
     /// Show how long the credentials are still valid
-    Status(secrets::Remaining),
+    Status(secrets::StatusArgs),
 }
 
 fn main() -> ExitCode {
@@ -139,62 +142,64 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Command::Render(job) => {
-            out.write(job.look()?.document(true)?.as_bytes())?;
+    match &args.command {
+        Command::Render(options) => {
+            out.write(options.resolve()?.render_config(true)?.as_bytes())?;
             Ok(Answer::Yes)
         }
-        Command::Check(job) => {
-            let looked = job.look()?;
-            looked.known().map(|_| looked.document(true)).transpose()?;
-            let stage = looked.stage()?;
-            let mut judge = apply::judge(&looked, stage)?;
-            if looked.is_in(stage) {
-                judge.findings.extend(looked.compare()?.findings);
+        Command::Check(options) => {
+            let ctx = options.resolve()?;
+            ctx.credentials().map(|_| ctx.render_config(true)).transpose()?;
+            let stage = ctx.stage()?;
+            let mut checker = apply::preflight(&ctx, stage)?;
+            if ctx.has_joined(stage) {
+                checker.findings.extend(ctx.compare()?.findings);
             } else if matches!(stage, Stage::Unfinished { operation: Operation::Join, .. }) {
-                let why = "the node has not joined completely";
-                judge
-                    .add_finding("unfinished-change", Status::Fail, why)
+                let reason = "the node has not joined completely";
+                checker
+                    .add_finding("unfinished-change", Status::Fail, reason)
                     .fix("`kubeadm-join apply` continues");
             }
-            out.emit_findings(judge.findings)
+            out.emit_findings(checker.findings)
         }
-        Command::Plan(job) => {
-            let looked = job.look()?;
-            let document = looked.known().map(|_| looked.document(true)).transpose()?;
-            let stage = looked.stage()?;
-            if looked.is_in(stage) {
-                return apply::report(&looked.compare()?, out);
+        Command::Plan(options) => {
+            let ctx = options.resolve()?;
+            let config = ctx.credentials().map(|_| ctx.render_config(true)).transpose()?;
+            let stage = ctx.stage()?;
+            if ctx.has_joined(stage) {
+                return apply::report(&ctx.compare()?, out);
             }
-            let judge = apply::judge(&looked, stage)?;
-            if judge.has_conflicting_state() {
-                return apply::report(&judge, out);
+            let checker = apply::preflight(&ctx, stage)?;
+            if checker.has_conflicting_state() {
+                return apply::report(&checker, out);
             }
-            judge.failures_and_warnings().for_each(cli::warn_finding);
+            checker.failures_and_warnings().for_each(cli::warn_finding);
             cli::verbose(format!(
                 "would run: {}",
-                looked.call(stage, String::new(), apply::ANSWER).command_line()
+                ctx.kubeadm_call(stage, String::new(), apply::REQUEST_TIMEOUT).command_line()
             ));
-            out.emit(&kubeadm::change_record(looked.host(), document.as_deref()))?;
+            out.emit(&kubeadm::change_record(ctx.host(), config.as_deref()))?;
             Ok(Answer::No)
         }
-        Command::Apply { job, timeout, force } => apply::apply(&job.look()?, **timeout, *force, out),
+        Command::Apply { options, timeout, force } => {
+            apply::apply(&options.resolve()?, **timeout, *force, out)
+        }
         Command::Renew(renew) => renew.run(out),
         Command::MintToken(mint) => mint.run(out),
         Command::Parse(parse) => parse.run(out),
         Command::CaHash(hash) => hash.run(out),
         Command::VerifyClusterInfo(verify) => verify.run(out),
-        Command::Status(ttl) => ttl.run(out),
+        Command::Status(status) => status.run(out),
     }
 }
 
-impl options::Looked {
+impl options::JoinContext {
     fn stage(&self) -> cli::Result<Stage> {
         self.site.stage_for(Operation::Join).context("looking at /etc/kubernetes")
     }
 
-    /// Whether the host is in the cluster as what it should be.
-    fn is_in(&self, stage: Stage) -> bool {
-        stage == if self.control_plane { Stage::ControlPlane } else { Stage::Worker }
+    /// Returns whether the host has joined in its intended role.
+    fn has_joined(&self, stage: Stage) -> bool {
+        stage == if self.is_control_plane { Stage::ControlPlane } else { Stage::Worker }
     }
 }

@@ -1,4 +1,4 @@
-//! The command line, made into what is asked for.
+//! Command-line options for joining, and the context that is resolved from them.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use kubeadm::{
 use plan_apply::RootArgs;
 use platform::{Host, Platform, Role};
 
-/// What joining wants to know.
+/// Options shared by render, check, plan and apply.
 #[derive(Args)]
-pub(crate) struct Job {
+pub(crate) struct JoinArgs {
     /// Credentials from `kubeadm-init apply`, renew, mint-token or parse
     #[arg(long, value_name = "FILE")]
     credentials: Option<PathBuf>,
@@ -23,13 +23,13 @@ pub(crate) struct Job {
     host: Option<String>,
     /// The role to join in [default: the platform's]
     #[arg(long, value_name = "ROLE")]
-    role: Option<As>,
+    role: Option<JoinRole>,
     /// Use DIR as the root directory (kubeadm's --rootfs)
     #[arg(long, value_name = "DIR", default_value = "/")]
     root: PathBuf,
     /// Version of kubeadm's configuration format
     #[arg(long, value_name = "VERSION", default_value = "v1beta4")]
-    config_version: Version,
+    config_version: ConfigVersion,
     /// The container runtime's socket
     #[arg(long, value_name = "URL", default_value = "unix:///run/containerd/containerd.sock")]
     cri_socket: String,
@@ -54,70 +54,70 @@ pub(crate) struct Job {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum As {
+pub(crate) enum JoinRole {
     #[value(alias = "cp")]
     ControlPlane,
     Worker,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-pub(crate) enum Version {
+pub(crate) enum ConfigVersion {
     V1beta3,
     V1beta4,
 }
 
-impl From<Version> for ApiVersion {
-    fn from(version: Version) -> Self {
+impl From<ConfigVersion> for ApiVersion {
+    fn from(version: ConfigVersion) -> Self {
         match version {
-            Version::V1beta3 => Self::V1Beta3,
-            Version::V1beta4 => Self::V1Beta4,
+            ConfigVersion::V1beta3 => Self::V1Beta3,
+            ConfigVersion::V1beta4 => Self::V1Beta4,
         }
     }
 }
 
-/// The documents read, the host found.
-pub(crate) struct Looked {
+/// The parsed platform document, the target host, and the settings for `kubeadm join`.
+pub(crate) struct JoinContext {
     pub(crate) platform: Platform,
-    at: usize,
+    host_index: usize,
     pub(crate) site: NodeRoot,
-    /// Whether this is the running machine.
-    pub(crate) live: bool,
+    /// Whether the target is the running machine, not an image tree.
+    pub(crate) is_live: bool,
     credentials: Option<Credentials>,
-    pub(crate) control_plane: bool,
+    pub(crate) is_control_plane: bool,
     pub(crate) socket: String,
     pub(crate) kubeadm: PathBuf,
     api: ApiVersion,
     patches: Option<String>,
     endpoint: Option<String>,
     extra: Vec<ExtraConfig>,
-    words: Vec<String>,
+    extra_args: Vec<String>,
 }
 
-impl Job {
-    pub(crate) fn look(&self) -> cli::Result<Looked> {
+impl JoinArgs {
+    pub(crate) fn resolve(&self) -> cli::Result<JoinContext> {
         let platform = self.file.parse_document(platform::parse)?;
-        let place = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let host = place.find_host(&platform)?;
-        let control_plane = match self.role {
-            Some(role) => role == As::ControlPlane,
+        let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
+        let host = target.find_host(&platform)?;
+        let is_control_plane = match self.role {
+            Some(role) => role == JoinRole::ControlPlane,
             None => host.has_role(Role::ControlPlane),
         };
         let name = host.name.clone();
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
-        let mut words = self.words.clone();
-        if !place.is_live() {
-            words.extend(["--rootfs".to_owned(), root.display().to_string()]);
+        let mut extra_args = self.words.clone();
+        if !target.is_live() {
+            extra_args.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
-        Ok(Looked {
-            at: platform.hosts.iter().position(|host| host.name == name).unwrap_or_default(),
+        Ok(JoinContext {
+            host_index: platform.hosts.iter().position(|host| host.name == name).unwrap_or_default(),
             site: NodeRoot::new(root),
-            live: place.is_live(),
+            is_live: target.is_live(),
             credentials: self
                 .credentials
                 .as_ref()
                 .map(|path| Credentials::load(path).context("reading the credentials"))
                 .transpose()?,
-            control_plane,
+            is_control_plane,
             socket: self.cri_socket.clone(),
             kubeadm: self.kubeadm.clone(),
             api: self.config_version.into(),
@@ -128,30 +128,30 @@ impl Job {
                 .iter()
                 .map(|file| file.parse_document(ExtraConfig::parse))
                 .collect::<cli::Result<_>>()?,
-            words,
+            extra_args,
             platform,
         })
     }
 }
 
-impl Looked {
+impl JoinContext {
     pub(crate) fn host(&self) -> &Host {
-        &self.platform.hosts[self.at]
+        &self.platform.hosts[self.host_index]
     }
 
-    pub(crate) fn credentials(&self) -> cli::Result<&Credentials> {
+    pub(crate) fn require_credentials(&self) -> cli::Result<&Credentials> {
         self.credentials.as_ref().ok_or_else(|| {
             Error::invalid("reading arguments", "--credentials is missing")
                 .hint("create them with `kubeadm-join renew` on a control plane")
         })
     }
 
-    /// The credentials, if there are any.
-    pub(crate) fn known(&self) -> Option<&Credentials> {
+    /// Returns the credentials, if `--credentials` was given.
+    pub(crate) fn credentials(&self) -> Option<&Credentials> {
         self.credentials.as_ref()
     }
 
-    pub(crate) fn judge(&self) -> NodeChecker<'_> {
+    pub(crate) fn new_checker(&self) -> NodeChecker<'_> {
         NodeChecker::new("kubeadm-join", &self.platform, self.host())
     }
 
@@ -164,43 +164,43 @@ impl Looked {
             extra_configs: self.extra.clone(),
             ..InitOptions::default()
         };
-        DesiredSettings::for_join(&self.platform, self.host(), &cluster, self.known(), &self.site)
+        DesiredSettings::for_join(&self.platform, self.host(), &cluster, self.credentials(), &self.site)
             .context("comparing the settings")
     }
 
     /// Compares the node with the documents and the credentials.
     pub(crate) fn compare(&self) -> cli::Result<NodeChecker<'_>> {
-        let mut judge = self.judge();
-        let access = if self.live { InspectionScope::Host } else { InspectionScope::Tree };
-        judge.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
-        Ok(judge)
+        let mut checker = self.new_checker();
+        let access = if self.is_live { InspectionScope::Host } else { InspectionScope::Tree };
+        checker.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
+        Ok(checker)
     }
 
-    pub(crate) fn document(&self, blank: bool) -> cli::Result<String> {
+    pub(crate) fn render_config(&self, omit_secrets: bool) -> cli::Result<String> {
         let join = JoinOptions {
             api_version: self.api,
-            credentials: self.credentials()?,
+            credentials: self.require_credentials()?,
             cri_socket: self.socket.clone(),
             patches: self.patches.clone(),
-            control_plane: self.control_plane,
-            redact_secrets: blank,
+            control_plane: self.is_control_plane,
+            redact_secrets: omit_secrets,
         };
         kubeadm::render_join_config(&self.platform, self.host(), &join)
             .context(format!("rendering for {}", self.host().name))
     }
 
-    /// `kubeadm join`; what a killed run has done is not done again.
-    pub(crate) fn call(&self, stage: Stage, document: String, timeout: Duration) -> Invocation {
-        let mut words: Vec<_> = ["join", "--config", "/dev/stdin"].map(str::to_owned).into();
+    /// Builds the `kubeadm join` call. When resuming, skips the work that the interrupted run completed.
+    pub(crate) fn kubeadm_call(&self, stage: Stage, config: String, timeout: Duration) -> Invocation {
+        let mut args: Vec<_> = ["join", "--config", "/dev/stdin"].map(str::to_owned).into();
         if let Stage::Unfinished { operation: Operation::Join, is_registered } = stage {
-            words.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.words));
-            // A node that is registered must not ask to be registered again.
+            args.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.extra_args));
+            // A registered node must not register again.
             if is_registered {
-                words.push("--skip-phases=kubelet-start".into());
+                args.push("--skip-phases=kubelet-start".into());
             }
         }
-        words.extend(self.words.iter().cloned());
+        args.extend(self.extra_args.iter().cloned());
         let secrets = self.credentials.as_ref().map(Credentials::secrets).unwrap_or_default();
-        Invocation { program: self.kubeadm.clone(), args: words, config: document, secrets, timeout }
+        Invocation { program: self.kubeadm.clone(), args, config, secrets, timeout }
     }
 }

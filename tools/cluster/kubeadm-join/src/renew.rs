@@ -1,4 +1,4 @@
-//! New credentials, from a control plane.
+//! The `renew` subcommand: creates new join credentials on a control plane.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -8,16 +8,16 @@ use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kubeadm::{CertificateKey, Credentials, InitOptions, Invocation, NodeRoot, Stage, Token};
 use plan_apply::RootArgs;
 
-use crate::options::Version;
+use crate::options::ConfigVersion;
 
-/// So long kubeadm keeps the certificates it uploads (kubeadm, constants.DefaultCertTokenDuration).
-const CERTIFICATES: Duration = Duration::from_hours(2);
-/// So long each call of kubeadm may take.
-const CALL: Duration = Duration::from_mins(2);
+/// Lifetime of the certificates that kubeadm uploads (`constants.DefaultCertTokenDuration` in kubeadm).
+const UPLOADED_CERTS_TTL: Duration = Duration::from_hours(2);
+/// Time limit for each kubeadm call.
+const KUBEADM_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Creates new credentials, on a control plane.
 #[derive(Args)]
-pub(crate) struct Renew {
+pub(crate) struct RenewArgs {
     /// Write the credentials to FILE [default: where kubeadm-init saved the first ones]
     #[arg(long, value_name = "FILE", default_value = "/var/lib/bareplane/kubeadm/credentials.json")]
     out: PathBuf,
@@ -29,7 +29,7 @@ pub(crate) struct Renew {
     no_certificates: bool,
     /// Version of kubeadm's configuration format
     #[arg(long, value_name = "VERSION", default_value = "v1beta4")]
-    config_version: Version,
+    config_version: ConfigVersion,
     /// A DNS name for the API, as given to kubeadm-init
     #[arg(long, value_name = "NAME")]
     endpoint: Option<String>,
@@ -47,17 +47,17 @@ pub(crate) struct Renew {
     file: Input,
 }
 
-impl Renew {
+impl RenewArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let token_hours = kubeadm::whole_hours(*self.token_ttl).context("reading arguments: --token-ttl")?;
         let platform = self.file.parse_document(platform::parse)?;
-        let place = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let host = place.find_host(&platform)?;
+        let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
+        let host = target.find_host(&platform)?;
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let site = NodeRoot::new(&root);
         if site.stage().context("looking at /etc/kubernetes")? != Stage::ControlPlane {
-            let why = format!("{} is not a running control plane", host.name);
-            return Err(Error::invalid("looking at /etc/kubernetes", why).hint("run it on one that does"));
+            let reason = format!("{} is not a running control plane", host.name);
+            return Err(Error::invalid("looking at /etc/kubernetes", reason).hint("run it on one that does"));
         }
         let ca = files::read(&site.path("/etc/kubernetes/pki/ca.crt"), 1 << 20)
             .context("reading the cluster's CA")?;
@@ -83,21 +83,21 @@ impl Renew {
             certificate_key: init.certificate_key.clone(),
             certificate_key_expires: None,
         };
-        let document = kubeadm::render_init_config(&platform, host, &init)
+        let config = kubeadm::render_init_config(&platform, host, &init)
             .context(format!("rendering for {}", host.name))?;
         let mut steps = StepReporter::new(out);
-        let mut call = |step: &str, words: &[&str]| {
-            let mut words: Vec<_> = words.iter().map(|word| (*word).to_owned()).collect();
-            if !place.is_live() {
-                words.extend(["--rootfs".to_owned(), root.display().to_string()]);
+        let mut run_step = |step: &str, args: &[&str]| {
+            let mut args: Vec<_> = args.iter().map(|arg| (*arg).to_owned()).collect();
+            if !target.is_live() {
+                args.extend(["--rootfs".to_owned(), root.display().to_string()]);
             }
             let secrets = credentials.secrets();
             let call = Invocation {
                 program: self.kubeadm.clone(),
-                args: words,
-                config: document.clone(),
+                args,
+                config: config.clone(),
                 secrets,
-                timeout: CALL,
+                timeout: KUBEADM_TIMEOUT,
             };
             match call.run() {
                 Ok(_) => steps.done(step),
@@ -107,9 +107,9 @@ impl Renew {
                 }
             }
         };
-        call("token", &["token", "create", "--config", "/dev/stdin"])?;
+        run_step("token", &["token", "create", "--config", "/dev/stdin"])?;
         if init.certificate_key.is_some() {
-            call(
+            run_step(
                 "certificates",
                 &["init", "phase", "upload-certs", "--upload-certs", "--config", "/dev/stdin"],
             )?;
@@ -117,7 +117,7 @@ impl Renew {
         let now = SystemTime::now();
         credentials.token_expires = Some(now + Duration::from_hours(token_hours.into()));
         credentials.certificate_key_expires =
-            credentials.certificate_key.as_ref().map(|_| now + CERTIFICATES);
+            credentials.certificate_key.as_ref().map(|_| now + UPLOADED_CERTS_TTL);
         credentials.store(&self.out).context("keeping the credentials")?;
         out.emit(&credentials.to_record(Some(&self.out), now))?;
         Ok(Answer::Yes)

@@ -1,4 +1,4 @@
-//! Credentials: made, read, judged; never printed.
+//! Subcommands that create, parse and verify join credentials. They never print a secret.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
@@ -9,12 +9,12 @@ use files::Attributes;
 use kubeadm::{Credentials, Token, cluster_info};
 use records::{Finding, Severity, Status};
 
-/// The most of a text that is read.
-const LIMIT_BYTES: u64 = 1 << 20;
+/// Size limit for an input file.
+const MAX_INPUT_BYTES: u64 = 1 << 20;
 
 /// Creates a token that someone else adds to the cluster.
 #[derive(Args)]
-pub(crate) struct Mint {
+pub(crate) struct MintTokenArgs {
     /// Write the token's Secret to FILE, for `kubectl apply`
     #[arg(long, value_name = "FILE")]
     secret: PathBuf,
@@ -32,10 +32,10 @@ pub(crate) struct Mint {
     ttl: cli::Duration,
 }
 
-impl Mint {
+impl MintTokenArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let now = SystemTime::now();
-        let ca = files::read(&self.ca, LIMIT_BYTES).context("reading the cluster's CA")?;
+        let ca = files::read(&self.ca, MAX_INPUT_BYTES).context("reading the cluster's CA")?;
         let token = Token::generate().context("creating a token")?;
         let expires = (!self.ttl.is_zero()).then(|| now + *self.ttl);
         let credentials = Credentials {
@@ -49,13 +49,13 @@ impl Mint {
         let manifest = kubeadm::token_secret_manifest(&token, expires);
         files::replace(&self.secret, manifest.as_bytes(), &Attributes::mode(0o600))
             .context("writing the Secret")?;
-        keep(&credentials, &self.out, now, out)
+        store_credentials(&credentials, &self.out, now, out)
     }
 }
 
 /// Reads credentials from kubeadm's output.
 #[derive(Args)]
-pub(crate) struct Parse {
+pub(crate) struct ParseArgs {
     /// Write the credentials to FILE
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
@@ -64,15 +64,20 @@ pub(crate) struct Parse {
     printed: Input,
 }
 
-impl Parse {
+impl ParseArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let text = typography::normalize_command_line(&self.printed.read_text(LIMIT_BYTES)?);
+        let text = typography::normalize_command_line(&self.printed.read_text(MAX_INPUT_BYTES)?);
         let credentials = kubeadm::parse_join_command(&text).context(format!("reading {}", self.printed))?;
-        keep(&credentials, &self.out, SystemTime::now(), out)
+        store_credentials(&credentials, &self.out, SystemTime::now(), out)
     }
 }
 
-fn keep(credentials: &Credentials, path: &std::path::Path, now: SystemTime, out: &mut Out) -> cli::Result {
+fn store_credentials(
+    credentials: &Credentials,
+    path: &std::path::Path,
+    now: SystemTime,
+    out: &mut Out,
+) -> cli::Result {
     credentials.store(path).context("keeping the credentials")?;
     out.emit(&credentials.to_record(Some(path), now))?;
     Ok(Answer::Yes)
@@ -80,15 +85,15 @@ fn keep(credentials: &Credentials, path: &std::path::Path, now: SystemTime, out:
 
 /// Prints the hash of a cluster's CA certificate.
 #[derive(Args)]
-pub(crate) struct CaHash {
+pub(crate) struct CaHashArgs {
     /// A certificate, or a kubeconfig that contains one
     #[arg(value_name = "FILE", default_value = "/etc/kubernetes/pki/ca.crt")]
     file: Input,
 }
 
-impl CaHash {
+impl CaHashArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let text = self.file.read(LIMIT_BYTES)?;
+        let text = self.file.read(MAX_INPUT_BYTES)?;
         let pin = kubeadm::ca_pin(&text).context(format!("reading {}", self.file))?;
         out.write(format!("{pin}\n").as_bytes())?;
         Ok(Answer::Yes)
@@ -97,7 +102,7 @@ impl CaHash {
 
 /// Checks that a cluster matches the credentials.
 #[derive(Args)]
-pub(crate) struct Verify {
+pub(crate) struct VerifyArgs {
     /// The credentials file
     #[arg(long, value_name = "FILE")]
     credentials: PathBuf,
@@ -109,36 +114,36 @@ pub(crate) struct Verify {
     timeout: cli::Duration,
 }
 
-impl Verify {
+impl VerifyArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let known = Credentials::load(&self.credentials).context("reading the credentials")?;
-        let Some(token) = &known.token else {
+        let credentials = Credentials::load(&self.credentials).context("reading the credentials")?;
+        let Some(token) = &credentials.token else {
             return Err(Error::invalid("reading the credentials", "they contain no token"));
         };
         let info = match &self.from {
-            Some(input) => input.read_text(LIMIT_BYTES)?,
-            None => cluster_info::fetch(&known.endpoint, Instant::now() + *self.timeout)
-                .context(format!("asking {} for cluster-info", known.endpoint))?,
+            Some(input) => input.read_text(MAX_INPUT_BYTES)?,
+            None => cluster_info::fetch(&credentials.endpoint, Instant::now() + *self.timeout)
+                .context(format!("asking {} for cluster-info", credentials.endpoint))?,
         };
-        let verdict = cluster_info::verify(&info, token, Some(&known.ca_cert_hash));
-        let (status, severity, why, current) = match &verdict {
-            Ok(genuine) => (
+        let verdict = cluster_info::verify(&info, token, Some(&credentials.ca_cert_hash));
+        let (status, severity, reason, current) = match &verdict {
+            Ok(verified) => (
                 Status::Pass,
                 Severity::Info,
                 "the token signed it, and its CA is the pinned one".to_owned(),
-                Some(genuine.server.clone()),
+                Some(verified.server.clone()),
             ),
-            Err(distrust) => (Status::Fail, Severity::High, distrust.to_string(), None),
+            Err(error) => (Status::Fail, Severity::High, error.to_string(), None),
         };
         out.emit(&Finding {
             tool: "kubeadm-join".into(),
-            target: known.endpoint.clone(),
+            target: credentials.endpoint.clone(),
             check: "cluster-info".into(),
             status,
             severity,
             current,
-            want: Some(known.ca_cert_hash.clone()),
-            why,
+            want: Some(credentials.ca_cert_hash.clone()),
+            why: reason,
             fix: verdict
                 .is_err()
                 .then(|| "run `kubeadm-join renew` on a control plane, and check the address".into()),
@@ -151,7 +156,7 @@ impl Verify {
 
 /// Shows how long the credentials are still valid.
 #[derive(Args)]
-pub(crate) struct Remaining {
+pub(crate) struct StatusArgs {
     /// The credentials file
     #[arg(long, value_name = "FILE", default_value = "/var/lib/bareplane/kubeadm/credentials.json")]
     credentials: PathBuf,
@@ -163,31 +168,35 @@ pub(crate) struct Remaining {
     worker: bool,
 }
 
-impl Remaining {
+impl StatusArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let now = SystemTime::now();
-        let known = Credentials::load(&self.credentials).context("reading the credentials")?;
-        out.emit(&known.to_record(Some(&self.credentials), now))?;
-        let key = known.certificate_key_expires.filter(|_| !self.worker);
-        let mut enough = true;
-        for (what, expires) in [("the token", known.token_expires), ("the certificate key", key)] {
+        let credentials = Credentials::load(&self.credentials).context("reading the credentials")?;
+        out.emit(&credentials.to_record(Some(&self.credentials), now))?;
+        let key_expires = credentials.certificate_key_expires.filter(|_| !self.worker);
+        let mut is_valid = true;
+        for (label, expires) in
+            [("the token", credentials.token_expires), ("the certificate key", key_expires)]
+        {
             let Some(expires) = expires else { continue };
             match expires.duration_since(now) {
-                Ok(left) if left > *self.min_ttl => continue,
-                Ok(left) => cli::warn(format!("{what} is only valid for {}", rough(left))),
-                Err(over) => cli::warn_with_hint(
-                    format!("{what} expired {} ago", rough(over.duration())),
+                Ok(remaining) if remaining > *self.min_ttl => continue,
+                Ok(remaining) => {
+                    cli::warn(format!("{label} is only valid for {}", format_duration(remaining)));
+                }
+                Err(overdue) => cli::warn_with_hint(
+                    format!("{label} expired {} ago", format_duration(overdue.duration())),
                     "create new ones with `kubeadm-join renew` on a control plane",
                 ),
             }
-            enough = false;
+            is_valid = false;
         }
-        Ok(Answer::from(enough))
+        Ok(Answer::from(is_valid))
     }
 }
 
-/// A time for eyes, as fine as one would say it.
-pub(crate) fn rough(time: Duration) -> String {
+/// Formats a duration for messages, with less precision the longer it is.
+pub(crate) fn format_duration(time: Duration) -> String {
     match time.as_secs() {
         seconds @ 0..60 => format!("{seconds} s"),
         seconds @ 60..3600 => format!("{} min", seconds / 60),
@@ -201,9 +210,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_of_two_hours_and_a_minute_is_told_in_both() {
-        let told = |seconds| rough(Duration::from_secs(seconds));
-        assert_eq!(told(2 * 3600 + 60), "2 h 1 min");
-        assert_eq!([told(59), told(3599), told(172_800)], ["59 s", "59 min", "2 days"]);
+    fn formats_durations_with_decreasing_precision() {
+        let formatted = |seconds| format_duration(Duration::from_secs(seconds));
+        assert_eq!(formatted(2 * 3600 + 60), "2 h 1 min");
+        assert_eq!([formatted(59), formatted(3599), formatted(172_800)], ["59 s", "59 min", "2 days"]);
     }
 }
