@@ -1,38 +1,40 @@
-//! The limits of kubeadm and Calico, and what encapsulation leaves.
+//! Checks the networks against the size limits of kubeadm and Calico, and the MTU after encapsulation.
 
 use cidr::limits::{self, Encapsulation, Violation};
 use cidr::{Cidr, Family};
 use platform::Encap;
 use records::Finding;
 
-use crate::plan::{Kind, Network, Plan};
+use crate::plan::{Network, NetworkKind, NetworkPlan};
 
-/// Calico gives a node at most so many blocks (its IPAM's `maxBlocksPerHost`).
-const BLOCKS_PER_HOST: u64 = 20;
+/// Maximum number of address blocks that Calico gives a node (`maxBlocksPerHost` of its IPAM).
+const MAX_BLOCKS_PER_HOST: u64 = 20;
 
-/// IPv6 needs this much of every link (RFC 8200, section 5).
-const IPV6_MTU: u32 = 1280;
+/// Minimum link MTU for IPv6 (RFC 8200, section 5).
+const MIN_IPV6_MTU: u32 = 1280;
 
-/// Every limit that a network of pods or services breaks.
-pub(crate) fn findings(plan: &Plan) -> Vec<Finding> {
-    let mut found = Vec::new();
+/// Reports each limit that a pod or service network violates.
+pub(crate) fn findings(plan: &NetworkPlan) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for network in &plan.networks {
         let current = network.cidr.to_string();
         let limit = match network.kind {
-            Kind::Services => limits::check_service_network(&network.cidr),
-            Kind::Pods => limits::check_pod_network(&network.cidr, node_mask(plan, network.cidr.family())),
-            Kind::Nodes | Kind::Bmcs => None,
+            NetworkKind::Services => limits::check_service_network(&network.cidr),
+            NetworkKind::Pods => {
+                limits::check_pod_network(&network.cidr, node_mask(plan, network.cidr.family()))
+            }
+            NetworkKind::Nodes | NetworkKind::Bmcs => None,
         };
-        found.extend(limit.map(|limit| broken(plan, &network.path, current, limit)));
-        if network.kind == Kind::Pods {
-            found.extend(pool(plan, network));
-            found.extend(wrapping(plan, network));
+        findings.extend(limit.map(|limit| limit_finding(plan, &network.path, current, limit)));
+        if network.kind == NetworkKind::Pods {
+            findings.extend(check_pool_capacity(plan, network));
+            findings.extend(check_encapsulation(plan, network));
         }
     }
-    found
+    findings
 }
 
-fn broken(plan: &Plan, path: &str, current: String, limit: Violation) -> Finding {
+fn limit_finding(plan: &NetworkPlan, path: &str, current: String, limit: Violation) -> Finding {
     Finding {
         fix: Some(limit.fix),
         reference: Some(limit.reference.into()),
@@ -40,82 +42,82 @@ fn broken(plan: &Plan, path: &str, current: String, limit: Violation) -> Finding
     }
 }
 
-/// The prefix length of a node's range of pods.
-pub(crate) fn node_mask(plan: &Plan, family: Family) -> u8 {
+/// Returns the prefix length of a node's pod CIDR.
+pub(crate) fn node_mask(plan: &NetworkPlan, family: Family) -> u8 {
     let network = &plan.platform.network;
     if family == Family::V4 { network.node_mask } else { network.node_mask6 }
 }
 
-/// The prefix length of Calico's blocks; none without Calico.
-pub(crate) fn block_size(plan: &Plan, family: Family) -> Option<u8> {
+/// Returns the prefix length of Calico's blocks; `None` without Calico.
+pub(crate) fn block_size(plan: &NetworkPlan, family: Family) -> Option<u8> {
     let cni = plan.platform.cluster.cni.as_ref()?;
     Some(if family == Family::V4 { cni.block_size } else { cni.block_size6 })
 }
 
-/// Whether the pool has room for the nodes and their pods.
-fn pool(plan: &Plan, network: &Network) -> Vec<Finding> {
+/// Checks that the pod network is large enough for the nodes and their pods.
+fn check_pool_capacity(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
     let (cidr, family) = (&network.cidr, network.cidr.family());
     let current = cidr.to_string();
     let block_size = block_size(plan, family);
     if let Some(limit) = block_size.and_then(|block_size| limits::check_ip_pool(cidr, block_size)) {
-        return vec![broken(plan, &network.path, current, limit)];
+        return vec![limit_finding(plan, &network.path, current, limit)];
     }
-    let (nodes, pods) = (plan.nodes(), u64::from(plan.platform.cluster.max_pods));
-    let mut found = Vec::new();
-    // Whatever carries the pods' packets, each node takes a range of its own.
+    let (nodes, pods) = (plan.node_count(), u64::from(plan.platform.cluster.max_pods));
+    let mut findings = Vec::new();
+    // Each node gets its own pod CIDR, whichever CNI plugin is used.
     let ranges = cidr.subnet_count(node_mask(plan, family));
     let ranges = block_size.map_or(ranges, |block_size| ranges.min(cidr.subnet_count(block_size)));
     if u128::from(nodes) > ranges {
-        let why = format!("room for {ranges} nodes, but there are {nodes}");
+        let reason = format!("room for {ranges} nodes, but there are {nodes}");
         let fix = Some("use a larger network, or smaller ranges for each node".to_owned());
-        found.push(Finding { fix, ..plan.fail(&network.path, "pool-room", current.clone(), why) });
+        findings.push(Finding { fix, ..plan.fail(&network.path, "pool-room", current.clone(), reason) });
     } else if cidr.address_count() < u128::from(nodes) * u128::from(pods) {
-        let why =
+        let reason =
             format!("{} addresses are not enough for {nodes} nodes with {pods} pods", cidr.address_count());
         let fix = Some("use a larger network, or lower cluster.max_pods".to_owned());
-        found.push(Finding { fix, ..plan.warn(&network.path, "pool-room", current.clone(), why) });
+        findings.push(Finding { fix, ..plan.warn(&network.path, "pool-room", current.clone(), reason) });
     }
-    let Some(block_size) = block_size else { return found };
+    let Some(block_size) = block_size else { return findings };
     let block = Cidr::enclosing(cidr.address(), block_size).map_or(0, |block| block.address_count());
-    if block * u128::from(BLOCKS_PER_HOST) < u128::from(pods) {
-        let why =
-            format!("{BLOCKS_PER_HOST} blocks of /{block_size} are not enough for {pods} pods on a node");
+    if block * u128::from(MAX_BLOCKS_PER_HOST) < u128::from(pods) {
+        let reason =
+            format!("{MAX_BLOCKS_PER_HOST} blocks of /{block_size} are not enough for {pods} pods on a node");
         let fix =
             Some("lower cluster.cni.block_size before Calico is installed, or cluster.max_pods".to_owned());
         let reference = Some("Calico: IPAMConfig maxBlocksPerHost".to_owned());
-        found.push(Finding { fix, reference, ..plan.warn(&network.path, "blocks", current, why) });
+        findings.push(Finding { fix, reference, ..plan.warn(&network.path, "blocks", current, reason) });
     }
-    found
+    findings
 }
 
-/// What wrapping leaves of the nodes' MTU, and whether it can be done.
-fn wrapping(plan: &Plan, network: &Network) -> Vec<Finding> {
+/// Checks that the encapsulation supports an IPv6 pod network and leaves it a large enough MTU.
+fn check_encapsulation(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
     let Some(cni) = &plan.platform.cluster.cni else { return Vec::new() };
-    let mut found = Vec::new();
-    let ipip = matches!(cni.encap, Encap::Ipip | Encap::IpipCrossSubnet);
-    if ipip && network.cidr.family() == Family::V6 {
-        let why = "Calico wraps IPv6 pods in VXLAN only, not IP in IP".to_owned();
+    let mut findings = Vec::new();
+    let is_ipip = matches!(cni.encap, Encap::Ipip | Encap::IpipCrossSubnet);
+    if is_ipip && network.cidr.family() == Family::V6 {
+        let reason = "Calico wraps IPv6 pods in VXLAN only, not IP in IP".to_owned();
         let want = Some("vxlan, vxlan-cross-subnet or none".to_owned());
-        let finding = plan.fail("cluster.cni.encap", "encap", "ipip".into(), why);
-        found.push(Finding { want, reference: Some("Calico: IPPool ipipMode".into()), ..finding });
+        let finding = plan.fail("cluster.cni.encap", "encap", "ipip".into(), reason);
+        findings.push(Finding { want, reference: Some("Calico: IPPool ipipMode".into()), ..finding });
     }
-    let left = pod_mtu(plan);
-    if left < IPV6_MTU && network.cidr.family() == Family::V6 {
-        let why = format!("{left} bytes are left for pods, and IPv6 needs {IPV6_MTU}");
-        let finding = plan.fail("network.mtu", "mtu", plan.platform.network.mtu.to_string(), why);
-        found.push(Finding { reference: Some("RFC 8200".into()), ..finding });
+    let mtu = pod_mtu(plan);
+    if mtu < MIN_IPV6_MTU && network.cidr.family() == Family::V6 {
+        let reason = format!("{mtu} bytes are left for pods, and IPv6 needs {MIN_IPV6_MTU}");
+        let finding = plan.fail("network.mtu", "mtu", plan.platform.network.mtu.to_string(), reason);
+        findings.push(Finding { reference: Some("RFC 8200".into()), ..finding });
     }
-    found
+    findings
 }
 
-/// The MTU left for pods.
-pub(crate) fn pod_mtu(plan: &Plan) -> u32 {
+/// Returns the node MTU minus the encapsulation overhead.
+pub(crate) fn pod_mtu(plan: &NetworkPlan) -> u32 {
     let overhead = plan.platform.cluster.cni.as_ref().map_or(Encapsulation::default(), |cni| Encapsulation {
         ipip: matches!(cni.encap, Encap::Ipip | Encap::IpipCrossSubnet),
         vxlan: matches!(cni.encap, Encap::Vxlan | Encap::VxlanCrossSubnet),
         wireguard: cni.wireguard,
     });
-    let only_v6 = plan.platform.hosts.iter().all(|host| host.ip.is_none());
-    let family = if only_v6 { Family::V6 } else { Family::V4 };
+    let is_ipv6_only = plan.platform.hosts.iter().all(|host| host.ip.is_none());
+    let family = if is_ipv6_only { Family::V6 } else { Family::V4 };
     plan.platform.network.mtu.saturating_sub(overhead.overhead_bytes(family))
 }

@@ -52,6 +52,8 @@
 //! `--routes` takes the output of `ip -json route`, `ip -json -6 route`, or both
 //! together. Routes of Calico, Flannel and CNI bridges are ignored.
 
+// `plan` parses the document into a `NetworkPlan`. `overlap`, `route` and `limits` check it, `size` reports
+// its capacity, and `suggest` proposes replacements for conflicting networks.
 mod limits;
 mod overlap;
 mod plan;
@@ -64,24 +66,24 @@ use std::process::ExitCode;
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Error, Input};
 
-use crate::plan::Plan;
+use crate::plan::NetworkPlan;
 use crate::route::Route;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Check the networks for conflicts
     Check {
         /// Allow this overlap
         #[arg(long, value_name = "PAIR")]
-        allow: Vec<Allowed>,
+        allow: Vec<AllowedOverlap>,
         #[command(flatten)]
-        source: Source,
+        source: InputArgs,
     },
     /// Show the size of each network
     Size {
@@ -92,19 +94,19 @@ enum Verb {
     /// Suggest free networks for pods and services that conflict
     Suggest {
         #[command(flatten)]
-        source: Source,
+        source: InputArgs,
     },
 }
 
-/// An overlap that somebody chose.
+/// An overlap that the user accepts.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Allowed {
+enum AllowedOverlap {
     /// Pods and services in the same network
     PodsServices,
 }
 
 #[derive(Group)]
-struct Source {
+struct InputArgs {
     /// A machine's routes, as `ip -json route` prints them
     #[arg(long, value_name = "FILE")]
     routes: Option<Input>,
@@ -113,8 +115,8 @@ struct Source {
     file: Input,
 }
 
-impl Source {
-    fn read(&self) -> cli::Result<(Plan, Vec<Route>)> {
+impl InputArgs {
+    fn read(&self) -> cli::Result<(NetworkPlan, Vec<Route>)> {
         if self.routes == Some(Input::Stdin) && self.file == Input::Stdin {
             return Err(Error::invalid(
                 "reading arguments",
@@ -127,7 +129,7 @@ impl Source {
             }
             None => Vec::new(),
         };
-        Ok((plan(&self.file)?, routes))
+        Ok((read_plan(&self.file)?, routes))
     }
 }
 
@@ -136,29 +138,30 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
-    match &args.verb {
-        Verb::Check { allow, source } => {
+    match &args.command {
+        Command::Check { allow, source } => {
             let (plan, routes) = source.read()?;
-            let mut findings = overlap::findings(&plan, allow.contains(&Allowed::PodsServices));
+            let mut findings = overlap::findings(&plan, allow.contains(&AllowedOverlap::PodsServices));
             findings.extend(route::findings(&plan, &routes));
             findings.extend(limits::findings(&plan));
             out.emit_findings(findings)
         }
-        Verb::Size { file } => {
-            size::sizes(&plan(file)?).iter().try_for_each(|size| out.emit(size))?;
+        Command::Size { file } => {
+            size::sizes(&read_plan(file)?).iter().try_for_each(|size| out.emit(size))?;
             Ok(Answer::Yes)
         }
-        Verb::Suggest { source } => {
+        Command::Suggest { source } => {
             let (plan, routes) = source.read()?;
-            let (found, none) = suggest::suggestions(&plan, &routes);
-            found.iter().try_for_each(|difference| out.emit(difference))?;
-            none.iter()
+            let (suggestions, unresolved) = suggest::suggestions(&plan, &routes);
+            suggestions.iter().try_for_each(|difference| out.emit(difference))?;
+            unresolved
+                .iter()
                 .for_each(|path| cli::warn(format!("no private network of that size is free for {path}")));
-            Ok(Answer::from(none.is_empty()))
+            Ok(Answer::from(unresolved.is_empty()))
         }
     }
 }
 
-fn plan(file: &Input) -> cli::Result<Plan> {
-    file.parse_document(|text| Plan::new(text, &file.to_string()))
+fn read_plan(file: &Input) -> cli::Result<NetworkPlan> {
+    file.parse_document(|text| NetworkPlan::new(text, &file.to_string()))
 }

@@ -1,70 +1,73 @@
-//! Networks against each other and against reserved ranges.
+//! Checks the networks for overlaps with each other and with reserved ranges.
 
 use records::Finding;
 
-use crate::plan::{Kind, Network, Plan};
+use crate::plan::{Network, NetworkKind, NetworkPlan};
 
-/// Every pair that shares addresses; pods and services may if `pods_services`.
-pub(crate) fn findings(plan: &Plan, pods_services: bool) -> Vec<Finding> {
-    let mut found = Vec::new();
+/// Reports overlapping, reserved and public networks, and virtual addresses inside the pod or service
+/// network. With `allow_pods_services`, those two may overlap.
+pub(crate) fn findings(plan: &NetworkPlan, allow_pods_services: bool) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for (n, network) in plan.networks.iter().enumerate() {
         for other in plan.networks[..n].iter().filter(|other| network.cidr.overlaps(&other.cidr)) {
-            let inner = network.is_inner() && other.is_inner();
-            if !(inner && pods_services && network.kind != other.kind) {
-                found.push(pair(plan, network, other));
+            let both_internal = network.is_cluster_internal() && other.is_cluster_internal();
+            if !(both_internal && allow_pods_services && network.kind != other.kind) {
+                findings.push(overlap_finding(plan, network, other));
             }
         }
-        match reserved(plan, network) {
-            Some(finding) => found.push(finding),
-            None if !network.cidr.is_private() => found.push(public(plan, network)),
+        match check_reserved(plan, network) {
+            Some(finding) => findings.push(finding),
+            None if !network.cidr.is_private() => findings.push(public_network_finding(plan, network)),
             None => {}
         }
     }
     for (path, vip) in plan.vips() {
-        for network in plan.networks.iter().filter(|network| network.is_inner() && network.cidr.contains(vip))
+        for network in
+            plan.networks.iter().filter(|network| network.is_cluster_internal() && network.cidr.contains(vip))
         {
-            let why = format!("it lies inside {} {}", network.path, network.cidr);
-            found.push(plan.fail(&path, "overlap", vip.to_string(), why));
+            let reason = format!("it lies inside {} {}", network.path, network.cidr);
+            findings.push(plan.fail(&path, "overlap", vip.to_string(), reason));
         }
     }
-    found
+    findings
 }
 
-fn pair(plan: &Plan, network: &Network, other: &Network) -> Finding {
-    let why = format!("it overlaps {} {}", other.path, other.cidr);
-    let fix = (network.is_inner() || other.is_inner())
+fn overlap_finding(plan: &NetworkPlan, network: &Network, other: &Network) -> Finding {
+    let reason = format!("it overlaps {} {}", other.path, other.cidr);
+    let fix = (network.is_cluster_internal() || other.is_cluster_internal())
         .then(|| "`net-plan suggest` names a free network".to_owned());
     let current = network.cidr.to_string();
-    if network.is_inner() || other.is_inner() {
-        return Finding { fix, ..plan.fail(&network.path, "overlap", current, why) };
+    if network.is_cluster_internal() || other.is_cluster_internal() {
+        return Finding { fix, ..plan.fail(&network.path, "overlap", current, reason) };
     }
-    // Management controllers on the nodes' network work: whoever breaks into a pod reaches them.
-    let reference =
-        (network.kind == Kind::Bmcs).then(|| "NSA, CISA: Harden Baseboard Management Controllers".to_owned());
-    Finding { reference, ..plan.warn(&network.path, "overlap", current, why) }
+    // BMCs on the node network work, so this only warns: an attacker in a pod could reach them.
+    let reference = (network.kind == NetworkKind::Bmcs)
+        .then(|| "NSA, CISA: Harden Baseboard Management Controllers".to_owned());
+    Finding { reference, ..plan.warn(&network.path, "overlap", current, reason) }
 }
 
-fn reserved(plan: &Plan, network: &Network) -> Option<Finding> {
+fn check_reserved(plan: &NetworkPlan, network: &Network) -> Option<Finding> {
     let range = cidr::reserved_ranges().find(|range| range.cidr.overlaps(&network.cidr))?;
-    let why = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
+    let reason = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
     let current = network.cidr.to_string();
     let finding = if range.is_overlap_tolerable {
-        plan.warn(&network.path, "reserved", current, why)
+        plan.warn(&network.path, "reserved", current, reason)
     } else {
-        plan.fail(&network.path, "reserved", current, why)
+        plan.fail(&network.path, "reserved", current, reason)
     };
     Some(Finding { reference: Some(range.reference.into()), ..finding })
 }
 
-fn public(plan: &Plan, network: &Network) -> Finding {
-    let why = "not a private network: the owners of these addresses cannot be reached from here".to_owned();
-    let rfc = match network.cidr.family() {
+fn public_network_finding(plan: &NetworkPlan, network: &Network) -> Finding {
+    let reason =
+        "not a private network: the owners of these addresses cannot be reached from here".to_owned();
+    let private_ranges = match network.cidr.family() {
         cidr::Family::V4 => ("10.0.0.0/8, 172.16.0.0/12 or 192.168.0.0/16", "RFC 1918"),
         cidr::Family::V6 => ("fd00::/8", "RFC 4193"),
     };
     Finding {
-        want: Some(format!("a part of {}", rfc.0)),
-        reference: Some(rfc.1.into()),
-        ..plan.warn(&network.path, "private", network.cidr.to_string(), why)
+        want: Some(format!("a part of {}", private_ranges.0)),
+        reference: Some(private_ranges.1.into()),
+        ..plan.warn(&network.path, "private", network.cidr.to_string(), reason)
     }
 }

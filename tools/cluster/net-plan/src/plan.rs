@@ -1,4 +1,4 @@
-//! The networks of a document, by what they are for.
+//! The networks of a platform document, classified by purpose.
 
 use std::net::IpAddr;
 
@@ -6,65 +6,65 @@ use cidr::Cidr;
 use platform::{Platform, Problem};
 use records::{Finding, Severity, Status};
 
-/// What a network is for.
+/// The purpose of a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum NetworkKind {
     Nodes,
     Bmcs,
     Pods,
     Services,
 }
 
-/// One network of the document.
+/// A network of the platform document.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
-    /// Its field.
+    /// The path of its field in the document, such as `network.pod_cidr`.
     pub(crate) path: String,
-    pub(crate) kind: Kind,
+    pub(crate) kind: NetworkKind,
     pub(crate) cidr: Cidr,
 }
 
 impl Network {
-    /// Whether the cluster alone uses it: nothing else may be there.
-    pub(crate) fn is_inner(&self) -> bool {
-        matches!(self.kind, Kind::Pods | Kind::Services)
+    /// Returns whether this is a pod or service network, which nothing outside the cluster may use.
+    pub(crate) fn is_cluster_internal(&self) -> bool {
+        matches!(self.kind, NetworkKind::Pods | NetworkKind::Services)
     }
 }
 
-/// A document and its networks.
+/// A platform document with its networks and source positions.
 #[derive(Debug)]
-pub(crate) struct Plan {
+pub(crate) struct NetworkPlan {
     pub(crate) platform: Platform,
     pub(crate) networks: Vec<Network>,
     tree: yaml::Node,
     file: String,
 }
 
-impl Plan {
-    /// Reads a document; how its networks overlap is judged here, not there.
+impl NetworkPlan {
+    /// Parses a document without rejecting overlapping networks, so that they can be reported as findings.
     pub(crate) fn new(text: &str, file: &str) -> Result<Self, Vec<Problem>> {
         let platform = platform::parse_allowing_overlaps(text)?;
         let tree = yaml::parse(text)?;
         let networks = platform::networks(&platform)
             .into_iter()
-            .map(|(path, cidr)| Network { kind: kind(&path), path, cidr })
+            .map(|(path, cidr)| Network { kind: kind_from_path(&path), path, cidr })
             .collect();
         Ok(Self { platform, networks, tree, file: file.to_owned() })
     }
 
-    /// The virtual addresses with their fields.
+    /// Returns the virtual addresses, each with its document path.
     pub(crate) fn vips(&self) -> impl Iterator<Item = (String, IpAddr)> {
         self.platform.network.vips.iter().enumerate().map(|(n, vip)| (format!("network.vips[{n}]"), *vip))
     }
 
-    /// How many hosts take a range of the pods' network.
-    pub(crate) fn nodes(&self) -> u64 {
+    /// Counts the hosts that need a pod CIDR.
+    pub(crate) fn node_count(&self) -> u64 {
         let runs_pods = |role| matches!(role, platform::Role::ControlPlane | platform::Role::Worker);
         self.platform.hosts.iter().filter(|host| host.roles.iter().copied().any(runs_pods)).count() as u64
     }
 
-    /// A failure of a check on a field.
-    pub(crate) fn fail(&self, path: &str, check: &str, current: String, why: String) -> Finding {
+    /// Builds a failed finding for the field at `path`.
+    pub(crate) fn fail(&self, path: &str, check: &str, current: String, reason: String) -> Finding {
         Finding {
             tool: "net-plan".into(),
             target: path.to_owned(),
@@ -74,22 +74,26 @@ impl Plan {
             file: Some(self.file.clone()),
             line: Some(self.tree.locate(path).0),
             current: Some(current),
-            why,
+            why: reason,
             ..Finding::default()
         }
     }
 
-    /// Something that works, but asks for trouble.
-    pub(crate) fn warn(&self, path: &str, check: &str, current: String, why: String) -> Finding {
-        Finding { status: Status::Warn, severity: Severity::Medium, ..self.fail(path, check, current, why) }
+    /// Builds a warning for a value that works but is risky.
+    pub(crate) fn warn(&self, path: &str, check: &str, current: String, reason: String) -> Finding {
+        Finding {
+            status: Status::Warn,
+            severity: Severity::Medium,
+            ..self.fail(path, check, current, reason)
+        }
     }
 }
 
-fn kind(path: &str) -> Kind {
+fn kind_from_path(path: &str) -> NetworkKind {
     match path.split(['.', '[']).nth(1).unwrap_or_default() {
-        "node_cidrs" => Kind::Nodes,
-        "bmc_cidrs" => Kind::Bmcs,
-        "pod_cidr" | "pod_cidr6" => Kind::Pods,
-        _ => Kind::Services,
+        "node_cidrs" => NetworkKind::Nodes,
+        "bmc_cidrs" => NetworkKind::Bmcs,
+        "pod_cidr" | "pod_cidr6" => NetworkKind::Pods,
+        _ => NetworkKind::Services,
     }
 }

@@ -1,4 +1,4 @@
-//! Routes of a machine, as `ip -json route` prints them.
+//! Parses `ip -json route` output, and finds routes that conflict with the cluster's networks.
 
 use std::net::IpAddr;
 
@@ -6,9 +6,9 @@ use cidr::{Cidr, Family};
 use records::Finding;
 use serde::Deserialize;
 
-use crate::plan::Plan;
+use crate::plan::NetworkPlan;
 
-/// One route, as far as it matters here.
+/// The fields of a route that the check uses.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Route {
     dst: String,
@@ -20,17 +20,18 @@ pub(crate) struct Route {
     kind: String,
 }
 
-/// One or more arrays, one after the other.
+/// Parses one or more concatenated JSON arrays of routes.
 pub(crate) fn parse(text: &[u8]) -> serde_json::Result<Vec<Route>> {
     let arrays = serde_json::Deserializer::from_slice(text).into_iter::<Vec<Route>>();
     Ok(arrays.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
 }
 
 impl Route {
-    /// Where it leads; none for a default route, or one the pods' network itself made.
-    pub(crate) fn foreign(&self) -> Option<Cidr> {
-        let own = ["cali", "tunl", "vxlan.calico", "wireguard.cali", "cni", "flannel", "cilium", "lxc"];
-        if own.iter().any(|name| self.dev.starts_with(name))
+    /// Returns the destination network; `None` for default routes and routes that the CNI plugin created.
+    pub(crate) fn external_destination(&self) -> Option<Cidr> {
+        let cni_devices =
+            ["cali", "tunl", "vxlan.calico", "wireguard.cali", "cni", "flannel", "cilium", "lxc"];
+        if cni_devices.iter().any(|name| self.dev.starts_with(name))
             || matches!(self.kind.as_str(), "blackhole" | "multicast")
             || self.protocol == "bird"
         {
@@ -40,7 +41,7 @@ impl Route {
             Ok(address) => Cidr::enclosing(address, Family::from_address(address).bits())?,
             Err(_) => self.dst.parse().ok()?,
         };
-        // fe80::/64 and ff00::/8 are everywhere, and 0.0.0.0/1 stands for half a default.
+        // Every host has fe80::/64 and ff00::/8, and a /1 route is half of a default route.
         (cidr.prefix() > 1
             && cidr.address().to_string() != "fe80::"
             && cidr.address().to_string() != "ff00::")
@@ -48,51 +49,51 @@ impl Route {
     }
 }
 
-/// Routes that lead into networks of the cluster's own.
-pub(crate) fn findings(plan: &Plan, routes: &[Route]) -> Vec<Finding> {
-    let mut found = Vec::new();
-    for network in plan.networks.iter().filter(|network| network.is_inner()) {
-        for (route, cidr) in routes.iter().filter_map(|route| Some((route, route.foreign()?))) {
+/// Reports routes whose destination overlaps the pod or service network.
+pub(crate) fn findings(plan: &NetworkPlan, routes: &[Route]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for network in plan.networks.iter().filter(|network| network.is_cluster_internal()) {
+        for (route, cidr) in routes.iter().filter_map(|route| Some((route, route.external_destination()?))) {
             if cidr.overlaps(&network.cidr) {
                 let via = if route.dev.is_empty() { String::new() } else { format!(" by {}", route.dev) };
-                let why =
+                let reason =
                     format!("this machine already routes {cidr}{via}: hosts there would become unreachable");
                 let fix = Some("`net-plan suggest --routes` names a free network".to_owned());
-                let finding = plan.fail(&network.path, "route", network.cidr.to_string(), why);
-                found.push(Finding { fix, ..finding });
+                let finding = plan.fail(&network.path, "route", network.cidr.to_string(), reason);
+                findings.push(Finding { fix, ..finding });
             }
         }
     }
-    found
+    findings
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn foreign(json: &str) -> Vec<String> {
+    fn destinations(json: &str) -> Vec<String> {
         let routes = parse(json.as_bytes()).unwrap();
-        routes.iter().filter_map(Route::foreign).map(|cidr| cidr.to_string()).collect()
+        routes.iter().filter_map(Route::external_destination).map(|cidr| cidr.to_string()).collect()
     }
 
     #[test]
-    fn default_routes_and_the_pods_own_lead_nowhere_foreign() {
+    fn ignores_default_and_cni_routes() {
         let json = r#"[{"dst":"default","gateway":"10.0.0.1","dev":"eth0"},
             {"dst":"10.244.3.7","dev":"cali0123"},{"type":"blackhole","dst":"10.244.3.0/26","protocol":"bird"},
             {"dst":"10.244.9.0/26","gateway":"10.77.0.22","dev":"tunl0","protocol":"bird"},
             {"dst":"0.0.0.0/1","dev":"tun0"},{"dst":"fe80::/64","dev":"eth0"}]"#;
-        assert_eq!(foreign(json), [""; 0]);
+        assert_eq!(destinations(json), [""; 0]);
     }
 
     #[test]
-    fn networks_and_single_hosts_count_from_both_families() {
+    fn parses_network_and_host_routes_of_both_families() {
         let json = r#"[{"dst":"10.0.0.0/8","dev":"eth1"},{"dst":"192.168.7.9","dev":"eth1"}]
             [{"dst":"fd00::/8","dev":"wg0"}]"#;
-        assert_eq!(foreign(json), ["10.0.0.0/8", "192.168.7.9/32", "fd00::/8"]);
+        assert_eq!(destinations(json), ["10.0.0.0/8", "192.168.7.9/32", "fd00::/8"]);
     }
 
     #[test]
-    fn what_is_no_list_of_routes_is_refused() {
+    fn rejects_input_that_is_not_a_route_list() {
         for text in ["{", "{}", "[1]", "[{\"dev\":\"eth0\"}]", "default via 10.0.0.1"] {
             assert!(parse(text.as_bytes()).is_err(), "{text}");
         }

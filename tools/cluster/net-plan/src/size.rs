@@ -1,51 +1,53 @@
-//! How much room the networks have.
+//! Computes the capacity of each network for the `size` subcommand.
 
 use cluster_records::NetworkSize;
 
 use crate::limits::{block_size, node_mask, pod_mtu};
-use crate::plan::{Kind, Network, Plan};
+use crate::plan::{Network, NetworkKind, NetworkPlan};
 
-/// Every network of the document.
-pub(crate) fn sizes(plan: &Plan) -> Vec<NetworkSize> {
+/// Returns a size record for each network of the document.
+pub(crate) fn sizes(plan: &NetworkPlan) -> Vec<NetworkSize> {
     plan.networks.iter().map(|network| size(plan, network)).collect()
 }
 
-fn size(plan: &Plan, network: &Network) -> NetworkSize {
+fn size(plan: &NetworkPlan, network: &Network) -> NetworkSize {
     let cidr = &network.cidr;
-    let pods = network.kind == Kind::Pods;
-    let blocks = block_size(plan, cidr.family()).filter(|_| pods).map(|size| cidr.subnet_count(size));
-    let ranges = pods.then(|| cidr.subnet_count(node_mask(plan, cidr.family())));
-    // Both the controller manager and Calico hand out ranges: the scarcer counts.
+    let is_pod_network = network.kind == NetworkKind::Pods;
+    let blocks =
+        block_size(plan, cidr.family()).filter(|_| is_pod_network).map(|size| cidr.subnet_count(size));
+    let ranges = is_pod_network.then(|| cidr.subnet_count(node_mask(plan, cidr.family())));
+    // Both the controller manager and Calico allocate ranges per node, so the smaller count is the limit.
     let nodes = ranges.map(|ranges| blocks.map_or(ranges, |blocks| ranges.min(blocks)));
     NetworkSize {
         network: network.path.clone(),
         cidr: cidr.to_string(),
-        addresses: number(cidr.address_count()),
-        taken: taken(plan, network),
-        blocks: blocks.and_then(number),
-        most_nodes: nodes.and_then(number),
-        pods_per_node: nodes.and_then(|nodes| cidr.address_count().checked_div(nodes)).and_then(number),
-        pod_mtu_bytes: pods.then(|| pod_mtu(plan)),
+        addresses: record_count(cidr.address_count()),
+        taken: used_addresses(plan, network),
+        blocks: blocks.and_then(record_count),
+        most_nodes: nodes.and_then(record_count),
+        pods_per_node: nodes.and_then(|nodes| cidr.address_count().checked_div(nodes)).and_then(record_count),
+        pod_mtu_bytes: is_pod_network.then(|| pod_mtu(plan)),
     }
 }
 
-/// Addresses of this network that the document names.
-fn taken(plan: &Plan, network: &Network) -> Option<u64> {
+/// Counts the addresses that the document assigns in a node or BMC network.
+fn used_addresses(plan: &NetworkPlan, network: &Network) -> Option<u64> {
     let hosts = &plan.platform.hosts;
-    let within = |address: &std::net::IpAddr| network.cidr.contains(*address);
+    let is_inside = |address: &std::net::IpAddr| network.cidr.contains(*address);
     let count = match network.kind {
-        Kind::Nodes => {
+        NetworkKind::Nodes => {
             let vips = plan.platform.network.vips.iter().copied();
-            hosts.iter().flat_map(platform::Host::addresses).chain(vips).filter(within).count()
+            hosts.iter().flat_map(platform::Host::addresses).chain(vips).filter(is_inside).count()
         }
-        Kind::Bmcs => {
-            hosts.iter().filter_map(|host| host.bmc.as_ref().map(|bmc| bmc.address)).filter(within).count()
+        NetworkKind::Bmcs => {
+            hosts.iter().filter_map(|host| host.bmc.as_ref().map(|bmc| bmc.address)).filter(is_inside).count()
         }
-        Kind::Pods | Kind::Services => return None,
+        NetworkKind::Pods | NetworkKind::Services => return None,
     };
     Some(count as u64)
 }
 
-fn number(n: u128) -> Option<u64> {
+/// Converts a count for a record; `None` if it exceeds `i64::MAX`.
+fn record_count(n: u128) -> Option<u64> {
     u64::try_from(n).ok().filter(|n| i64::try_from(*n).is_ok())
 }

@@ -1,65 +1,71 @@
-//! Free networks for pods and services that are in the way.
+//! Suggests free replacements for pod and service networks that conflict.
 
 use cidr::{Cidr, Family};
 use records::Difference;
 
-use crate::plan::{Kind, Network, Plan};
+use crate::plan::{Network, NetworkKind, NetworkPlan};
 use crate::route::Route;
 
-/// What to write instead of each network in the way, and the fields for
-/// which nothing is free.
-pub(crate) fn suggestions(plan: &Plan, routes: &[Route]) -> (Vec<Difference>, Vec<String>) {
-    let (inner, outer): (Vec<_>, Vec<_>) = plan.networks.iter().partition(|network| network.is_inner());
-    let mut taken: Vec<Cidr> = outer.iter().map(|network| network.cidr).collect();
-    taken.extend(routes.iter().filter_map(Route::foreign));
-    taken.extend(cidr::reserved_ranges().map(|range| range.cidr));
-    let (mut found, mut none) = (Vec::new(), Vec::new());
-    for network in inner {
-        let free = |cidr: &Cidr| taken.iter().all(|other| !other.overlaps(cidr));
-        let kept = if free(&network.cidr) { Some(network.cidr) } else { candidates(network).find(free) };
-        match kept {
-            None => none.push(network.path.clone()),
+/// Returns a replacement for each conflicting network, and the paths of those for which no free network
+/// exists.
+pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Difference>, Vec<String>) {
+    let (internal, physical): (Vec<_>, Vec<_>) =
+        plan.networks.iter().partition(|network| network.is_cluster_internal());
+    let mut occupied: Vec<Cidr> = physical.iter().map(|network| network.cidr).collect();
+    occupied.extend(routes.iter().filter_map(Route::external_destination));
+    occupied.extend(cidr::reserved_ranges().map(|range| range.cidr));
+    let (mut replacements, mut unresolved) = (Vec::new(), Vec::new());
+    for network in internal {
+        let is_free = |cidr: &Cidr| occupied.iter().all(|other| !other.overlaps(cidr));
+        let chosen =
+            if is_free(&network.cidr) { Some(network.cidr) } else { candidates(network).find(is_free) };
+        match chosen {
+            None => unresolved.push(network.path.clone()),
             Some(cidr) => {
-                taken.push(cidr);
+                occupied.push(cidr);
                 if cidr != network.cidr {
                     let (before, after) = (Some(network.cidr.to_string()), Some(cidr.to_string()));
-                    found.push(Difference { path: network.path.clone(), before, after });
+                    replacements.push(Difference { path: network.path.clone(), before, after });
                 }
             }
         }
     }
-    (found, none)
+    (replacements, unresolved)
 }
 
-/// Private networks of the same size: the usual place first, then each range in order.
+/// Returns private networks of the same size: the customary ones first, then the subnets of each private
+/// range in order.
 fn candidates(network: &Network) -> impl Iterator<Item = Cidr> {
     let prefix = network.cidr.prefix();
-    let usual = match (network.cidr.family(), network.kind) {
-        (Family::V4, Kind::Pods) => ["10.244.0.0", "192.168.0.0", "172.20.0.0"],
+    let preferred = match (network.cidr.family(), network.kind) {
+        (Family::V4, NetworkKind::Pods) => ["10.244.0.0", "192.168.0.0", "172.20.0.0"],
         (Family::V4, _) => ["10.96.0.0", "10.112.0.0", "172.24.0.0"],
-        (Family::V6, Kind::Pods) => ["fd44::", "fd45::", "fd46::"],
+        (Family::V6, NetworkKind::Pods) => ["fd44::", "fd45::", "fd46::"],
         (Family::V6, _) => ["fd96::", "fd97::", "fd98::"],
     };
     let ranges = match network.cidr.family() {
         Family::V4 => ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"],
         Family::V6 => ["fd00::/16", "fd01::/16", "fd02::/16"],
     };
-    let usual = usual.into_iter().filter_map(|address| address.parse().ok());
-    let usual = usual.filter_map(move |address| Cidr::enclosing(address, prefix)).filter(Cidr::is_private);
-    usual.chain(ranges.into_iter().filter_map(|range| range.parse().ok()).flat_map(move |r| parts(r, prefix)))
+    let preferred = preferred.into_iter().filter_map(|address| address.parse().ok());
+    let preferred =
+        preferred.filter_map(move |address| Cidr::enclosing(address, prefix)).filter(Cidr::is_private);
+    preferred.chain(
+        ranges.into_iter().filter_map(|range| range.parse().ok()).flat_map(move |r| subnets(r, prefix)),
+    )
 }
 
-/// How many parts of a range are tried.
-const TRIED: u128 = 4096;
+/// Maximum number of subnets tried in each range.
+const MAX_CANDIDATES_PER_RANGE: u128 = 4096;
 
-/// The parts of a range that have `prefix` bits.
-fn parts(range: Cidr, prefix: u8) -> impl Iterator<Item = Cidr> {
+/// Returns the first subnets of `range` with the given prefix length.
+fn subnets(range: Cidr, prefix: u8) -> impl Iterator<Item = Cidr> {
     let first = match range.address() {
         std::net::IpAddr::V4(v4) => u128::from(u32::from(v4)),
         std::net::IpAddr::V6(v6) => u128::from(v6),
     };
     let bits = range.family().bits();
-    (0..range.subnet_count(prefix).min(TRIED)).filter_map(move |n| {
+    (0..range.subnet_count(prefix).min(MAX_CANDIDATES_PER_RANGE)).filter_map(move |n| {
         let address = first + (n << (bits - prefix));
         let address = match range.family() {
             Family::V4 => std::net::IpAddr::V4(u32::try_from(address).ok()?.into()),
@@ -74,10 +80,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_is_cut_into_its_parts_in_order() {
-        let all: Vec<_> = parts("172.16.0.0/12".parse().unwrap(), 14).map(|cidr| cidr.to_string()).collect();
-        assert_eq!(all, ["172.16.0.0/14", "172.20.0.0/14", "172.24.0.0/14", "172.28.0.0/14"]);
-        assert_eq!(parts("10.0.0.0/8".parse().unwrap(), 7).count(), 0);
-        assert_eq!(parts("fd00::/16".parse().unwrap(), 112).count(), 4096);
+    fn splits_a_range_into_subnets_in_order() {
+        let actual: Vec<_> =
+            subnets("172.16.0.0/12".parse().unwrap(), 14).map(|cidr| cidr.to_string()).collect();
+        assert_eq!(actual, ["172.16.0.0/14", "172.20.0.0/14", "172.24.0.0/14", "172.28.0.0/14"]);
+        assert_eq!(subnets("10.0.0.0/8".parse().unwrap(), 7).count(), 0);
+        assert_eq!(subnets("fd00::/16".parse().unwrap(), 112).count(), 4096);
     }
 }
