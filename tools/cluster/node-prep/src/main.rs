@@ -101,6 +101,8 @@
 //! kube-proxy and Calico, are kept. In firewalld, only rules that are listed in
 //! `node.firewalld` are ever removed.
 
+// The `node` crate checks each area and returns findings and desired files, which the `plan_apply` crate
+// prints, applies or undoes. `upgrade` installs and upgrades packages as a separate step.
 mod upgrade;
 
 use std::process::ExitCode;
@@ -117,19 +119,19 @@ use records::Status;
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Check what Kubernetes needs
-    Check(Job),
+    Check(PrepArgs),
     /// Show what would change
-    Plan(Job),
+    Plan(PrepArgs),
     /// Apply the changes
     Apply {
         #[command(flatten)]
-        job: Job,
+        prep: PrepArgs,
         #[command(flatten)]
         keep: KeepArgs,
     },
@@ -138,21 +140,21 @@ enum Verb {
 }
 
 #[derive(Group)]
-struct Job {
+struct PrepArgs {
     #[command(flatten)]
-    place: RootArgs,
+    target: RootArgs,
     /// Only these areas
     #[arg(long, value_name = "AREA", value_delimiter = ',')]
-    only: Vec<Part>,
+    only: Vec<AreaArg>,
     /// What to do with an active firewall
     #[arg(long, value_name = "WHAT", default_value = "open")]
-    firewall: Firewall,
+    firewall: FirewallAction,
     /// Change the mode of `SELinux`
     #[arg(long, value_name = "MODE")]
-    selinux: Option<Selinux>,
+    selinux: Option<SelinuxMode>,
     /// Packages to upgrade (with --only packages)
     #[arg(long, value_name = "WHICH", default_value = "none")]
-    upgrade: Upgrade,
+    upgrade: UpgradeScope,
     /// Time limit for the package manager
     #[arg(long, value_name = "TIME", default_value = "30m")]
     timeout: cli::Duration,
@@ -162,7 +164,7 @@ struct Job {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Part {
+enum AreaArg {
     Swap,
     Modules,
     Sysctl,
@@ -175,7 +177,7 @@ enum Part {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Firewall {
+enum FirewallAction {
     /// Open the ports that the host's roles need
     Open,
     /// Turn the firewall off
@@ -183,13 +185,13 @@ enum Firewall {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Selinux {
+enum SelinuxMode {
     /// Log violations, but deny nothing
     Permissive,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Upgrade {
+enum UpgradeScope {
     None,
     Security,
     All,
@@ -200,42 +202,40 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Check(job) => {
-            let looked = job.look(&job.platform()?, None)?;
-            plan_apply::check(&looked.tree, &looked.report, out)
+    match &args.command {
+        Command::Check(prep) => {
+            let inspection = prep.inspect(&prep.platform()?, None)?;
+            plan_apply::check(&inspection.tree, &inspection.report, out)
         }
-        Verb::Plan(job) => {
-            upgrade::refuse(job)?;
-            let mut looked = job.look(&job.platform()?, None)?;
-            warn_of_unreachable(&mut looked.report, &job.place);
-            let files = plan_apply::plan_report(&looked.tree, &looked.report, out)?;
-            Ok(both(files, upgrade::plan(job, &looked, out)?))
+        Command::Plan(prep) => {
+            upgrade::validate_args(prep)?;
+            let mut inspection = prep.inspect(&prep.platform()?, None)?;
+            downgrade_unfixable(&mut inspection.report, &prep.target);
+            let files = plan_apply::plan_report(&inspection.tree, &inspection.report, out)?;
+            Ok(combine_answers(files, upgrade::plan(prep, &inspection, out)?))
         }
-        Verb::Apply { job, keep } => {
-            upgrade::refuse(job)?;
-            let platform = job.platform()?;
-            let looked = job.look(&platform, Some(out))?;
-            plan_apply::apply(&looked.tree, &looked.report.desired, keep.keep, out)?;
-            let packages = upgrade::apply(job, &looked, out)?;
-            let mut after = job.look(&platform, None)?.report;
-            warn_of_unreachable(&mut after, &job.place);
-            Ok(both(packages, plan_apply::verify(&looked.report, &after, out)?))
+        Command::Apply { prep, keep } => {
+            upgrade::validate_args(prep)?;
+            let platform = prep.platform()?;
+            let inspection = prep.inspect(&platform, Some(out))?;
+            plan_apply::apply(&inspection.tree, &inspection.report.desired, keep.keep, out)?;
+            let packages = upgrade::apply(prep, &inspection, out)?;
+            let mut after = prep.inspect(&platform, None)?.report;
+            downgrade_unfixable(&mut after, &prep.target);
+            Ok(combine_answers(packages, plan_apply::verify(&inspection.report, &after, out)?))
         }
-        Verb::Undo(FileUndoArgs { root_args: place, id }) => {
-            plan_apply::undo(&tree(place, &place.host_name()?)?, *id, out)
+        Command::Undo(FileUndoArgs { root_args: target, id }) => {
+            plan_apply::undo(&open_tree(target, &target.host_name()?)?, *id, out)
         }
     }
 }
 
-/// Turns into warnings what plan and apply can do nothing about: checks that cannot be made here, and in
-/// a container the kernel of its host.
-fn warn_of_unreachable(report: &mut InspectionReport, place: &RootArgs) {
-    let is_container = machine(place).is_container();
-    for judged in
-        report.findings.iter_mut().filter(|judged| !judged.is_fixable && judged.finding.is_failing())
-    {
-        let finding = &mut judged.finding;
+/// Downgrades to warnings the findings that `plan` and `apply` cannot act on: checks that cannot run here
+/// and, in a container, settings of the host's kernel.
+fn downgrade_unfixable(report: &mut InspectionReport, target: &RootArgs) {
+    let is_container = machine(target).is_container();
+    for item in report.findings.iter_mut().filter(|item| !item.is_fixable && item.finding.is_failing()) {
+        let finding = &mut item.finding;
         let is_kernel = ["cgroup", "module", "sysctl"].contains(&finding.check.as_str())
             && finding.file.as_ref().is_none_or(|file| file.starts_with("/proc/"));
         if finding.status == Status::Unknown || (is_container && is_kernel) {
@@ -245,81 +245,85 @@ fn warn_of_unreachable(report: &mut InspectionReport, place: &RootArgs) {
     }
 }
 
-fn both(one: Answer, other: Answer) -> Answer {
-    if one == Answer::Yes { other } else { one }
+fn combine_answers(first: Answer, second: Answer) -> Answer {
+    if first == Answer::Yes { second } else { first }
 }
 
-/// What was found on a machine, and what is wanted of it.
-struct Looked {
+/// The findings, desired files and missing packages of a host, with the file tree to apply them to.
+struct Inspection {
     tree: FileTree,
     host: String,
     report: InspectionReport,
-    packages: Vec<&'static str>,
+    missing_packages: Vec<&'static str>,
     has_joined: bool,
 }
 
-impl Job {
+impl PrepArgs {
     fn platform(&self) -> cli::Result<Platform> {
         self.file.parse_document(platform::parse)
     }
 
-    /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.find_host(platform)?;
-        let machine = machine(&self.place);
+    /// Inspects the host. With `recover`, as in `apply`, first cleans up after a killed run.
+    fn inspect(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Inspection> {
+        let host = self.target.find_host(platform)?;
+        let machine = machine(&self.target);
         let options = Options {
-            disable_firewall: self.firewall == Firewall::Disable,
+            disable_firewall: self.firewall == FirewallAction::Disable,
             selinux_permissive: self.selinux.is_some(),
         };
-        let want = Requirements { platform, host, options };
-        let tree = tree(&self.place, &host.name)?;
+        let desired = Requirements { platform, host, options };
+        let tree = open_tree(&self.target, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
-        let mut looked = Looked {
+        let mut inspection = Inspection {
             tree,
             host: host.name.clone(),
             report: InspectionReport::new(node::TOOL, &host.name),
-            packages: Vec::new(),
+            missing_packages: Vec::new(),
             has_joined: machine.has_joined(),
         };
         for area in self.areas() {
-            looked.report.append(node::check(area, &machine, &want).context("looking at the machine")?);
+            inspection
+                .report
+                .append(node::check(area, &machine, &desired).context("looking at the machine")?);
         }
-        if self.is_about_packages() {
-            looked.packages = node::missing_packages(&machine, &want).context("looking at the machine")?;
+        if self.includes_packages() {
+            inspection.missing_packages =
+                node::missing_packages(&machine, &desired).context("looking at the machine")?;
         }
-        Ok(looked)
+        Ok(inspection)
     }
 
-    /// Modules before the parameters they bring.
+    /// Returns the selected areas in execution order. Modules precede sysctl, because they provide some of
+    /// its parameters.
     fn areas(&self) -> Vec<Area> {
-        let all = [
-            (Part::Swap, Area::Swap),
-            (Part::Modules, Area::Modules),
-            (Part::Sysctl, Area::Sysctl),
-            (Part::Firewall, Area::Firewall),
-            (Part::Hostname, Area::Hostname),
-            (Part::Selinux, Area::Selinux),
-            (Part::Cgroup, Area::Cgroup),
-            (Part::Time, Area::Time),
-            (Part::Packages, Area::Packages),
+        let ordered = [
+            (AreaArg::Swap, Area::Swap),
+            (AreaArg::Modules, Area::Modules),
+            (AreaArg::Sysctl, Area::Sysctl),
+            (AreaArg::Firewall, Area::Firewall),
+            (AreaArg::Hostname, Area::Hostname),
+            (AreaArg::Selinux, Area::Selinux),
+            (AreaArg::Cgroup, Area::Cgroup),
+            (AreaArg::Time, Area::Time),
+            (AreaArg::Packages, Area::Packages),
         ];
-        let named =
-            |part| if self.only.is_empty() { part != Part::Packages } else { self.only.contains(&part) };
-        all.into_iter().filter(|(part, _)| named(*part)).map(|(_, area)| area).collect()
+        let is_selected =
+            |arg| if self.only.is_empty() { arg != AreaArg::Packages } else { self.only.contains(&arg) };
+        ordered.into_iter().filter(|(arg, _)| is_selected(*arg)).map(|(_, area)| area).collect()
     }
 
-    fn is_about_packages(&self) -> bool {
-        self.only.contains(&Part::Packages)
+    fn includes_packages(&self) -> bool {
+        self.only.contains(&AreaArg::Packages)
     }
 }
 
-fn machine(place: &RootArgs) -> Machine {
-    if place.is_live() { Machine::running() } else { Machine::tree(&place.root) }
+fn machine(target: &RootArgs) -> Machine {
+    if target.is_live() { Machine::running() } else { Machine::tree(&target.root) }
 }
 
-fn tree(place: &RootArgs, host: &str) -> cli::Result<FileTree> {
-    let tree = place.tree("node-prep", host)?;
-    Ok(if place.is_live() { tree.with_live_settings(Rc::new(Kernel)) } else { tree })
+fn open_tree(target: &RootArgs, host: &str) -> cli::Result<FileTree> {
+    let tree = target.tree("node-prep", host)?;
+    Ok(if target.is_live() { tree.with_live_settings(Rc::new(Kernel)) } else { tree })
 }

@@ -1,6 +1,6 @@
-//! Packages: those that are missing, and upgrades, by the system's own manager.
+//! Installs missing packages and upgrades with apt or dnf.
 //!
-//! A step of its own: what a package does to a machine cannot be undone.
+//! This is a separate step from the file changes, because a package's effects cannot be undone.
 
 use std::process::Command;
 use std::time::Duration;
@@ -9,53 +9,58 @@ use cli::{Answer, Context, Error, Out};
 use process::{ProcessExit, RunOptions, RunOutput};
 use records::{Action, Change, Rule, Severity};
 
-use crate::{Job, Looked, Upgrade};
+use crate::{Inspection, PrepArgs, UpgradeScope};
 
-/// How long apt waits for another apt, seconds.
-const LOCK_S: u32 = 120;
-/// What `dnf check-update` says when there are updates.
-const UPDATES: i32 = 100;
-const HELD: &str = "a package upgrade must not change the Kubernetes version of a node that has joined";
-const UPGRADE_NODE: &str = "drain the node and follow `kubeadm upgrade`";
+/// Time that apt waits for the dpkg lock, in seconds.
+const DPKG_LOCK_TIMEOUT_SECS: u32 = 120;
+/// Exit status of `dnf check-update` if updates are available.
+const DNF_UPDATES_AVAILABLE: i32 = 100;
+const HOLD_REASON: &str =
+    "a package upgrade must not change the Kubernetes version of a node that has joined";
+const UPGRADE_HINT: &str = "drain the node and follow `kubeadm upgrade`";
 
-/// A package that would come, or come newer.
-struct Pending {
+/// A package to install or upgrade.
+struct PendingPackage {
     name: String,
-    before: Option<String>,
-    after: String,
+    old_version: Option<String>,
+    new_version: String,
 }
 
 /// The packages to install, and those that must keep their version.
 struct Transaction {
-    manager: Manager,
-    pending: Vec<Pending>,
-    held: Vec<Pending>,
+    manager: PackageManager,
+    pending: Vec<PendingPackage>,
+    held: Vec<PendingPackage>,
 }
 
-pub(crate) fn plan(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
-    let Some(Transaction { pending, .. }) = transaction(job, looked)? else { return Ok(Answer::Yes) };
-    pending.iter().try_for_each(|package| out.emit(&package.change(&looked.host)))?;
+pub(crate) fn plan(prep: &PrepArgs, inspection: &Inspection, out: &mut Out) -> cli::Result {
+    let Some(Transaction { pending, .. }) = plan_transaction(prep, inspection)? else {
+        return Ok(Answer::Yes);
+    };
+    pending.iter().try_for_each(|package| out.emit(&package.change(&inspection.host)))?;
     Ok(Answer::from(pending.is_empty()))
 }
 
-pub(crate) fn apply(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
-    if job.upgrade != Upgrade::None || !looked.packages.is_empty() {
-        refresh(*job.timeout);
+pub(crate) fn apply(prep: &PrepArgs, inspection: &Inspection, out: &mut Out) -> cli::Result {
+    if prep.upgrade != UpgradeScope::None || !inspection.missing_packages.is_empty() {
+        refresh_package_lists(*prep.timeout);
     }
-    let Some(Transaction { manager, pending, held }) = transaction(job, looked)? else {
+    let Some(Transaction { manager, pending, held }) = plan_transaction(prep, inspection)? else {
         return Ok(Answer::Yes);
     };
     if pending.is_empty() {
         return Ok(Answer::Yes);
     }
-    if let Some(package) = manager.pulls_in(&pending, &held, &RunOptions::with_timeout(*job.timeout))? {
-        let rule = Rule::new(node::TOOL, "upgrade", Severity::High, HELD).fix(UPGRADE_NODE);
+    if let Some(package) =
+        manager.find_held_dependency(&pending, &held, &RunOptions::with_timeout(*prep.timeout))?
+    {
+        let rule = Rule::new(node::TOOL, "upgrade", Severity::High, HOLD_REASON).fix(UPGRADE_HINT);
         return out.emit_findings([rule
-            .pass_if(&looked.host, false)
+            .pass_if(&inspection.host, false)
             .with_current(format!("other upgrades require {package}"))]);
     }
-    manager.install(&pending, &held, *job.timeout)?;
-    pending.iter().try_for_each(|package| out.emit(&package.change(&looked.host)))?;
+    manager.install(&pending, &held, *prep.timeout)?;
+    pending.iter().try_for_each(|package| out.emit(&package.change(&inspection.host)))?;
     cli::warn("undo does not downgrade packages");
     if std::path::Path::new("/run/reboot-required").exists() {
         cli::warn_with_hint("upgrades take effect after a reboot", "drain the node, then reboot it");
@@ -63,15 +68,15 @@ pub(crate) fn apply(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
     Ok(Answer::Yes)
 }
 
-/// Refuses what cannot be done, before anything is.
-pub(crate) fn refuse(job: &Job) -> cli::Result<()> {
-    let doing = "reading arguments";
-    if job.upgrade != Upgrade::None && !job.is_about_packages() {
-        let error = Error::invalid(doing, "--upgrade needs the packages area");
+/// Rejects invalid combinations of package options, before anything is changed.
+pub(crate) fn validate_args(prep: &PrepArgs) -> cli::Result<()> {
+    let context = "reading arguments";
+    if prep.upgrade != UpgradeScope::None && !prep.includes_packages() {
+        let error = Error::invalid(context, "--upgrade needs the packages area");
         return Err(error.hint("add --only packages"));
     }
-    if job.is_about_packages() && !job.place.is_live() {
-        let error = Error::invalid(doing, "an image tree has no running package manager");
+    if prep.includes_packages() && !prep.target.is_live() {
+        let error = Error::invalid(context, "an image tree has no running package manager");
         return Err(
             error.hint("install packages when the image is built; `check --only packages` tells which")
         );
@@ -79,43 +84,47 @@ pub(crate) fn refuse(job: &Job) -> cli::Result<()> {
     Ok(())
 }
 
-/// Unlike dnf, apt knows of new packages only once it is told to ask for them.
-/// Where nobody answers, what it knew before has to do.
-fn refresh(time: Duration) {
-    if let Ok(Manager::Apt) = Manager::find() {
+/// Runs `apt-get update`; dnf refreshes its metadata itself. On failure, warns and keeps the old package
+/// lists.
+fn refresh_package_lists(timeout: Duration) {
+    if let Ok(PackageManager::Apt) = PackageManager::detect() {
         let mut command = Command::new("apt-get");
         command.env("LC_ALL", "C").args(["-q", "update"]);
-        if let Err(error) = done(&mut command, &RunOptions::with_timeout(time)) {
+        if let Err(error) = run_checked(&mut command, &RunOptions::with_timeout(timeout)) {
             cli::warn(error.to_string());
         }
     }
 }
 
-/// What the package manager would do; `None` if it was not asked for.
-fn transaction(job: &Job, looked: &Looked) -> cli::Result<Option<Transaction>> {
-    if !job.is_about_packages() {
+/// Computes the package changes; `None` if the packages area is not selected.
+fn plan_transaction(prep: &PrepArgs, inspection: &Inspection) -> cli::Result<Option<Transaction>> {
+    if !prep.includes_packages() {
         return Ok(None);
     }
-    let manager = Manager::find()?;
-    let limits = RunOptions::with_timeout(*job.timeout);
+    let manager = PackageManager::detect()?;
+    let limits = RunOptions::with_timeout(*prep.timeout);
     let mut pending = Vec::new();
-    if !looked.packages.is_empty() {
-        pending.extend(manager.would_install(&looked.packages, &limits)?);
+    if !inspection.missing_packages.is_empty() {
+        pending.extend(manager.would_install(&inspection.missing_packages, &limits)?);
     }
-    if job.upgrade != Upgrade::None {
-        let upgrades = manager.would_upgrade(job.upgrade == Upgrade::Security, &limits)?;
+    if prep.upgrade != UpgradeScope::None {
+        let upgrades = manager.would_upgrade(prep.upgrade == UpgradeScope::Security, &limits)?;
         pending.extend(upgrades);
     }
     let (held, pending): (Vec<_>, Vec<_>) =
-        pending.into_iter().partition(|package| looked.has_joined && package.is_kubernetes());
+        pending.into_iter().partition(|package| inspection.has_joined && package.is_kubernetes());
     for package in &held {
-        cli::warn_with_hint(format!("{} {} is left out: {HELD}", package.name, package.after), UPGRADE_NODE);
+        cli::warn_with_hint(
+            format!("{} {} is left out: {HOLD_REASON}", package.name, package.new_version),
+            UPGRADE_HINT,
+        );
     }
     Ok(Some(Transaction { manager, pending, held }))
 }
 
-impl Pending {
-    /// Whether it has kubelet, kubeadm or kubectl. Fedora calls these `kubernetes1.36`, `kubernetes-node`, ….
+impl PendingPackage {
+    /// Returns whether the package provides kubelet, kubeadm or kubectl. Fedora names these `kubernetes1.36`,
+    /// `kubernetes-node` and so on.
     fn is_kubernetes(&self) -> bool {
         let name = self.name.split([':', '.']).next().unwrap_or_default();
         ["kubelet", "kubeadm", "kubectl"].contains(&name)
@@ -123,161 +132,192 @@ impl Pending {
     }
 
     fn change(&self, host: &str) -> Change {
-        let Self { name, before, after } = self;
-        let minus = before.as_ref().map(|version| format!("-{name} {version}\n")).unwrap_or_default();
+        let Self { name, old_version, new_version } = self;
+        let removed_line =
+            old_version.as_ref().map(|version| format!("-{name} {version}\n")).unwrap_or_default();
         Change {
             target: host.to_owned(),
             path: None,
-            action: if before.is_some() { Action::Update } else { Action::Create },
+            action: if old_version.is_some() { Action::Update } else { Action::Create },
             before_sha256: None,
             after_sha256: None,
-            diff: Some(format!("{minus}+{name} {after}\n")),
+            diff: Some(format!("{removed_line}+{name} {new_version}\n")),
         }
     }
 }
 
 #[derive(Clone, Copy)]
-enum Manager {
+enum PackageManager {
     Apt,
     Dnf,
 }
 
-impl Manager {
-    fn find() -> cli::Result<Self> {
-        let there = |path: &str| std::path::Path::new(path).exists();
-        match (there("/usr/bin/apt-get"), there("/usr/bin/dnf")) {
+impl PackageManager {
+    fn detect() -> cli::Result<Self> {
+        let exists = |path: &str| std::path::Path::new(path).exists();
+        match (exists("/usr/bin/apt-get"), exists("/usr/bin/dnf")) {
             (true, _) => Ok(Self::Apt),
             (false, true) => Ok(Self::Dnf),
             _ => Err(Error::invalid("looking at packages", "neither apt-get nor dnf is here")),
         }
     }
 
-    fn would_install(self, packages: &[&str], limits: &RunOptions) -> cli::Result<Vec<Pending>> {
+    fn would_install(self, packages: &[&str], limits: &RunOptions) -> cli::Result<Vec<PendingPackage>> {
         match self {
-            Self::Apt => Ok(simulated(&text(&done(&mut apt(&["-s", "install"], packages), limits)?), false)),
-            // dnf has no simulation to read: the names are what will come.
+            Self::Apt => Ok(parse_apt_simulation(
+                &stdout_text(&run_checked(&mut apt(&["-s", "install"], packages), limits)?),
+                false,
+            )),
+            // dnf has no simulation output to parse, so report just the names.
             Self::Dnf => Ok(packages
                 .iter()
-                .map(|name| Pending { name: (*name).to_owned(), before: None, after: "newest".to_owned() })
+                .map(|name| PendingPackage {
+                    name: (*name).to_owned(),
+                    old_version: None,
+                    new_version: "newest".to_owned(),
+                })
                 .collect()),
         }
     }
 
-    fn would_upgrade(self, security: bool, limits: &RunOptions) -> cli::Result<Vec<Pending>> {
+    fn would_upgrade(self, security_only: bool, limits: &RunOptions) -> cli::Result<Vec<PendingPackage>> {
         match self {
-            Self::Apt => {
-                Ok(simulated(&text(&done(&mut apt(&["-s", "dist-upgrade"], &[]), limits)?), security))
-            }
+            Self::Apt => Ok(parse_apt_simulation(
+                &stdout_text(&run_checked(&mut apt(&["-s", "dist-upgrade"], &[]), limits)?),
+                security_only,
+            )),
             Self::Dnf => {
                 let mut command = Command::new("dnf");
-                command.args(["-q", "check-update"]).args(security.then_some("--security"));
-                let ran = ran(&mut command, limits)?;
-                match ran.exit {
+                command.args(["-q", "check-update"]).args(security_only.then_some("--security"));
+                let output = run_command(&mut command, limits)?;
+                match output.exit {
                     ProcessExit::Code(0) => Ok(Vec::new()),
-                    ProcessExit::Code(UPDATES) => Ok(updates(&text(&ran))),
-                    _ => Err(failure(&command, &ran)),
+                    ProcessExit::Code(DNF_UPDATES_AVAILABLE) => Ok(parse_dnf_updates(&stdout_text(&output))),
+                    _ => Err(command_error(&command, &output)),
                 }
             }
         }
     }
 
-    /// Returns a held package that apt would upgrade as a dependency. dnf is told to exclude them.
-    fn pulls_in(
+    /// Returns a held package that apt would upgrade as a dependency. With dnf, held packages are excluded
+    /// instead.
+    fn find_held_dependency(
         self,
-        pending: &[Pending],
-        held: &[Pending],
+        pending: &[PendingPackage],
+        held: &[PendingPackage],
         limits: &RunOptions,
     ) -> cli::Result<Option<String>> {
         if held.is_empty() || matches!(self, Self::Dnf) {
             return Ok(None);
         }
-        let all = simulated(&text(&done(&mut apt_install("-s", pending), limits)?), false);
-        Ok(all.into_iter().find(Pending::is_kubernetes).map(|package| package.name))
+        let packages =
+            parse_apt_simulation(&stdout_text(&run_checked(&mut apt_install("-s", pending), limits)?), false);
+        Ok(packages.into_iter().find(PendingPackage::is_kubernetes).map(|package| package.name))
     }
 
-    fn install(self, pending: &[Pending], held: &[Pending], time: Duration) -> cli::Result<()> {
+    fn install(
+        self,
+        pending: &[PendingPackage],
+        held: &[PendingPackage],
+        timeout: Duration,
+    ) -> cli::Result<()> {
         let mut command = match self {
             Self::Apt => apt_install("-y", pending),
             Self::Dnf => {
                 let mut command = Command::new("dnf");
-                let (news, olds): (Vec<_>, Vec<_>) = pending.iter().partition(|one| one.before.is_none());
-                // One transaction for what is new, which also upgrades what is named.
+                let (installs, upgrades): (Vec<_>, Vec<_>) =
+                    pending.iter().partition(|package| package.old_version.is_none());
+                // `dnf install` also upgrades named packages, so one transaction covers both.
                 command.args(["-y", "-q", "install"]);
                 command.args(held.iter().map(|package| format!("--exclude={}", package.name)));
-                command.args(news.iter().chain(&olds).map(|one| one.name.as_str()));
+                command.args(installs.iter().chain(&upgrades).map(|package| package.name.as_str()));
                 command
             }
         };
-        // Half a package bars every later change.
-        done(&mut command, &RunOptions { must_finish: true, ..RunOptions::with_timeout(time) }).map(drop)
+        // Let the package manager finish: a half-installed package blocks every later change.
+        run_checked(&mut command, &RunOptions { must_finish: true, ..RunOptions::with_timeout(timeout) })
+            .map(drop)
     }
 }
 
-fn apt_install(mode: &str, pending: &[Pending]) -> Command {
-    let exact: Vec<_> = pending.iter().map(|one| format!("{}={}", one.name, one.after)).collect();
-    apt(&[mode, "install"], &exact.iter().map(String::as_str).collect::<Vec<_>>())
+fn apt_install(mode: &str, pending: &[PendingPackage]) -> Command {
+    let pinned: Vec<_> =
+        pending.iter().map(|package| format!("{}={}", package.name, package.new_version)).collect();
+    apt(&[mode, "install"], &pinned.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// apt-get that asks nobody, keeps configuration files, and waits for another apt.
-fn apt(verb: &[&str], packages: &[&str]) -> Command {
+/// Builds an apt-get command that never prompts, keeps existing configuration files, and waits for the dpkg
+/// lock.
+fn apt(args: &[&str], packages: &[&str]) -> Command {
     let mut command = Command::new("apt-get");
     command
         .env("DEBIAN_FRONTEND", "noninteractive")
         .env("LC_ALL", "C")
-        .args(["-q", "--no-install-recommends", "-o", &format!("DPkg::Lock::Timeout={LOCK_S}")])
+        .args([
+            "-q",
+            "--no-install-recommends",
+            "-o",
+            &format!("DPkg::Lock::Timeout={DPKG_LOCK_TIMEOUT_SECS}"),
+        ])
         .args(["-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold"])
-        .args(verb)
+        .args(args)
         .args(packages);
     command
 }
 
-fn ran(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
+fn run_command(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
     let program = command.get_program().to_string_lossy().into_owned();
     process::run(command, limits).context(format!("running {program}"))
 }
 
-fn done(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
-    let ran = ran(command, limits)?;
-    if ran.exit.success() { Ok(ran) } else { Err(failure(command, &ran)) }
+fn run_checked(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
+    let output = run_command(command, limits)?;
+    if output.exit.success() { Ok(output) } else { Err(command_error(command, &output)) }
 }
 
-fn failure(command: &Command, ran: &RunOutput) -> Error {
+fn command_error(command: &Command, output: &RunOutput) -> Error {
     let program = command.get_program().to_string_lossy();
-    let stderr = String::from_utf8_lossy(&ran.stderr);
-    let said = stderr.lines().find(|line| line.starts_with("E:") || line.starts_with("Error"));
-    let why = match (ran.exit, said.or(stderr.lines().next_back())) {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let error_line = stderr.lines().find(|line| line.starts_with("E:") || line.starts_with("Error"));
+    let reason = match (output.exit, error_line.or(stderr.lines().next_back())) {
         (ProcessExit::TimedOut, _) => "its time is up".to_owned(),
         (_, Some(line)) => line.to_owned(),
         (end, None) => format!("{end:?}"),
     };
-    let unknown =
-        ["Unable to locate package", "no installation candidate"].iter().any(|told| why.contains(told));
-    let error = Error::unavailable(format!("running {program}"), why);
-    if unknown { error.hint("`apt-get update` fetches the lists of packages") } else { error }
+    let is_unknown_package = ["Unable to locate package", "no installation candidate"]
+        .iter()
+        .any(|pattern| reason.contains(pattern));
+    let error = Error::unavailable(format!("running {program}"), reason);
+    if is_unknown_package { error.hint("`apt-get update` fetches the lists of packages") } else { error }
 }
 
-fn text(ran: &RunOutput) -> String {
-    String::from_utf8_lossy(&ran.stdout).into_owned()
+fn stdout_text(output: &RunOutput) -> String {
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// `Inst NAME [OLD] (NEW ORIGIN… [ARCH])` lines of `apt-get -s`.
-fn simulated(text: &str, security: bool) -> Vec<Pending> {
+/// Parses the `Inst NAME [OLD] (NEW ORIGIN… [ARCH])` lines of `apt-get -s`.
+fn parse_apt_simulation(text: &str, security_only: bool) -> Vec<PendingPackage> {
     let lines = text.lines().filter_map(|line| line.strip_prefix("Inst "));
-    let lines = lines.filter(|line| !security || line.contains("-security") || line.contains("-Security"));
+    let lines =
+        lines.filter(|line| !security_only || line.contains("-security") || line.contains("-Security"));
     lines
         .filter_map(|line| {
             let (name, rest) = line.split_once(' ')?;
             let (head, tail) = rest.split_once('(')?;
-            let before = head.trim().strip_prefix('[').and_then(|old| old.strip_suffix(']'));
-            let after = tail.split(' ').next()?.to_owned();
-            Some(Pending { name: name.to_owned(), before: before.map(str::to_owned), after })
+            let old_version = head.trim().strip_prefix('[').and_then(|old| old.strip_suffix(']'));
+            let new_version = tail.split(' ').next()?.to_owned();
+            Some(PendingPackage {
+                name: name.to_owned(),
+                old_version: old_version.map(str::to_owned),
+                new_version,
+            })
         })
         .collect()
 }
 
-/// `NAME.ARCH VERSION REPOSITORY` lines of `dnf check-update`, which breaks
-/// one behind a name or version that is too long for its column.
-fn updates(text: &str) -> Vec<Pending> {
+/// Parses the `NAME.ARCH VERSION REPOSITORY` rows of `dnf check-update`, which wraps a row after a name or
+/// version that is too long for its column.
+fn parse_dnf_updates(text: &str) -> Vec<PendingPackage> {
     let mut rows: Vec<String> = Vec::new();
     for line in text.lines().take_while(|line| !line.starts_with("Obsoleting")) {
         if line.starts_with(' ')
@@ -290,12 +330,12 @@ fn updates(text: &str) -> Vec<Pending> {
     }
     rows.iter()
         .filter_map(|row| {
-            let words: Vec<_> = row.split_whitespace().collect();
-            let [name, version, _] = words[..] else { return None };
-            Some(Pending {
+            let columns: Vec<_> = row.split_whitespace().collect();
+            let [name, version, _] = columns[..] else { return None };
+            Some(PendingPackage {
                 name: name.to_owned(),
-                before: Some("installed".to_owned()),
-                after: version.to_owned(),
+                old_version: Some("installed".to_owned()),
+                new_version: version.to_owned(),
             })
         })
         .collect()
@@ -305,28 +345,31 @@ fn updates(text: &str) -> Vec<Pending> {
 mod tests {
     use super::*;
 
-    const APT: &str = "Reading package lists...\nInst libc6 [2.36-9] (2.36-9+deb12u13 Debian-Security:12/oldstable-security [amd64])\nInst socat (1.7.4.4-2 Debian:12.12/oldstable [amd64])\nConf libc6 (2.36)\n";
+    const APT_OUTPUT: &str = "Reading package lists...\nInst libc6 [2.36-9] (2.36-9+deb12u13 Debian-Security:12/oldstable-security [amd64])\nInst socat (1.7.4.4-2 Debian:12.12/oldstable [amd64])\nConf libc6 (2.36)\n";
 
     #[test]
-    fn what_apt_would_do_is_read_with_both_versions() {
-        let all = simulated(APT, false);
-        assert_eq!(all.len(), 2);
-        assert_eq!((all[0].before.as_deref(), all[0].after.as_str()), (Some("2.36-9"), "2.36-9+deb12u13"));
-        assert_eq!(all[1].change("cp1").diff.as_deref(), Some("+socat 1.7.4.4-2\n"));
+    fn parses_old_and_new_versions_from_apt_simulation() {
+        let packages = parse_apt_simulation(APT_OUTPUT, false);
+        assert_eq!(packages.len(), 2);
+        assert_eq!(
+            (packages[0].old_version.as_deref(), packages[0].new_version.as_str()),
+            (Some("2.36-9"), "2.36-9+deb12u13")
+        );
+        assert_eq!(packages[1].change("cp1").diff.as_deref(), Some("+socat 1.7.4.4-2\n"));
     }
 
     #[test]
-    fn who_has_no_lists_of_packages_is_told_how_to_get_them() {
+    fn suggests_apt_get_update_for_an_unknown_package() {
         let hint = |stderr: &str| {
             let (stdout, stderr) = (Vec::new(), stderr.into());
-            let ran = RunOutput {
+            let output = RunOutput {
                 exit: ProcessExit::Code(100),
                 stdout,
                 stderr,
                 is_truncated: false,
                 elapsed: Duration::ZERO,
             };
-            failure(&apt(&["-s", "install"], &["socat"]), &ran).hint_text().map(str::to_owned)
+            command_error(&apt(&["-s", "install"], &["socat"]), &output).hint_text().map(str::to_owned)
         };
         let unknown = "E: Unable to locate package socat\n";
         assert!(hint(unknown).is_some_and(|hint| hint.contains("apt-get update")));
@@ -334,30 +377,33 @@ mod tests {
     }
 
     #[test]
-    fn security_upgrades_are_told_by_their_origin() {
-        let names: Vec<_> = simulated(APT, true).into_iter().map(|one| one.name).collect();
+    fn selects_security_upgrades_by_origin() {
+        let names: Vec<_> =
+            parse_apt_simulation(APT_OUTPUT, true).into_iter().map(|package| package.name).collect();
         assert_eq!(names, ["libc6"]);
     }
 
     #[test]
-    fn updates_of_dnf_end_where_obsoletes_begin() {
+    fn stops_parsing_dnf_updates_at_obsoletes() {
         let text = "\nkernel.x86_64   5.14.0-503   baseos\nObsoleting Packages\nold.x86_64 1 x\n";
-        let names: Vec<_> = updates(text).into_iter().map(|one| one.name).collect();
+        let names: Vec<_> = parse_dnf_updates(text).into_iter().map(|package| package.name).collect();
         assert_eq!(names, ["kernel.x86_64"]);
     }
 
     #[test]
-    fn an_update_of_dnf_whose_name_is_long_goes_on_in_the_next_line() {
+    fn joins_wrapped_dnf_rows() {
         let text = "\na-name-too-long-for-its-column.noarch\n                1:2.0-1    appstream\nb.noarch   3-1   baseos\n";
-        let found: Vec<_> = updates(text).into_iter().map(|one| (one.name, one.after)).collect();
+        let actual: Vec<_> =
+            parse_dnf_updates(text).into_iter().map(|package| (package.name, package.new_version)).collect();
         let expected = [("a-name-too-long-for-its-column.noarch", "1:2.0-1"), ("b.noarch", "3-1")];
-        assert_eq!(found, expected.map(|(name, version)| (name.to_owned(), version.to_owned())));
+        assert_eq!(actual, expected.map(|(name, version)| (name.to_owned(), version.to_owned())));
     }
 
     #[test]
-    fn kubernetes_is_recognized_by_the_names_of_apt_and_dnf() {
-        let is_held =
-            |name: &str| Pending { name: name.into(), before: None, after: "1".into() }.is_kubernetes();
+    fn recognizes_kubernetes_packages_of_apt_and_dnf() {
+        let is_held = |name: &str| {
+            PendingPackage { name: name.into(), old_version: None, new_version: "1".into() }.is_kubernetes()
+        };
         for name in ["kubelet", "kubeadm:arm64", "kubectl.x86_64", "kubernetes1.36-kubeadm.x86_64"] {
             assert!(is_held(name), "{name}");
         }
