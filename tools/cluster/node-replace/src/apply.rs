@@ -1,4 +1,4 @@
-//! Doing it, step by step, and taking it back.
+//! The `plan`, `apply` and `undo` subcommands, and the removal steps.
 
 use std::time::{Duration, Instant};
 
@@ -10,122 +10,133 @@ use process::StopSignal;
 use records::{Action, Change};
 use serde_json::json;
 
+use crate::cluster::{ClusterClient, ClusterState};
 use crate::guard::{self, Refusal};
-use crate::journal::{Folder, Journal, Member, State, Step};
-use crate::look::{Look, Reach};
-use crate::{Job, next};
+use crate::journal::{Journal, JournalStore, Member, State, Step};
+use crate::{ReplaceArgs, next_steps};
 
-/// How often pods are looked at.
-const PAUSE: Duration = Duration::from_secs(1);
-/// So long a single question may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Delay between two polls of the pods or the node.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Time limit for a single request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Shows what is left to do.
-pub(crate) fn plan(job: &Job, reach: &Reach, journal: Option<Journal>, out: &mut Out) -> cli::Result {
-    let look = match reach.look(Instant::now() + PATIENCE.min(*job.timeout))? {
-        Ok(look) => look,
-        Err(refusal) => return refused(&refusal, "guard", &mut StepReporter::new(out)),
+/// Prints the changes that remain to be made.
+pub(crate) fn plan(
+    options: &ReplaceArgs,
+    client: &ClusterClient,
+    journal: Option<Journal>,
+    out: &mut Out,
+) -> cli::Result {
+    let state = match client.fetch_state(Instant::now() + REQUEST_TIMEOUT.min(*options.timeout))? {
+        Ok(state) => state,
+        Err(refusal) => return report_refusal(&refusal, "guard", &mut StepReporter::new(out)),
     };
-    let journal = match journal_of(job, reach, &look, journal).and_then(|journal| {
-        guard::allows(
-            &look,
-            reach.platform,
-            reach.host,
-            &reach.api_host,
+    let journal = match resume_or_create_journal(options, client, &state, journal).and_then(|journal| {
+        guard::check_removal(
+            &state,
+            client.platform,
+            client.host,
+            &client.api_host,
             journal.member.as_ref(),
-            job.force,
+            options.force,
         )?;
         Ok(journal)
     }) {
         Ok(journal) => journal,
-        Err(refusal) => return refused(&refusal, "guard", &mut StepReporter::new(out)),
+        Err(refusal) => return report_refusal(&refusal, "guard", &mut StepReporter::new(out)),
     };
-    let mut left = false;
+    let mut has_changes = false;
     let is_unfinished = !journal.steps.is_empty();
-    let mut change = |target: String, action: Action| {
-        left = true;
-        out.emit(&changed(target, action))
+    let mut emit_change = |target: String, action: Action| {
+        has_changes = true;
+        out.emit(&change_record(target, action))
     };
     let name = &journal.node;
-    if let Some(node) = same_node(&look, &journal) {
+    if let Some(node) = journal_node(&state, &journal) {
         if !node.spec.unschedulable {
-            change(format!("node/{name}"), Action::Update)?;
+            emit_change(format!("node/{name}"), Action::Update)?;
         }
-        for pod in guard::leaving(&look.pods) {
-            change(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
+        for pod in guard::evictable_pods(&state.pods) {
+            emit_change(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
         }
     }
-    if let Some(member) = member_there(&look, &journal) {
-        change(format!("etcd-member/{}", member.id), Action::Delete)?;
+    if let Some(member) = remaining_member(&state, &journal) {
+        emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
     }
-    if same_node(&look, &journal).is_some() {
-        change(format!("node/{name}"), Action::Delete)?;
+    if journal_node(&state, &journal).is_some() {
+        emit_change(format!("node/{name}"), Action::Delete)?;
     }
-    if is_unfinished && !left {
+    if is_unfinished && !has_changes {
         cli::verbose("an interrupted run is not finished: apply prints the next steps");
     }
-    Ok(Answer::from(!left && !is_unfinished))
+    Ok(Answer::from(!has_changes && !is_unfinished))
 }
 
-/// Does what is left to do.
+/// Runs the remaining steps, recording each in the journal.
 pub(crate) fn apply(
-    job: &Job,
-    reach: &Reach,
-    folder: &Folder,
+    options: &ReplaceArgs,
+    client: &ClusterClient,
+    store: &JournalStore,
     journal: Option<Journal>,
     out: &mut Out,
 ) -> cli::Result {
-    let deadline = Instant::now() + *job.timeout;
+    let deadline = Instant::now() + *options.timeout;
     let mut steps = StepReporter::new(out);
-    let look = match reach.look(deadline.min(Instant::now() + PATIENCE))? {
-        Ok(look) => look,
-        Err(refusal) => return refused(&refusal, "guard", &mut steps),
+    let state = match client.fetch_state(deadline.min(Instant::now() + REQUEST_TIMEOUT))? {
+        Ok(state) => state,
+        Err(refusal) => return report_refusal(&refusal, "guard", &mut steps),
     };
-    let resumed = journal.as_ref().is_some_and(|journal| journal.state == State::Begun);
-    let mut journal = match journal_of(job, reach, &look, journal) {
+    let is_resumed = journal.as_ref().is_some_and(|journal| journal.state == State::InProgress);
+    let mut journal = match resume_or_create_journal(options, client, &state, journal) {
         Ok(journal) => journal,
-        Err(refusal) => return refused(&refusal, "guard", &mut steps),
+        Err(refusal) => return report_refusal(&refusal, "guard", &mut steps),
     };
-    let allowed =
-        guard::allows(&look, reach.platform, reach.host, &reach.api_host, journal.member.as_ref(), job.force);
+    let allowed = guard::check_removal(
+        &state,
+        client.platform,
+        client.host,
+        &client.api_host,
+        journal.member.as_ref(),
+        options.force,
+    );
     if let Err(refusal) = allowed {
-        return refused(&refusal, "guard", &mut steps);
+        return report_refusal(&refusal, "guard", &mut steps);
     }
-    if !resumed && journal.uid.is_none() && journal.member.is_none() {
+    if !is_resumed && journal.uid.is_none() && journal.member.is_none() {
         cli::verbose(format!("{} is neither a node nor a member of etcd: nothing to do", journal.node));
         return Ok(Answer::Yes);
     }
     steps.done("guard")?;
-    folder.store(&journal)?;
+    store.save(&journal)?;
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    let mut work = Work { job, reach, steps, stop, deadline };
+    let mut runner = StepRunner { options, client, steps, stop, deadline };
     for step in Step::ALL {
         if journal.has_ended(step) {
             continue;
         }
-        if work.stop.is_requested() {
+        if runner.stop.is_requested() {
             return Err(interrupted());
         }
-        folder.begin(&mut journal, step)?;
-        let well = match step {
-            Step::Cordon => work.cordon(&journal),
-            Step::Drain => work.drain(&journal),
-            Step::EtcdMember => work.remove_member(&journal),
-            Step::Node => work.delete_node(&journal),
+        store.start_step(&mut journal, step)?;
+        let outcome = match step {
+            Step::Cordon => runner.cordon(&journal),
+            Step::Drain => runner.drain(&journal),
+            Step::EtcdMember => runner.remove_member(&journal),
+            Step::Node => runner.delete_node(&journal),
         };
-        match well {
+        match outcome {
             Ok(Ok(())) => {
-                folder.end(&mut journal, step)?;
-                work.steps.done(step.name())?;
+                store.finish_step(&mut journal, step)?;
+                runner.steps.done(step.name())?;
             }
-            Ok(Err(refusal)) => return refused(&refusal, step.name(), &mut work.steps),
+            Ok(Err(refusal)) => return report_refusal(&refusal, step.name(), &mut runner.steps),
             Err(error) => {
-                let failed = match error.kind() {
+                let code = match error.kind() {
                     FaultKind::Invalid => "invalid",
-                    FaultKind::Unavailable if Instant::now() + PAUSE >= deadline => "timeout",
+                    FaultKind::Unavailable if Instant::now() + POLL_INTERVAL >= deadline => "timeout",
                     FaultKind::Unavailable => "unavailable",
                 };
-                work.steps.failed(step.name(), failed)?;
+                runner.steps.failed(step.name(), code)?;
                 return Err(match error.hint_text() {
                     Some(_) => error,
                     None => error.hint("run apply again to continue from here"),
@@ -133,21 +144,26 @@ pub(crate) fn apply(
             }
         }
     }
-    for step in next::steps(reach.host, &job.document()) {
-        work.steps.out.emit(&step)?;
+    for step in next_steps::steps(client.host, &options.document_path()) {
+        runner.steps.out.emit(&step)?;
     }
     journal.state = State::Finished;
-    folder.store(&journal)?;
+    store.save(&journal)?;
     Ok(Answer::Yes)
 }
 
-/// Answers for a replacement that has finished, provided that it was one in this cluster.
-pub(crate) fn finished(job: &Job, reach: &Reach, journal: &Journal, out: &mut Out) -> cli::Result {
-    let deadline = Instant::now() + PATIENCE.min(*job.timeout);
-    if let Err(refusal) = reach.same_cluster(journal, &reach.cluster(deadline)?) {
-        return refused(&refusal, "guard", &mut StepReporter::new(out));
+/// Handles a repeated run after a finished replacement: succeeds if the journal is for this cluster.
+pub(crate) fn confirm_finished(
+    options: &ReplaceArgs,
+    client: &ClusterClient,
+    journal: &Journal,
+    out: &mut Out,
+) -> cli::Result {
+    let deadline = Instant::now() + REQUEST_TIMEOUT.min(*options.timeout);
+    if let Err(refusal) = client.check_same_cluster(journal, &client.cluster_id(deadline)?) {
+        return report_refusal(&refusal, "guard", &mut StepReporter::new(out));
     }
-    if reach.api.get::<Node>(&Node::path(&journal.node), deadline).is_ok() {
+    if client.api.get::<Node>(&Node::path(&journal.node), deadline).is_ok() {
         let message =
             format!("{} was replaced before, and a new node of that name is left running", journal.node);
         cli::warn_with_hint(message, "to remove that one too, use --start-over");
@@ -155,55 +171,55 @@ pub(crate) fn finished(job: &Job, reach: &Reach, journal: &Journal, out: &mut Ou
     Ok(Answer::Yes)
 }
 
-/// Uncordons, if etcd and the cluster still have it.
+/// Uncordons the node, provided that it and its etcd member still exist.
 pub(crate) fn undo(
-    job: &Job,
-    reach: &Reach,
-    folder: &Folder,
+    options: &ReplaceArgs,
+    client: &ClusterClient,
+    store: &JournalStore,
     mut journal: Journal,
     out: &mut Out,
 ) -> cli::Result {
-    let deadline = Instant::now() + PATIENCE.min(*job.timeout);
+    let deadline = Instant::now() + REQUEST_TIMEOUT.min(*options.timeout);
     let mut steps = StepReporter::new(out);
     if journal.cluster.is_some()
-        && let Err(refusal) = reach.same_cluster(&journal, &reach.cluster(deadline)?)
+        && let Err(refusal) = client.check_same_cluster(&journal, &client.cluster_id(deadline)?)
     {
-        return refused(&refusal, "undo", &mut steps);
+        return report_refusal(&refusal, "undo", &mut steps);
     }
     if journal.state == State::Undone {
         return Ok(Answer::Yes);
     }
-    // Where a step was begun only etcd knows whether it was done.
-    if let Some(member) = journal.member.as_ref().filter(|_| journal.has_begun(Step::EtcdMember))
-        && reach.etcd(deadline)?.members.find_by_id(member.number()).is_none()
+    // If the removal of the member was started, only etcd knows whether it took effect.
+    if let Some(member) = journal.member.as_ref().filter(|_| journal.has_started(Step::EtcdMember))
+        && client.fetch_etcd_state(deadline)?.members.find_by_id(member.numeric_id()).is_none()
     {
-        return refused(&gone(&journal.node), "undo", &mut steps);
+        return report_refusal(&cannot_undo(&journal.node), "undo", &mut steps);
     }
-    let node = node_now(reach, &journal, deadline)?;
+    let node = fetch_journal_node(client, &journal, deadline)?;
     if journal.uid.is_some() && node.is_none() {
-        return refused(&gone(&journal.node), "undo", &mut steps);
+        return report_refusal(&cannot_undo(&journal.node), "undo", &mut steps);
     }
     if journal.cordoned && node.is_some_and(|node| node.spec.unschedulable) {
-        set_schedulable(reach, &journal, true, deadline)?;
-        steps.out.emit(&changed(format!("node/{}", journal.node), Action::Update))?;
+        set_schedulable(client, &journal, true, deadline)?;
+        steps.out.emit(&change_record(format!("node/{}", journal.node), Action::Update))?;
     }
     journal.state = State::Undone;
-    folder.store(&journal)?;
+    store.save(&journal)?;
     steps.done("undo")?;
     Ok(Answer::Yes)
 }
 
-/// Why there is no way back.
-pub(crate) fn gone(node: &str) -> Refusal {
-    let why = format!("{node} has left the cluster: this cannot be undone");
-    Refusal { word: "guard", why, hint: None }
+/// Builds the refusal to undo after the node has left the cluster.
+pub(crate) fn cannot_undo(node: &str) -> Refusal {
+    let reason = format!("{node} has left the cluster: this cannot be undone");
+    Refusal { code: "guard", reason, hint: None }
 }
 
-/// Says no: a record for scripts, a message for people.
-pub(crate) fn refused(refusal: &Refusal, step: &str, steps: &mut StepReporter) -> cli::Result {
-    let doing = if step == "undo" { "undoing" } else { "refused" };
-    let message = format!("{doing}: {}", refusal.why);
-    steps.failed(step, refusal.word)?;
+/// Reports a refusal as a failed step record and a warning, and returns status 1.
+pub(crate) fn report_refusal(refusal: &Refusal, step: &str, steps: &mut StepReporter) -> cli::Result {
+    let prefix = if step == "undo" { "undoing" } else { "refused" };
+    let message = format!("{prefix}: {}", refusal.reason);
+    steps.failed(step, refusal.code)?;
     match refusal.hint {
         Some(hint) => cli::warn_with_hint(message, hint),
         None => cli::warn(message),
@@ -211,88 +227,102 @@ pub(crate) fn refused(refusal: &Refusal, step: &str, steps: &mut StepReporter) -
     Ok(Answer::No)
 }
 
-/// The journal that is under way, or a new one of what is there.
-fn journal_of(job: &Job, reach: &Reach, look: &Look, kept: Option<Journal>) -> Result<Journal, Refusal> {
-    if let Some(mut journal) = kept.filter(|journal| journal.state == State::Begun) {
-        reach.same_cluster(&journal, &look.cluster)?;
-        if let Some((etcd, member)) = look.etcd.as_ref().zip(journal.member.as_ref())
+/// Returns the unfinished journal after validating it against the cluster, or else a new one.
+fn resume_or_create_journal(
+    options: &ReplaceArgs,
+    client: &ClusterClient,
+    state: &ClusterState,
+    stored: Option<Journal>,
+) -> Result<Journal, Refusal> {
+    if let Some(mut journal) = stored.filter(|journal| journal.state == State::InProgress) {
+        client.check_same_cluster(&journal, &state.cluster)?;
+        if let Some((etcd, member)) = state.etcd.as_ref().zip(journal.member.as_ref())
             && format!("{:x}", etcd.members.cluster_id) != member.cluster
         {
-            let why = format!(
+            let reason = format!(
                 "the journal is about etcd {}, this one is {:x}",
                 member.cluster, etcd.members.cluster_id
             );
-            return Err(Refusal { word: "guard", why, hint: None });
+            return Err(Refusal { code: "guard", reason, hint: None });
         }
-        match (same_node(look, &journal), &look.node) {
+        match (journal_node(state, &journal), &state.node) {
             // The node may have been uncordoned, and received pods, since the run was interrupted.
             (Some(node), _) => {
                 if !node.spec.unschedulable {
                     journal.reopen(Step::Cordon);
                     journal.cordoned = true;
                 }
-                if !node.spec.unschedulable || guard::leaving(&look.pods).next().is_some() {
+                if !node.spec.unschedulable || guard::evictable_pods(&state.pods).next().is_some() {
                     journal.reopen(Step::Drain);
                 }
             }
-            // Before the last step, a successor cannot be the result of this replacement.
-            (None, Some(other)) if !journal.has_begun(Step::Node) => {
-                let why = format!("the journal is about another node named {}", other.metadata.name);
-                return Err(guard::other_target(why));
+            // Before the last step, a new node of the same name cannot be the result of this replacement.
+            (None, Some(other_node)) if !journal.has_started(Step::Node) => {
+                let reason = format!("the journal is about another node named {}", other_node.metadata.name);
+                return Err(guard::other_target(reason));
             }
             _ => {}
         }
         return Ok(journal);
     }
-    let member = match &look.etcd {
+    let member = match &state.etcd {
         None => None,
-        Some(etcd) => {
-            guard::member(etcd, reach.platform, reach.host, job.peer_url.as_deref())?.map(|member| Member {
+        Some(etcd) => guard::find_member(etcd, client.platform, client.host, options.peer_url.as_deref())?
+            .map(|member| Member {
                 id: format!("{:x}", member.id),
                 cluster: format!("{:x}", etcd.members.cluster_id),
                 peer_urls: member.peer_urls.clone(),
-            })
-        }
+            }),
     };
     Ok(Journal {
-        node: look.node.as_ref().map_or(&reach.host.name, |node| &node.metadata.name).clone(),
-        cluster: Some(look.cluster.clone()),
-        uid: look.node.as_ref().map(|node| node.metadata.uid.clone()),
-        cordoned: look.node.as_ref().is_some_and(|node| !node.spec.unschedulable),
+        node: state.node.as_ref().map_or(&client.host.name, |node| &node.metadata.name).clone(),
+        cluster: Some(state.cluster.clone()),
+        uid: state.node.as_ref().map(|node| node.metadata.uid.clone()),
+        cordoned: state.node.as_ref().is_some_and(|node| !node.spec.unschedulable),
         member,
         steps: Vec::new(),
-        state: State::Begun,
+        state: State::InProgress,
     })
 }
 
-/// The node the journal is about, and no successor of its name.
-fn same_node<'a>(look: &'a Look, journal: &Journal) -> Option<&'a Node> {
-    look.node.as_ref().filter(|node| journal.uid.as_ref() == Some(&node.metadata.uid))
+/// Returns the node if it has the journal's uid, and so is not a successor with the same name.
+fn journal_node<'a>(state: &'a ClusterState, journal: &Journal) -> Option<&'a Node> {
+    state.node.as_ref().filter(|node| journal.uid.as_ref() == Some(&node.metadata.uid))
 }
 
-fn member_there<'a>(look: &Look, journal: &'a Journal) -> Option<&'a Member> {
+fn remaining_member<'a>(state: &ClusterState, journal: &'a Journal) -> Option<&'a Member> {
     let member = journal.member.as_ref()?;
-    look.etcd.as_ref()?.members.find_by_id(member.number())?;
+    state.etcd.as_ref()?.members.find_by_id(member.numeric_id())?;
     Some(member)
 }
 
-/// The same, asked now.
-fn node_now(reach: &Reach, journal: &Journal, deadline: Instant) -> cli::Result<Option<Node>> {
-    match reach.api.get::<Node>(&Node::path(&journal.node), deadline) {
+/// Fetches the journal's node; `None` if it is deleted or has been replaced by one with another uid.
+fn fetch_journal_node(
+    client: &ClusterClient,
+    journal: &Journal,
+    deadline: Instant,
+) -> cli::Result<Option<Node>> {
+    match client.api.get::<Node>(&Node::path(&journal.node), deadline) {
         Ok(node) => Ok(Some(node).filter(|node| journal.uid.as_ref() == Some(&node.metadata.uid))),
         Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error).context(format!("asking for node {}", journal.node)),
     }
 }
 
-/// Only the node with the journal's uid: the API refuses the patch otherwise.
-fn set_schedulable(reach: &Reach, journal: &Journal, yes: bool, deadline: Instant) -> cli::Result<()> {
-    let change = json!({"metadata": {"uid": journal.uid}, "spec": {"unschedulable": !yes}});
-    let patched: kubernetes::Result<Node> = reach.api.patch(&Node::path(&journal.node), &change, deadline);
+/// Cordons or uncordons the node. The patch includes the journal's uid, so the API rejects it for a
+/// successor.
+fn set_schedulable(
+    client: &ClusterClient,
+    journal: &Journal,
+    is_schedulable: bool,
+    deadline: Instant,
+) -> cli::Result<()> {
+    let patch = json!({"metadata": {"uid": journal.uid}, "spec": {"unschedulable": !is_schedulable}});
+    let patched: kubernetes::Result<Node> = client.api.patch(&Node::path(&journal.node), &patch, deadline);
     patched.map(drop).context(format!("changing node {}", journal.node))
 }
 
-fn changed(target: String, action: Action) -> Change {
+fn change_record(target: String, action: Action) -> Change {
     Change { target, path: None, action, before_sha256: None, after_sha256: None, diff: None }
 }
 
@@ -300,148 +330,154 @@ fn interrupted() -> Error {
     Error::unavailable("replacing", "interrupted").hint("run apply again to continue from here")
 }
 
-/// A step that failed, was refused, or is done.
-type Outcome = cli::Result<Result<(), Refusal>>;
+/// The result of a step. The outer error is a failure, the inner one a refusal.
+type StepResult = cli::Result<Result<(), Refusal>>;
 
-struct Work<'a> {
-    job: &'a Job,
-    reach: &'a Reach<'a>,
+/// Executes the removal steps until `deadline` or a signal.
+struct StepRunner<'a> {
+    options: &'a ReplaceArgs,
+    client: &'a ClusterClient<'a>,
     steps: StepReporter<'a>,
     stop: StopSignal,
     deadline: Instant,
 }
 
-impl Work<'_> {
-    fn soon(&self) -> Instant {
-        self.deadline.min(Instant::now() + PATIENCE)
+impl StepRunner<'_> {
+    fn request_deadline(&self) -> Instant {
+        self.deadline.min(Instant::now() + REQUEST_TIMEOUT)
     }
 
-    fn tell(&mut self, target: String, action: Action) -> cli::Result<()> {
-        self.steps.out.emit(&changed(target, action))
+    fn emit_change(&mut self, target: String, action: Action) -> cli::Result<()> {
+        self.steps.out.emit(&change_record(target, action))
     }
 
-    fn cordon(&mut self, journal: &Journal) -> Outcome {
-        let node = node_now(self.reach, journal, self.soon())?;
+    fn cordon(&mut self, journal: &Journal) -> StepResult {
+        let node = fetch_journal_node(self.client, journal, self.request_deadline())?;
         if node.is_some_and(|node| !node.spec.unschedulable) {
-            set_schedulable(self.reach, journal, false, self.soon())?;
-            self.tell(format!("node/{}", journal.node), Action::Update)?;
+            set_schedulable(self.client, journal, false, self.request_deadline())?;
+            self.emit_change(format!("node/{}", journal.node), Action::Update)?;
         }
         Ok(Ok(()))
     }
 
-    fn drain(&mut self, journal: &Journal) -> Outcome {
-        let Some(node) = node_now(self.reach, journal, self.soon())? else { return Ok(Ok(())) };
-        let give_up = self.job.force && node.is_unreachable();
-        let mut told: Vec<String> = Vec::new();
-        let mut blocked = String::new();
+    fn drain(&mut self, journal: &Journal) -> StepResult {
+        let Some(node) = fetch_journal_node(self.client, journal, self.request_deadline())? else {
+            return Ok(Ok(()));
+        };
+        let force_delete = self.options.force && node.is_unreachable();
+        let mut reported_uids: Vec<String> = Vec::new();
+        let mut last_blocker = String::new();
         loop {
-            let doing = format!("draining {}", journal.node);
-            let pods = match self.reach.pods(&journal.node, self.soon()) {
-                // An API server that restarts keeps nobody from going on.
+            let context = format!("draining {}", journal.node);
+            let pods = match self.client.pods(&journal.node, self.request_deadline()) {
+                // Retry, so that a restarting API server does not abort the drain.
                 Err(error)
-                    if error.kind() == FaultKind::Unavailable && Instant::now() + PAUSE < self.deadline =>
+                    if error.kind() == FaultKind::Unavailable
+                        && Instant::now() + POLL_INTERVAL < self.deadline =>
                 {
                     self.wait()?;
                     continue;
                 }
-                pods => pods.context(&doing)?,
+                pods => pods.context(&context)?,
             };
-            let left: Vec<&Pod> = guard::leaving(&pods).collect();
-            if left.is_empty() {
+            let remaining: Vec<&Pod> = guard::evictable_pods(&pods).collect();
+            if remaining.is_empty() {
                 return Ok(Ok(()));
             }
-            for pod in &left {
-                match self.ask_to_go(pod, give_up) {
-                    Ok(asked) => {
-                        if asked && !told.contains(&pod.metadata.uid) {
-                            told.push(pod.metadata.uid.clone());
-                            self.tell(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
+            for pod in &remaining {
+                match self.remove_pod(pod, force_delete) {
+                    Ok(was_requested) => {
+                        if was_requested && !reported_uids.contains(&pod.metadata.uid) {
+                            reported_uids.push(pod.metadata.uid.clone());
+                            self.emit_change(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
                         }
                     }
                     Err(error) if error.kind() == FaultKind::Unavailable => {
-                        let why = format!("{}: {error}", pod.namespaced_name());
-                        if blocked != why {
-                            cli::verbose(format!("{doing}: {why}"));
-                            blocked = why;
+                        let reason = format!("{}: {error}", pod.namespaced_name());
+                        if last_blocker != reason {
+                            cli::verbose(format!("{context}: {reason}"));
+                            last_blocker = reason;
                         }
                     }
                     Err(error) => return Err(error).context(format!("evicting {}", pod.namespaced_name())),
                 }
             }
-            if Instant::now() + PAUSE >= self.deadline {
-                let names: Vec<_> = left.iter().take(5).map(|pod| pod.namespaced_name()).collect();
-                let why = format!("time limit reached with {} pods left: {}", left.len(), names.join(", "));
-                let why = if blocked.is_empty() { why } else { format!("{why} ({blocked})") };
-                return Err(Error::unavailable(doing, why));
+            if Instant::now() + POLL_INTERVAL >= self.deadline {
+                let names: Vec<_> = remaining.iter().take(5).map(|pod| pod.namespaced_name()).collect();
+                let reason =
+                    format!("time limit reached with {} pods left: {}", remaining.len(), names.join(", "));
+                let reason =
+                    if last_blocker.is_empty() { reason } else { format!("{reason} ({last_blocker})") };
+                return Err(Error::unavailable(context, reason));
             }
             self.wait()?;
         }
     }
 
     fn wait(&self) -> cli::Result<()> {
-        if self.stop.sleep(PAUSE) { Err(interrupted()) } else { Ok(()) }
+        if self.stop.sleep(POLL_INTERVAL) { Err(interrupted()) } else { Ok(()) }
     }
 
-    /// Whether the pod was asked to go just now; once it has been, it is waited for.
-    fn ask_to_go(&self, pod: &Pod, give_up: bool) -> kubernetes::Result<bool> {
-        let asked = if give_up {
-            // Nobody is there to end it, or to confirm that it has ended.
-            self.reach.api.delete(&pod.path(), &pod.metadata.uid, Some(0), self.soon())
+    /// Evicts or force-deletes a pod. Returns false if it is already terminating or gone.
+    fn remove_pod(&self, pod: &Pod, force_delete: bool) -> kubernetes::Result<bool> {
+        let result = if force_delete {
+            // No kubelet responds that could stop the pod or confirm that it has stopped.
+            self.client.api.delete(&pod.path(), &pod.metadata.uid, Some(0), self.request_deadline())
         } else if pod.metadata.deletion_timestamp.is_some() {
             return Ok(false);
         } else {
-            self.reach.api.evict(pod, self.job.grace, self.soon())
+            self.client.api.evict(pod, self.options.grace, self.request_deadline())
         };
-        match asked {
+        match result {
             Ok(()) => Ok(true),
-            // Gone, or another one of its name: the next look will tell.
+            // The pod is gone, or was replaced by one of the same name; the next poll shows which.
             Err(error) if error.is_not_found() || error.code() == "conflict" => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    fn remove_member(&mut self, journal: &Journal) -> Outcome {
+    fn remove_member(&mut self, journal: &Journal) -> StepResult {
         let Some(member) = &journal.member else { return Ok(Ok(())) };
-        let id = member.number();
-        let doing = format!("removing etcd's member {}", member.id);
-        let etcd = self.reach.etcd(self.soon())?;
+        let id = member.numeric_id();
+        let context = format!("removing etcd's member {}", member.id);
+        let etcd = self.client.fetch_etcd_state(self.request_deadline())?;
         if etcd.members.find_by_id(id).is_none() {
             return Ok(Ok(()));
         }
-        // What held when it began may hold no more.
-        if let Err(refusal) = guard::quorum(&etcd, id) {
+        // Check the quorum again: members may have failed during the drain.
+        if let Err(refusal) = guard::check_quorum_without(&etcd, id) {
             return Ok(Err(refusal));
         }
-        let others = etcd.urls.iter().filter(|(other, _)| *other != id);
+        let other_members = etcd.urls.iter().filter(|(other_id, _)| *other_id != id);
         let mut failure = None;
-        for (_, url) in others {
-            match self.reach.client(url)?.member_remove(id, self.soon()) {
+        for (_, url) in other_members {
+            match self.client.etcd_client(url)?.member_remove(id, self.request_deadline()) {
                 Ok(_) => {
-                    self.tell(format!("etcd-member/{}", member.id), Action::Delete)?;
+                    self.emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
                     return Ok(Ok(()));
                 }
                 Err(error) => failure = Some(error),
             }
-            // Without an answer it may have been removed all the same.
-            if self.reach.etcd(self.soon())?.members.find_by_id(id).is_none() {
-                self.tell(format!("etcd-member/{}", member.id), Action::Delete)?;
+            // The member may have been removed even though the request failed.
+            if self.client.fetch_etcd_state(self.request_deadline())?.members.find_by_id(id).is_none() {
+                self.emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
                 return Ok(Ok(()));
             }
         }
         match failure {
             Some(etcd::Error::Denied { code: Code::Precondition, message }) => {
                 let hint = Some("bring a member back first; etcd-check shows what is wrong with each");
-                Ok(Err(Refusal { word: "quorum", why: format!("etcd refuses: {message}"), hint }))
+                Ok(Err(Refusal { code: "quorum", reason: format!("etcd refuses: {message}"), hint }))
             }
-            Some(error) => Err(error).context(doing),
-            None => Err(Error::unavailable(doing, "no other member is alive")),
+            Some(error) => Err(error).context(context),
+            None => Err(Error::unavailable(context, "no other member is alive")),
         }
     }
 
-    fn delete_node(&mut self, journal: &Journal) -> Outcome {
+    fn delete_node(&mut self, journal: &Journal) -> StepResult {
         let Some(uid) = &journal.uid else { return Ok(Ok(())) };
-        match self.reach.api.delete(&Node::path(&journal.node), uid, None, self.soon()) {
-            Ok(()) => self.tell(format!("node/{}", journal.node), Action::Delete)?,
+        match self.client.api.delete(&Node::path(&journal.node), uid, None, self.request_deadline()) {
+            Ok(()) => self.emit_change(format!("node/{}", journal.node), Action::Delete)?,
             Err(error) if error.is_not_found() => {}
             Err(error) if error.code() == "conflict" => {
                 cli::warn(format!("another node named {} has joined since: not removed", journal.node));
@@ -449,10 +485,10 @@ impl Work<'_> {
             Err(error) => return Err(error).context(format!("deleting node {}", journal.node)),
         }
         // A finalizer keeps the node after its deletion was accepted.
-        while node_now(self.reach, journal, self.soon())?.is_some() {
-            if Instant::now() + PAUSE >= self.deadline {
-                let why = "time limit reached, and the node still exists: check its finalizers";
-                return Err(Error::unavailable(format!("deleting node {}", journal.node), why));
+        while fetch_journal_node(self.client, journal, self.request_deadline())?.is_some() {
+            if Instant::now() + POLL_INTERVAL >= self.deadline {
+                let reason = "time limit reached, and the node still exists: check its finalizers";
+                return Err(Error::unavailable(format!("deleting node {}", journal.node), reason));
             }
             self.wait()?;
         }

@@ -1,4 +1,4 @@
-//! What the cluster can bear: pure decisions.
+//! Safety checks that decide whether the cluster can lose a node. They perform no I/O.
 
 use std::net::IpAddr;
 
@@ -6,94 +6,96 @@ use etcd::{Member, Quorum};
 use kubernetes::Pod;
 use platform::{Host, Platform, Role};
 
+use crate::cluster::{ClusterState, EtcdState};
 use crate::identify::is_host;
 use crate::journal;
-use crate::look::{Etcd, Look};
 
-/// A no, with the word for the record, the reason, and the way out.
+/// A failed safety check: the error code for the step record, the reason, and a hint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    pub(crate) word: &'static str,
-    pub(crate) why: String,
+    pub(crate) code: &'static str,
+    pub(crate) reason: String,
     pub(crate) hint: Option<&'static str>,
 }
 
-fn guard(why: String) -> Refusal {
-    Refusal { word: "guard", why, hint: None }
+fn guard_refusal(reason: String) -> Refusal {
+    Refusal { code: "guard", reason, hint: None }
 }
 
-/// Refuses a cluster or node that the journal or the document is not about.
-pub(crate) fn other_target(why: String) -> Refusal {
+/// Builds the refusal for a cluster or node that does not match the journal or the platform document.
+pub(crate) fn other_target(reason: String) -> Refusal {
     let hint = Some("check --kubeconfig and --node; for another cluster or node, use another --journal");
-    Refusal { word: "other-target", why, hint }
+    Refusal { code: "other-target", reason, hint }
 }
 
-/// Pods that must go: those of daemon sets would come back, static pods are the kubelet's own.
-pub(crate) fn leaving(pods: &[Pod]) -> impl Iterator<Item = &Pod> {
+/// Returns the pods to evict. `DaemonSet` pods would be recreated, and static pods belong to the kubelet.
+pub(crate) fn evictable_pods(pods: &[Pod]) -> impl Iterator<Item = &Pod> {
     pods.iter().filter(|pod| !pod.is_mirror() && !pod.is_daemon_set_pod())
 }
 
-/// The member of etcd on a host, by its peer URL: its address, or the URL that was named.
-pub(crate) fn member<'a>(
-    etcd: &'a Etcd,
+/// Finds the host's etcd member: by `peer_url` if given, otherwise by a peer URL that points to the host.
+pub(crate) fn find_member<'a>(
+    etcd: &'a EtcdState,
     platform: &Platform,
     host: &Host,
     peer_url: Option<&str>,
 ) -> Result<Option<&'a Member>, Refusal> {
     if let Some(url) = peer_url {
-        let found = etcd.members.find_by_peer_url(url);
-        return found.map(Some).ok_or_else(|| guard(format!("no member of etcd has the peer URL {url}")));
+        let member = etcd.members.find_by_peer_url(url);
+        return member
+            .map(Some)
+            .ok_or_else(|| guard_refusal(format!("no member of etcd has the peer URL {url}")));
     }
-    let own = |member: &&Member| member.peer_hosts().any(|peer| is_host(platform, host, peer));
+    let is_on_host = |member: &&Member| member.peer_hosts().any(|peer| is_host(platform, host, peer));
     let is_named = |member: &&Member| member.name.as_ref().is_some_and(|name| is_host(platform, host, name));
-    let found: Vec<_> = etcd.members.list.iter().filter(own).collect();
+    let candidates: Vec<_> = etcd.members.list.iter().filter(is_on_host).collect();
     let hint = Some("name the right one with --peer-url; etcd-check lists them");
-    match found.as_slice() {
+    match candidates.as_slice() {
         [] => match etcd.members.list.iter().find(is_named) {
-            // A name is not enough: it may be the successor's, on another machine.
-            Some(named) => Err(Refusal {
+            // A matching name is not enough: the member may be the successor, on another machine.
+            Some(same_name) => Err(Refusal {
                 hint,
-                ..guard(format!(
+                ..guard_refusal(format!(
                     "etcd has a member named {}, but at {}, which is not an address of the host",
                     host.name,
-                    named.peer_urls.join(", ")
+                    same_name.peer_urls.join(", ")
                 ))
             }),
             None => Ok(None),
         },
-        [one] => Ok(Some(one)),
+        [only] => Ok(Some(only)),
         several => {
             let urls: Vec<_> = several.iter().flat_map(|member| member.peer_urls.clone()).collect();
             Err(Refusal {
                 hint,
-                ..guard(format!("several members of etcd are at the host: {}", urls.join(", ")))
+                ..guard_refusal(format!("several members of etcd are at the host: {}", urls.join(", ")))
             })
         }
     }
 }
 
-fn no_quorum(why: String) -> Refusal {
+fn no_quorum(reason: String) -> Refusal {
     let hint = Some("bring a member back first; etcd-check shows what is wrong with each");
-    Refusal { word: "quorum", why, hint }
+    Refusal { code: "quorum", reason, hint }
 }
 
-/// Whether etcd can do anything at all.
-pub(crate) fn majority(etcd: &Etcd) -> Result<Quorum, Refusal> {
+/// Checks that a majority of etcd's voters is alive.
+pub(crate) fn check_majority(etcd: &EtcdState) -> Result<Quorum, Refusal> {
     let voters: Vec<u64> = etcd.members.voters().map(|member| member.id).collect();
     let alive = voters.iter().filter(|id| etcd.alive.contains(id)).count();
-    let now = Quorum { voters: voters.len(), alive };
-    if now.is_met() {
-        return Ok(now);
+    let current = Quorum { voters: voters.len(), alive };
+    if current.is_met() {
+        return Ok(current);
     }
-    let voters = now.voters;
+    let voters = current.voters;
     Err(no_quorum(format!("{alive} of {voters} voters of etcd follow a leader: nothing can be changed")))
 }
 
-/// Whether etcd can spare a member.
-pub(crate) fn quorum(etcd: &Etcd, id: u64) -> Result<Quorum, Refusal> {
-    let now = majority(etcd)?;
+/// Checks that etcd keeps its quorum without member `id`.
+pub(crate) fn check_quorum_without(etcd: &EtcdState, id: u64) -> Result<Quorum, Refusal> {
+    let current = check_majority(etcd)?;
     let is_voter = etcd.members.voters().any(|member| member.id == id);
-    let after = if is_voter { now.after_removal_of(etcd.alive.contains(&id)) } else { now };
+    let after = if is_voter { current.after_removal_of(etcd.alive.contains(&id)) } else { current };
     if after.is_met() {
         return Ok(after);
     }
@@ -101,16 +103,19 @@ pub(crate) fn quorum(etcd: &Etcd, id: u64) -> Result<Quorum, Refusal> {
     Err(no_quorum(format!("without it {alive} of {voters} voters of etcd would be alive")))
 }
 
-/// The host a kubeconfig asks: at 127.0.0.1 it is this machine, by its name.
-pub(crate) fn asked(server: &str, hostname: &str) -> String {
-    let here = server == "localhost" || server.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+/// Returns the host that a kubeconfig's server points to. A loopback server is this machine, by its short
+/// hostname.
+pub(crate) fn api_server_host(server: &str, hostname: &str) -> String {
+    let is_loopback =
+        server == "localhost" || server.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
     let label = hostname.trim().split('.').next().unwrap_or_default();
-    if here { label.to_lowercase() } else { server.to_owned() }
+    if is_loopback { label.to_lowercase() } else { server.to_owned() }
 }
 
-/// Whether the cluster can spare a node; what has been done already is asked no more.
-pub(crate) fn allows(
-    look: &Look,
+/// Checks that the cluster can lose the node. Checks for a member or node that is already removed are
+/// skipped.
+pub(crate) fn check_removal(
+    state: &ClusterState,
     platform: &Platform,
     host: &Host,
     api_host: &str,
@@ -120,46 +125,46 @@ pub(crate) fn allows(
     if is_host(platform, host, api_host) {
         return Err(Refusal {
             hint: Some("use one whose server is another control plane, or the virtual address"),
-            ..guard(format!("the kubeconfig points to {}, the node to be removed", host.name))
+            ..guard_refusal(format!("the kubeconfig points to {}, the node to be removed", host.name))
         });
     }
-    if let Some((etcd, member)) = look.etcd.as_ref().zip(member)
-        && etcd.members.find_by_id(member.number()).is_some()
+    if let Some((etcd, member)) = state.etcd.as_ref().zip(member)
+        && etcd.members.find_by_id(member.numeric_id()).is_some()
     {
-        quorum(etcd, member.number())?;
+        check_quorum_without(etcd, member.numeric_id())?;
     }
-    let Some(node) = &look.node else { return Ok(()) };
-    if host.has_role(Role::ControlPlane) && look.control_planes == 0 {
-        return Err(guard(format!("no control plane other than {} is ready", host.name)));
+    let Some(node) = &state.node else { return Ok(()) };
+    if host.has_role(Role::ControlPlane) && state.other_ready_control_planes == 0 {
+        return Err(guard_refusal(format!("no control plane other than {} is ready", host.name)));
     }
     if force {
         return Ok(());
     }
-    let names = |pods: &[&Pod]| {
+    let format_pods = |pods: &[&Pod]| {
         let shown: Vec<_> = pods.iter().take(5).map(|pod| pod.namespaced_name()).collect();
         let more = if pods.len() > 5 { format!(" and {} more", pods.len() - 5) } else { String::new() };
         format!("{}{more}", shown.join(", "))
     };
-    let leaving: Vec<_> = leaving(&look.pods).collect();
-    if node.is_unreachable() && !leaving.is_empty() {
+    let evictable: Vec<_> = evictable_pods(&state.pods).collect();
+    if node.is_unreachable() && !evictable.is_empty() {
         return Err(Refusal {
             hint: Some("make sure its machine is off, then use --force"),
-            ..guard(format!(
+            ..guard_refusal(format!(
                 "{} does not answer: {} would never be confirmed as gone",
                 host.name,
-                names(&leaving)
+                format_pods(&evictable)
             ))
         });
     }
-    let lost: Vec<_> = leaving
+    let unmanaged: Vec<_> = evictable
         .iter()
         .filter(|pod| pod.metadata.controller().is_none() && !pod.is_finished())
         .copied()
         .collect();
-    if !lost.is_empty() {
+    if !unmanaged.is_empty() {
         return Err(Refusal {
             hint: Some("--force deletes them anyway"),
-            ..guard(format!("nothing would recreate these pods: {}", names(&lost)))
+            ..guard_refusal(format!("nothing would recreate these pods: {}", format_pods(&unmanaged)))
         });
     }
     Ok(())
@@ -175,16 +180,16 @@ mod tests {
     const PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
-    fn lab() -> Platform {
+    fn example_platform() -> Platform {
         platform::parse(PLATFORM).unwrap()
     }
 
     fn host(name: &str) -> Host {
-        lab().host(name).unwrap().clone()
+        example_platform().host(name).unwrap().clone()
     }
 
-    /// Members at the addresses of cp1 to cp3 and beyond, with those alive.
-    fn etcd(count: u64, alive: &[u64]) -> Etcd {
+    /// Builds `count` members at the addresses of cp1, cp2 and so on, of which those in `alive` are up.
+    fn etcd(count: u64, alive: &[u64]) -> EtcdState {
         let list = (1..=count).map(|id| Member {
             id,
             name: Some(format!("cp{id}")),
@@ -192,7 +197,7 @@ mod tests {
             client_urls: vec![],
             is_learner: false,
         });
-        Etcd {
+        EtcdState {
             members: Members { cluster_id: 7, list: list.collect() },
             alive: alive.to_vec(),
             leaderless: 0,
@@ -200,18 +205,18 @@ mod tests {
         }
     }
 
-    fn kept(id: u64) -> journal::Member {
+    fn journal_member(id: u64) -> journal::Member {
         journal::Member { id: format!("{id:x}"), cluster: "7".into(), peer_urls: vec![] }
     }
 
-    fn look(ready: &str, pods: serde_json::Value) -> Look {
+    fn cluster_state(ready: &str, pods: serde_json::Value) -> ClusterState {
         let node: Node = serde_json::from_value(json!({"metadata": {"name": "cp2"},
             "status": {"conditions": [{"type": "Ready", "status": ready}]}}))
         .unwrap();
-        Look {
+        ClusterState {
             node: Some(node),
             pods: serde_json::from_value(pods).unwrap(),
-            control_planes: 2,
+            other_ready_control_planes: 2,
             cluster: String::new(),
             etcd: Some(etcd(3, &[1, 2, 3])),
         }
@@ -224,41 +229,48 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_known_by_its_peer_url_and_never_by_its_name_alone() {
-        let three = etcd(3, &[1, 2, 3]);
-        assert_eq!(member(&three, &lab(), &host("cp2"), None).unwrap().unwrap().id, 2);
-        assert_eq!(member(&three, &lab(), &host("w1"), None), Ok(None));
-        let mut elsewhere = three.clone();
-        elsewhere.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
-        assert_eq!(member(&elsewhere, &lab(), &host("cp2"), None).unwrap_err().word, "guard");
-        let named = member(&elsewhere, &lab(), &host("cp2"), Some("https://10.77.0.29:2380"));
-        assert_eq!(named.unwrap().unwrap().id, 2);
-        assert!(member(&elsewhere, &lab(), &host("cp2"), Some("https://10.77.0.28:2380")).is_err());
-        let mut twice = three.clone();
-        twice.members.list[2].peer_urls = vec!["https://10.77.0.22:3380".into()];
-        assert!(member(&twice, &lab(), &host("cp2"), None).unwrap_err().why.contains("several"));
+    fn finds_a_member_by_peer_url_and_never_by_name_alone() {
+        let cluster = etcd(3, &[1, 2, 3]);
+        assert_eq!(find_member(&cluster, &example_platform(), &host("cp2"), None).unwrap().unwrap().id, 2);
+        assert_eq!(find_member(&cluster, &example_platform(), &host("w1"), None), Ok(None));
+        let mut moved = cluster.clone();
+        moved.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
+        assert_eq!(find_member(&moved, &example_platform(), &host("cp2"), None).unwrap_err().code, "guard");
+        let by_url = find_member(&moved, &example_platform(), &host("cp2"), Some("https://10.77.0.29:2380"));
+        assert_eq!(by_url.unwrap().unwrap().id, 2);
+        assert!(
+            find_member(&moved, &example_platform(), &host("cp2"), Some("https://10.77.0.28:2380")).is_err()
+        );
+        let mut ambiguous = cluster.clone();
+        ambiguous.members.list[2].peer_urls = vec!["https://10.77.0.22:3380".into()];
+        assert!(
+            find_member(&ambiguous, &example_platform(), &host("cp2"), None)
+                .unwrap_err()
+                .reason
+                .contains("several")
+        );
     }
 
     #[test]
-    fn a_member_is_known_by_the_full_name_of_its_host() {
-        let mut three = etcd(3, &[1, 2, 3]);
-        three.members.list[1].name = Some("cp2.dc.test".into());
-        three.members.list[1].peer_urls = vec!["https://cp2.dc.test:2380".into()];
-        assert_eq!(member(&three, &lab(), &host("cp2"), None).unwrap().unwrap().id, 2);
-        three.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
-        assert_eq!(member(&three, &lab(), &host("cp2"), None).unwrap_err().word, "guard");
+    fn finds_a_member_by_the_fully_qualified_host_name() {
+        let mut cluster = etcd(3, &[1, 2, 3]);
+        cluster.members.list[1].name = Some("cp2.dc.test".into());
+        cluster.members.list[1].peer_urls = vec!["https://cp2.dc.test:2380".into()];
+        assert_eq!(find_member(&cluster, &example_platform(), &host("cp2"), None).unwrap().unwrap().id, 2);
+        cluster.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
+        assert_eq!(find_member(&cluster, &example_platform(), &host("cp2"), None).unwrap_err().code, "guard");
     }
 
     #[test]
-    fn a_member_that_never_started_has_no_name_and_is_found_all_the_same() {
+    fn finds_an_unstarted_member_without_a_name() {
         let mut unstarted = etcd(3, &[1, 3]);
         unstarted.members.list[1].name = None;
-        assert_eq!(member(&unstarted, &lab(), &host("cp2"), None).unwrap().unwrap().id, 2);
+        assert_eq!(find_member(&unstarted, &example_platform(), &host("cp2"), None).unwrap().unwrap().id, 2);
     }
 
     #[test]
-    fn a_majority_must_be_left_and_a_dead_member_costs_nothing() {
-        for (count, alive, gone, holds) in [
+    fn allows_removal_only_if_a_majority_remains() {
+        for (count, alive, removed, is_allowed) in [
             (3, &[1, 2, 3][..], 2, true),
             (3, &[1, 3], 2, true),
             (3, &[1, 2], 2, false),
@@ -269,56 +281,79 @@ mod tests {
             (2, &[1], 2, false),
             (1, &[1], 1, false),
         ] {
-            let found = quorum(&etcd(count, alive), gone);
-            assert_eq!(found.is_ok(), holds, "{count} {alive:?} {gone}: {found:?}");
-            assert!(found.is_ok() || found.unwrap_err().word == "quorum");
+            let result = check_quorum_without(&etcd(count, alive), removed);
+            assert_eq!(result.is_ok(), is_allowed, "{count} {alive:?} {removed}: {result:?}");
+            assert!(result.is_ok() || result.unwrap_err().code == "quorum");
         }
         let mut learner = etcd(3, &[1, 2]);
         learner.members.list[2].is_learner = true;
-        assert!(quorum(&learner, 3).is_ok());
+        assert!(check_quorum_without(&learner, 3).is_ok());
     }
 
     #[test]
-    fn the_last_control_plane_and_the_one_that_is_asked_stay() {
-        let all = |look: &Look, at: &str| allows(look, &lab(), &host("cp2"), at, Some(&kept(2)), false);
-        let well = look("True", json!([pod("a", Some("ReplicaSet"))]));
-        assert_eq!(all(&well, "10.77.0.100"), Ok(()));
-        assert!(all(&well, "10.77.0.22").unwrap_err().why.contains("the node to be removed"));
-        assert!(all(&well, "cp2").is_err() && all(&well, "CP2.dc.test").is_err());
-        for here in ["127.0.0.1", "::1", "localhost"] {
-            assert!(all(&well, &asked(here, "CP2.lan\n")).is_err(), "{here}");
-            assert_eq!(all(&well, &asked(here, "cp1\n")), Ok(()));
+    fn refuses_the_last_control_plane_and_the_kubeconfig_server() {
+        let check = |state: &ClusterState, api_host: &str| {
+            check_removal(state, &example_platform(), &host("cp2"), api_host, Some(&journal_member(2)), false)
+        };
+        let healthy = cluster_state("True", json!([pod("a", Some("ReplicaSet"))]));
+        assert_eq!(check(&healthy, "10.77.0.100"), Ok(()));
+        assert!(check(&healthy, "10.77.0.22").unwrap_err().reason.contains("the node to be removed"));
+        assert!(check(&healthy, "cp2").is_err() && check(&healthy, "CP2.dc.test").is_err());
+        for loopback in ["127.0.0.1", "::1", "localhost"] {
+            assert!(check(&healthy, &api_server_host(loopback, "CP2.lan\n")).is_err(), "{loopback}");
+            assert_eq!(check(&healthy, &api_server_host(loopback, "cp1\n")), Ok(()));
         }
-        let last = Look { control_planes: 0, ..look("True", json!([])) };
-        assert!(all(&last, "10.77.0.100").unwrap_err().why.contains("no control plane other than"));
-        assert!(allows(&last, &lab(), &host("w1"), "10.77.0.100", None, false).is_ok());
+        let last = ClusterState { other_ready_control_planes: 0, ..cluster_state("True", json!([])) };
+        assert!(check(&last, "10.77.0.100").unwrap_err().reason.contains("no control plane other than"));
+        assert!(check_removal(&last, &example_platform(), &host("w1"), "10.77.0.100", None, false).is_ok());
     }
 
     #[test]
-    fn pods_that_would_be_lost_or_never_confirm_need_force() {
-        let all = |look: &Look, force| allows(look, &lab(), &host("cp2"), "vip", Some(&kept(2)), force);
-        let naked = look("True", json!([pod("a", None)]));
-        assert!(all(&naked, false).unwrap_err().why.contains("n/a"));
-        assert_eq!(all(&naked, true), Ok(()));
-        let silent = look("Unknown", json!([pod("a", Some("ReplicaSet"))]));
-        assert!(all(&silent, false).unwrap_err().why.contains("does not answer"));
-        assert_eq!(all(&silent, true), Ok(()));
-        // Nothing is lost with what stays anyway.
-        let stays = look("Unknown", json!([pod("a", Some("DaemonSet"))]));
-        assert_eq!(all(&stays, false), Ok(()));
-        let complains = look("False", json!([pod("a", Some("ReplicaSet"))]));
-        assert_eq!(all(&complains, false), Ok(()));
+    fn requires_force_for_unmanaged_pods_and_unresponsive_nodes() {
+        let check = |state: &ClusterState, force| {
+            check_removal(state, &example_platform(), &host("cp2"), "vip", Some(&journal_member(2)), force)
+        };
+        let unmanaged = cluster_state("True", json!([pod("a", None)]));
+        assert!(check(&unmanaged, false).unwrap_err().reason.contains("n/a"));
+        assert_eq!(check(&unmanaged, true), Ok(()));
+        let unresponsive = cluster_state("Unknown", json!([pod("a", Some("ReplicaSet"))]));
+        assert!(check(&unresponsive, false).unwrap_err().reason.contains("does not answer"));
+        assert_eq!(check(&unresponsive, true), Ok(()));
+        // DaemonSet pods are not evicted, so they need no --force.
+        let daemon_set_only = cluster_state("Unknown", json!([pod("a", Some("DaemonSet"))]));
+        assert_eq!(check(&daemon_set_only, false), Ok(()));
+        let not_ready = cluster_state("False", json!([pod("a", Some("ReplicaSet"))]));
+        assert_eq!(check(&not_ready, false), Ok(()));
     }
 
     #[test]
-    fn force_does_not_make_up_for_quorum() {
-        let mut hurt = look("True", json!([]));
-        hurt.etcd = Some(etcd(3, &[1, 2]));
+    fn force_does_not_override_the_quorum_check() {
+        let mut degraded = cluster_state("True", json!([]));
+        degraded.etcd = Some(etcd(3, &[1, 2]));
         assert_eq!(
-            allows(&hurt, &lab(), &host("cp2"), "vip", Some(&kept(2)), true).unwrap_err().word,
+            check_removal(
+                &degraded,
+                &example_platform(),
+                &host("cp2"),
+                "vip",
+                Some(&journal_member(2)),
+                true
+            )
+            .unwrap_err()
+            .code,
             "quorum"
         );
-        // The member is gone already: nothing is asked of etcd any more.
-        assert_eq!(allows(&hurt, &lab(), &host("cp2"), "vip", Some(&kept(9)), true), Ok(()));
+        // The member is already removed, so the quorum is not checked.
+        assert_eq!(
+            check_removal(
+                &degraded,
+                &example_platform(),
+                &host("cp2"),
+                "vip",
+                Some(&journal_member(9)),
+                true
+            ),
+            Ok(())
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What has been done: one file, written before each step and after it.
+//! The journal of a replacement: one file, written before and after each step so that a run can be resumed.
 
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
@@ -8,24 +8,25 @@ use cli::{Context, Error};
 use files::{Attributes, Lock};
 use serde::{Deserialize, Serialize};
 
-/// Far above any journal.
-const LIMIT_BYTES: u64 = 1 << 20;
-/// The newest form of a journal.
-const VERSION: u64 = 1;
+/// Size limit for the journal file; far above any real one.
+const MAX_JOURNAL_BYTES: u64 = 1 << 20;
+/// The newest journal format version that this release reads.
+const FORMAT_VERSION: u64 = 1;
 
-/// How far a replacement has come.
+/// The overall state of a replacement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum State {
-    /// Something is left to do.
-    Begun,
-    /// All is done.
+    /// Some steps remain.
+    #[serde(rename = "begun")]
+    InProgress,
+    /// All steps are complete.
     Finished,
-    /// It was taken back.
+    /// The replacement was reverted by `undo`.
     Undone,
 }
 
-/// The steps, in their order.
+/// The removal steps, in execution order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Step {
@@ -48,7 +49,7 @@ impl Step {
     }
 }
 
-/// What is to be done, and what has been.
+/// The target and progress of a replacement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Journal {
     /// The node's name as it is registered.
@@ -58,69 +59,69 @@ pub(crate) struct Journal {
     pub(crate) cluster: Option<String>,
     /// The node's uid; `None` if there was no node.
     pub(crate) uid: Option<String>,
-    /// Whether it is we who cordoned it.
+    /// Whether this replacement cordoned the node, so that `undo` should uncordon it.
     pub(crate) cordoned: bool,
-    /// The node's member of etcd; `None` if it had none.
+    /// The node's etcd member; `None` if it had none.
     pub(crate) member: Option<Member>,
-    pub(crate) steps: Vec<Done>,
+    pub(crate) steps: Vec<StepEntry>,
     pub(crate) state: State,
 }
 
-/// A member of etcd, by what tells it from its successor.
+/// The identity of an etcd member, which distinguishes it from its successor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Member {
-    /// In hex, as etcdctl prints it.
+    /// The member ID in hexadecimal, as etcdctl prints it.
     pub(crate) id: String,
     pub(crate) cluster: String,
     pub(crate) peer_urls: Vec<String>,
 }
 
 impl Member {
-    pub(crate) fn number(&self) -> u64 {
+    pub(crate) fn numeric_id(&self) -> u64 {
         u64::from_str_radix(&self.id, 16).unwrap_or_default()
     }
 }
 
-/// A step that began, and perhaps ended.
+/// A step that was started, and whether it completed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Done {
+pub(crate) struct StepEntry {
     pub(crate) step: Step,
     pub(crate) ended: bool,
 }
 
 impl Journal {
-    pub(crate) fn has_begun(&self, step: Step) -> bool {
-        self.steps.iter().any(|done| done.step == step)
+    pub(crate) fn has_started(&self, step: Step) -> bool {
+        self.steps.iter().any(|entry| entry.step == step)
     }
 
     pub(crate) fn has_ended(&self, step: Step) -> bool {
-        self.steps.iter().any(|done| done.step == step && done.ended)
+        self.steps.iter().any(|entry| entry.step == step && entry.ended)
     }
 
-    /// Makes a step run again, if it has ended.
+    /// Marks a completed step as unfinished, so that it runs again.
     pub(crate) fn reopen(&mut self, step: Step) {
-        self.steps.iter_mut().filter(|done| done.step == step).for_each(|done| done.ended = false);
+        self.steps.iter_mut().filter(|entry| entry.step == step).for_each(|entry| entry.ended = false);
     }
 
-    fn note(&mut self, step: Step, ended: bool) {
-        self.steps.retain(|done| done.step != step);
-        self.steps.push(Done { step, ended });
+    fn record_step(&mut self, step: Step, ended: bool) {
+        self.steps.retain(|entry| entry.step != step);
+        self.steps.push(StepEntry { step, ended });
     }
 }
 
-/// Where the journal is, and the lock that keeps two runs apart.
+/// The journal's directory, and the lock that excludes concurrent runs.
 #[derive(Debug)]
-pub(crate) struct Folder {
+pub(crate) struct JournalStore {
     path: PathBuf,
     #[expect(dead_code, reason = "held for its drop")]
     lock: Option<Lock>,
 }
 
-impl Folder {
+impl JournalStore {
     pub(crate) fn open(path: PathBuf, lock: bool) -> files::Result<Self> {
         let lock = if lock {
-            let io = |source| files::Error::Io { path: path.clone(), source };
-            DirBuilder::new().recursive(true).mode(0o700).create(&path).map_err(io)?;
+            let io_error = |source| files::Error::Io { path: path.clone(), source };
+            DirBuilder::new().recursive(true).mode(0o700).create(&path).map_err(io_error)?;
             Some(Lock::acquire(&path.join("lock"))?)
         } else {
             None
@@ -128,35 +129,36 @@ impl Folder {
         Ok(Self { path, lock })
     }
 
-    /// The journal; `None` if there is none, or if it is over and another one shall begin.
-    pub(crate) fn load(&self, again: bool) -> cli::Result<Option<Journal>> {
+    /// Reads the journal. Returns `None` if there is none, or if it is finished and `restart` is set.
+    pub(crate) fn load(&self, restart: bool) -> cli::Result<Option<Journal>> {
         let path = self.path.join("journal.json");
         if !path.exists() {
             return Ok(None);
         }
-        let text = files::read_versioned(&path, LIMIT_BYTES, VERSION).context("reading the journal")?;
+        let text =
+            files::read_versioned(&path, MAX_JOURNAL_BYTES, FORMAT_VERSION).context("reading the journal")?;
         let journal: Journal = serde_json::from_slice(&text).map_err(|error| {
             Error::invalid(format!("reading {}", path.display()), error)
                 .hint("not written by node-replace; check it and move it away")
         })?;
-        Ok(Some(journal).filter(|journal| !(again && journal.state == State::Finished)))
+        Ok(Some(journal).filter(|journal| !(restart && journal.state == State::Finished)))
     }
 
-    /// Writes it; it survives a power cut.
-    pub(crate) fn store(&self, journal: &Journal) -> cli::Result<()> {
+    /// Writes the journal atomically, so that it survives a power failure.
+    pub(crate) fn save(&self, journal: &Journal) -> cli::Result<()> {
         let text = serde_json::to_vec_pretty(journal).invalid("writing the journal")?;
         let path = self.path.join("journal.json");
         files::replace(&path, &text, &Attributes::mode(0o600)).context("writing the journal")
     }
 
-    pub(crate) fn begin(&self, journal: &mut Journal, step: Step) -> cli::Result<()> {
-        journal.note(step, false);
-        self.store(journal)
+    pub(crate) fn start_step(&self, journal: &mut Journal, step: Step) -> cli::Result<()> {
+        journal.record_step(step, false);
+        self.save(journal)
     }
 
-    pub(crate) fn end(&self, journal: &mut Journal, step: Step) -> cli::Result<()> {
-        journal.note(step, true);
-        self.store(journal)
+    pub(crate) fn finish_step(&self, journal: &mut Journal, step: Step) -> cli::Result<()> {
+        journal.record_step(step, true);
+        self.save(journal)
     }
 }
 
@@ -165,11 +167,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_noted_is_there_after_a_restart() {
+    fn persists_steps_across_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("cp2");
         let member = Member { id: "8e9e05c52164694d".into(), cluster: "1".into(), peer_urls: vec![] };
-        assert_eq!(member.number(), 0x8e9e_05c5_2164_694d);
+        assert_eq!(member.numeric_id(), 0x8e9e_05c5_2164_694d);
         let mut journal = Journal {
             node: "cp2".into(),
             cluster: Some("c-1".into()),
@@ -177,39 +179,41 @@ mod tests {
             cordoned: true,
             member: Some(member),
             steps: vec![],
-            state: State::Begun,
+            state: State::InProgress,
         };
-        let folder = Folder::open(path.clone(), true).unwrap();
-        assert!(matches!(Folder::open(path.clone(), true), Err(files::Error::Locked { .. })));
-        folder.begin(&mut journal, Step::Cordon).unwrap();
-        folder.end(&mut journal, Step::Cordon).unwrap();
-        folder.begin(&mut journal, Step::Drain).unwrap();
-        drop(folder);
-        let found = Folder::open(path.clone(), false).unwrap().load(false).unwrap().unwrap();
-        assert_eq!(found, journal);
+        let store = JournalStore::open(path.clone(), true).unwrap();
+        assert!(matches!(JournalStore::open(path.clone(), true), Err(files::Error::Locked { .. })));
+        store.start_step(&mut journal, Step::Cordon).unwrap();
+        store.finish_step(&mut journal, Step::Cordon).unwrap();
+        store.start_step(&mut journal, Step::Drain).unwrap();
+        drop(store);
+        let loaded = JournalStore::open(path.clone(), false).unwrap().load(false).unwrap().unwrap();
+        assert_eq!(loaded, journal);
         assert!(
-            found.has_ended(Step::Cordon) && found.has_begun(Step::Drain) && !found.has_ended(Step::Drain)
+            loaded.has_ended(Step::Cordon)
+                && loaded.has_started(Step::Drain)
+                && !loaded.has_ended(Step::Drain)
         );
-        // Only what is over gives way to another one.
-        let folder = Folder::open(path, true).unwrap();
-        assert!(folder.load(true).unwrap().is_some());
-        folder.store(&Journal { state: State::Finished, ..journal }).unwrap();
-        assert!(folder.load(true).unwrap().is_none() && folder.load(false).unwrap().is_some());
+        // `--again` discards only a finished journal.
+        let store = JournalStore::open(path, true).unwrap();
+        assert!(store.load(true).unwrap().is_some());
+        store.save(&Journal { state: State::Finished, ..journal }).unwrap();
+        assert!(store.load(true).unwrap().is_none() && store.load(false).unwrap().is_some());
     }
 
-    // What node-replace 0.1.0 left when it was killed while it drained a node.
-    const FIRST: &str = r#"{"node":"w1","uid":"u-1","cordoned":true,"member":null,
+    // The journal that node-replace 0.1.0 left when it was killed during a drain.
+    const JOURNAL_0_1_0: &str = r#"{"node":"w1","uid":"u-1","cordoned":true,"member":null,
         "steps":[{"step":"cordon","ended":true},{"step":"drain","ended":false}],"state":"begun"}"#;
 
     #[test]
-    fn a_journal_of_the_first_release_is_taken_up_and_one_of_a_release_to_come_refused() {
+    fn reads_a_journal_of_the_first_release_and_rejects_a_newer_format() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = Folder::open(dir.path().to_owned(), false).unwrap();
+        let store = JournalStore::open(dir.path().to_owned(), false).unwrap();
         let journal = dir.path().join("journal.json");
-        std::fs::write(&journal, FIRST).unwrap();
-        let found = folder.load(true).unwrap().unwrap();
-        assert!(found.cordoned && found.has_ended(Step::Cordon) && !found.has_ended(Step::Drain));
-        std::fs::write(&journal, FIRST.replacen('{', r#"{"version":2,"#, 1)).unwrap();
-        assert_eq!(folder.load(true).unwrap_err().hint_text(), Some("use the newer release"));
+        std::fs::write(&journal, JOURNAL_0_1_0).unwrap();
+        let loaded = store.load(true).unwrap().unwrap();
+        assert!(loaded.cordoned && loaded.has_ended(Step::Cordon) && !loaded.has_ended(Step::Drain));
+        std::fs::write(&journal, JOURNAL_0_1_0.replacen('{', r#"{"version":2,"#, 1)).unwrap();
+        assert_eq!(store.load(true).unwrap_err().hint_text(), Some("use the newer release"));
     }
 }

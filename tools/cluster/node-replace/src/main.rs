@@ -74,12 +74,15 @@
 //! To replace a node of the same name once more, use `--start-over`. etcd members
 //! outside the platform document are found by etcd-check(1).
 
+// `cluster` queries Kubernetes and etcd for a `ClusterState`, in which `identify` finds the host's node.
+// `guard` decides whether the node may be removed. `apply` runs the steps and records each in the `journal`,
+// so that a run can be resumed. `next_steps` lists the commands for the new machine.
 mod apply;
+mod cluster;
 mod guard;
 mod identify;
 mod journal;
-mod look;
-mod next;
+mod next_steps;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -88,27 +91,27 @@ use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use platform::{Host, Platform};
 
-use crate::journal::{Folder, State};
-use crate::look::Reach;
+use crate::cluster::ClusterClient;
+use crate::journal::{JournalStore, State};
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Show what would be done
-    Plan(Job),
+    Plan(ReplaceArgs),
     /// Remove the node, or continue an interrupted run
-    Apply(Job),
+    Apply(ReplaceArgs),
     /// Uncordon the node, if its etcd member still exists
-    Undo(Job),
+    Undo(ReplaceArgs),
 }
 
 #[derive(Group)]
-struct Job {
+struct ReplaceArgs {
     /// The node to remove: its short name, full name or address
     #[arg(long, value_name = "NAME")]
     node: String,
@@ -155,41 +158,43 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (Verb::Plan(job) | Verb::Apply(job) | Verb::Undo(job)) = &args.verb;
-    let is_undo = matches!(args.verb, Verb::Undo(_));
-    let platform = job.file.parse_document(platform::parse)?;
-    let host = job.host(&platform)?;
-    let folder = job.folder(host, !matches!(args.verb, Verb::Plan(_)))?;
-    let journal = folder.load(job.start_over && !is_undo)?;
+    let (Command::Plan(options) | Command::Apply(options) | Command::Undo(options)) = &args.command;
+    let is_undo = matches!(args.command, Command::Undo(_));
+    let platform = options.file.parse_document(platform::parse)?;
+    let host = options.host(&platform)?;
+    let store = options.open_journal(host, !matches!(args.command, Command::Plan(_)))?;
+    let journal = store.load(options.start_over && !is_undo)?;
     if let Some(journal) = journal.as_ref().filter(|journal| is_undo || journal.state != State::Undone)
         && journal.node.split('.').next() != Some(&host.name)
         && !identify::is_host(&platform, host, &journal.node)
     {
         let refusal =
             guard::other_target(format!("the journal is about {}, not {}", journal.node, host.name));
-        return apply::refused(
+        return apply::report_refusal(
             &refusal,
             if is_undo { "undo" } else { "guard" },
             &mut cli::StepReporter::new(out),
         );
     }
-    let reach = || Reach::new(job, &platform, host);
-    match (&args.verb, journal) {
-        (Verb::Undo(_), None) => Err(Error::invalid("undoing", "nothing to undo")),
-        (Verb::Undo(_), Some(journal)) if journal.state == State::Finished => {
-            apply::refused(&apply::gone(&journal.node), "undo", &mut cli::StepReporter::new(out))
-        }
-        (Verb::Undo(_), Some(journal)) => apply::undo(job, &reach()?, &folder, journal, out),
+    let connect = || ClusterClient::new(options, &platform, host);
+    match (&args.command, journal) {
+        (Command::Undo(_), None) => Err(Error::invalid("undoing", "nothing to undo")),
+        (Command::Undo(_), Some(journal)) if journal.state == State::Finished => apply::report_refusal(
+            &apply::cannot_undo(&journal.node),
+            "undo",
+            &mut cli::StepReporter::new(out),
+        ),
+        (Command::Undo(_), Some(journal)) => apply::undo(options, &connect()?, &store, journal, out),
         (_, Some(journal)) if journal.state == State::Finished => match journal.cluster {
-            Some(_) => apply::finished(job, &reach()?, &journal, out),
+            Some(_) => apply::confirm_finished(options, &connect()?, &journal, out),
             None => Ok(Answer::Yes),
         },
-        (Verb::Plan(_), journal) => apply::plan(job, &reach()?, journal, out),
-        (Verb::Apply(_), journal) => apply::apply(job, &reach()?, &folder, journal, out),
+        (Command::Plan(_), journal) => apply::plan(options, &connect()?, journal, out),
+        (Command::Apply(_), journal) => apply::apply(options, &connect()?, &store, journal, out),
     }
 }
 
-impl Job {
+impl ReplaceArgs {
     fn host<'a>(&self, platform: &'a Platform) -> cli::Result<&'a Host> {
         platform.hosts.iter().find(|host| identify::is_host(platform, host, &self.node)).ok_or_else(|| {
             let names: Vec<_> = platform.hosts.iter().map(|host| host.name.as_str()).collect();
@@ -198,15 +203,15 @@ impl Job {
         })
     }
 
-    /// Where the journal is; who is about to write it takes its lock.
-    fn folder(&self, host: &Host, lock: bool) -> cli::Result<Folder> {
-        let usual = || PathBuf::from("/var/lib/bareplane/node-replace").join(&host.name);
-        let path = self.journal.clone().unwrap_or_else(usual);
-        Folder::open(path, lock).context("opening the journal")
+    /// Opens the journal directory. A run that writes the journal sets `lock`.
+    fn open_journal(&self, host: &Host, lock: bool) -> cli::Result<JournalStore> {
+        let default_path = || PathBuf::from("/var/lib/bareplane/node-replace").join(&host.name);
+        let path = self.journal.clone().unwrap_or_else(default_path);
+        JournalStore::open(path, lock).context("opening the journal")
     }
 
-    /// The platform document, for commands to be typed.
-    fn document(&self) -> String {
+    /// Returns the platform document's path as shown in the suggested commands.
+    fn document_path(&self) -> String {
         match &self.file {
             Input::File(path) => path.display().to_string(),
             Input::Stdin => "platform.yaml".to_owned(),

@@ -1,29 +1,32 @@
-//! What the new machine needs.
+//! Builds the commands that add the replacement machine.
 
 use platform::{Host, Role};
 use records::NextStep;
 
-/// The commands, in their order; `document` is the platform document as it was named.
+/// Returns the commands in execution order. `document` is the platform document's path as the user gave it.
 pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
     let name = &host.name;
-    // Where it is copied to, on the new machine.
-    let copy = document.rsplit('/').next().unwrap_or(document);
-    let control = host.has_role(Role::ControlPlane);
-    let step =
-        |on: &str, command: String, why: &str| NextStep { on: on.to_owned(), command, why: why.to_owned() };
-    let certificates = if control { "" } else { "--no-certificates " };
+    // The document is copied to the new machine under its base name.
+    let copied_name = document.rsplit('/').next().unwrap_or(document);
+    let is_control_plane = host.has_role(Role::ControlPlane);
+    let step = |location: &str, command: String, reason: &str| NextStep {
+        on: location.to_owned(),
+        command,
+        why: reason.to_owned(),
+    };
+    let certificates_flag = if is_control_plane { "" } else { "--no-certificates " };
     let mut steps = vec![step(
         "the old machine",
         "kubeadm reset --force".to_owned(),
         "if it ever starts again, it still believes it is part of the cluster",
     )];
-    if !control && !host.has_role(Role::Worker) {
+    if !is_control_plane && !host.has_role(Role::Worker) {
         return steps;
     }
     steps.extend([
         step(
             "a control plane",
-            format!("kubeadm-join renew {certificates}--out credentials.json {document}"),
+            format!("kubeadm-join renew {certificates_flag}--out credentials.json {document}"),
             "the token and certificate key of the installation have expired",
         ),
         step(
@@ -31,11 +34,19 @@ pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
             format!("inventory select name={name} {document} | ssh-fan copy credentials.json {document} ./"),
             "the new machine joins with them",
         ),
-        step(name, format!("node-prep apply --host {name} {copy}"), "swap, kernel, firewall, name, clock"),
         step(
             name,
-            format!("kubeadm-join apply --host {name} --credentials credentials.json {copy}"),
-            if control { "joins, as a control plane with a member of etcd" } else { "joins, as a worker" },
+            format!("node-prep apply --host {name} {copied_name}"),
+            "swap, kernel, firewall, name, clock",
+        ),
+        step(
+            name,
+            format!("kubeadm-join apply --host {name} --credentials credentials.json {copied_name}"),
+            if is_control_plane {
+                "joins, as a control plane with a member of etcd"
+            } else {
+                "joins, as a worker"
+            },
         ),
         step(
             "a control plane",
@@ -59,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_new_machine_has_the_documents_before_it_reads_them() {
+    fn copies_the_documents_before_the_new_machine_reads_them() {
         let commands = commands("w1");
         assert!(commands[2].ends_with("ssh-fan copy credentials.json lab/p.yaml ./"), "{commands:?}");
         assert_eq!(commands[3], "node-prep apply --host w1 p.yaml");
@@ -67,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_control_plane_needs_certificates_and_a_worker_does_not() {
+    fn renews_certificates_only_for_a_control_plane() {
         assert!(commands("cp2").contains(&"kubeadm-join renew --out credentials.json lab/p.yaml".to_owned()));
         assert!(
             commands("w1").contains(
