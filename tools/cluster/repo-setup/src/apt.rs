@@ -1,45 +1,49 @@
-//! apt: sources, keyrings, pins.
+//! Checks and edits apt's sources and keyrings.
 
 use conf::apt::{Format, Source, SourcesFile};
 use file_transaction::InspectionReport;
 use node::Machine;
 
-use crate::repository::{Repository, is_dead, is_garbled, minor_of, same};
-use crate::want::{Barred, Want};
+use crate::desired::{Blockers, DesiredRepository};
+use crate::repository::{Repository, has_replacement_chars, is_legacy, is_same_url, minor_from_url};
 use crate::{key, pin};
 
-const LIST: &str = "/etc/apt/sources.list";
-const PARTS: &str = "/etc/apt/sources.list.d";
-const KEYRINGS: &str = "/etc/apt/keyrings";
+const SOURCES_LIST: &str = "/etc/apt/sources.list";
+const SOURCES_DIR: &str = "/etc/apt/sources.list.d";
+const KEYRINGS_DIR: &str = "/etc/apt/keyrings";
 
-/// Every file apt takes sources from.
-pub(crate) struct Files {
-    files: Vec<File>,
+/// All of apt's source files, with pending edits.
+pub(crate) struct SourceFiles {
+    files: Vec<SourceFile>,
 }
 
-struct File {
+struct SourceFile {
     path: String,
-    before: String,
+    original: String,
     sources: SourcesFile,
 }
 
-/// A source, and which file it is in.
-type Found = (usize, Source);
+/// A source, with the index of its file.
+type LocatedSource = (usize, Source);
 
-impl Files {
+impl SourceFiles {
     pub(crate) fn load(machine: &Machine) -> node::Result<Self> {
-        let parts = machine.list(PARTS).into_iter().map(|name| format!("{PARTS}/{name}"));
+        let drop_ins = machine.list(SOURCES_DIR).into_iter().map(|name| format!("{SOURCES_DIR}/{name}"));
         let mut files = Vec::new();
-        for path in [LIST.to_owned()].into_iter().chain(parts) {
-            if let (Some(form), Some(text)) = (Format::from_file_name(&path), machine.read_text(&path)?) {
-                files.push(File { path, before: text.clone(), sources: SourcesFile::new(form, text) });
+        for path in [SOURCES_LIST.to_owned()].into_iter().chain(drop_ins) {
+            if let (Some(format), Some(text)) = (Format::from_file_name(&path), machine.read_text(&path)?) {
+                files.push(SourceFile {
+                    path,
+                    original: text.clone(),
+                    sources: SourcesFile::new(format, text),
+                });
             }
         }
         Ok(Self { files })
     }
 
-    /// One line apt does not understand, and it reads no source at all.
-    pub(crate) fn judge(&self, report: &mut InspectionReport) {
+    /// Reports malformed lines. A single one makes apt ignore all sources.
+    pub(crate) fn check_syntax(&self, report: &mut InspectionReport) {
         for file in &self.files {
             for line in file.sources.malformed_lines() {
                 let text = file.sources.as_str().lines().nth(line as usize - 1).unwrap_or_default();
@@ -54,36 +58,38 @@ impl Files {
         }
     }
 
-    /// Makes a repository one source, with its key, and says what was wrong.
+    /// Edits the files so that the repository has exactly one source with a valid key, and reports each
+    /// problem.
     pub(crate) fn set_up(
         &mut self,
         machine: &Machine,
-        want: &Want,
+        desired: &DesiredRepository,
         report: &mut InspectionReport,
-    ) -> node::Result<Barred> {
-        let mut barred = Barred::default();
-        if want.repository == Repository::Kubernetes {
-            self.bury(report);
+    ) -> node::Result<Blockers> {
+        let mut blockers = Blockers::default();
+        if desired.repository == Repository::Kubernetes {
+            self.disable_legacy(report);
         }
-        let chosen = self.choose(want, report);
+        let chosen = self.select_source(desired, report);
         let signed_by = chosen.as_ref().and_then(|(_, source)| source.option("signed-by")).map(str::to_owned);
-        // A key that is given must not replace the keys of other repositories.
-        let signed_by = signed_by.filter(|path| want.key.is_none() || !self.is_shared(path, machine, want));
-        let keyring = keyring(signed_by.as_deref(), machine, want, &mut barred, report)?;
+        // A key given on the command line must not replace the keys of other repositories.
+        let signed_by =
+            signed_by.filter(|path| desired.key.is_none() || !self.is_shared(path, machine, desired));
+        let keyring = set_up_keyring(signed_by.as_deref(), machine, desired, &mut blockers, report)?;
         match chosen {
-            Some(found) => self.mend(&found, keyring.as_deref(), want, report),
-            None => self.add(keyring.as_deref().unwrap_or_default(), want, report),
+            Some(located) => self.fix_source(&located, keyring.as_deref(), desired, report),
+            None => self.add_source(keyring.as_deref().unwrap_or_default(), desired, report),
         }
-        if want.repository == Repository::Kubernetes {
-            pin::hold(machine, want, report)?;
+        if desired.repository == Repository::Kubernetes {
+            pin::hold(machine, desired, report)?;
         }
-        Ok(barred)
+        Ok(blockers)
     }
 
-    /// What has to be written.
-    pub(crate) fn wanted(self, machine: &Machine, report: &mut InspectionReport) {
-        for file in self.files.into_iter().filter(|file| file.sources.as_str() != file.before) {
-            if is_garbled(&file.before) {
+    /// Adds the edited files to the report's desired files.
+    pub(crate) fn stage_edits(self, machine: &Machine, report: &mut InspectionReport) {
+        for file in self.files.into_iter().filter(|file| file.sources.as_str() != file.original) {
+            if has_replacement_chars(&file.original) {
                 let finding = report.fail("encoding", "not UTF-8, so it is not edited").file(&file.path);
                 finding.fix("convert it with iconv");
                 continue;
@@ -92,62 +98,73 @@ impl Files {
         }
     }
 
-    /// The minor version of the Kubernetes repository that is enabled.
-    pub(crate) fn minor(&self) -> Option<u32> {
-        let enabled = self.found(|source| source.enabled);
-        enabled.iter().flat_map(|(_, source)| &source.uris).find_map(|uri| minor_of(uri))
+    /// Returns the minor version of the enabled Kubernetes repository.
+    pub(crate) fn configured_minor(&self) -> Option<u32> {
+        let enabled = self.find_sources(|source| source.enabled);
+        enabled.iter().flat_map(|(_, source)| &source.uris).find_map(|uri| minor_from_url(uri))
     }
 
-    /// Whether apt verifies other repositories with this keyring, and it is not the given key already.
-    fn is_shared(&self, keyring: &str, machine: &Machine, want: &Want) -> bool {
+    /// Returns whether apt verifies other repositories with this keyring, unless it already equals the given
+    /// key.
+    fn is_shared(&self, keyring: &str, machine: &Machine, desired: &DesiredRepository) -> bool {
         let is_other = |source: &Source| {
             let is_foreign =
-                |uri: &String| want.repository.prefix(uri).is_none() && !is_dead(uri, &source.suites);
+                |uri: &String| desired.repository.prefix(uri).is_none() && !is_legacy(uri, &source.suites);
             source.option("signed-by") == Some(keyring) && source.uris.iter().any(is_foreign)
         };
-        let is_given = machine.read_bytes(keyring).ok().flatten().as_ref() == want.key.map(|key| &key.bytes);
-        !is_given && (keyring == "/etc/apt/trusted.gpg" || !self.found(is_other).is_empty())
+        let is_given =
+            machine.read_bytes(keyring).ok().flatten().as_ref() == desired.key.map(|key| &key.bytes);
+        !is_given && (keyring == "/etc/apt/trusted.gpg" || !self.find_sources(is_other).is_empty())
     }
 
-    fn found(&self, is: impl Fn(&Source) -> bool) -> Vec<Found> {
-        let all = self.files.iter().enumerate();
-        all.flat_map(|(at, file)| file.sources.sources().into_iter().map(move |source| (at, source)))
-            .filter(|(_, source)| is(source))
+    fn find_sources(&self, predicate: impl Fn(&Source) -> bool) -> Vec<LocatedSource> {
+        let indexed = self.files.iter().enumerate();
+        indexed
+            .flat_map(|(file_index, file)| {
+                file.sources.sources().into_iter().map(move |source| (file_index, source))
+            })
+            .filter(|(_, source)| predicate(source))
             .collect()
     }
 
-    /// Repositories nothing new comes to are switched off.
-    fn bury(&mut self, report: &mut InspectionReport) {
-        for (at, source) in
-            self.found(|source| source.enabled && source.uris.iter().any(|uri| is_dead(uri, &source.suites)))
-        {
-            let file = &mut self.files[at];
-            if !source.uris.iter().all(|uri| is_dead(uri, &source.suites)) {
-                shared_stanza("repository-dead", &file.path, &source, report);
+    /// Disables the sources of the discontinued legacy repositories.
+    fn disable_legacy(&mut self, report: &mut InspectionReport) {
+        for (file_index, source) in self.find_sources(|source| {
+            source.enabled && source.uris.iter().any(|uri| is_legacy(uri, &source.suites))
+        }) {
+            let file = &mut self.files[file_index];
+            if !source.uris.iter().all(|uri| is_legacy(uri, &source.suites)) {
+                report_shared_stanza("repository-dead", &file.path, &source, report);
                 continue;
             }
-            let why = "frozen in 2023 and removed in 2024: every update fails";
-            let finding = report.fail_fixable("repository-dead", why).file(&file.path).line(source.line);
+            let reason = "frozen in 2023 and removed in 2024: every update fails";
+            let finding = report.fail_fixable("repository-dead", reason).file(&file.path).line(source.line);
             finding.current(source.uris.join(" ")).reference("kubernetes/release#3524");
             file.sources.disable(&source);
         }
     }
 
-    /// The one source that stays: one that apt looks at, and the right one, if there is one.
-    fn choose(&mut self, want: &Want, report: &mut InspectionReport) -> Option<Found> {
-        let is = |source: &Source| {
-            let binary = source.types.iter().any(|kind| kind == "deb");
-            binary && source.uris.iter().any(|uri| want.repository.prefix(uri).is_some())
+    /// Selects the source to keep, preferring an enabled one and then one with the correct URI, and disables
+    /// its duplicates.
+    fn select_source(
+        &mut self,
+        desired: &DesiredRepository,
+        report: &mut InspectionReport,
+    ) -> Option<LocatedSource> {
+        let is_candidate = |source: &Source| {
+            let is_binary = source.types.iter().any(|kind| kind == "deb");
+            is_binary && source.uris.iter().any(|uri| desired.repository.prefix(uri).is_some())
         };
-        let mut ours = self.found(is);
-        let right = |source: &Source| source.uris.iter().any(|uri| same(uri, &want.place(Some(uri))));
-        ours.sort_by_key(|(_, source)| (!source.enabled, !right(source)));
-        let mut ours = ours.into_iter();
-        let chosen = ours.next();
-        for (at, source) in ours.filter(|(_, source)| source.enabled) {
-            let file = &mut self.files[at];
-            if !source.uris.iter().all(|uri| want.repository.prefix(uri).is_some()) {
-                shared_stanza("repository-twice", &file.path, &source, report);
+        let mut candidates = self.find_sources(is_candidate);
+        let has_correct_uri =
+            |source: &Source| source.uris.iter().any(|uri| is_same_url(uri, &desired.url(Some(uri))));
+        candidates.sort_by_key(|(_, source)| (!source.enabled, !has_correct_uri(source)));
+        let mut candidates = candidates.into_iter();
+        let chosen = candidates.next();
+        for (file_index, source) in candidates.filter(|(_, source)| source.enabled) {
+            let file = &mut self.files[file_index];
+            if !source.uris.iter().all(|uri| desired.repository.prefix(uri).is_some()) {
+                report_shared_stanza("repository-twice", &file.path, &source, report);
                 continue;
             }
             let finding = report.fail_fixable("repository-twice", "the same packages come from two sources");
@@ -157,19 +174,19 @@ impl Files {
         chosen
     }
 
-    /// Edits a source that is there.
-    fn mend(
+    /// Fixes the state, URI, suites and signature options of an existing source.
+    fn fix_source(
         &mut self,
-        (at, source): &Found,
+        (file_index, source): &LocatedSource,
         keyring: Option<&str>,
-        want: &Want,
+        desired: &DesiredRepository,
         report: &mut InspectionReport,
     ) {
-        let File { path, sources, .. } = &mut self.files[*at];
+        let SourceFile { path, sources, .. } = &mut self.files[*file_index];
         let before = sources.clone();
         let line = source.line;
         if source.uris.len() > 1 {
-            return shared_stanza("repository-uri", path, source, report);
+            return report_shared_stanza("repository-uri", path, source, report);
         }
         if !source.enabled {
             report
@@ -180,21 +197,22 @@ impl Files {
             sources.enable(source);
         }
         if let [uri] = source.uris.as_slice() {
-            let place = want.place(Some(uri));
-            if !same(uri, &place) {
-                let (check, why) = want.wrong_place(uri);
-                report.fail_fixable(check, why).file(&*path).line(line).current(uri).want(&place);
-                sources.set_uri(source, &place);
+            let expected_uri = desired.url(Some(uri));
+            if !is_same_url(uri, &expected_uri) {
+                let (check, reason) = desired.url_mismatch(uri);
+                report.fail_fixable(check, reason).file(&*path).line(line).current(uri).want(&expected_uri);
+                sources.set_uri(source, &expected_uri);
             }
         }
-        let now = [source.suites.join(" "), source.components.join(" ")];
-        let [suites, components] = suites(want);
-        let listed =
-            |wanted: &str, now: &[String]| wanted.is_empty() || now.iter().any(|word| word == wanted);
-        if !listed(&suites, &source.suites) || !listed(&components, &source.components) {
+        let current = [source.suites.join(" "), source.components.join(" ")];
+        let [suites, components] = suite_and_component(desired);
+        let is_listed = |expected: &str, values: &[String]| {
+            expected.is_empty() || values.iter().any(|value| value == expected)
+        };
+        if !is_listed(&suites, &source.suites) || !is_listed(&components, &source.components) {
             let finding =
                 report.fail_fixable("repository-suite", "apt finds no packages for this release there");
-            finding.file(&*path).line(line).current(now.join(" ").trim());
+            finding.file(&*path).line(line).current(current.join(" ").trim());
             finding.want(format!("{suites} {components}").trim());
             sources.set_suites(source, &suites, &components);
         }
@@ -205,10 +223,10 @@ impl Files {
             sources.set_option(source, "trusted", None);
         }
         if let Some(keyring) = keyring.filter(|keyring| source.option("signed-by") != Some(keyring)) {
-            let why =
+            let reason =
                 "only the repository's own key should be trusted for its packages, not every key apt has";
             let finding =
-                report.fail_fixable("repository-signed-by", why).file(&*path).line(line).want(keyring);
+                report.fail_fixable("repository-signed-by", reason).file(&*path).line(line).want(keyring);
             finding.current = source.option("signed-by").map(str::to_owned);
             sources.set_option(source, "signed-by", Some(keyring));
         }
@@ -221,104 +239,123 @@ impl Files {
         }
     }
 
-    /// Adds a source of its own.
-    fn add(&mut self, keyring: &str, want: &Want, report: &mut InspectionReport) {
-        let path = format!("{PARTS}/{}.sources", want.repository.name());
-        let place = want.place(None);
-        let [suites, components] = suites(want);
+    /// Adds a new deb822 source in a file named after the repository.
+    fn add_source(&mut self, keyring: &str, desired: &DesiredRepository, report: &mut InspectionReport) {
+        let path = format!("{SOURCES_DIR}/{}.sources", desired.repository.name());
+        let uri = desired.url(None);
+        let [suites, components] = suite_and_component(desired);
         let components =
             if components.is_empty() { components } else { format!("Components: {components}\n") };
-        let stanza =
-            format!("Types: deb\nURIs: {place}\nSuites: {suites}\n{components}Signed-By: {keyring}\n");
-        report.fail_fixable("repository", "apt knows no packages of it").file(&path).want(place);
+        let stanza = format!("Types: deb\nURIs: {uri}\nSuites: {suites}\n{components}Signed-By: {keyring}\n");
+        report.fail_fixable("repository", "apt knows no packages of it").file(&path).want(uri);
         if let Some(file) = self.files.iter_mut().find(|file| file.path == path) {
             file.sources.push(&stanza);
         } else {
             let sources = SourcesFile::new(Format::Deb822, stanza);
-            self.files.push(File { path, before: String::new(), sources });
+            self.files.push(SourceFile { path, original: String::new(), sources });
         }
     }
 }
 
 /// Reports a stanza that is not edited, because that would change other repositories too.
-fn shared_stanza(check: &str, path: &str, source: &Source, report: &mut InspectionReport) {
+fn report_shared_stanza(check: &str, path: &str, source: &Source, report: &mut InspectionReport) {
     let finding = report.fail(check, "it shares a stanza with other repositories");
     finding.file(path).line(source.line).current(source.uris.join(" ")).fix("give it a stanza of its own");
 }
 
-/// Suite and component of a repository.
-fn suites(want: &Want) -> [String; 2] {
-    match want.repository {
+/// Returns the suite and the component of a repository.
+fn suite_and_component(desired: &DesiredRepository) -> [String; 2] {
+    match desired.repository {
         Repository::Kubernetes => ["/".into(), String::new()],
-        Repository::Docker => [want.system.codename().unwrap_or_default().into(), "stable".into()],
+        Repository::Docker => [desired.system.codename().unwrap_or_default().into(), "stable".into()],
     }
 }
 
-/// Judges the key and sees that it is where it ought to be; none where the
-/// source names it in another way that is as good.
-fn keyring(
+/// Validates the key and plans its installation. Returns the keyring path for `signed-by`; `None` if the
+/// source embeds the key or names it by fingerprint.
+fn set_up_keyring(
     signed_by: Option<&str>,
     machine: &Machine,
-    want: &Want,
-    barred: &mut Barred,
+    desired: &DesiredRepository,
+    blockers: &mut Blockers,
     report: &mut InspectionReport,
 ) -> node::Result<Option<String>> {
-    let stem = match want.repository {
+    let stem = match desired.repository {
         Repository::Kubernetes => "kubernetes-apt-keyring",
         Repository::Docker => "docker",
     };
-    let usual = ["asc", "gpg"].map(|ending| format!("{KEYRINGS}/{stem}.{ending}"));
-    let named = signed_by.filter(|named| named.starts_with('/')).map(str::to_owned);
-    if let Some(given) = want.key {
-        let judged = key::judge(&given.bytes, &given.path, want.repository, &want.trust, report);
-        barred.by_key |= judged.is_none();
-        let Some(keyring) = judged else { return Ok(named.or(Some(usual[0].clone()))) };
-        let path = named.unwrap_or_else(|| {
-            usual.iter().find(|path| key::fits(path, &keyring)).unwrap_or(&usual[0]).clone()
+    let default_paths = ["asc", "gpg"].map(|extension| format!("{KEYRINGS_DIR}/{stem}.{extension}"));
+    let configured_path =
+        signed_by.filter(|configured_path| configured_path.starts_with('/')).map(str::to_owned);
+    if let Some(key_file) = desired.key {
+        let validated =
+            key::validate(&key_file.bytes, &key_file.path, desired.repository, &desired.key_policy, report);
+        blockers.has_bad_key |= validated.is_none();
+        let Some(keyring) = validated else { return Ok(configured_path.or(Some(default_paths[0].clone()))) };
+        let path = configured_path.unwrap_or_else(|| {
+            default_paths
+                .iter()
+                .find(|path| key::matches_extension(path, &keyring))
+                .unwrap_or(&default_paths[0])
+                .clone()
         });
-        put(&path, key::content(&path, &keyring, &given.bytes), machine, report)?;
+        install_key(&path, key::encode_for_path(&path, &keyring, &key_file.bytes), machine, report)?;
         return Ok(Some(path));
     }
     if let Some(text) = signed_by.filter(|text| text.contains("-----BEGIN")) {
-        // In deb822 a lone dot stands for an empty line.
+        // In deb822, a line with a single dot represents an empty line.
         let text: Vec<&str> = text.lines().map(|line| if line == "." { "" } else { line }).collect();
-        let good = key::judge(text.join("\n").as_bytes(), "Signed-By", want.repository, &want.trust, report)
-            .is_some();
-        barred.by_key |= !good;
+        let is_valid = key::validate(
+            text.join("\n").as_bytes(),
+            "Signed-By",
+            desired.repository,
+            &desired.key_policy,
+            report,
+        )
+        .is_some();
+        blockers.has_bad_key |= !is_valid;
         return Ok(None);
     }
-    if signed_by.is_some() && named.is_none() {
-        let why = "a fingerprint names one of the keys apt trusts for everything";
-        report.warn("repository-signed-by", why).want(&usual[0]).fix("give the key with --key");
+    if signed_by.is_some() && configured_path.is_none() {
+        let reason = "a fingerprint names one of the keys apt trusts for everything";
+        report.warn("repository-signed-by", reason).want(&default_paths[0]).fix("give the key with --key");
         return Ok(None);
     }
-    let places = named.map_or_else(|| usual.to_vec(), |named| vec![named]);
-    for path in &places {
+    let paths =
+        configured_path.map_or_else(|| default_paths.to_vec(), |configured_path| vec![configured_path]);
+    for path in &paths {
         let Some(bytes) = machine.read_bytes(path)? else { continue };
-        let judged = key::judge(&bytes, path, want.repository, &want.trust, report);
-        barred.by_key |= judged.is_none();
-        if let Some(keyring) = judged {
-            put(path, key::content(path, &keyring, &bytes), machine, report)?;
+        let validated = key::validate(&bytes, path, desired.repository, &desired.key_policy, report);
+        blockers.has_bad_key |= validated.is_none();
+        if let Some(keyring) = validated {
+            install_key(path, key::encode_for_path(path, &keyring, &bytes), machine, report)?;
         }
         return Ok(Some(path.clone()));
     }
-    barred.misses(want);
-    let fix = format!("fetch {} and give it with --key", want.repository.key_url(want.system, want.minor));
-    report.fail("key-file", "apt cannot check its packages: the key is missing").file(&places[0]).fix(fix);
-    Ok(Some(places[0].clone()))
+    blockers.add_missing_key(desired);
+    let fix =
+        format!("fetch {} and give it with --key", desired.repository.key_url(desired.system, desired.minor));
+    report.fail("key-file", "apt cannot check its packages: the key is missing").file(&paths[0]).fix(fix);
+    Ok(Some(paths[0].clone()))
 }
 
-/// Puts a key where it ought to be.
-fn put(path: &str, content: Vec<u8>, machine: &Machine, report: &mut InspectionReport) -> node::Result<()> {
-    let now = machine.read_bytes(path)?;
-    if now.as_ref() == Some(&content) {
+/// Plans writing the key to `path`, unless the file already has that content.
+fn install_key(
+    path: &str,
+    content: Vec<u8>,
+    machine: &Machine,
+    report: &mut InspectionReport,
+) -> node::Result<()> {
+    let current = machine.read_bytes(path)?;
+    if current.as_ref() == Some(&content) {
         report.pass("key-file", "it is where apt looks for it").file(path);
         return Ok(());
     }
-    let same_key = now.as_deref().and_then(|now| openpgp::parse(now).ok()).map(|keyring| keyring.bytes);
-    if same_key.is_some() && same_key == openpgp::parse(&content).ok().map(|keyring| keyring.bytes) {
-        let why = "apt expects .asc for armoured keys and .gpg for binary ones, and ignores a mismatch";
-        report.fail_fixable("key-form", why).file(path).reference("hobby-kube/provisioning#86");
+    let current_key =
+        current.as_deref().and_then(|current| openpgp::parse(current).ok()).map(|keyring| keyring.bytes);
+    if current_key.is_some() && current_key == openpgp::parse(&content).ok().map(|keyring| keyring.bytes) {
+        let reason = "apt expects .asc for armoured keys and .gpg for binary ones, and ignores a mismatch";
+        report.fail_fixable("key-form", reason).file(path).reference("hobby-kube/provisioning#86");
     } else {
         report.fail_fixable("key-file", "apt checks its packages with it").file(path);
     }

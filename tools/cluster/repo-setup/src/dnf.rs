@@ -1,73 +1,83 @@
-//! dnf: repositories, keys, exclusions.
+//! Checks and edits dnf's repositories, keys and package exclusions.
 
 use conf::dnf::{Repo, RepoFile};
 use file_transaction::InspectionReport;
 use node::Machine;
 
+use crate::desired::{Blockers, DesiredRepository};
 use crate::key;
-use crate::repository::{HELD, Repository, is_dead, is_garbled, minor_of, same};
-use crate::want::{Barred, Want};
+use crate::repository::{
+    HELD_PACKAGES, Repository, has_replacement_chars, is_legacy, is_same_url, minor_from_url,
+};
 
-const PARTS: &str = "/etc/yum.repos.d";
-const KEYS: &str = "/etc/pki/rpm-gpg";
-/// Packages of the repository that nobody upgrades in passing.
-const EXCLUDED: &str = "kubelet kubeadm kubectl cri-tools kubernetes-cni";
+const REPOS_DIR: &str = "/etc/yum.repos.d";
+const KEYS_DIR: &str = "/etc/pki/rpm-gpg";
+/// Packages that a general upgrade must skip.
+const EXCLUDED_PACKAGES: &str = "kubelet kubeadm kubectl cri-tools kubernetes-cni";
 
-/// Every file dnf takes repositories from.
-pub(crate) struct Files {
-    files: Vec<File>,
+/// All of dnf's repository files, with pending edits.
+pub(crate) struct RepoConfig {
+    files: Vec<ConfigFile>,
 }
 
-struct File {
+struct ConfigFile {
     path: String,
-    before: String,
+    original: String,
     repos: RepoFile,
 }
 
-/// Which file, which repository in it, and what it says.
-type Found = (usize, usize, Repo);
+/// A repository, with the index of its file and its index within that file.
+type LocatedRepo = (usize, usize, Repo);
 
-impl Files {
+impl RepoConfig {
     pub(crate) fn load(machine: &Machine) -> node::Result<Self> {
         let mut files = Vec::new();
-        for path in
-            machine.list_with_extension(PARTS, "repo").into_iter().map(|name| format!("{PARTS}/{name}"))
+        for path in machine
+            .list_with_extension(REPOS_DIR, "repo")
+            .into_iter()
+            .map(|name| format!("{REPOS_DIR}/{name}"))
         {
             if let Some(text) = machine.read_text(&path)? {
-                files.push(File { path, before: text.clone(), repos: RepoFile::new(text) });
+                files.push(ConfigFile { path, original: text.clone(), repos: RepoFile::new(text) });
             }
         }
         Ok(Self { files })
     }
 
-    /// Makes a repository one section, with its key, and says what was wrong.
+    /// Edits the files so that the repository has exactly one section with a valid key, and reports each
+    /// problem.
     pub(crate) fn set_up(
         &mut self,
         machine: &Machine,
-        want: &Want,
+        desired: &DesiredRepository,
         report: &mut InspectionReport,
-    ) -> node::Result<Barred> {
-        let mut barred = Barred::default();
-        let old = if want.repository == Repository::Kubernetes { self.bury(want, report) } else { None };
-        let chosen = self.choose(want, report).or(old);
+    ) -> node::Result<Blockers> {
+        let mut blockers = Blockers::default();
+        let reusable = if desired.repository == Repository::Kubernetes {
+            self.disable_legacy(desired, report)
+        } else {
+            None
+        };
+        let chosen = self.select_repo(desired, report).or(reusable);
         let gpgkey = chosen
             .as_ref()
-            .filter(|(.., repo)| !is_dead_repo(repo))
+            .filter(|(.., repo)| !is_legacy_repo(repo))
             .and_then(|(.., repo)| repo.get("gpgkey"));
-        // A key that is given must not replace the keys of other repositories.
-        let gpgkey = gpgkey.filter(|url| want.key.is_none() || !self.is_shared(url, want)).map(str::to_owned);
-        let gpgkey = self::gpgkey(gpgkey.as_deref(), machine, want, &mut barred, report)?;
+        // A key given on the command line must not replace the keys of other repositories.
+        let gpgkey =
+            gpgkey.filter(|url| desired.key.is_none() || !self.is_shared(url, desired)).map(str::to_owned);
+        let gpgkey = self::set_up_key(gpgkey.as_deref(), machine, desired, &mut blockers, report)?;
         match chosen {
-            Some(found) => self.mend(&found, &gpgkey, want, report),
-            None => self.add(&gpgkey, want, report),
+            Some(located) => self.fix_repo(&located, &gpgkey, desired, report),
+            None => self.add_repo(&gpgkey, desired, report),
         }
-        Ok(barred)
+        Ok(blockers)
     }
 
-    /// What has to be written.
-    pub(crate) fn wanted(self, machine: &Machine, report: &mut InspectionReport) {
-        for file in self.files.into_iter().filter(|file| file.repos.as_str() != file.before) {
-            if is_garbled(&file.before) {
+    /// Adds the edited files to the report's desired files.
+    pub(crate) fn stage_edits(self, machine: &Machine, report: &mut InspectionReport) {
+        for file in self.files.into_iter().filter(|file| file.repos.as_str() != file.original) {
+            if has_replacement_chars(&file.original) {
                 let finding = report.fail("encoding", "not UTF-8, so it is not edited").file(&file.path);
                 finding.fix("convert it with iconv");
                 continue;
@@ -76,91 +86,112 @@ impl Files {
         }
     }
 
-    fn found(&self, is: impl Fn(&Repo) -> bool) -> Vec<Found> {
-        let mut found = Vec::new();
-        for (at, file) in self.files.iter().enumerate() {
+    fn find_repos(&self, predicate: impl Fn(&Repo) -> bool) -> Vec<LocatedRepo> {
+        let mut matching = Vec::new();
+        for (file_index, file) in self.files.iter().enumerate() {
             let repos = file.repos.repos().into_iter().enumerate();
-            found.extend(repos.filter(|(_, repo)| is(repo)).map(|(place, repo)| (at, place, repo)));
+            matching.extend(
+                repos
+                    .filter(|(_, repo)| predicate(repo))
+                    .map(|(repo_index, repo)| (file_index, repo_index, repo)),
+            );
         }
-        found
+        matching
     }
 
-    /// The minor version of the Kubernetes repository that is enabled.
-    pub(crate) fn minor(&self) -> Option<u32> {
-        self.found(Repo::is_enabled).iter().find_map(|(.., repo)| minor_of(repo.get("baseurl")?))
+    /// Returns the minor version of the enabled Kubernetes repository.
+    pub(crate) fn configured_minor(&self) -> Option<u32> {
+        self.find_repos(Repo::is_enabled).iter().find_map(|(.., repo)| minor_from_url(repo.get("baseurl")?))
     }
 
-    /// Whether dnf verifies other repositories with this key file.
-    fn is_shared(&self, gpgkey: &str, want: &Want) -> bool {
+    /// Returns whether dnf verifies other repositories with this key file.
+    fn is_shared(&self, gpgkey: &str, desired: &DesiredRepository) -> bool {
         let is_other = |repo: &Repo| {
             repo.get("gpgkey").is_some_and(|urls| urls.split_whitespace().any(|url| url == gpgkey))
-                && repo.get("baseurl").is_none_or(|url| want.repository.prefix(url).is_none())
+                && repo.get("baseurl").is_none_or(|url| desired.repository.prefix(url).is_none())
         };
-        !self.found(is_other).is_empty()
+        !self.find_repos(is_other).is_empty()
     }
 
-    /// Disables the frozen repositories. Returns the one that must be reused instead: it has the id that a
-    /// new section would get, and dnf reads only one section of an id.
-    fn bury(&mut self, want: &Want, report: &mut InspectionReport) -> Option<Found> {
+    /// Disables the discontinued legacy repositories. Returns one that must be reused instead, if it has the
+    /// ID that a new section would get: dnf reads only one section per ID.
+    fn disable_legacy(
+        &mut self,
+        desired: &DesiredRepository,
+        report: &mut InspectionReport,
+    ) -> Option<LocatedRepo> {
         let is_current =
-            |repo: &Repo| repo.get("baseurl").is_some_and(|url| want.repository.prefix(url).is_some());
-        let needs_section = self.found(is_current).is_empty();
+            |repo: &Repo| repo.get("baseurl").is_some_and(|url| desired.repository.prefix(url).is_some());
+        let needs_section = self.find_repos(is_current).is_empty();
         let is_reused =
-            |repo: &Repo| needs_section && repo.id == want.repository.name() && is_dead_repo(repo);
-        for (at, place, repo) in
-            self.found(|repo| repo.is_enabled() && is_dead_repo(repo) && !is_reused(repo))
+            |repo: &Repo| needs_section && repo.id == desired.repository.name() && is_legacy_repo(repo);
+        for (file_index, repo_index, repo) in
+            self.find_repos(|repo| repo.is_enabled() && is_legacy_repo(repo) && !is_reused(repo))
         {
-            let file = &mut self.files[at];
-            let why = "frozen in 2023 and removed in 2024: every update fails";
-            let finding = report.fail_fixable("repository-dead", why).file(&file.path).line(repo.line);
+            let file = &mut self.files[file_index];
+            let reason = "frozen in 2023 and removed in 2024: every update fails";
+            let finding = report.fail_fixable("repository-dead", reason).file(&file.path).line(repo.line);
             finding.current(repo.get("baseurl").unwrap_or_default()).reference("kubernetes/release#3524");
-            file.repos.set(place, "enabled", "0");
+            file.repos.set(repo_index, "enabled", "0");
         }
-        self.found(is_reused).into_iter().next()
+        self.find_repos(is_reused).into_iter().next()
     }
 
-    fn choose(&mut self, want: &Want, report: &mut InspectionReport) -> Option<Found> {
-        // Docker's own file has sections for sources and for tests as well.
-        let is = |repo: &Repo| {
-            let place = repo.get("baseurl").filter(|url| want.repository.prefix(url).is_some());
-            place.is_some_and(|url| match want.repository {
+    /// Selects the section to keep, preferring an enabled one and then one with the correct URL, and disables
+    /// its duplicates.
+    fn select_repo(
+        &mut self,
+        desired: &DesiredRepository,
+        report: &mut InspectionReport,
+    ) -> Option<LocatedRepo> {
+        // Docker's repository file also has sections for source and test packages.
+        let is_candidate = |repo: &Repo| {
+            let base_url = repo.get("baseurl").filter(|url| desired.repository.prefix(url).is_some());
+            base_url.is_some_and(|url| match desired.repository {
                 Repository::Kubernetes => true,
                 Repository::Docker => url.trim_end_matches('/').ends_with("$basearch/stable"),
             })
         };
-        let mut ours = self.found(is);
-        let right = |repo: &Repo| repo.get("baseurl").is_some_and(|url| same(url, &want.place(Some(url))));
-        ours.sort_by_key(|(.., repo)| (!repo.is_enabled(), !right(repo)));
-        let mut ours = ours.into_iter();
-        let chosen = ours.next();
-        for (at, place, repo) in ours.filter(|(.., repo)| repo.is_enabled()) {
-            let file = &mut self.files[at];
+        let mut candidates = self.find_repos(is_candidate);
+        let has_correct_url =
+            |repo: &Repo| repo.get("baseurl").is_some_and(|url| is_same_url(url, &desired.url(Some(url))));
+        candidates.sort_by_key(|(.., repo)| (!repo.is_enabled(), !has_correct_url(repo)));
+        let mut candidates = candidates.into_iter();
+        let chosen = candidates.next();
+        for (file_index, repo_index, repo) in candidates.filter(|(.., repo)| repo.is_enabled()) {
+            let file = &mut self.files[file_index];
             let finding =
                 report.fail_fixable("repository-twice", "the same packages come from two repositories");
             finding.file(&file.path).line(repo.line).current(&repo.id);
-            file.repos.set(place, "enabled", "0");
+            file.repos.set(repo_index, "enabled", "0");
         }
         chosen
     }
 
-    fn mend(&mut self, (at, place, repo): &Found, gpgkey: &str, want: &Want, report: &mut InspectionReport) {
-        let File { path, repos, .. } = &mut self.files[*at];
+    fn fix_repo(
+        &mut self,
+        (file_index, repo_index, repo): &LocatedRepo,
+        gpgkey: &str,
+        desired: &DesiredRepository,
+        report: &mut InspectionReport,
+    ) {
+        let ConfigFile { path, repos, .. } = &mut self.files[*file_index];
         let before = repos.clone();
-        let mut set = |check: &str, why: String, key: &str, value: &str| {
+        let mut set = |check: &str, reason: String, key: &str, value: &str| {
             let finding =
-                report.fail_fixable(check, why).file(&*path).line(repo.line_of(key).unwrap_or(repo.line));
+                report.fail_fixable(check, reason).file(&*path).line(repo.line_of(key).unwrap_or(repo.line));
             finding.current = repo.get(key).map(str::to_owned);
             finding.want(format!("{key}={value}"));
-            repos.set(*place, key, value);
+            repos.set(*repo_index, key, value);
         };
         if !repo.is_enabled() {
             set("repository", "it is disabled".into(), "enabled", "1");
         }
-        let now = repo.get("baseurl").unwrap_or_default();
-        let url = want.place(Some(now));
-        if !same(now, &url) {
-            let (check, why) = want.wrong_place(now);
-            set(check, why, "baseurl", &url);
+        let current_url = repo.get("baseurl").unwrap_or_default();
+        let url = desired.url(Some(current_url));
+        if !is_same_url(current_url, &url) {
+            let (check, reason) = desired.url_mismatch(current_url);
+            set(check, reason, "baseurl", &url);
         }
         if repo.get("gpgcheck") != Some("1") {
             set(
@@ -184,96 +215,104 @@ impl Files {
             "exclude"
         };
         let excluded = repo.get(key).unwrap_or_default();
-        let has = |name: &&str| excluded.split([' ', ',', '\n']).any(|found| found == *name);
-        if want.repository == Repository::Kubernetes && !HELD.iter().all(has) {
-            let why = "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
+        let is_excluded = |name: &&str| excluded.split([' ', ',', '\n']).any(|entry| entry == *name);
+        if desired.repository == Repository::Kubernetes && !HELD_PACKAGES.iter().all(is_excluded) {
+            let reason = "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
             let present = excluded.split([' ', ',', '\n']).filter(|name| !name.is_empty());
-            let names: Vec<_> = present.chain(EXCLUDED.split(' ').filter(|name| !has(name))).collect();
-            set("hold", why.into(), key, &names.join(" "));
-        } else if want.repository == Repository::Kubernetes {
-            let held = report.pass("hold", "dnf skips them unless told otherwise").file(&*path);
-            held.line(repo.line).current(excluded.replace('\n', " "));
+            let names: Vec<_> =
+                present.chain(EXCLUDED_PACKAGES.split(' ').filter(|name| !is_excluded(name))).collect();
+            set("hold", reason.into(), key, &names.join(" "));
+        } else if desired.repository == Repository::Kubernetes {
+            let finding = report.pass("hold", "dnf skips them unless told otherwise").file(&*path);
+            finding.line(repo.line).current(excluded.replace('\n', " "));
         }
         if *repos == before {
             report
                 .pass("repository", "dnf installs packages from it")
                 .file(&*path)
                 .line(repo.line)
-                .current(now);
+                .current(current_url);
         }
     }
 
-    fn add(&mut self, gpgkey: &str, want: &Want, report: &mut InspectionReport) {
-        let name = want.repository.name();
-        let (file, id) = match want.repository {
+    fn add_repo(&mut self, gpgkey: &str, desired: &DesiredRepository, report: &mut InspectionReport) {
+        let name = desired.repository.name();
+        let (file, id) = match desired.repository {
             Repository::Kubernetes => (name, name),
             Repository::Docker => ("docker-ce", "docker-ce-stable"),
         };
-        let path = format!("{PARTS}/{file}.repo");
-        let url = want.place(None);
-        let hold = match want.repository {
-            Repository::Kubernetes => format!("exclude={EXCLUDED}\n"),
+        let path = format!("{REPOS_DIR}/{file}.repo");
+        let url = desired.url(None);
+        let exclude_line = match desired.repository {
+            Repository::Kubernetes => format!("exclude={EXCLUDED_PACKAGES}\n"),
             Repository::Docker => String::new(),
         };
         let section = format!(
-            "[{id}]\nname={}\nbaseurl={url}\nenabled=1\ngpgcheck=1\ngpgkey={gpgkey}\n{hold}",
-            want.repository.title()
+            "[{id}]\nname={}\nbaseurl={url}\nenabled=1\ngpgcheck=1\ngpgkey={gpgkey}\n{exclude_line}",
+            desired.repository.title()
         );
         report.fail_fixable("repository", "dnf knows no packages of it").file(&path).want(url);
         match self.files.iter_mut().find(|file| file.path == path) {
             Some(file) => file.repos.push(&section),
-            None => self.files.push(File { path, before: String::new(), repos: RepoFile::new(section) }),
+            None => {
+                self.files.push(ConfigFile { path, original: String::new(), repos: RepoFile::new(section) });
+            }
         }
     }
 }
 
-fn is_dead_repo(repo: &Repo) -> bool {
-    repo.get("baseurl").is_some_and(|url| is_dead(url, &[]))
+fn is_legacy_repo(repo: &Repo) -> bool {
+    repo.get("baseurl").is_some_and(|url| is_legacy(url, &[]))
 }
 
-/// Judges the key, and sees that it is where it ought to be; says what `gpgkey` ought to be.
-fn gpgkey(
-    now: Option<&str>,
+/// Validates the key and plans its installation. Returns the desired value of `gpgkey`.
+fn set_up_key(
+    current: Option<&str>,
     machine: &Machine,
-    want: &Want,
-    barred: &mut Barred,
+    desired: &DesiredRepository,
+    blockers: &mut Blockers,
     report: &mut InspectionReport,
 ) -> node::Result<String> {
-    let usual = format!("{KEYS}/RPM-GPG-KEY-{}", want.repository.name());
-    let named = now
-        .and_then(|now| now.strip_prefix("file://"))
+    let default_path = format!("{KEYS_DIR}/RPM-GPG-KEY-{}", desired.repository.name());
+    let configured_path = current
+        .and_then(|current| current.strip_prefix("file://"))
         .filter(|path| path.starts_with('/') && !path.contains('\n'));
-    let path = named.unwrap_or(&usual);
-    let there = machine.read_bytes(path)?;
-    let remote = now.filter(|now| now.contains("://") && !now.starts_with("file:"));
-    let (bytes, from) = match (want.key, &there, remote) {
-        (Some(given), ..) => (&given.bytes, given.path.as_str()),
+    let path = configured_path.unwrap_or(&default_path);
+    let existing = machine.read_bytes(path)?;
+    let remote = current.filter(|current| current.contains("://") && !current.starts_with("file:"));
+    let (bytes, origin) = match (desired.key, &existing, remote) {
+        (Some(key_file), ..) => (&key_file.bytes, key_file.path.as_str()),
         (None, Some(bytes), None) => (bytes, path),
         (None, _, Some(remote)) => {
-            let why = "dnf fetches the key at first use, without any check";
-            let finding = report.warn("key-file", why).current(remote).want(format!("file://{usual}"));
+            let reason = "dnf fetches the key at first use, without any check";
+            let finding =
+                report.warn("key-file", reason).current(remote).want(format!("file://{default_path}"));
             finding.fix("give it with --key");
-            // The key of a minor version lies with its packages.
-            let moves = want.repository == Repository::Kubernetes && want.repository.prefix(remote).is_some();
-            let place = moves.then(|| format!("{}repodata/repomd.xml.key", want.place(Some(remote))));
-            return Ok(place.unwrap_or_else(|| remote.to_owned()));
+            // Each minor version has its key URL inside its own repository.
+            let follows_repository =
+                desired.repository == Repository::Kubernetes && desired.repository.prefix(remote).is_some();
+            let key_url =
+                follows_repository.then(|| format!("{}repodata/repomd.xml.key", desired.url(Some(remote))));
+            return Ok(key_url.unwrap_or_else(|| remote.to_owned()));
         }
         (None, None, None) => {
-            barred.misses(want);
-            let fix =
-                format!("fetch {} and give it with --key", want.repository.key_url(want.system, want.minor));
+            blockers.add_missing_key(desired);
+            let fix = format!(
+                "fetch {} and give it with --key",
+                desired.repository.key_url(desired.system, desired.minor)
+            );
             report.fail("key-file", "dnf cannot check its packages: the key is missing").file(path).fix(fix);
             return Ok(format!("file://{path}"));
         }
     };
-    let judged = key::judge(bytes, from, want.repository, &want.trust, report);
-    barred.by_key |= judged.is_none();
-    if let Some(keyring) = judged {
-        // rpm reads armoured keys alone.
-        let content = key::content("key.asc", &keyring, bytes);
-        if there.as_ref() == Some(&content) {
+    let validated = key::validate(bytes, origin, desired.repository, &desired.key_policy, report);
+    blockers.has_bad_key |= validated.is_none();
+    if let Some(keyring) = validated {
+        // rpm reads only armoured keys.
+        let content = key::encode_for_path("key.asc", &keyring, bytes);
+        if existing.as_ref() == Some(&content) {
             report.pass("key-file", "it is where dnf looks for it").file(path);
-        } else if want.key.is_none() {
+        } else if desired.key.is_none() {
             report.fail_fixable("key-form", "rpm only reads armoured keys").file(path);
             report.desired.push(machine.with_content(path, content));
         } else {

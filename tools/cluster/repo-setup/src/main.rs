@@ -88,14 +88,17 @@
 //! apt installs only the platform's version. With dnf, name the version and add
 //! `--disableexcludes=kubernetes`.
 
+// `desired` describes each repository as it should be. `apt` (with `pin`) and `dnf` compare it with the
+// host's files, and add findings and edits to a report, which the `plan_apply` crate prints, applies or
+// undoes. `key` and `joined` hold the guards that block all changes.
 mod apt;
+mod desired;
 mod dnf;
 mod joined;
 mod key;
 mod pin;
 mod repository;
 mod system;
-mod want;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -109,29 +112,29 @@ use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::{Host, Platform, Role};
 use records::Status;
 
-use crate::key::Trust;
+use crate::desired::{Blockers, DesiredRepository, KeyFile};
+use crate::key::KeyPolicy;
 use crate::repository::Repository;
-use crate::system::System;
-use crate::want::{Barred, Given, Want};
+use crate::system::Distribution;
 
 const TOOL: &str = "repo-setup";
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Check the repositories and their keys
-    Check(Job),
+    Check(SetupArgs),
     /// Show what would change
-    Plan(Job),
+    Plan(SetupArgs),
     /// Apply the changes
     Apply {
         #[command(flatten)]
-        job: Job,
+        options: SetupArgs,
         #[command(flatten)]
         keep: KeepArgs,
     },
@@ -140,9 +143,9 @@ enum Verb {
 }
 
 #[derive(Group)]
-struct Job {
+struct SetupArgs {
     #[command(flatten)]
-    place: RootArgs,
+    target: RootArgs,
     /// Repositories to set up
     #[arg(
         long,
@@ -156,10 +159,10 @@ struct Job {
     #[arg(long, value_name = "NAME-VERSION")]
     os: Option<String>,
     /// The minor version of Kubernetes, such as 1.36 [default: the platform's]
-    #[arg(long, value_name = "MINOR", value_parser = minor)]
+    #[arg(long, value_name = "MINOR", value_parser = parse_minor)]
     minor: Option<u32>,
     /// Mirror to use instead of <https://pkgs.k8s.io> and <https://download.docker.com>
-    #[arg(long, value_name = "URL", value_parser = mirror)]
+    #[arg(long, value_name = "URL", value_parser = parse_mirror)]
     mirror: Option<String>,
     /// File with the signing key of Kubernetes
     #[arg(long, value_name = "FILE")]
@@ -168,10 +171,10 @@ struct Job {
     #[arg(long, value_name = "FILE")]
     docker_key: Option<PathBuf>,
     /// Expected fingerprint of the Kubernetes key; may be repeated
-    #[arg(long, value_name = "HEX", value_parser = fingerprint)]
+    #[arg(long, value_name = "HEX", value_parser = parse_fingerprint)]
     fingerprint: Vec<String>,
     /// Expected fingerprint of the Docker key; may be repeated
-    #[arg(long, value_name = "HEX", value_parser = fingerprint)]
+    #[arg(long, value_name = "HEX", value_parser = parse_fingerprint)]
     docker_fingerprint: Vec<String>,
     /// Change the version of a node that has joined, to upgrade it by hand
     #[arg(long)]
@@ -181,12 +184,12 @@ struct Job {
     file: Input,
 }
 
-fn minor(text: &str) -> Result<u32, String> {
+fn parse_minor(text: &str) -> Result<u32, String> {
     let text = text.strip_prefix("1.").unwrap_or(text);
     text.parse().map_err(|_| "expected a minor version such as 1.36".to_owned())
 }
 
-fn mirror(text: &str) -> Result<String, String> {
+fn parse_mirror(text: &str) -> Result<String, String> {
     let is_url = ["https://", "http://", "file:/"].iter().any(|scheme| text.starts_with(scheme));
     if is_url && !text.contains(char::is_whitespace) {
         Ok(text.to_owned())
@@ -195,12 +198,12 @@ fn mirror(text: &str) -> Result<String, String> {
     }
 }
 
-fn fingerprint(text: &str) -> Result<String, String> {
-    let plain: String = text.chars().filter(|c| !c.is_whitespace() && *c != ':').collect();
-    let is_hex = plain.chars().all(|c| c.is_ascii_hexdigit());
-    // The short ids of a key are easily made again.
-    if is_hex && matches!(plain.len(), 40 | 64) {
-        Ok(plain.to_uppercase())
+fn parse_fingerprint(text: &str) -> Result<String, String> {
+    let digits: String = text.chars().filter(|c| !c.is_whitespace() && *c != ':').collect();
+    let is_hex = digits.chars().all(|c| c.is_ascii_hexdigit());
+    // Short key IDs are easy to forge.
+    if is_hex && matches!(digits.len(), 40 | 64) {
+        Ok(digits.to_uppercase())
     } else {
         Err("expected a full fingerprint: 40 hex digits, or 64".to_owned())
     }
@@ -211,130 +214,135 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Check(job) => {
-            let Looked { tree, mut report, .. } = job.look(&job.inputs()?, None)?;
-            if job.has_programs_alone().context("looking at the machine")? {
+    match &args.command {
+        Command::Check(options) => {
+            let Inspection { tree, mut report, .. } = options.inspect(&options.inputs()?, None)?;
+            if options.has_unpackaged_kubelet().context("looking at the machine")? {
                 report.findings.clear();
-                let why = "the kubelet here is a plain binary, not a package, as kubespray installs it";
-                report.not_applicable("repository", why).file(PROGRAM);
+                let reason = "the kubelet here is a plain binary, not a package, as kubespray installs it";
+                report.not_applicable("repository", reason).file(UNPACKAGED_KUBELET);
             }
             plan_apply::check(&tree, &report, out)
         }
-        Verb::Plan(job) => {
-            let looked = job.look(&job.inputs()?, None)?;
-            if looked.is_refused()? {
-                return looked.refuse(out);
+        Command::Plan(options) => {
+            let inspection = options.inspect(&options.inputs()?, None)?;
+            if inspection.is_blocked()? {
+                return inspection.report_blockers(out);
             }
-            plan_apply::plan_report(&looked.tree, &looked.report, out)
+            plan_apply::plan_report(&inspection.tree, &inspection.report, out)
         }
-        Verb::Apply { job, keep } => {
-            let inputs = job.inputs()?;
-            let looked = job.look(&inputs, Some(out))?;
-            if looked.is_refused()? {
-                return looked.refuse(out);
+        Command::Apply { options, keep } => {
+            let inputs = options.inputs()?;
+            let inspection = options.inspect(&inputs, Some(out))?;
+            if inspection.is_blocked()? {
+                return inspection.report_blockers(out);
             }
-            plan_apply::apply(&looked.tree, &looked.report.desired, keep.keep, out)?;
-            plan_apply::verify(&looked.report, &job.look(&inputs, None)?.report, out)
+            plan_apply::apply(&inspection.tree, &inspection.report.desired, keep.keep, out)?;
+            plan_apply::verify(&inspection.report, &options.inspect(&inputs, None)?.report, out)
         }
-        Verb::Undo(undo) => undo.run(TOOL, out),
+        Command::Undo(undo) => undo.run(TOOL, out),
     }
 }
 
-/// Where those who install programs alone put the kubelet.
-const PROGRAM: &str = "/usr/local/bin/kubelet";
+/// Location of a kubelet that was installed as a plain binary.
+const UNPACKAGED_KUBELET: &str = "/usr/local/bin/kubelet";
 
-/// What was found on a machine, and what is wanted of it.
-struct Looked {
+/// The findings, desired files and blockers of a host, with the file tree to apply them to.
+struct Inspection {
     tree: FileTree,
     report: InspectionReport,
-    barred: Barred,
+    blockers: Blockers,
 }
 
-/// The document and the keys, read once: they may come through a pipe.
+/// The platform document and the key files. They are read only once, because they may be pipes.
 struct Inputs {
     platform: Platform,
-    keys: [Option<Given>; 2],
+    keys: [Option<KeyFile>; 2],
 }
 
-impl Job {
+impl SetupArgs {
     fn inputs(&self) -> cli::Result<Inputs> {
         let platform = self.file.parse_document(platform::parse)?;
-        Ok(Inputs { platform, keys: [given(self.key.as_deref())?, given(self.docker_key.as_deref())?] })
+        Ok(Inputs {
+            platform,
+            keys: [read_key_file(self.key.as_deref())?, read_key_file(self.docker_key.as_deref())?],
+        })
     }
 
-    /// Whether somebody put the kubelet there without a package.
-    fn has_programs_alone(&self) -> node::Result<bool> {
-        let machine = Machine::tree(&self.place.root);
+    /// Returns whether the kubelet is installed without a package.
+    fn has_unpackaged_kubelet(&self) -> node::Result<bool> {
+        let machine = Machine::tree(&self.target.root);
         let status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
-        let packaged = conf::dpkg::parse_packages(&status).any(|package| package.name == "kubelet");
-        Ok(!packaged && machine.read_bytes(PROGRAM)?.is_some())
+        let is_packaged = conf::dpkg::parse_packages(&status).any(|package| package.name == "kubelet");
+        Ok(!is_packaged && machine.read_bytes(UNPACKAGED_KUBELET)?.is_some())
     }
 
-    /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, inputs: &Inputs, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.find_host(&inputs.platform)?;
-        let tree = self.place.tree(TOOL, &host.name)?;
+    /// Inspects the host. With `recover`, as in `apply`, first cleans up after a killed run.
+    fn inspect(&self, inputs: &Inputs, recover: Option<&mut Out>) -> cli::Result<Inspection> {
+        let host = self.target.find_host(&inputs.platform)?;
+        let tree = self.target.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
         let mut report = InspectionReport::new(TOOL, &host.name);
-        let mut barred = Barred::default();
+        let mut blockers = Blockers::default();
         if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
-            self.look_at(inputs, host, &mut report, &mut barred)?;
+            self.inspect_repositories(inputs, host, &mut report, &mut blockers)?;
         } else {
             report.not_applicable("repository", "no kubelet runs here");
         }
-        Ok(Looked { tree, report, barred })
+        Ok(Inspection { tree, report, blockers })
     }
 
-    fn look_at(
+    fn inspect_repositories(
         &self,
         Inputs { platform, keys }: &Inputs,
         host: &Host,
         report: &mut InspectionReport,
-        barred: &mut Barred,
+        blockers: &mut Blockers,
     ) -> cli::Result<()> {
-        const DOING: &str = "looking at the machine";
-        let machine = Machine::tree(&self.place.root);
-        let system = System::of(self.os.as_deref(), &machine, host)?;
-        let mut apt = apt::Files::load(&machine).context(DOING)?;
-        let mut dnf = dnf::Files::load(&machine).context(DOING)?;
-        apt.judge(report);
+        const CONTEXT: &str = "looking at the machine";
+        let machine = Machine::tree(&self.target.root);
+        let system = Distribution::detect(self.os.as_deref(), &machine, host)?;
+        let mut apt = apt::SourceFiles::load(&machine).context(CONTEXT)?;
+        let mut dnf = dnf::RepoConfig::load(&machine).context(CONTEXT)?;
+        apt.check_syntax(report);
         for repository in &self.repos {
-            let want = self.want(*repository, &system, platform, host, keys)?;
+            let desired = self.desired_repository(*repository, &system, platform, host, keys)?;
             if *repository == Repository::Kubernetes && !self.force {
-                let (cluster, configured) = (&platform.cluster.kubernetes, apt.minor().or(dnf.minor()));
-                barred.by_version |=
-                    joined::is_other_version(&self.place, &want, cluster, configured, report)?;
+                let (cluster, configured) =
+                    (&platform.cluster.kubernetes, apt.configured_minor().or(dnf.configured_minor()));
+                blockers.has_version_mismatch |=
+                    joined::is_other_version(&self.target, &desired, cluster, configured, report)?;
             }
-            let found = match system.family {
-                Family::RedHat => dnf.set_up(&machine, &want, report),
-                _ => apt.set_up(&machine, &want, report),
+            let result = match system.family {
+                Family::RedHat => dnf.set_up(&machine, &desired, report),
+                _ => apt.set_up(&machine, &desired, report),
             };
-            let Barred { by_key, missing, .. } = found.context(DOING)?;
-            barred.by_key |= by_key;
-            barred.missing.extend(missing);
+            let Blockers { has_bad_key, missing_keys, .. } = result.context(CONTEXT)?;
+            blockers.has_bad_key |= has_bad_key;
+            blockers.missing_keys.extend(missing_keys);
         }
-        apt.wanted(&machine, report);
-        dnf.wanted(&machine, report);
-        // In the order of their names, as whoever reads the plan expects.
+        apt.stage_edits(&machine, report);
+        dnf.stage_edits(&machine, report);
+        // Sort by path, so that the plan is easy to read.
         report.desired.sort_by(|a, b| a.path().cmp(b.path()));
         Ok(())
     }
 
-    fn want<'a>(
+    fn desired_repository<'a>(
         &'a self,
         repository: Repository,
-        system: &'a System,
+        system: &'a Distribution,
         platform: &Platform,
         host: &Host,
-        keys: &'a [Option<Given>; 2],
-    ) -> cli::Result<Want<'a>> {
-        let (_, planned) = platform.kubernetes_version(host);
-        let minor = self.minor.unwrap_or(planned);
-        let full = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
-        let version = if minor == planned { format!("{full}-*") } else { format!("1.{minor}.*") };
+        keys: &'a [Option<KeyFile>; 2],
+    ) -> cli::Result<DesiredRepository<'a>> {
+        let (_, platform_minor) = platform.kubernetes_version(host);
+        let minor = self.minor.unwrap_or(platform_minor);
+        let full_version = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
+        let version =
+            if minor == platform_minor { format!("{full_version}-*") } else { format!("1.{minor}.*") };
         let (key, pins) = match repository {
             Repository::Kubernetes => (&keys[0], &self.fingerprint),
             Repository::Docker => (&keys[1], &self.docker_fingerprint),
@@ -342,47 +350,47 @@ impl Job {
         if repository == Repository::Docker && system.family == Family::Debian {
             system.codename()?;
         }
-        let trust = Trust::new(pins.clone());
-        Ok(Want {
+        let trust = KeyPolicy::new(pins.clone());
+        Ok(DesiredRepository {
             repository,
             system,
             minor,
             version,
             mirror: self.mirror.as_deref(),
             key: key.as_ref(),
-            trust,
+            key_policy: trust,
         })
     }
 }
 
-/// Reads a key file that was given.
-fn given(path: Option<&Path>) -> cli::Result<Option<Given>> {
-    let read = |path: &Path| -> cli::Result<Given> {
+/// Reads the key file named on the command line, if any.
+fn read_key_file(path: Option<&Path>) -> cli::Result<Option<KeyFile>> {
+    let read = |path: &Path| -> cli::Result<KeyFile> {
         let bytes = files::read(path, openpgp::MAX_KEYRING_BYTES).context("reading the key")?;
-        Ok(Given { path: path.display().to_string(), bytes })
+        Ok(KeyFile { path: path.display().to_string(), bytes })
     };
     path.map(read).transpose()
 }
 
-impl Looked {
-    /// Whether a guard forbids all changes. A missing key is an error.
-    fn is_refused(&self) -> cli::Result<bool> {
-        if self.barred.by_version || self.barred.missing.is_empty() {
-            return Ok(self.barred.by_version || self.barred.by_key);
+impl Inspection {
+    /// Returns whether a guard blocks all changes. Fails if a key is missing.
+    fn is_blocked(&self) -> cli::Result<bool> {
+        if self.blockers.has_version_mismatch || self.blockers.missing_keys.is_empty() {
+            return Ok(self.blockers.has_version_mismatch || self.blockers.has_bad_key);
         }
         let hint = "fetch it, compare its fingerprint, and give it with --key or --docker-key";
-        Err(Error::invalid_all("looking for keys", &self.barred.missing).hint(hint))
+        Err(Error::invalid_all("looking for keys", &self.blockers.missing_keys).hint(hint))
     }
 
     /// Prints the findings that forbid all changes: a bad key, or another version on a joined node.
-    fn refuse(&self, out: &mut Out) -> cli::Result {
-        let findings = self.report.findings.iter().map(|judged| &judged.finding);
+    fn report_blockers(&self, out: &mut Out) -> cli::Result {
+        let findings = self.report.findings.iter().map(|item| &item.finding);
         let is_guard =
-            |check: &str| check == joined::CHECK || (self.barred.by_key && check.starts_with("key"));
-        let bad: Vec<_> =
+            |check: &str| check == joined::CHECK || (self.blockers.has_bad_key && check.starts_with("key"));
+        let blocking: Vec<_> =
             findings.filter(|finding| finding.status == Status::Fail && is_guard(&finding.check)).collect();
-        bad.iter().try_for_each(|finding| out.emit(*finding))?;
-        for finding in bad {
+        blocking.iter().try_for_each(|finding| out.emit(*finding))?;
+        for finding in blocking {
             let file = finding.file.as_deref().unwrap_or(&finding.check);
             cli::warn(format!("refused: {file}: {}", finding.why));
         }

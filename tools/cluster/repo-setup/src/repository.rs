@@ -1,11 +1,11 @@
-//! The repositories, and how their places look.
+//! The supported package repositories and their URL layouts.
 
 use clap::ValueEnum;
 use conf::os_release::Family;
 
-use crate::system::System;
+use crate::system::Distribution;
 
-/// A repository this tool knows.
+/// A supported package repository.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Repository {
     /// kubelet, kubeadm and kubectl
@@ -14,15 +14,15 @@ pub(crate) enum Repository {
     Docker,
 }
 
-/// What every place of a minor version's packages holds.
-const STREAM: &str = "/core:/stable:/v";
+/// The path segment that precedes the minor version in every Kubernetes repository URL.
+const STABLE_PATH: &str = "/core:/stable:/v";
 
 /// The releases that the suites of apt.kubernetes.io were named after.
 const OLD_RELEASES: [&str; 9] =
     ["jessie", "lucid", "precise", "squeeze", "stretch", "trusty", "wheezy", "xenial", "yakkety"];
 
-/// Packages that go up when the platform does, and not before.
-pub(crate) const HELD: [&str; 3] = ["kubelet", "kubeadm", "kubectl"];
+/// Packages that are upgraded only when the platform's version changes.
+pub(crate) const HELD_PACKAGES: [&str; 3] = ["kubelet", "kubeadm", "kubectl"];
 
 impl Repository {
     pub(crate) fn name(self) -> &'static str {
@@ -32,7 +32,7 @@ impl Repository {
         }
     }
 
-    /// The name people know it by.
+    /// Returns the name for messages.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Kubernetes => "Kubernetes",
@@ -40,7 +40,7 @@ impl Repository {
         }
     }
 
-    /// Where it is upstream.
+    /// Returns the upstream base URL.
     pub(crate) fn upstream(self) -> &'static str {
         match self {
             Self::Kubernetes => "https://pkgs.k8s.io",
@@ -48,33 +48,33 @@ impl Repository {
         }
     }
 
-    /// The fingerprint of upstream's key.
-    pub(crate) fn known_key(self) -> &'static str {
+    /// Returns the fingerprint of the upstream signing key.
+    pub(crate) fn upstream_fingerprint(self) -> &'static str {
         match self {
             Self::Kubernetes => "DE15B14486CD377B9E876E1A234654DA9A296436",
             Self::Docker => "9DC858229FC7DD38854AE2D88D81803C0EBFCD88",
         }
     }
 
-    /// The packages for a system below a prefix, be it upstream or a mirror.
-    pub(crate) fn place(self, prefix: &str, system: &System, minor: u32) -> String {
+    /// Builds the repository URL for a distribution below `prefix`, which is upstream or a mirror.
+    pub(crate) fn url(self, prefix: &str, system: &Distribution, minor: u32) -> String {
         match (self, system.family) {
-            (Self::Kubernetes, Family::RedHat) => format!("{prefix}{STREAM}1.{minor}/rpm/"),
-            (Self::Kubernetes, _) => format!("{prefix}{STREAM}1.{minor}/deb/"),
+            (Self::Kubernetes, Family::RedHat) => format!("{prefix}{STABLE_PATH}1.{minor}/rpm/"),
+            (Self::Kubernetes, _) => format!("{prefix}{STABLE_PATH}1.{minor}/deb/"),
             (Self::Docker, Family::RedHat) => {
-                format!("{prefix}/linux/{}/$releasever/$basearch/stable", system.docker())
+                format!("{prefix}/linux/{}/$releasever/$basearch/stable", system.docker_directory())
             }
-            (Self::Docker, _) => format!("{prefix}/linux/{}", system.docker()),
+            (Self::Docker, _) => format!("{prefix}/linux/{}", system.docker_directory()),
         }
     }
 
-    /// What comes before the packages in a place that is this repository's; none in any other.
+    /// Returns the base URL (upstream or mirror) if `uri` points to this repository.
     pub(crate) fn prefix(self, uri: &str) -> Option<&str> {
         let (prefix, rest) = uri.split_once(match self {
-            Self::Kubernetes => STREAM,
+            Self::Kubernetes => STABLE_PATH,
             Self::Docker => "/linux/",
         })?;
-        let ours = match self {
+        let is_match = match self {
             Self::Kubernetes => true,
             Self::Docker => {
                 let distribution = rest.split('/').next().unwrap_or_default();
@@ -82,42 +82,42 @@ impl Repository {
                     && ["debian", "ubuntu", "centos", "rhel", "fedora"].contains(&distribution)
             }
         };
-        ours.then_some(prefix)
+        is_match.then_some(prefix)
     }
 
-    /// The key upstream offers for download.
-    pub(crate) fn key_url(self, system: &System, minor: u32) -> String {
-        let place = self.place(self.upstream(), system, minor);
+    /// Returns the upstream download URL of the signing key.
+    pub(crate) fn key_url(self, system: &Distribution, minor: u32) -> String {
+        let base = self.url(self.upstream(), system, minor);
         match (self, system.family) {
-            (Self::Kubernetes, Family::RedHat) => format!("{place}repodata/repomd.xml.key"),
-            (Self::Kubernetes, _) => format!("{place}Release.key"),
-            (Self::Docker, _) => format!("{}/linux/{}/gpg", self.upstream(), system.docker()),
+            (Self::Kubernetes, Family::RedHat) => format!("{base}repodata/repomd.xml.key"),
+            (Self::Kubernetes, _) => format!("{base}Release.key"),
+            (Self::Docker, _) => format!("{}/linux/{}/gpg", self.upstream(), system.docker_directory()),
         }
     }
 }
 
-/// Places where packages of Kubernetes were before 2024, and their copies: nothing new comes there.
-pub(crate) fn is_dead(uri: &str, suites: &[String]) -> bool {
-    let google = uri.contains("packages.cloud.google.com") && uri.contains("kubernetes");
+/// Returns whether a source is one of the Kubernetes repositories discontinued in 2024, or a mirror of one.
+pub(crate) fn is_legacy(uri: &str, suites: &[String]) -> bool {
+    let is_google = uri.contains("packages.cloud.google.com") && uri.contains("kubernetes");
     let is_old_suite = |suite: &String| {
         let release = suite.strip_prefix("kubernetes-").and_then(|rest| rest.split('-').next());
         release.is_some_and(|release| OLD_RELEASES.contains(&release))
     };
-    google || uri.contains("apt.kubernetes.io") || suites.iter().any(is_old_suite)
+    is_google || uri.contains("apt.kubernetes.io") || suites.iter().any(is_old_suite)
 }
 
-/// The minor version in the URL of a Kubernetes repository.
-pub(crate) fn minor_of(uri: &str) -> Option<u32> {
-    uri.split_once(STREAM)?.1.strip_prefix("1.")?.split('/').next()?.parse().ok()
+/// Extracts the minor version from the URL of a Kubernetes repository.
+pub(crate) fn minor_from_url(uri: &str) -> Option<u32> {
+    uri.split_once(STABLE_PATH)?.1.strip_prefix("1.")?.split('/').next()?.parse().ok()
 }
 
-/// Whether bytes that are no UTF-8 became marks: written back they would be lost.
-pub(crate) fn is_garbled(text: &str) -> bool {
+/// Returns whether invalid UTF-8 was replaced when the text was read. Writing it back would lose those bytes.
+pub(crate) fn has_replacement_chars(text: &str) -> bool {
     text.contains('\u{fffd}')
 }
 
-/// Whether two places are one.
-pub(crate) fn same(a: &str, b: &str) -> bool {
+/// Compares two URLs, ignoring trailing slashes.
+pub(crate) fn is_same_url(a: &str, b: &str) -> bool {
     a.trim_end_matches('/') == b.trim_end_matches('/')
 }
 
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_known_upstream_and_on_a_mirror() {
+    fn recognizes_upstream_and_mirror_urls() {
         let kubernetes = Repository::Kubernetes;
         assert_eq!(
             kubernetes.prefix("https://pkgs.k8s.io/core:/stable:/v1.35/deb/"),
@@ -142,12 +142,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_dead_is_known_by_its_place_or_its_suite() {
+    fn recognizes_legacy_repositories_by_url_or_suite() {
         let suite = |name: &str| [name.to_owned()];
-        assert!(is_dead("https://apt.kubernetes.io/", &suite("kubernetes-xenial")));
-        assert!(is_dead("https://mirrors.example/kubernetes/apt/", &suite("kubernetes-xenial")));
-        assert!(is_dead("https://packages.cloud.google.com/yum/repos/kubernetes-el7-x86_64", &[]));
-        assert!(!is_dead("https://packages.cloud.google.com/apt", &suite("cloud-sdk")));
-        assert!(!is_dead("https://apt.company.test/", &suite("kubernetes-tools")));
+        assert!(is_legacy("https://apt.kubernetes.io/", &suite("kubernetes-xenial")));
+        assert!(is_legacy("https://mirrors.example/kubernetes/apt/", &suite("kubernetes-xenial")));
+        assert!(is_legacy("https://packages.cloud.google.com/yum/repos/kubernetes-el7-x86_64", &[]));
+        assert!(!is_legacy("https://packages.cloud.google.com/apt", &suite("cloud-sdk")));
+        assert!(!is_legacy("https://apt.company.test/", &suite("kubernetes-tools")));
     }
 }

@@ -1,37 +1,38 @@
-//! Which distribution packages come for.
+//! Detects the Linux distribution that the packages are for.
 
 use cli::{Context, Error};
 use conf::os_release::{Family, OsRelease};
 use node::Machine;
 use platform::Host;
 
-/// A distribution.
+/// A Linux distribution that uses apt or dnf.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct System {
+pub(crate) struct Distribution {
     pub(crate) family: Family,
     os: OsRelease,
 }
 
-impl System {
-    /// What `--os` says, else the tree's os-release, else the platform.
-    pub(crate) fn of(said: Option<&str>, machine: &Machine, host: &Host) -> cli::Result<Self> {
-        let found = machine.os_release().context("looking at the machine")?;
-        let os = match (said, found.family(), &host.os) {
-            (Some(said), ..) => named(said),
-            (None, Family::Other, Some(planned)) => named(planned),
-            _ => found,
+impl Distribution {
+    /// Determines the distribution from `--os`, else from the tree's os-release, else from the platform
+    /// document.
+    pub(crate) fn detect(requested: Option<&str>, machine: &Machine, host: &Host) -> cli::Result<Self> {
+        let installed = machine.os_release().context("looking at the machine")?;
+        let os = match (requested, installed.family(), &host.os) {
+            (Some(requested), ..) => parse_os_name(requested),
+            (None, Family::Other, Some(planned)) => parse_os_name(planned),
+            _ => installed,
         };
         let family = os.family();
         if family == Family::Other {
-            let why = format!("{} has neither apt nor dnf", os.id);
+            let reason = format!("{} has neither apt nor dnf", os.id);
             let hint = "set it with --os, such as debian-12, ubuntu-24.04, rhel-9";
-            return Err(Error::invalid("looking for the distribution", why).hint(hint));
+            return Err(Error::invalid("looking for the distribution", reason).hint(hint));
         }
         Ok(Self { family, os })
     }
 
-    /// The folder of Docker's packages for it: below `linux/`.
-    pub(crate) fn docker(&self) -> &str {
+    /// Returns the distribution's directory below `linux/` in Docker's repository.
+    pub(crate) fn docker_directory(&self) -> &str {
         match self.os.id.as_str() {
             id @ ("debian" | "ubuntu" | "fedora" | "rhel") => id,
             _ if self.family == Family::RedHat => "centos",
@@ -40,7 +41,7 @@ impl System {
         }
     }
 
-    /// The name of its release, which Docker's apt repository goes by.
+    /// Returns the release codename, which is the suite of Docker's apt repository.
     pub(crate) fn codename(&self) -> cli::Result<&str> {
         let codename = self.os.codename.as_deref().or_else(|| {
             Some(match (self.os.id.as_str(), self.os.version.as_deref()?) {
@@ -54,14 +55,14 @@ impl System {
             })
         });
         codename.ok_or_else(|| {
-            let why = format!("the release of {} is unknown", self.os.id);
-            Error::invalid("looking for the distribution", why)
+            let reason = format!("the release of {} is unknown", self.os.id);
+            Error::invalid("looking for the distribution", reason)
         })
     }
 }
 
-/// `debian-12`, `rocky-9`.
-fn named(text: &str) -> OsRelease {
+/// Parses a name such as `debian-12` or `rocky-9`.
+fn parse_os_name(text: &str) -> OsRelease {
     let (id, version) = text.split_once('-').map_or((text, None), |(id, version)| (id, Some(version)));
     let like = match id {
         "rocky" | "almalinux" | "ol" => vec!["rhel".to_owned()],
@@ -74,15 +75,18 @@ fn named(text: &str) -> OsRelease {
 mod tests {
     use super::*;
 
-    fn system(text: &str) -> System {
-        let os = named(text);
-        System { family: os.family(), os }
+    fn system(text: &str) -> Distribution {
+        let os = parse_os_name(text);
+        Distribution { family: os.family(), os }
     }
 
     #[test]
-    fn a_distribution_is_known_by_its_name() {
+    fn parses_distribution_names() {
         assert_eq!(system("debian-12").codename().unwrap(), "bookworm");
-        assert_eq!((system("ubuntu-24.04").docker(), system("rocky-9").docker()), ("ubuntu", "centos"));
+        assert_eq!(
+            (system("ubuntu-24.04").docker_directory(), system("rocky-9").docker_directory()),
+            ("ubuntu", "centos")
+        );
         assert_eq!(system("rhel-9").family, Family::RedHat);
         assert_eq!(system("arch").family, Family::Other);
         assert!(system("debian-99").codename().is_err());
