@@ -1,7 +1,7 @@
 //! A key that is set in any TOML text is there, or there is no place for it; the rest stays.
 #![no_main]
 
-#[path = "../../../tools/cluster/runtime-config/src/text.rs"]
+#[path = "../../../tools/cluster/runtime-config/src/toml_text.rs"]
 #[allow(dead_code)]
 mod text;
 

@@ -81,10 +81,13 @@
 //! after a change; running containers keep running. Until it is restarted, the exit
 //! status is 1. It is not restarted while its configuration has other failures.
 
-mod judge;
+// `release` detects the containerd version. `checks` evaluates config.toml for it, and fixes the text in
+// place through `toml_text`; the `plan_apply` crate prints, applies or undoes the result. `verify` lets
+// containerd confirm the new text, and `service` checks and restarts the unit.
+mod checks;
 mod release;
 mod service;
-mod text;
+mod toml_text;
 mod verify;
 
 use std::process::ExitCode;
@@ -96,25 +99,25 @@ use node::Machine;
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::{Platform, Role};
 
-use crate::judge::{Judgement, TOOL, Want};
+use crate::checks::{DesiredConfig, Evaluation, TOOL};
 use crate::release::Release;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Check the configuration
-    Check(Job),
+    Check(ConfigArgs),
     /// Show what would change
-    Plan(Job),
+    Plan(ConfigArgs),
     /// Apply the changes
     Apply {
         #[command(flatten)]
-        job: Job,
+        options: ConfigArgs,
         /// Restart containerd after a change
         #[arg(long)]
         restart: bool,
@@ -126,9 +129,9 @@ enum Verb {
 }
 
 #[derive(Group)]
-struct Job {
+struct ConfigArgs {
     #[command(flatten)]
-    place: RootArgs,
+    target: RootArgs,
     /// Version of containerd [default: the installed one]
     #[arg(long, value_name = "VERSION")]
     containerd_version: Option<Release>,
@@ -145,36 +148,36 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Check(job) => {
-            let mut looked = job.look(&job.platform()?, None)?;
-            looked.inspect_service();
-            plan_apply::check(&looked.tree, &looked.judgement.report, out)
+    match &args.command {
+        Command::Check(options) => {
+            let mut inspection = options.inspect(&options.platform()?, None)?;
+            inspection.inspect_service();
+            plan_apply::check(&inspection.tree, &inspection.evaluation.report, out)
         }
-        Verb::Plan(job) => {
-            let mut looked = job.look(&job.platform()?, None)?.editable()?;
-            looked.inspect_service();
-            plan_apply::plan_report(&looked.tree, &looked.judgement.report, out)
+        Command::Plan(options) => {
+            let mut inspection = options.inspect(&options.platform()?, None)?.require_editable()?;
+            inspection.inspect_service();
+            plan_apply::plan_report(&inspection.tree, &inspection.evaluation.report, out)
         }
-        Verb::Apply { job, restart, keep } => apply(job, *restart, keep.keep, out),
-        Verb::Undo(undo) => {
+        Command::Apply { options, restart, keep } => apply(options, *restart, keep.keep, out),
+        Command::Undo(undo) => {
             let answer = undo.run(TOOL, out)?;
             if answer == Answer::Yes && undo.root_args.is_live() && service::is_running() {
-                cli::warn_with_hint(service::OUTDATED, "`systemctl restart containerd`");
+                cli::warn_with_hint(service::OUTDATED_MESSAGE, "`systemctl restart containerd`");
             }
             Ok(answer)
         }
     }
 }
 
-fn apply(job: &Job, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
-    if restart && !job.place.is_live() {
+fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
+    if restart && !options.target.is_live() {
         return Err(Error::invalid("reading arguments", "--restart is for the running machine"));
     }
-    let platform = job.platform()?;
-    let before = job.look(&platform, Some(out))?.editable()?;
-    let report = &before.judgement.report;
-    if !before.agreed {
+    let platform = options.platform()?;
+    let before = options.inspect(&platform, Some(out))?.require_editable()?;
+    let report = &before.evaluation.report;
+    if !before.is_confirmed {
         return plan_apply::report_remaining(
             0,
             &report.unfixable_failures().cloned().collect::<Vec<_>>(),
@@ -182,76 +185,78 @@ fn apply(job: &Job, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
         );
     }
     plan_apply::apply(&before.tree, &report.desired, keep, out)?;
-    let mut after = job.look(&platform, None)?;
-    // With the other failures containerd may not come up again.
-    let can_start = after.judgement.report.unfixable_failures().all(|finding| finding.check == "release");
-    let is_due = || !report.desired.is_empty() || service::problem(&after.judgement.files).is_some();
-    if restart && after.has_service && can_start && is_due() && service::restart(out)? == Answer::No {
+    let mut after = options.inspect(&platform, None)?;
+    // Any other failure could keep containerd from starting again.
+    let can_start = after.evaluation.report.unfixable_failures().all(|finding| finding.check == "release");
+    let needs_restart =
+        || !report.desired.is_empty() || service::restart_reason(&after.evaluation.files).is_some();
+    if restart && after.has_service && can_start && needs_restart() && service::restart(out)? == Answer::No {
         return Ok(Answer::No);
     }
     after.inspect_service();
-    plan_apply::verify(report, &after.judgement.report, out)
+    plan_apply::verify(report, &after.evaluation.report, out)
 }
 
-/// What was found on a machine, and what is wanted of it.
-struct Looked {
+/// The evaluation of a host's configuration, with the file tree to apply it to.
+struct Inspection {
     tree: FileTree,
-    judgement: Judgement,
-    /// Whether containerd agrees, as far as it was asked.
-    agreed: bool,
+    evaluation: Evaluation,
+    /// False only if `--verify` ran and containerd did not confirm the settings.
+    is_confirmed: bool,
     /// Whether this is a running Kubernetes node.
     has_service: bool,
 }
 
-impl Job {
+impl ConfigArgs {
     fn platform(&self) -> cli::Result<Platform> {
         self.file.parse_document(platform::parse)
     }
 
-    /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let host = self.place.find_host(platform)?;
-        let tree = self.place.tree(TOOL, &host.name)?;
+    /// Inspects the host. With `recover`, as in `apply`, first cleans up after a killed run.
+    fn inspect(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Inspection> {
+        let host = self.target.find_host(platform)?;
+        let tree = self.target.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
-        let machine = Machine::tree(&self.place.root);
+        let machine = Machine::tree(&self.target.root);
         let release = match self.containerd_version {
             Some(release) => release,
-            None => release::of(&machine, self.place.is_live(), platform)?,
+            None => release::detect(&machine, self.target.is_live(), platform)?,
         };
-        let want = Want::new(platform, host, release);
-        let mut judgement = judge::look(&machine, host, &want).context("looking at the machine")?;
-        let ask = self.verify && judgement.refusals.is_empty();
-        let agreed = !ask || verify::verify(&mut judgement, self.place.is_live(), host, &want)?;
+        let desired = DesiredConfig::new(platform, host, release);
+        let mut evaluation = checks::inspect(&machine, host, &desired).context("looking at the machine")?;
+        let should_verify = self.verify && evaluation.edit_errors.is_empty();
+        let is_confirmed =
+            !should_verify || verify::verify(&mut evaluation, self.target.is_live(), host, &desired)?;
         let has_service =
-            self.place.is_live() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
-        Ok(Looked { tree, judgement, agreed, has_service })
+            self.target.is_live() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
+        Ok(Inspection { tree, evaluation, is_confirmed, has_service })
     }
 }
 
-impl Looked {
-    /// Adds a finding if the files are right, but not in effect.
+impl Inspection {
+    /// Adds a finding if the files are correct but not yet in effect.
     fn inspect_service(&mut self) {
-        let Judgement { report, files, .. } = &mut self.judgement;
+        let Evaluation { report, files, .. } = &mut self.evaluation;
         if self.has_service
             && report.desired.is_empty()
-            && let Some(why) = service::problem(files)
+            && let Some(reason) = service::restart_reason(files)
         {
             report
-                .fail("restart", why)
-                .file(judge::FILE)
+                .fail("restart", reason)
+                .file(checks::CONFIG_FILE)
                 .fix("`systemctl restart containerd`, or apply --restart");
         }
     }
 
-    /// Refuses a file that cannot be edited.
-    fn editable(self) -> cli::Result<Self> {
-        if self.judgement.refusals.is_empty() {
+    /// Fails if the file cannot be edited.
+    fn require_editable(self) -> cli::Result<Self> {
+        if self.evaluation.edit_errors.is_empty() {
             return Ok(self);
         }
-        let doing = format!("reading {}", judge::FILE);
-        Err(Error::invalid_all(doing, &self.judgement.refusals)
+        let context = format!("reading {}", checks::CONFIG_FILE);
+        Err(Error::invalid_all(context, &self.evaluation.edit_errors)
             .hint("`runtime-config check` shows what to do"))
     }
 }

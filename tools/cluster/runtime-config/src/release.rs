@@ -1,4 +1,4 @@
-//! Which containerd it is, and which configuration it reads.
+//! Detects the containerd release, and maps it to the config versions that it reads.
 
 use std::process::Command;
 use std::str::FromStr;
@@ -9,12 +9,12 @@ use node::Machine;
 use platform::Platform;
 use process::RunOptions;
 
-/// A version of containerd, as far as its configuration goes by it.
+/// A containerd version, to the precision that matters for its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Release {
     pub(crate) major: u32,
     pub(crate) minor: u32,
-    /// The last part; none if nobody said it.
+    /// The patch version; `None` if it was not specified.
     pub(crate) patch: Option<u32>,
 }
 
@@ -23,19 +23,19 @@ impl Release {
         Self { major, minor, patch: None }
     }
 
-    /// Whether the two read the same configuration.
-    pub(crate) fn is_like(self, other: Self) -> bool {
+    /// Returns whether both have the same major and minor version, and so read the same configuration.
+    pub(crate) fn is_same_minor(self, other: Self) -> bool {
         (self.major, self.minor) == (other.major, other.minor)
     }
 
-    /// Whether it translates files of version 1, with their short names: 2.0 to 2.2 start with
-    /// them and pass over their sections.
+    /// Returns whether this release migrates files of config version 1, with their short plugin names. 2.0 to
+    /// 2.2 start with such a file but ignore its sections.
     pub(crate) fn reads_version_1(self) -> bool {
         self.major < 2 || self >= Self::new(2, 3)
     }
 
-    /// The newest version of the configuration it reads.
-    pub(crate) fn newest_config(self) -> i64 {
+    /// Returns the newest config version that this release reads.
+    pub(crate) fn newest_config_version(self) -> i64 {
         match self {
             Self { major: 0 | 1, .. } => 2,
             Self { major: 2, minor: 0..=2, .. } => 3,
@@ -50,7 +50,7 @@ impl std::fmt::Display for Release {
     }
 }
 
-/// `2.3`, `v2.1.4`, or what a package is versioned: `1:1.6.20~ds1-1+deb12u3`.
+/// Parses `2.3`, `v2.1.4`, or a package version such as `1:1.6.20~ds1-1+deb12u3`.
 impl FromStr for Release {
     type Err = String;
 
@@ -66,46 +66,48 @@ impl FromStr for Release {
     }
 }
 
-/// The containerd of a machine: what the program says of itself, else what
-/// dpkg installed, else what the platform plans.
-pub(crate) fn of(machine: &Machine, live: bool, platform: &Platform) -> cli::Result<Release> {
-    if live && let Some(release) = running()? {
+/// Determines a machine's containerd release: from `containerd --version` if it is live, else from dpkg, else
+/// from the platform document.
+pub(crate) fn detect(machine: &Machine, is_live: bool, platform: &Platform) -> cli::Result<Release> {
+    if is_live && let Some(release) = from_binary()? {
         return Ok(release);
     }
     let status = machine.read_text("/var/lib/dpkg/status").context("looking at the machine")?;
-    if let Some(release) = installed(&status.unwrap_or_default()) {
+    if let Some(release) = from_dpkg_status(&status.unwrap_or_default()) {
         return Ok(release);
     }
-    let planned = platform.cluster.runtime.as_ref().and_then(|runtime| runtime.containerd.parse().ok());
-    planned.ok_or_else(|| {
-        let why = "neither the machine nor the platform gives the version";
-        Error::invalid("looking for containerd", why).hint("set it with --containerd-version")
+    let platform_release =
+        platform.cluster.runtime.as_ref().and_then(|runtime| runtime.containerd.parse().ok());
+    platform_release.ok_or_else(|| {
+        let reason = "neither the machine nor the platform gives the version";
+        Error::invalid("looking for containerd", reason).hint("set it with --containerd-version")
     })
 }
 
-/// What `containerd --version` says; none if there is no such program.
-pub(crate) fn running() -> cli::Result<Option<Release>> {
+/// Runs `containerd --version`; `None` if the program cannot be run.
+pub(crate) fn from_binary() -> cli::Result<Option<Release>> {
     let limits = RunOptions::with_timeout(Duration::from_secs(10));
-    let Ok(done) = process::run(Command::new("containerd").arg("--version"), &limits) else {
+    let Ok(output) = process::run(Command::new("containerd").arg("--version"), &limits) else {
         return Ok(None);
     };
-    let said = String::from_utf8_lossy(&done.stdout);
-    match said.split_whitespace().nth(2).map(str::parse) {
-        Some(Ok(release)) if done.exit.success() => Ok(Some(release)),
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    match stdout.split_whitespace().nth(2).map(str::parse) {
+        Some(Ok(release)) if output.exit.success() => Ok(Some(release)),
         _ => Err(Error::unavailable(
             "asking containerd for its version",
-            format!("it answered {:?}", said.trim()),
+            format!("it answered {:?}", stdout.trim()),
         )),
     }
 }
 
-fn installed(status: &str) -> Option<Release> {
+fn from_dpkg_status(status: &str) -> Option<Release> {
     let mut packages = conf::dpkg::parse_packages(status).filter(|package| package.is_installed);
     packages.find(|p| matches!(p.name.as_str(), "containerd" | "containerd.io"))?.version.parse().ok()
 }
 
-/// The pause image kubeadm of this minor takes (its constants.go); none where that is not known yet.
-pub(crate) fn pause(minor: u32) -> Option<String> {
+/// Returns the pause image that kubeadm of this minor version uses (from its constants.go); `None` for an
+/// unknown version.
+pub(crate) fn default_pause_image(minor: u32) -> Option<String> {
     let tag = match minor {
         25 => "3.8",
         26..=30 => "3.9",
@@ -122,29 +124,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_read_however_it_is_written() {
-        for (text, want) in
+    fn parses_all_version_formats() {
+        for (text, expected) in
             [("2.3", (2, 3)), ("v2.1.4", (2, 1)), ("1.6.20~ds1", (1, 6)), ("1:1.7.27-1", (1, 7))]
         {
             let release: Release = text.parse().unwrap();
-            assert_eq!((release.major, release.minor), want);
+            assert_eq!((release.major, release.minor), expected);
         }
         assert!("two".parse::<Release>().is_err());
         assert!("2".parse::<Release>().is_err());
     }
 
     #[test]
-    fn each_release_reads_its_own_configuration() {
-        for (text, want) in [("1.6", 2), ("1.7", 2), ("2.0", 3), ("2.2", 3), ("2.3", 4), ("3.0", 4)] {
-            assert_eq!(text.parse::<Release>().unwrap().newest_config(), want, "{text}");
+    fn maps_each_release_to_its_newest_config_version() {
+        for (text, expected) in [("1.6", 2), ("1.7", 2), ("2.0", 3), ("2.2", 3), ("2.3", 4), ("3.0", 4)] {
+            assert_eq!(text.parse::<Release>().unwrap().newest_config_version(), expected, "{text}");
         }
     }
 
     #[test]
-    fn a_package_that_is_removed_is_not_installed() {
+    fn ignores_a_removed_package() {
         let text = "Package: containerd\nStatus: deinstall ok config-files\nVersion: 1.6.20\n\n\
                     Package: containerd.io\nStatus: install ok installed\nVersion: 1.7.27-1\n";
-        assert_eq!(installed(text), Some(Release { patch: Some(27), ..Release::new(1, 7) }));
-        assert_eq!(installed(""), None);
+        assert_eq!(from_dpkg_status(text), Some(Release { patch: Some(27), ..Release::new(1, 7) }));
+        assert_eq!(from_dpkg_status(""), None);
     }
 }

@@ -1,4 +1,4 @@
-//! containerd as a service: it reads its configuration when it starts.
+//! Checks and restarts containerd's systemd unit. containerd reads its configuration only at startup.
 
 use std::process::Command;
 use std::time::{Duration, SystemTime};
@@ -7,42 +7,43 @@ use cli::{Answer, Context, Out, StepReporter};
 use nix::time::{ClockId, clock_gettime};
 use process::RunOptions;
 
-pub(crate) const OUTDATED: &str = "containerd runs with the old configuration";
+pub(crate) const OUTDATED_MESSAGE: &str = "containerd runs with the old configuration";
 
-/// Returns why these files are not in effect. A containerd that is stopped reads them when it starts.
-pub(crate) fn problem(files: &[String]) -> Option<&'static str> {
+/// Returns the reason why these files are not in effect, if any. A stopped containerd is fine: it reads them
+/// when it starts.
+pub(crate) fn restart_reason(files: &[String]) -> Option<&'static str> {
     match property("SubState")?.trim() {
         "dead" => return None,
         "failed" | "auto-restart" => return Some("containerd fails to start"),
         _ => {}
     }
     let changed_at = files.iter().filter_map(|file| std::fs::metadata(file).ok()?.modified().ok()).max()?;
-    started_before(changed_at, || property("ExecMainStartTimestampMonotonic")).then_some(OUTDATED)
+    started_before(changed_at, || property("ExecMainStartTimestampMonotonic")).then_some(OUTDATED_MESSAGE)
 }
 
 pub(crate) fn is_running() -> bool {
     property("SubState").is_some_and(|state| state.trim() == "running")
 }
 
-fn started_before(changed: SystemTime, ask: impl FnOnce() -> Option<String>) -> bool {
-    let Some(said) = ask() else { return false };
-    // Both clocks at one moment: a busy machine takes longer to answer than
-    // containerd took to start after the change.
+fn started_before(changed_at: SystemTime, query_start_time: impl FnOnce() -> Option<String>) -> bool {
+    let Some(start_time) = query_start_time() else { return false };
+    // Read both clocks together, after the query: on a busy machine the query can take longer than the time
+    // between the change and the restart.
     let now = clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from).unwrap_or_default();
-    let age = SystemTime::now().duration_since(changed);
-    runs_for(&said, now).is_some_and(|time| age.is_ok_and(|age| time > age))
+    let age = SystemTime::now().duration_since(changed_at);
+    uptime(&start_time, now).is_some_and(|running_for| age.is_ok_and(|age| running_for > age))
 }
 
 /// Reads a property of containerd's unit from systemd.
 fn property(name: &str) -> Option<String> {
     let mut command = Command::new("systemctl");
     command.args(["show", &format!("--property={name}"), "--value", "containerd"]);
-    let done = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(10))).ok()?;
-    Some(String::from_utf8_lossy(&done.stdout).into_owned())
+    let output = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(10))).ok()?;
+    Some(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// How long a service has run, by the microseconds systemd says; `None` if it never started.
-fn runs_for(started: &str, now: Duration) -> Option<Duration> {
+/// Returns a service's uptime from its monotonic start time in microseconds; `None` if it never started.
+fn uptime(started: &str, now: Duration) -> Option<Duration> {
     let started = started.trim().parse::<u64>().ok().filter(|us| *us > 0)?;
     now.checked_sub(Duration::from_micros(started))
 }
@@ -51,9 +52,9 @@ pub(crate) fn restart(out: &mut Out) -> cli::Result {
     let mut steps = StepReporter::new(out);
     let mut command = Command::new("systemctl");
     command.args(["restart", "containerd"]);
-    let done = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(90)))
+    let output = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(90)))
         .context("restarting containerd")?;
-    if done.exit.success() {
+    if output.exit.success() {
         steps.done("restart")?;
         return Ok(Answer::Yes);
     }
@@ -67,25 +68,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_runs_since_it_was_started_if_it_ever_was() {
+    fn computes_uptime_unless_the_service_never_started() {
         let now = Duration::from_secs(100);
-        assert_eq!(runs_for("40000000\n", now), Some(Duration::from_mins(1)));
-        for never in ["0\n", "", "\n"] {
-            assert_eq!(runs_for(never, now), None, "{never:?}");
+        assert_eq!(uptime("40000000\n", now), Some(Duration::from_mins(1)));
+        for unstarted in ["0\n", "", "\n"] {
+            assert_eq!(uptime(unstarted, now), None, "{unstarted:?}");
         }
     }
 
     #[test]
-    fn a_slow_answer_makes_no_service_older_than_its_configuration() {
-        let boot = || clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from).unwrap();
-        let started = |at: Duration| Some(at.as_micros().to_string());
-        let (changed, at) = (SystemTime::now(), boot());
-        let slowly = |at| {
+    fn a_slow_query_does_not_make_the_service_look_outdated() {
+        let monotonic_now = || clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from).unwrap();
+        let format_micros = |time: Duration| Some(time.as_micros().to_string());
+        let (changed_at, base) = (SystemTime::now(), monotonic_now());
+        let slow_query = |time| {
             std::thread::sleep(Duration::from_millis(300));
-            started(at)
+            format_micros(time)
         };
-        assert!(!started_before(changed, || slowly(at + Duration::from_millis(100))));
-        assert!(started_before(changed, || slowly(at.saturating_sub(Duration::from_millis(100)))));
-        assert!(!started_before(changed, || None));
+        assert!(!started_before(changed_at, || slow_query(base + Duration::from_millis(100))));
+        assert!(started_before(changed_at, || slow_query(base.saturating_sub(Duration::from_millis(100)))));
+        assert!(!started_before(changed_at, || None));
     }
 }

@@ -1,4 +1,4 @@
-//! What containerd itself makes of a configuration.
+//! Verifies a configuration with containerd itself, for `--verify`.
 
 use std::process::Command;
 use std::time::Duration;
@@ -8,58 +8,65 @@ use platform::Host;
 use process::RunOptions;
 use records::Status;
 
-use crate::judge::{self, Judgement, Want};
+use crate::checks::{self, DesiredConfig, Evaluation};
 use crate::release;
 
-/// Runs `containerd config dump` on the wanted text and judges what it prints;
-/// the outcome is one more finding. Says whether containerd agrees.
-pub(crate) fn verify(judgement: &mut Judgement, live: bool, host: &Host, want: &Want) -> cli::Result<bool> {
-    let here = release::running()?.ok_or_else(|| {
+/// Runs `containerd config dump` on the fixed text and evaluates the dump. Adds the outcome as a finding, and
+/// returns whether containerd confirms the settings.
+pub(crate) fn verify(
+    evaluation: &mut Evaluation,
+    is_live: bool,
+    host: &Host,
+    desired: &DesiredConfig,
+) -> cli::Result<bool> {
+    let installed = release::from_binary()?.ok_or_else(|| {
         Error::invalid("verifying", "no containerd here").hint("install it, or leave --verify out")
     })?;
-    if here != want.release {
-        let why = format!("containerd here is {here}, but the configuration is for {}", want.release);
-        return Err(Error::invalid("verifying", why));
+    if installed != desired.release {
+        let reason =
+            format!("containerd here is {installed}, but the configuration is for {}", desired.release);
+        return Err(Error::invalid("verifying", reason));
     }
-    if !live && judgement.text.strings(&["imports"]).is_some_and(|imports| !imports.is_empty()) {
+    if !is_live && evaluation.text.strings(&["imports"]).is_some_and(|imports| !imports.is_empty()) {
         return Err(Error::invalid(
             "verifying",
             "in an image tree, imported files are not where containerd looks",
         ));
     }
-    let folder = tempfile::tempdir().unavailable("verifying")?;
-    let file = folder.path().join("config.toml");
-    std::fs::write(&file, judgement.text.as_str()).unavailable("verifying")?;
+    let temp_dir = tempfile::tempdir().unavailable("verifying")?;
+    let file = temp_dir.path().join("config.toml");
+    std::fs::write(&file, evaluation.text.as_str()).unavailable("verifying")?;
     let mut command = Command::new("containerd");
     command.arg("-c").arg(&file).args(["config", "dump"]);
     let limits = RunOptions::with_timeout(Duration::from_secs(20));
-    let done = process::run(&mut command, &limits).context("verifying")?;
-    let report = &mut judgement.report;
-    if !done.exit.success() {
-        let said = String::from_utf8_lossy(&done.stderr);
-        let said = said.lines().last().unwrap_or_default().trim_start_matches("containerd: ").to_owned();
-        report.fail("verified", "containerd refuses it").file(judge::FILE).current(said);
+    let output = process::run(&mut command, &limits).context("verifying")?;
+    let report = &mut evaluation.report;
+    if !output.exit.success() {
+        let message = String::from_utf8_lossy(&output.stderr);
+        let message =
+            message.lines().last().unwrap_or_default().trim_start_matches("containerd: ").to_owned();
+        report.fail("verified", "containerd refuses it").file(checks::CONFIG_FILE).current(message);
         return Ok(false);
     }
-    let dump = String::from_utf8_lossy(&done.stdout);
-    let seen = judge::judge(Some(&dump), host, want).report;
-    let wrong: Vec<_> = seen
+    let dump = String::from_utf8_lossy(&output.stdout);
+    let dump_report = checks::evaluate(Some(&dump), host, desired).report;
+    let mismatches: Vec<_> = dump_report
         .findings
         .iter()
-        .map(|judged| &judged.finding)
+        .map(|item| &item.finding)
         .filter(|finding| finding.status == Status::Fail && finding.check != "release")
         .map(|finding| {
-            let now = finding.current.as_deref().unwrap_or("missing");
-            format!("{} is {now}", finding.check)
+            let current = finding.current.as_deref().unwrap_or("missing");
+            format!("{} is {current}", finding.check)
         })
         .collect();
-    if wrong.is_empty() {
-        report.pass("verified", "containerd reads it as intended").file(judge::FILE);
+    if mismatches.is_empty() {
+        report.pass("verified", "containerd reads it as intended").file(checks::CONFIG_FILE);
     } else {
         report
             .fail("verified", "containerd reads it differently")
-            .file(judge::FILE)
-            .current(wrong.join(", "));
+            .file(checks::CONFIG_FILE)
+            .current(mismatches.join(", "));
     }
-    Ok(wrong.is_empty())
+    Ok(mismatches.is_empty())
 }
