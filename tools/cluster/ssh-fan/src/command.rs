@@ -1,4 +1,4 @@
-//! A command or a script, the same on every host but for the host's own values.
+//! The `run` and `script` operations: one command for all hosts, with each host's placeholders filled in.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,86 +8,88 @@ use cluster_records::{SshError, SshResult};
 use host_records::HostEntry;
 use serde_json::Value;
 
-use crate::fan::Errand;
 use crate::remote;
+use crate::scheduler::Operation;
 use crate::session::Task;
 
-/// The most a command is fed.
-const INPUT_BYTES: u64 = 256 << 20;
+/// Size limit for the command's standard input or script.
+const MAX_INPUT_BYTES: u64 = 256 << 20;
 
-/// The errand.
+/// A command to run on each host.
 #[derive(Debug)]
-pub(crate) struct Command {
-    words: Vec<String>,
-    /// Whether the words are a line of shell rather than words.
-    raw: bool,
+pub(crate) struct RemoteCommand {
+    args: Vec<String>,
+    /// Whether `args` form a shell command line, which is neither quoted nor expanded.
+    is_raw: bool,
     input: Arc<Vec<u8>>,
-    /// Whether the records it prints are passed on.
-    records: bool,
+    /// Whether records that the command prints are forwarded.
+    forwards_records: bool,
 }
 
-impl Command {
-    /// A command, each word as it is.
+impl RemoteCommand {
+    /// Creates a command from its arguments, and reads its standard input from `input`.
     pub(crate) fn new(
-        words: &[String],
-        raw: bool,
+        args: &[String],
+        is_raw: bool,
         input: Option<&Input>,
-        records: bool,
+        forwards_records: bool,
     ) -> cli::Result<Self> {
-        let input = input.map_or_else(|| Ok(Vec::new()), |input| input.read(INPUT_BYTES))?;
-        Ok(Self { words: words.to_vec(), raw, input: Arc::new(input), records })
+        let input = input.map_or_else(|| Ok(Vec::new()), |input| input.read(MAX_INPUT_BYTES))?;
+        Ok(Self { args: args.to_vec(), is_raw, input: Arc::new(input), forwards_records })
     }
 
-    /// A script, read by the interpreter its first line names.
-    pub(crate) fn script(file: &Input, arguments: &[String], records: bool) -> cli::Result<Self> {
-        let script = file.read(INPUT_BYTES)?;
-        let first = script.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let mut words = interpreter(&String::from_utf8_lossy(first)).ok_or_else(|| {
+    /// Creates a command that pipes a script to the interpreter in its shebang line.
+    pub(crate) fn script(file: &Input, arguments: &[String], forwards_records: bool) -> cli::Result<Self> {
+        let script = file.read(MAX_INPUT_BYTES)?;
+        let first_line = script.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let mut command_line = interpreter_args(&String::from_utf8_lossy(first_line)).ok_or_else(|| {
             Error::invalid(
                 format!("reading {file}"),
                 "the interpreter cannot read a script from standard input",
             )
         })?;
-        words.extend(arguments.iter().cloned());
-        Ok(Self { words, raw: false, input: Arc::new(script), records })
+        command_line.extend(arguments.iter().cloned());
+        Ok(Self { args: command_line, is_raw: false, input: Arc::new(script), forwards_records })
     }
 
-    /// Whether every host has the values the words ask for.
-    pub(crate) fn check(&self, hosts: &[HostEntry]) -> cli::Result<()> {
-        let lacks: Vec<_> = hosts.iter().filter_map(|host| self.line(host).err()).collect();
-        if lacks.is_empty() { Ok(()) } else { Err(Error::invalid_all("filling in the command", lacks)) }
+    /// Checks that every host has a value for each placeholder.
+    pub(crate) fn check_placeholders(&self, hosts: &[HostEntry]) -> cli::Result<()> {
+        let errors: Vec<_> = hosts.iter().filter_map(|host| self.command_line(host).err()).collect();
+        if errors.is_empty() { Ok(()) } else { Err(Error::invalid_all("filling in the command", errors)) }
     }
 
-    fn line(&self, host: &HostEntry) -> Result<String, String> {
-        if self.raw {
-            return Ok(self.words.join(" "));
+    fn command_line(&self, host: &HostEntry) -> Result<String, String> {
+        if self.is_raw {
+            return Ok(self.args.join(" "));
         }
-        let words =
-            self.words.iter().map(|word| remote::filled(word, host).map(|word| remote::quoted(&word)));
-        Ok(words.collect::<Result<Vec<_>, _>>()?.join(" "))
+        let quoted_args = self
+            .args
+            .iter()
+            .map(|arg| remote::expand_placeholders(arg, host).map(|arg| remote::shell_quote(&arg)));
+        Ok(quoted_args.collect::<Result<Vec<_>, _>>()?.join(" "))
     }
 }
 
-impl Errand for Command {
-    fn first(&mut self, host: &HostEntry) -> Task {
-        // `check` has seen every host.
-        Task { command: self.line(host).unwrap_or_default(), input: Arc::clone(&self.input) }
+impl Operation for RemoteCommand {
+    fn first_task(&mut self, host: &HostEntry) -> Task {
+        // Cannot fail: `check_placeholders` has validated every host.
+        Task { command: self.command_line(host).unwrap_or_default(), input: Arc::clone(&self.input) }
     }
 
-    fn next(&mut self, _host: &HostEntry, result: &mut SshResult) -> Option<Task> {
-        if self.records && result.truncated {
+    fn next_task(&mut self, _host: &HostEntry, result: &mut SshResult) -> Option<Task> {
+        if self.forwards_records && result.truncated {
             result.error = Some(SshError::Output);
             result.reason = Some("output longer than --limit-output".into());
         }
         None
     }
 
-    fn tell(&mut self, result: &SshResult, out: &mut Out) -> cli::Result<()> {
-        if !self.records {
+    fn emit_result(&mut self, result: &SshResult, out: &mut Out) -> cli::Result<()> {
+        if !self.forwards_records {
             return out.emit(result);
         }
         for line in result.stdout.as_deref().unwrap_or_default().lines() {
-            match tagged(line, &result.host) {
+            match tag_with_host(line, &result.host) {
                 Some(record) => out.emit(&record)?,
                 None => cli::warn(format!("{}: {line}", result.host)),
             }
@@ -99,8 +101,8 @@ impl Errand for Command {
     }
 }
 
-/// A record with the host it comes from as its second field; `None` if the line is none.
-fn tagged(line: &str, host: &str) -> Option<Value> {
+/// Parses a line as a record and inserts `host` as its second field; `None` if the line is not a record.
+fn tag_with_host(line: &str, host: &str) -> Option<Value> {
     let Ok(Value::Object(fields)) = serde_json::from_str(line) else { return None };
     let kind = fields.get("record")?.clone();
     let mut tagged = serde_json::Map::new();
@@ -112,22 +114,23 @@ fn tagged(line: &str, host: &str) -> Option<Value> {
     Some(Value::Object(tagged))
 }
 
-/// The words that start what a script's first line names, reading from its input.
-fn interpreter(first: &str) -> Option<Vec<String>> {
-    let Some(line) = first.strip_prefix("#!") else {
+/// Returns the arguments that make the shebang's interpreter read a script from standard input; `None` if it
+/// is unsupported.
+fn interpreter_args(first_line: &str) -> Option<Vec<String>> {
+    let Some(line) = first_line.strip_prefix("#!") else {
         return Some(vec!["sh".into(), "-s".into(), "--".into()]);
     };
-    let mut words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    let name = words
+    let mut args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+    let name = args
         .iter()
-        .map(|word| Path::new(word).file_name().unwrap_or_default().to_string_lossy())
-        .find(|word| word != "env" && !word.starts_with('-'))?;
+        .map(|arg| Path::new(arg).file_name().unwrap_or_default().to_string_lossy())
+        .find(|arg| arg != "env" && !arg.starts_with('-'))?;
     match name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
-        "sh" | "bash" | "dash" | "ksh" | "zsh" => words.extend(["-s".into(), "--".into()]),
-        "python" | "perl" | "ruby" => words.push("-".into()),
+        "sh" | "bash" | "dash" | "ksh" | "zsh" => args.extend(["-s".into(), "--".into()]),
+        "python" | "perl" | "ruby" => args.push("-".into()),
         _ => return None,
     }
-    Some(words)
+    Some(args)
 }
 
 #[cfg(test)]
@@ -135,19 +138,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_script_is_read_by_what_its_first_line_names() {
-        let words = |line| interpreter(line).unwrap_or_default().join(" ");
-        assert_eq!(words("echo hi"), "sh -s --");
-        assert_eq!(words("#!/bin/bash -eu"), "/bin/bash -eu -s --");
-        assert_eq!(words("#!/usr/bin/env python3.11"), "/usr/bin/env python3.11 -");
-        assert_eq!(interpreter("#!/usr/bin/awk -f"), None);
+    fn selects_the_interpreter_from_the_shebang() {
+        let command = |line| interpreter_args(line).unwrap_or_default().join(" ");
+        assert_eq!(command("echo hi"), "sh -s --");
+        assert_eq!(command("#!/bin/bash -eu"), "/bin/bash -eu -s --");
+        assert_eq!(command("#!/usr/bin/env python3.11"), "/usr/bin/env python3.11 -");
+        assert_eq!(interpreter_args("#!/usr/bin/awk -f"), None);
     }
 
     #[test]
-    fn a_record_says_which_host_it_comes_from() {
-        let tagged = tagged(r#"{"record":"change","target":"a"}"#, "cp1").unwrap();
+    fn adds_the_host_as_second_field_of_a_record() {
+        let tagged = tag_with_host(r#"{"record":"change","target":"a"}"#, "cp1").unwrap();
         assert_eq!(tagged.to_string(), r#"{"record":"change","host":"cp1","target":"a"}"#);
-        assert_eq!(super::tagged("[1]", "cp1"), None);
-        assert_eq!(super::tagged("hello", "cp1"), None);
+        assert_eq!(super::tag_with_host("[1]", "cp1"), None);
+        assert_eq!(super::tag_with_host("hello", "cp1"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Files brought to every host: compared first, then sent where they differ.
+//! The `copy` operation: compares the files on each host, then sends only those that differ.
 
 use std::collections::HashMap;
 use std::fs;
@@ -10,21 +10,21 @@ use cli::{Context, Error};
 use cluster_records::{SshError, SshResult};
 use host_records::HostEntry;
 
-use crate::fan::Errand;
+use crate::scheduler::Operation;
 use crate::session::Task;
 
-/// All files together; they are held in memory.
-const LIMIT_BYTES: u64 = 1 << 30;
+/// Size limit for all files together, which are held in memory.
+const MAX_TOTAL_BYTES: u64 = 1 << 30;
 
-/// Reads paths, prints `SHA256 MODE` of each, or `-`.
-const COMPARE: &str = r#"while IFS= read -r path; do
+/// Remote script that reads paths and prints `SHA256 MODE` for each, or `-` if that fails.
+const COMPARE_SCRIPT: &str = r#"while IFS= read -r path; do
   if [ -f "$path" ]; then sum=$(sha256sum <"$path") && echo "${sum%% *} $(stat -c %a -- "$path")" || echo -
   else echo -; fi
 done"#;
 
-/// Reads `SIZE SHA256 MODE PATH` lines, each followed by so many bytes, and
-/// puts each file in its place in one move.
-const RECEIVE: &str = r#"umask 077
+/// Remote script that reads `SIZE SHA256 MODE PATH` lines, each followed by SIZE bytes, and installs each
+/// file with an atomic rename.
+const RECEIVE_SCRIPT: &str = r#"umask 077
 while IFS= read -r line; do
   size=${line%% *}; line=${line#* }; sum=${line%% *}; line=${line#* }; mode=${line%% *}; path=${line#* }
   part=$path.$$.part
@@ -38,144 +38,149 @@ while IFS= read -r line; do
   trap - EXIT
 done"#;
 
-/// One file and where it goes.
+/// A file to send, with its remote path.
 #[derive(Debug)]
-struct Item {
+struct SourceFile {
     path: String,
     mode: u32,
     sha256: String,
     content: Vec<u8>,
 }
 
-/// The errand.
+/// A set of files to copy to each host.
 #[derive(Debug)]
-pub(crate) struct Copy {
-    items: Vec<Item>,
+pub(crate) struct FileCopy {
+    items: Vec<SourceFile>,
     paths: Arc<Vec<u8>>,
-    /// What is sent, by which files it holds: most hosts lack the same.
-    parcels: HashMap<Vec<usize>, Arc<Vec<u8>>>,
-    /// The hosts that are receiving.
+    /// Payloads cached by the indices of their files, since most hosts need the same ones.
+    payloads: HashMap<Vec<usize>, Arc<Vec<u8>>>,
+    /// Names of the hosts that are in the upload step.
     receiving: Vec<String>,
 }
 
-impl Copy {
-    /// Reads what shall be sent.
+impl FileCopy {
+    /// Reads the source files and determines their remote paths.
     pub(crate) fn read(sources: &[PathBuf], target: &str) -> cli::Result<Self> {
-        let into = target.ends_with('/') || sources.len() > 1;
+        let is_target_dir = target.ends_with('/') || sources.len() > 1;
         let mut files = Vec::new();
         for source in sources {
             let name = source.file_name().map(|name| name.to_string_lossy().into_owned());
             let name =
                 name.ok_or_else(|| Error::invalid("copying", format!("{} has no name", source.display())))?;
-            let path =
-                if into { format!("{}/{name}", target.trim_end_matches('/')) } else { target.to_owned() };
+            let path = if is_target_dir {
+                format!("{}/{name}", target.trim_end_matches('/'))
+            } else {
+                target.to_owned()
+            };
             walk(source, path, &mut Vec::new(), &mut files)?;
         }
-        let mut bytes = 0;
+        let mut total_bytes = 0;
         let mut items = Vec::new();
         for (source, path) in files {
-            let doing = format!("reading {}", source.display());
+            let context = format!("reading {}", source.display());
             if path.contains('\n') {
-                return Err(Error::invalid(doing, "its name has a line break"));
+                return Err(Error::invalid(context, "its name has a line break"));
             }
-            let mode = fs::metadata(&source).context(&doing)?.permissions().mode() & 0o7777;
-            let content = files::read(&source, LIMIT_BYTES - bytes).context(&doing)?;
-            bytes += content.len() as u64;
-            items.push(Item { sha256: files::sha256_hex(&content), path, mode, content });
+            let mode = fs::metadata(&source).context(&context)?.permissions().mode() & 0o7777;
+            let content = files::read(&source, MAX_TOTAL_BYTES - total_bytes).context(&context)?;
+            total_bytes += content.len() as u64;
+            items.push(SourceFile { sha256: files::sha256_hex(&content), path, mode, content });
         }
         let paths = items.iter().map(|item| format!("{}\n", item.path)).collect::<String>();
-        Ok(Self { items, paths: Arc::new(paths.into()), parcels: HashMap::new(), receiving: Vec::new() })
+        Ok(Self { items, paths: Arc::new(paths.into()), payloads: HashMap::new(), receiving: Vec::new() })
     }
 
-    /// The files a host lacks, by what it said of each.
-    fn lacking(&self, said: &str) -> Option<Vec<usize>> {
-        let lines: Vec<_> = said.lines().collect();
-        // A shell that greets does so before.
-        let greeting = lines.len().checked_sub(self.items.len());
-        let lines = lines[greeting.unwrap_or_default()..].iter().copied();
-        let complete = greeting.is_some();
-        let differs = |item: &Item, line: &str| line != format!("{} {:o}", item.sha256, item.mode);
-        complete.then(|| {
-            let all = self.items.iter().zip(lines).enumerate();
-            all.filter(|(_, (item, line))| differs(item, line)).map(|(number, _)| number).collect()
+    /// Returns the indices of the files that differ, given the output of [`COMPARE_SCRIPT`]; `None` if that
+    /// output is incomplete.
+    fn outdated_files(&self, output: &str) -> Option<Vec<usize>> {
+        let lines: Vec<_> = output.lines().collect();
+        // Skip any banner that the login shell prints first.
+        let banner_lines = lines.len().checked_sub(self.items.len());
+        let lines = lines[banner_lines.unwrap_or_default()..].iter().copied();
+        let is_complete = banner_lines.is_some();
+        let differs = |item: &SourceFile, line: &str| line != format!("{} {:o}", item.sha256, item.mode);
+        is_complete.then(|| {
+            let pairs = self.items.iter().zip(lines).enumerate();
+            pairs.filter(|(_, (item, line))| differs(item, line)).map(|(index, _)| index).collect()
         })
     }
 
-    fn parcel(&mut self, numbers: Vec<usize>) -> Arc<Vec<u8>> {
+    fn payload_for(&mut self, indices: Vec<usize>) -> Arc<Vec<u8>> {
         let items = &self.items;
-        let parcel = self.parcels.entry(numbers).or_insert_with_key(|numbers| {
-            let mut parcel = Vec::new();
-            for item in numbers.iter().map(|number| &items[*number]) {
-                let head = format!("{} {} {:o} {}\n", item.content.len(), item.sha256, item.mode, item.path);
-                parcel.extend(head.into_bytes());
-                parcel.extend(&item.content);
+        let payload = self.payloads.entry(indices).or_insert_with_key(|indices| {
+            let mut payload = Vec::new();
+            for item in indices.iter().map(|index| &items[*index]) {
+                let header =
+                    format!("{} {} {:o} {}\n", item.content.len(), item.sha256, item.mode, item.path);
+                payload.extend(header.into_bytes());
+                payload.extend(&item.content);
             }
-            Arc::new(parcel)
+            Arc::new(payload)
         });
-        Arc::clone(parcel)
+        Arc::clone(payload)
     }
 }
 
-impl Errand for Copy {
-    fn first(&mut self, _host: &HostEntry) -> Task {
-        Task { command: COMPARE.to_owned(), input: Arc::clone(&self.paths) }
+impl Operation for FileCopy {
+    fn first_task(&mut self, _host: &HostEntry) -> Task {
+        Task { command: COMPARE_SCRIPT.to_owned(), input: Arc::clone(&self.paths) }
     }
 
-    fn next(&mut self, host: &HostEntry, result: &mut SshResult) -> Option<Task> {
-        let sent = self.receiving.iter().position(|name| *name == host.name);
-        if let Some(at) = sent {
-            self.receiving.swap_remove(at);
+    fn next_task(&mut self, host: &HostEntry, result: &mut SshResult) -> Option<Task> {
+        let upload_position = self.receiving.iter().position(|name| *name == host.name);
+        if let Some(index) = upload_position {
+            self.receiving.swap_remove(index);
             result.changed = result.error.is_none().then_some(true);
             return None;
         }
         if result.error.is_some() {
             return None;
         }
-        let Some(lacking) = self.lacking(result.stdout.as_deref().unwrap_or_default()) else {
+        let Some(outdated) = self.outdated_files(result.stdout.as_deref().unwrap_or_default()) else {
             result.error = Some(SshError::HostFailed);
             result.reason = Some("it did not report which files it has".into());
             return None;
         };
         result.stdout = Some(String::new());
-        if lacking.is_empty() {
+        if outdated.is_empty() {
             result.changed = Some(false);
             return None;
         }
         self.receiving.push(host.name.clone());
-        Some(Task { command: RECEIVE.to_owned(), input: self.parcel(lacking) })
+        Some(Task { command: RECEIVE_SCRIPT.to_owned(), input: self.payload_for(outdated) })
     }
 }
 
-/// Every file of a file or directory, with the path it gets there; `above` are
-/// the directories on the way to it.
+/// Collects the files at or below `source`, each with its remote path. `ancestors` holds the device and inode
+/// of the parent directories, to detect symlink loops.
 fn walk(
     source: &Path,
     path: String,
-    above: &mut Vec<(u64, u64)>,
+    ancestors: &mut Vec<(u64, u64)>,
     files: &mut Vec<(PathBuf, String)>,
 ) -> cli::Result<()> {
-    let doing = format!("reading {}", source.display());
-    let kind = fs::metadata(source).context(&doing)?;
-    if kind.is_file() {
+    let context = format!("reading {}", source.display());
+    let metadata = fs::metadata(source).context(&context)?;
+    if metadata.is_file() {
         files.push((source.to_owned(), path));
         return Ok(());
     }
-    if !kind.is_dir() {
-        return Err(Error::invalid(doing, "neither a file nor a directory"));
+    if !metadata.is_dir() {
+        return Err(Error::invalid(context, "neither a file nor a directory"));
     }
-    let own = (kind.dev(), kind.ino());
-    if above.contains(&own) {
-        return Err(Error::invalid(doing, "a link points back to a directory above it"));
+    let dir_id = (metadata.dev(), metadata.ino());
+    if ancestors.contains(&dir_id) {
+        return Err(Error::invalid(context, "a link points back to a directory above it"));
     }
-    above.push(own);
-    let entries = fs::read_dir(source).and_then(Iterator::collect::<Result<Vec<_>, _>>).context(&doing)?;
+    ancestors.push(dir_id);
+    let entries = fs::read_dir(source).and_then(Iterator::collect::<Result<Vec<_>, _>>).context(&context)?;
     let mut entries: Vec<_> = entries.into_iter().map(|entry| entry.path()).collect();
     entries.sort();
     for entry in entries {
         let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        walk(&entry, format!("{path}/{name}"), above, files)?;
+        walk(&entry, format!("{path}/{name}"), ancestors, files)?;
     }
-    above.pop();
+    ancestors.pop();
     Ok(())
 }
 
@@ -185,34 +190,34 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn a_shell_that_greets_has_said_which_files_it_has_all_the_same() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("a");
+    fn ignores_a_login_banner_before_the_checksums() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("a");
         fs::write(&file, "a").unwrap();
-        let copy = Copy::read(&[file], "/a").unwrap();
-        let has = format!("{} {:o}\n", copy.items[0].sha256, copy.items[0].mode);
-        assert_eq!(copy.lacking(&has), Some(vec![]));
-        assert_eq!(copy.lacking(&format!("Have a nice day\n\n{has}")), Some(vec![]));
-        assert_eq!(copy.lacking(""), None);
+        let copy = FileCopy::read(&[file], "/a").unwrap();
+        let up_to_date = format!("{} {:o}\n", copy.items[0].sha256, copy.items[0].mode);
+        assert_eq!(copy.outdated_files(&up_to_date), Some(vec![]));
+        assert_eq!(copy.outdated_files(&format!("Have a nice day\n\n{up_to_date}")), Some(vec![]));
+        assert_eq!(copy.outdated_files(""), None);
     }
 
     #[test]
-    fn a_link_is_followed_but_not_in_a_circle() {
-        let folder = tempfile::tempdir().unwrap();
-        let (one, two) = (folder.path().join("one"), folder.path().join("two"));
-        fs::create_dir(&one).unwrap();
-        fs::create_dir(&two).unwrap();
-        fs::write(two.join("file"), "a").unwrap();
-        symlink(&two, one.join("link")).unwrap();
-        symlink(&two, one.join("other")).unwrap();
-        let paths: Vec<_> = Copy::read(std::slice::from_ref(&one), "/to")
+    fn follows_symlinks_and_rejects_loops() {
+        let dir = tempfile::tempdir().unwrap();
+        let (source, linked) = (dir.path().join("one"), dir.path().join("two"));
+        fs::create_dir(&source).unwrap();
+        fs::create_dir(&linked).unwrap();
+        fs::write(linked.join("file"), "a").unwrap();
+        symlink(&linked, source.join("link")).unwrap();
+        symlink(&linked, source.join("other")).unwrap();
+        let paths: Vec<_> = FileCopy::read(std::slice::from_ref(&source), "/to")
             .unwrap()
             .items
             .into_iter()
             .map(|item| item.path)
             .collect();
         assert_eq!(paths, ["/to/link/file", "/to/other/file"]);
-        symlink(&one, two.join("back")).unwrap();
-        assert!(Copy::read(&[one], "/to").unwrap_err().to_string().contains("points back"));
+        symlink(&source, linked.join("back")).unwrap();
+        assert!(FileCopy::read(&[source], "/to").unwrap_err().to_string().contains("points back"));
     }
 }

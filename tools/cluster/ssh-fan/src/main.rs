@@ -77,13 +77,16 @@
 //! 0 all hosts succeeded, or there were none; 1 some hosts failed; 2 invalid
 //! arguments or input; 3 no host could be reached: try again.
 
+// An `Operation` (`command` or `copy`) yields the tasks for each host. The `Scheduler` runs them with bounded
+// concurrency, batches and retries. `session` turns a task into an ssh process and its outcome into a result
+// record, with `remote` for shell quoting and `classify` for ssh's errors.
+mod classify;
 mod command;
 mod copy;
-mod fan;
-mod judge;
 mod options;
 mod remote;
 mod resume;
+mod scheduler;
 mod session;
 
 use std::collections::HashSet;
@@ -96,24 +99,24 @@ use cli::{Answer, Context, Error, Input, Out};
 use host_records::HostEntry;
 use process::StopSignal;
 
-use crate::command::Command;
-use crate::copy::Copy;
-use crate::fan::{Errand, Fan, Tally};
-use crate::options::{Pace, Reach};
-use crate::session::Sessions;
+use crate::command::RemoteCommand;
+use crate::copy::FileCopy;
+use crate::options::{ConnectionArgs, ScheduleArgs};
+use crate::scheduler::{Operation, Scheduler, Summary};
+use crate::session::SessionConfig;
 
 #[derive(Parser)]
 struct Cli {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Run a command
     Run {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// File to pass to the command's standard input
         #[arg(long, value_name = "FILE")]
         stdin: Option<Input>,
@@ -130,7 +133,7 @@ enum Verb {
     /// Run a local script
     Script {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// Pass on the records the script prints
         #[arg(long)]
         records: bool,
@@ -143,7 +146,7 @@ enum Verb {
     /// Copy files and directories
     Copy {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
         /// Files to copy, then the target; a directory if it ends with `/` or there are several files
         #[arg(required = true, num_args = 2.., value_names = ["SOURCE", "TARGET"])]
         paths: Vec<PathBuf>,
@@ -151,25 +154,27 @@ enum Verb {
 }
 
 #[derive(Args)]
-struct Common {
+struct CommonArgs {
     #[command(flatten)]
-    pace: Pace,
+    schedule: ScheduleArgs,
     #[command(flatten)]
-    reach: Reach,
+    connection: ConnectionArgs,
 }
 
-/// What is kept of a stream, bytes; and of one that holds records.
-const OUTPUT_BYTES: usize = 256 << 10;
-const RECORD_BYTES: usize = 64 << 20;
+/// Default size limit for a captured output stream, and for one that holds records.
+const MAX_OUTPUT_BYTES: usize = 256 << 10;
+const MAX_RECORD_OUTPUT_BYTES: usize = 64 << 20;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
 fn run(args: &Cli, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Run { common, stdin, records, raw, words } => {
-            if stdin.as_ref().is_some_and(|stdin| *stdin == Input::Stdin && common.pace.hosts == Input::Stdin)
+    match &args.command {
+        Command::Run { common, stdin, records, raw, words } => {
+            if stdin
+                .as_ref()
+                .is_some_and(|stdin| *stdin == Input::Stdin && common.schedule.hosts == Input::Stdin)
             {
                 let error = Error::invalid(
                     "reading standard input",
@@ -177,66 +182,70 @@ fn run(args: &Cli, out: &mut Out) -> cli::Result {
                 );
                 return Err(error.hint("give the hosts with --hosts FILE"));
             }
-            let hosts = hosts(&common.pace)?;
-            let command = Command::new(words, *raw, stdin.as_ref(), *records)?;
-            command.check(&hosts)?;
-            visit(common, &hosts, command, *records, out)
+            let hosts = read_hosts(&common.schedule)?;
+            let command = RemoteCommand::new(words, *raw, stdin.as_ref(), *records)?;
+            command.check_placeholders(&hosts)?;
+            run_on_hosts(common, &hosts, command, *records, out)
         }
-        Verb::Script { common, records, file, arguments } => {
-            let hosts = hosts(&common.pace)?;
-            let command = Command::script(file, arguments, *records)?;
-            command.check(&hosts)?;
-            visit(common, &hosts, command, *records, out)
+        Command::Script { common, records, file, arguments } => {
+            let hosts = read_hosts(&common.schedule)?;
+            let command = RemoteCommand::script(file, arguments, *records)?;
+            command.check_placeholders(&hosts)?;
+            run_on_hosts(common, &hosts, command, *records, out)
         }
-        Verb::Copy { common, paths } => {
-            let hosts = hosts(&common.pace)?;
+        Command::Copy { common, paths } => {
+            let hosts = read_hosts(&common.schedule)?;
             let (target, sources) =
                 paths.split_last().ok_or_else(|| Error::invalid("copying", "no hosts"))?;
-            visit(common, &hosts, Copy::read(sources, &target.to_string_lossy())?, true, out)
+            run_on_hosts(common, &hosts, FileCopy::read(sources, &target.to_string_lossy())?, true, out)
         }
     }
 }
 
-/// The hosts to visit: those named, without those an earlier run was done with.
-fn hosts(pace: &Pace) -> cli::Result<Vec<HostEntry>> {
-    let mut hosts: Vec<HostEntry> = pace.hosts.records()?.collect::<cli::Result<_>>()?;
+/// Reads the hosts to work on, without those that succeeded according to `--resume`.
+fn read_hosts(schedule: &ScheduleArgs) -> cli::Result<Vec<HostEntry>> {
+    let mut hosts: Vec<HostEntry> = schedule.hosts.records()?.collect::<cli::Result<_>>()?;
     if hosts.is_empty() {
         cli::warn("no hosts given");
     }
-    let mut seen = HashSet::new();
-    if let Some(twice) = hosts.iter().find(|host| !seen.insert(&host.name)) {
+    let mut names = HashSet::new();
+    if let Some(duplicate) = hosts.iter().find(|host| !names.insert(&host.name)) {
         return Err(Error::invalid(
-            format!("reading {}", pace.hosts),
-            format!("{} is listed twice", twice.name),
+            format!("reading {}", schedule.hosts),
+            format!("{} is listed twice", duplicate.name),
         ));
     }
-    if let Some(results) = &pace.resume {
+    if let Some(results) = &schedule.resume {
         resume::skip_done(&mut hosts, results)?;
     }
     Ok(hosts)
 }
 
-fn visit(
-    common: &Common,
+fn run_on_hosts(
+    common: &CommonArgs,
     hosts: &[HostEntry],
-    errand: impl Errand,
-    whole: bool,
+    operation: impl Operation,
+    needs_full_output: bool,
     out: &mut Out,
 ) -> cli::Result {
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    let reach = &common.reach;
-    for directory in [&reach.control_path, &reach.output_dir].into_iter().flatten() {
+    let connection = &common.connection;
+    for directory in [&connection.control_path, &connection.output_dir].into_iter().flatten() {
         fs::create_dir_all(directory).context(format!("making {}", directory.display()))?;
     }
     let logs = tempfile::tempdir().unavailable("making a directory for ssh's messages")?;
-    let limit_output = reach.limit_output.unwrap_or(if whole { RECORD_BYTES } else { OUTPUT_BYTES });
-    let sessions = Sessions { reach, logs: logs.path(), limit_output };
-    let tally = Fan::new(hosts, &common.pace, sessions, errand, out).run(&stop)?;
-    answer(tally)
+    let limit_output = connection.limit_output.unwrap_or(if needs_full_output {
+        MAX_RECORD_OUTPUT_BYTES
+    } else {
+        MAX_OUTPUT_BYTES
+    });
+    let sessions = SessionConfig { connection, log_dir: logs.path(), limit_output };
+    let summary = Scheduler::new(hosts, &common.schedule, sessions, operation, out).run(&stop)?;
+    conclude(summary)
 }
 
-fn answer(tally: Tally) -> cli::Result {
-    let Tally { hosts, failed, unreachable, skipped } = tally;
+fn conclude(summary: Summary) -> cli::Result {
+    let Summary { hosts, failed, unreachable, skipped } = summary;
     if failed == 0 {
         return Ok(Answer::Yes);
     }

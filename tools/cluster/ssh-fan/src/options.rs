@@ -1,4 +1,4 @@
-//! The options all verbs share.
+//! Options shared by all subcommands.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -7,9 +7,9 @@ use std::str::FromStr;
 use clap::Args;
 use cli::Input;
 
-/// Which hosts, how many at once, and when to give up.
+/// Options for host selection, concurrency, retries and time limits.
 #[derive(Args, Debug)]
-pub(crate) struct Pace {
+pub(crate) struct ScheduleArgs {
     /// Host records to read, `-` for standard input
     #[arg(long, value_name = "FILE", default_value = "-")]
     pub(crate) hosts: Input,
@@ -18,10 +18,10 @@ pub(crate) struct Pace {
     pub(crate) parallel: u16,
     /// Work in batches of N hosts, or N% of them
     #[arg(long, value_name = "N|N%")]
-    pub(crate) serial: Option<Share>,
+    pub(crate) serial: Option<CountOrPercent>,
     /// Start no more hosts after more than N, or N%, have failed
     #[arg(long, value_name = "N|N%")]
-    pub(crate) max_fail: Option<Share>,
+    pub(crate) max_fail: Option<CountOrPercent>,
     /// Time limit for each host
     #[arg(long, value_name = "TIME", default_value = "10m")]
     pub(crate) host_timeout: cli::Duration,
@@ -39,9 +39,9 @@ pub(crate) struct Pace {
     pub(crate) resume: Option<Input>,
 }
 
-/// How hosts are reached, and what is kept of their output.
+/// Options for the ssh connection and for capturing output.
 #[derive(Args, Debug)]
-pub(crate) struct Reach {
+pub(crate) struct ConnectionArgs {
     /// Connect by host name, with this ssh configuration
     #[arg(long, value_name = "FILE")]
     pub(crate) ssh_config: Option<PathBuf>,
@@ -72,48 +72,48 @@ pub(crate) struct Reach {
     pub(crate) output_dir: Option<PathBuf>,
 }
 
-/// So many of the hosts, or so many of a hundred.
+/// A number of hosts, given as a count or a percentage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Share {
+pub(crate) enum CountOrPercent {
     Count(usize),
     Percent(usize),
 }
 
-impl Share {
-    /// How many of `all` that is, rounded down.
-    pub(crate) fn of(self, all: usize) -> usize {
+impl CountOrPercent {
+    /// Returns the number of hosts out of `total`, rounded down.
+    pub(crate) fn resolve(self, total: usize) -> usize {
         match self {
             Self::Count(count) => count,
-            Self::Percent(percent) => all * percent / 100,
+            Self::Percent(percent) => total * percent / 100,
         }
     }
 }
 
-impl FromStr for Share {
+impl FromStr for CountOrPercent {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = |_| format!("`{text}` is neither a number nor a percentage, such as 3 or 25%");
+        let invalid = |_| format!("`{text}` is neither a number nor a percentage, such as 3 or 25%");
         match text.strip_suffix('%') {
-            Some(percent) => match percent.parse().map_err(wrong)? {
+            Some(percent) => match percent.parse().map_err(invalid)? {
                 percent @ 0..=100 => Ok(Self::Percent(percent)),
                 _ => Err(format!("`{text}` is more than all")),
             },
-            None => text.parse().map(Self::Count).map_err(wrong),
+            None => text.parse().map(Self::Count).map_err(invalid),
         }
     }
 }
 
-impl Reach {
-    /// What ssh is told for every host; `ssh_config(5)` describes each.
-    pub(crate) fn arguments(&self) -> Vec<OsString> {
+impl ConnectionArgs {
+    /// Returns the ssh arguments common to all hosts; see `ssh_config(5)` for the options.
+    pub(crate) fn ssh_args(&self) -> Vec<OsString> {
         let seconds = self.connect_timeout.as_secs().max(1);
-        let keys = if self.accept_new { "accept-new" } else { "yes" };
+        let host_key_checking = if self.accept_new { "accept-new" } else { "yes" };
         let mut options = vec![
             "BatchMode=yes".to_owned(),
-            format!("StrictHostKeyChecking={keys}"),
+            format!("StrictHostKeyChecking={host_key_checking}"),
             format!("ConnectTimeout={seconds}"),
-            // A host that falls silent is noticed within a minute.
+            // Detect an unresponsive host within a minute.
             "ServerAliveInterval=15".to_owned(),
             "ServerAliveCountMax=3".to_owned(),
             "ClearAllForwardings=yes".to_owned(),
@@ -123,9 +123,9 @@ impl Reach {
         if let Some(directory) = &self.control_path {
             options.push(format!("ControlPath={}/%C", directory.display()));
             match self.keep {
-                Some(time) => {
+                Some(persist) => {
                     options.push("ControlMaster=auto".to_owned());
-                    options.push(format!("ControlPersist={}", time.as_secs().max(1)));
+                    options.push(format!("ControlPersist={}", persist.as_secs().max(1)));
                 }
                 None => options.push("ControlMaster=no".to_owned()),
             }
@@ -141,12 +141,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_is_a_count_or_a_percentage() {
-        assert_eq!("3".parse::<Share>().unwrap().of(100), 3);
-        assert_eq!("25%".parse::<Share>().unwrap().of(10), 2);
-        assert_eq!("0".parse::<Share>().unwrap().of(10), 0);
-        for wrong in ["", "%", "-1", "101%", "a", "1.5"] {
-            assert!(wrong.parse::<Share>().is_err(), "{wrong}");
+    fn parses_counts_and_percentages() {
+        assert_eq!("3".parse::<CountOrPercent>().unwrap().resolve(100), 3);
+        assert_eq!("25%".parse::<CountOrPercent>().unwrap().resolve(10), 2);
+        assert_eq!("0".parse::<CountOrPercent>().unwrap().resolve(10), 0);
+        for invalid in ["", "%", "-1", "101%", "a", "1.5"] {
+            assert!(invalid.parse::<CountOrPercent>().is_err(), "{invalid}");
         }
     }
 }

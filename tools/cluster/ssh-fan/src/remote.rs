@@ -1,44 +1,44 @@
-//! What is said to the far shell.
+//! Builds the command line for the remote shell: quoting, placeholders and the timeout wrapper.
 
 use host_records::HostEntry;
 
-/// One word, so that any POSIX shell reads it back as it is.
-pub(crate) fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "_@%+=:,./-".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
+/// Quotes an argument so that any POSIX shell reads it back unchanged.
+pub(crate) fn shell_quote(arg: &str) -> String {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_@%+=:,./-".contains(c);
+    if !arg.is_empty() && arg.chars().all(is_safe) {
+        return arg.to_owned();
     }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    format!("'{}'", arg.replace('\'', r"'\''"))
 }
 
-/// A word with the host's own values in the place of `{name}` and its like. `{{` is a brace;
-/// a template of others, such as `{{.Names}}` or `{{ item }}`, stays what it is.
+/// Replaces placeholders such as `{name}` with the host's values. `{{` is a literal brace; templates of other
+/// tools, such as `{{.Names}}` or `{{ item }}`, are kept.
 ///
 /// # Errors
-/// Says which value the host lacks, or what is no placeholder.
-pub(crate) fn filled(word: &str, host: &HostEntry) -> Result<String, String> {
+/// Fails, naming the placeholder, if the host has no value for it.
+pub(crate) fn expand_placeholders(arg: &str, host: &HostEntry) -> Result<String, String> {
     let mut text = String::new();
-    let mut rest = word;
-    while let Some((before, from)) = rest.split_once('{') {
+    let mut rest = arg;
+    while let Some((before, tail)) = rest.split_once('{') {
         text.push_str(before);
-        if let Some(after) = from.strip_prefix('{') {
-            let length = template(after).unwrap_or_default();
+        if let Some(after) = tail.strip_prefix('{') {
+            let length = template_length(after).unwrap_or_default();
             text.push_str(if length > 0 { "{{" } else { "{" });
             text.push_str(&after[..length]);
             rest = &after[length..];
             continue;
         }
-        let (name, after) = from.split_once('}').unwrap_or_default();
-        match value(name, host) {
-            Value::Known(value) => {
+        let (name, after) = tail.split_once('}').unwrap_or_default();
+        match lookup_placeholder(name, host) {
+            Lookup::Found(value) => {
                 text.push_str(&value);
                 rest = after;
             }
-            Value::Missing => return Err(format!("{} has no {name}", host.name)),
-            // JSON, awk, shell: braces are nobody's property.
-            Value::NoSuch => {
+            Lookup::Missing => return Err(format!("{} has no {name}", host.name)),
+            // Braces also occur in JSON, awk and shell, so keep those that are not a placeholder.
+            Lookup::NotAPlaceholder => {
                 text.push('{');
-                rest = from;
+                rest = tail;
             }
         }
     }
@@ -46,22 +46,22 @@ pub(crate) fn filled(word: &str, host: &HostEntry) -> Result<String, String> {
     Ok(text)
 }
 
-/// How long the rest of a template is, behind its `{{`; none if this is JSON with its braces
-/// doubled.
-fn template(text: &str) -> Option<usize> {
+/// Returns the length of the rest of a template, given the text after its `{{`; `None` if this is JSON with
+/// doubled braces.
+fn template_length(text: &str) -> Option<usize> {
     let end = text.find("}}").filter(|end| !text[..*end].contains('{'))?;
     (!text.trim_start().starts_with(['"', '}'])).then_some(end + 2)
 }
 
-/// What a placeholder stands for.
-enum Value {
-    Known(String),
+/// The result of looking up a placeholder.
+enum Lookup {
+    Found(String),
     Missing,
-    NoSuch,
+    NotAPlaceholder,
 }
 
-fn value(name: &str, host: &HostEntry) -> Value {
-    let known = match name {
+fn lookup_placeholder(name: &str, host: &HostEntry) -> Lookup {
+    let value = match name {
         "name" => Some(host.name.clone()),
         "cluster" => Some(host.cluster.clone()),
         "ip" => host.ip.map(|ip| ip.to_string()),
@@ -70,23 +70,22 @@ fn value(name: &str, host: &HostEntry) -> Value {
         "roles" => Some(host.roles.join(",")),
         "os" => host.os.clone(),
         "kubernetes" => Some(host.kubernetes.clone()),
-        _ => return Value::NoSuch,
+        _ => return Lookup::NotAPlaceholder,
     };
-    known.map_or(Value::Missing, Value::Known)
+    value.map_or(Lookup::Missing, Lookup::Found)
 }
 
-/// The line for the far side's login shell, whatever that is.
+/// Wraps a command so that it runs under `sh`, whatever the remote login shell is.
 ///
-/// `exit $?` keeps a shell in between: what a signal ends comes back as
-/// 128 + N, not as ssh's own 255. timeout(1), where it exists, ends what
-/// would go on after ssh has given up.
-pub(crate) fn line(command: &str, become_root: bool, limit_s: u64) -> String {
+/// `exit $?` keeps a parent shell alive, so that death by signal N gives 128 + N instead of ssh's 255.
+/// timeout(1), if installed, stops a command that would outlive the ssh client.
+pub(crate) fn wrap_command(command: &str, become_root: bool, timeout_secs: u64) -> String {
     let sudo = if become_root { "sudo -n " } else { "" };
-    let shell = format!("{sudo}sh -c {}", quoted(&format!("{command}\nexit $?")));
-    let guard = format!(
-        "if command -v timeout >/dev/null 2>&1; then timeout -k 5 {limit_s} {shell}; else {shell}; fi"
+    let shell = format!("{sudo}sh -c {}", shell_quote(&format!("{command}\nexit $?")));
+    let with_timeout = format!(
+        "if command -v timeout >/dev/null 2>&1; then timeout -k 5 {timeout_secs} {shell}; else {shell}; fi"
     );
-    format!("exec sh -c {}", quoted(&format!("{guard}\nexit $?")))
+    format!("exec sh -c {}", shell_quote(&format!("{with_timeout}\nexit $?")))
 }
 
 #[cfg(test)]
@@ -101,43 +100,44 @@ mod tests {
         .unwrap()
     }
 
-    fn said(line: &str) -> (String, Option<i32>) {
-        let done = Command::new("sh").args(["-c", line]).output().unwrap();
-        (String::from_utf8(done.stdout).unwrap(), done.status.code())
+    fn run_shell(line: &str) -> (String, Option<i32>) {
+        let output = Command::new("sh").args(["-c", line]).output().unwrap();
+        (String::from_utf8(output.stdout).unwrap(), output.status.code())
     }
 
     #[test]
-    fn whatever_a_word_holds_the_far_shell_reads_it_back() {
-        for word in
+    fn quoted_arguments_survive_the_remote_shell() {
+        for arg in
             ["", "a b", "it's", "$(reboot)", "`x`", "a\nb", "\\", "'; rm -rf /; '", "*", "~", "-n", "é"]
         {
-            let (printed, _) = said(&line(&format!("printf %s {}", quoted(word)), false, 60));
-            assert_eq!(printed, word);
+            let (printed, _) =
+                run_shell(&wrap_command(&format!("printf %s {}", shell_quote(arg)), false, 60));
+            assert_eq!(printed, arg);
         }
     }
 
     #[test]
-    fn a_status_comes_back_and_a_signal_as_the_shell_counts() {
-        assert_eq!(said(&line("exit 255", false, 60)).1, Some(255));
-        assert_eq!(said(&line("kill -9 $$", false, 60)).1, Some(137));
-        assert_eq!(said(&line("sh -c 'kill -TERM $$'", false, 60)).1, Some(143));
-        assert_eq!(said(&line("false # comment", false, 60)).1, Some(1));
+    fn forwards_exit_statuses_and_reports_signals_as_128_plus_n() {
+        assert_eq!(run_shell(&wrap_command("exit 255", false, 60)).1, Some(255));
+        assert_eq!(run_shell(&wrap_command("kill -9 $$", false, 60)).1, Some(137));
+        assert_eq!(run_shell(&wrap_command("sh -c 'kill -TERM $$'", false, 60)).1, Some(143));
+        assert_eq!(run_shell(&wrap_command("false # comment", false, 60)).1, Some(1));
     }
 
     #[test]
-    fn templates_of_others_stay() {
+    fn keeps_templates_of_other_tools() {
         for template in ["{{.Names}}", "{{json .}}", "{{ name }}", "{{name}}", "{{range .A}}{{.B}} {{end}}"] {
-            assert_eq!(filled(template, &host()).unwrap(), template);
+            assert_eq!(expand_placeholders(template, &host()).unwrap(), template);
         }
-        assert_eq!(filled("{{.ID}} on {name}", &host()).unwrap(), "{{.ID}} on cp1");
+        assert_eq!(expand_placeholders("{{.ID}} on {name}", &host()).unwrap(), "{{.ID}} on cp1");
     }
 
     #[test]
-    fn a_hosts_values_stand_for_their_names_and_other_braces_stay() {
-        assert_eq!(filled("--host={name}/{ip}", &host()).unwrap(), "--host=cp1/10.77.0.21");
-        assert_eq!(filled("{\"a\":1} {{name} {", &host()).unwrap(), "{\"a\":1} {name} {");
+    fn expands_placeholders_and_keeps_other_braces() {
+        assert_eq!(expand_placeholders("--host={name}/{ip}", &host()).unwrap(), "--host=cp1/10.77.0.21");
+        assert_eq!(expand_placeholders("{\"a\":1} {{name} {", &host()).unwrap(), "{\"a\":1} {name} {");
         let json = "{{\"host\":\"{name}\",\"a\":{{\"b\":{{}}}";
-        assert_eq!(filled(json, &host()).unwrap(), r#"{"host":"cp1","a":{"b":{}}}"#);
-        assert_eq!(filled("{ip6}", &host()).unwrap_err(), "cp1 has no ip6");
+        assert_eq!(expand_placeholders(json, &host()).unwrap(), r#"{"host":"cp1","a":{"b":{}}}"#);
+        assert_eq!(expand_placeholders("{ip6}", &host()).unwrap_err(), "cp1 has no ip6");
     }
 }

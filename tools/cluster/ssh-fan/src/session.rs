@@ -1,4 +1,4 @@
-//! One ssh for one host.
+//! Builds the ssh process for a host, and converts its outcome to a result record.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,43 +12,43 @@ use data_encoding::BASE64;
 use host_records::HostEntry;
 use process::{CapturedOutput, OutputSink, ProcessExit, ProcessOutcome, ProcessSpec};
 
-use crate::judge;
-use crate::options::Reach;
+use crate::classify;
+use crate::options::ConnectionArgs;
 use crate::remote;
 
-/// What every session of this run has in common.
+/// Settings shared by all ssh sessions of a run.
 #[derive(Debug)]
-pub(crate) struct Sessions<'a> {
-    pub(crate) reach: &'a Reach,
-    /// A private directory for what ssh itself says.
-    pub(crate) logs: &'a Path,
-    /// How much of each stream is kept, bytes.
+pub(crate) struct SessionConfig<'a> {
+    pub(crate) connection: &'a ConnectionArgs,
+    /// A private directory for ssh's own log files.
+    pub(crate) log_dir: &'a Path,
+    /// Maximum number of bytes captured from each output stream.
     pub(crate) limit_output: usize,
 }
 
-/// What shall run on a host.
+/// A command to run on a host, with its input.
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
-    /// A line for its shell.
+    /// The shell command line.
     pub(crate) command: String,
-    /// What the command reads.
+    /// The command's standard input.
     pub(crate) input: Arc<Vec<u8>>,
 }
 
-impl Sessions<'_> {
-    /// The ssh that runs a task on the host of this number, for at most `timeout`.
+impl SessionConfig<'_> {
+    /// Builds the ssh process that runs `task` on a host for at most `timeout`.
     pub(crate) fn job(
         &self,
-        number: usize,
+        host_index: usize,
         host: &HostEntry,
         task: &Task,
         timeout: Duration,
     ) -> io::Result<ProcessSpec> {
-        let mut command = Command::new(&self.reach.ssh);
-        command.args(self.reach.arguments());
-        command.arg("-E").arg(self.log(number));
-        let _ = fs::remove_file(self.log(number));
-        if let Some(file) = &self.reach.ssh_config {
+        let mut command = Command::new(&self.connection.ssh);
+        command.args(self.connection.ssh_args());
+        command.arg("-E").arg(self.log_path(host_index));
+        let _ = fs::remove_file(self.log_path(host_index));
+        if let Some(file) = &self.connection.ssh_config {
             command.arg("-F").arg(file).arg("--").arg(&host.name);
         } else {
             command.arg("-p").arg(host.ssh.port.to_string());
@@ -56,11 +56,11 @@ impl Sessions<'_> {
             command.args(host.ssh.key.iter().flat_map(|key| ["-i", key]));
             command.arg("--").arg(address(host));
         }
-        let limit_s = timeout.as_secs().saturating_add(2);
-        command.arg(remote::line(&task.command, self.reach.become_root, limit_s));
-        let sink = |ending: &str| match &self.reach.output_dir {
+        let remote_timeout_secs = timeout.as_secs().saturating_add(2);
+        command.arg(remote::wrap_command(&task.command, self.connection.become_root, remote_timeout_secs));
+        let sink = |extension: &str| match &self.connection.output_dir {
             Some(directory) => {
-                File::create(directory.join(format!(".{}.{ending}.part", host.name))).map(OutputSink::File)
+                File::create(directory.join(format!(".{}.{extension}.part", host.name))).map(OutputSink::File)
             }
             None => Ok(OutputSink::Capture(self.limit_output)),
         };
@@ -73,9 +73,9 @@ impl Sessions<'_> {
         })
     }
 
-    /// What came of it.
-    pub(crate) fn result(&self, number: usize, host: &HostEntry, outcome: ProcessOutcome) -> SshResult {
-        let log = fs::read_to_string(self.log(number)).unwrap_or_default();
+    /// Converts the outcome of an ssh process to a result record.
+    pub(crate) fn result(&self, host_index: usize, host: &HostEntry, outcome: ProcessOutcome) -> SshResult {
+        let log = fs::read_to_string(self.log_path(host_index)).unwrap_or_default();
         let rc = match outcome.exit {
             Some(ProcessExit::Code(code)) => Some(code),
             _ => None,
@@ -85,68 +85,76 @@ impl Sessions<'_> {
             None => Some(SshError::Skipped),
             Some(ProcessExit::TimedOut) => Some(SshError::Timeout),
             Some(ProcessExit::Signal(_)) => Some(SshError::Ssh),
-            Some(ProcessExit::Code(255)) if judge::was_cut(&outcome.stderr) => Some(SshError::Dropped),
-            Some(ProcessExit::Code(255)) => Some(judge::failure(&log).unwrap_or(SshError::HostFailed)),
+            Some(ProcessExit::Code(255)) if classify::is_connection_dropped(&outcome.stderr) => {
+                Some(SshError::Dropped)
+            }
+            Some(ProcessExit::Code(255)) => {
+                Some(classify::parse_failure(&log).unwrap_or(SshError::HostFailed))
+            }
             Some(ProcessExit::Code(0)) => None,
             Some(ProcessExit::Code(_)) => Some(SshError::HostFailed),
         };
-        let ran = error.is_none_or(|error| !judge::is_before_the_command(error));
-        // 255 with a word from ssh is ssh's own.
+        let has_run = error.is_none_or(|error| !classify::is_connect_failure(error));
+        // If ssh logged an error, status 255 is ssh's and not the command's.
         let rc = rc.filter(|_| matches!(error, None | Some(SshError::HostFailed)));
         let truncated = outcome.stdout.omitted_bytes + outcome.stderr.omitted_bytes > 0;
-        let (stdout, stdout_base64) = text(outcome.stdout);
-        let kept = ran && self.reach.output_dir.is_none();
+        let (stdout, stdout_base64) = text_or_base64(outcome.stdout);
+        let includes_output = has_run && self.connection.output_dir.is_none();
         SshResult {
             host: host.name.clone(),
             error,
             rc,
             signal: rc.filter(|rc| (129..=192).contains(rc)).map(|rc| rc - 128),
             timed_out: error == Some(SshError::Timeout),
-            unreachable: !ran,
+            unreachable: !has_run,
             elapsed_ms: u64::try_from(outcome.elapsed.as_millis()).unwrap_or(u64::MAX),
             tries: 1,
             changed: None,
-            stdout: stdout.filter(|_| kept),
-            stdout_base64: stdout_base64.filter(|_| kept),
-            stderr: kept.then(|| String::from_utf8_lossy(&outcome.stderr.into_bytes()).into_owned()),
+            stdout: stdout.filter(|_| includes_output),
+            stdout_base64: stdout_base64.filter(|_| includes_output),
+            stderr: includes_output
+                .then(|| String::from_utf8_lossy(&outcome.stderr.into_bytes()).into_owned()),
             truncated,
-            reason: reason(&log, error).or_else(|| outcome.write_error.map(|failure| failure.to_string())),
+            reason: summarize_log(&log, error)
+                .or_else(|| outcome.write_error.map(|failure| failure.to_string())),
             cluster: Some(host.cluster.clone()),
         }
     }
 
-    fn log(&self, number: usize) -> PathBuf {
-        self.logs.join(number.to_string())
+    fn log_path(&self, host_index: usize) -> PathBuf {
+        self.log_dir.join(host_index.to_string())
     }
 }
 
-/// Where to find a host whose ssh configuration says nothing of it.
+/// Returns the address to connect to without `--ssh-config`: IPv4, else IPv6, else the host's name.
 pub(crate) fn address(host: &HostEntry) -> String {
     let ip = host.ip.map(|ip| ip.to_string()).or(host.ip6.map(|ip| ip.to_string()));
     ip.unwrap_or_else(|| host.name.clone())
 }
 
-/// Output as text, or in base64 where it is none.
-fn text(kept: CapturedOutput) -> (Option<String>, Option<String>) {
-    match String::from_utf8(kept.into_bytes()) {
+/// Returns the output as `(text, None)` if it is UTF-8, otherwise as `(None, base64)`.
+fn text_or_base64(captured: CapturedOutput) -> (Option<String>, Option<String>) {
+    match String::from_utf8(captured.into_bytes()) {
         Ok(text) => (Some(text), None),
         Err(binary) => (None, Some(BASE64.encode(binary.as_bytes()))),
     }
 }
 
-/// What ssh said, on one line, where it matters.
-fn reason(log: &str, error: Option<SshError>) -> Option<String> {
+/// Condenses ssh's log to one line; `None` if the session itself did not fail.
+fn summarize_log(log: &str, error: Option<SshError>) -> Option<String> {
     let lines = log.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('@'));
-    // Of the dozen lines about a key only these say which, and where the other one is.
-    let key = ["Offending", "key is known", "verification failed"];
+    // Of ssh's long host key warning, keep only the lines that name the key and the conflicting entry.
+    let host_key_patterns = ["Offending", "key is known", "verification failed"];
     let lines: Vec<_> = lines
-        .filter(|line| error != Some(SshError::HostKey) || key.iter().any(|words| line.contains(words)))
+        .filter(|line| {
+            error != Some(SshError::HostKey) || host_key_patterns.iter().any(|pattern| line.contains(pattern))
+        })
         .collect();
-    let wanted = !lines.is_empty() && !matches!(error, None | Some(SshError::HostFailed));
-    wanted.then(|| lines.join("; "))
+    let is_relevant = !lines.is_empty() && !matches!(error, None | Some(SshError::HostFailed));
+    is_relevant.then(|| lines.join("; "))
 }
 
-/// The record of a host whose turn never came.
+/// Builds the result record of a host that was never tried.
 pub(crate) fn skipped(host: &HostEntry) -> SshResult {
     SshResult {
         host: host.name.clone(),
