@@ -77,6 +77,10 @@
 //! 0 rendered, or no differences; 1 differences found, changes pending, another owner, or `undo` refused; 2
 //! invalid document or argument, or refused by the cluster; 3 the cluster is unavailable: try again.
 
+// `render` builds an Application manifest from options, and `document` parses and prints manifests. The other
+// subcommands run on the `plan_apply` engine, which reads and writes the cluster through `ApplicationStore`.
+// The store uses `metadata` to merge labels, annotations and finalizers, and `owner` to reject applications
+// that something else manages.
 mod document;
 mod metadata;
 mod owner;
@@ -92,21 +96,21 @@ use kube_options::ClusterArgs;
 use plan_apply::{DesiredObject, ObjectCommand};
 use serde_json::Value;
 
-use crate::render::Application;
-use crate::store::Store;
+use crate::render::RenderArgs;
+use crate::store::ApplicationStore;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Job,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Job {
+enum Command {
     /// Print the manifest of an application
-    Render(Box<Application>),
+    Render(Box<RenderArgs>),
     #[command(flatten)]
-    Keep(ObjectCommand<ClusterArgs>),
+    PlanApply(ObjectCommand<ClusterArgs>),
 }
 
 fn main() -> ExitCode {
@@ -114,29 +118,36 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Job::Render(application) => {
-            let document = application.document()?;
-            warn(&document);
-            out.write(document::yaml(&document).as_bytes())?;
+    match &args.command {
+        Command::Render(application) => {
+            let document = application.to_manifest()?;
+            warn_about_sources(&document);
+            out.write(document::to_yaml(&document).as_bytes())?;
             Ok(Answer::Yes)
         }
-        Job::Keep(verb) => {
-            // The documents are read before the cluster is reached, which judges them.
-            let (read, file) = (RefCell::new(Vec::new()), RefCell::new(None));
-            let open = |cluster: &ClusterArgs, look: &RunContext| {
-                let store = Store::new(cluster.client()?.stopped_by(&look.stop), look.deadline, file.take());
-                store.judge(&read.take())?;
+        Command::PlanApply(command) => {
+            // The files are parsed before the cluster is contacted; the API server then validates the
+            // documents.
+            let (parsed, file) = (RefCell::new(Vec::new()), RefCell::new(None));
+            let open = |cluster: &ClusterArgs, run_context: &RunContext| {
+                let store = ApplicationStore::new(
+                    cluster.client()?.stopped_by(&run_context.stop),
+                    run_context.deadline,
+                    file.take(),
+                );
+                store.validate(&parsed.take())?;
                 Ok(store)
             };
-            verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
-                let documents = documents(input)?;
-                let wanted =
-                    |it: &Value| DesiredObject { name: document::name(it), object: Some(it.clone()) };
-                let wanted = documents.iter().map(wanted).collect();
-                read.replace(documents);
+            command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+                let documents = read_applications(input)?;
+                let to_desired = |document: &Value| DesiredObject {
+                    name: document::qualified_name(document),
+                    object: Some(document.clone()),
+                };
+                let desired = documents.iter().map(to_desired).collect();
+                parsed.replace(documents);
                 file.replace(file_name(input));
-                Ok(wanted)
+                Ok(desired)
             })
         }
     }
@@ -148,28 +159,28 @@ fn file_name(input: &Input) -> Option<String> {
     is_named.then(|| path.strip_prefix(".").unwrap_or(path).display().to_string())
 }
 
-/// The applications of a file.
-fn documents(input: &Input) -> cli::Result<Vec<Value>> {
+/// Reads the applications in a file. An empty file is an error.
+fn read_applications(input: &Input) -> cli::Result<Vec<Value>> {
     let documents = input.parse_document(document::parse)?;
     if documents.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "no applications"));
     }
-    documents.iter().for_each(warn);
+    documents.iter().for_each(warn_about_sources);
     Ok(documents)
 }
 
-fn warn(document: &Value) {
-    if let Some(url) = document::named_twice(document) {
+fn warn_about_sources(document: &Value) {
+    if let Some(url) = document::oci_url_with_chart(document) {
         cli::warn_with_hint(
-            format!("{}: Argo CD cannot find a chart by name in {url}", document::name(document)),
+            format!("{}: Argo CD cannot find a chart by name in {url}", document::qualified_name(document)),
             "use the registry without oci://, or --repo oci://REGISTRY/CHART with --path .",
         );
     }
-    if let Some(revision) = document::stands_still(document) {
+    if let Some(revision) = document::pinned_write_back_revision(document) {
         cli::warn_with_hint(
             format!(
                 "{}: it follows {revision}, so tags written back to git never reach it",
-                document::name(document)
+                document::qualified_name(document)
             ),
             "follow the branch they are committed to: --revision main",
         );

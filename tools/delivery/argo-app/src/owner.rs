@@ -3,13 +3,13 @@
 use serde_json::Value;
 
 use crate::document::sources;
-use crate::metadata::FILE;
+use crate::metadata::FILE_ANNOTATION;
 
 /// The label by which a file claims its applications.
 pub(crate) const LABEL: &str = "bareplane/owner";
 
-/// Section, key and what its value names.
-const MARKS: [(&str, &str, &str); 6] = [
+/// The labels and annotations that name an owner, as section, key and a description of the owner.
+const OWNER_MARKERS: [(&str, &str, &str); 6] = [
     ("labels", LABEL, "the file with the owner"),
     ("annotations", "meta.helm.sh/release-name", "the Helm release"),
     ("annotations", "argocd.argoproj.io/tracking-id", "the Argo CD application"),
@@ -19,28 +19,31 @@ const MARKS: [(&str, &str, &str); 6] = [
 ];
 
 /// Names the owner of a live application, if it is not this document.
-pub(crate) fn other(live: &Value, document: &Value) -> Option<String> {
-    by_mark(live, document).or_else(|| by_file(live, document))
+pub(crate) fn find_foreign(live: &Value, document: &Value) -> Option<String> {
+    by_marker(live, document).or_else(|| by_file_annotation(live, document))
 }
 
-/// Files get renamed and rendered to new paths, so another name alone is no other owner. It is one if the
-/// application would also get another destination or repository.
-fn by_file(live: &Value, document: &Value) -> Option<String> {
-    let theirs = live["metadata"]["annotations"][FILE].as_str()?;
-    let ours = document["metadata"]["annotations"][FILE].as_str()?;
-    let text = |object: &Value, key: &str| {
+/// Detects that another file owns the application. Files get renamed and rendered to new paths, so a
+/// different file name counts only if the destination or repository would change too.
+fn by_file_annotation(live: &Value, document: &Value) -> Option<String> {
+    let live_file = live["metadata"]["annotations"][FILE_ANNOTATION].as_str()?;
+    let document_file = document["metadata"]["annotations"][FILE_ANNOTATION].as_str()?;
+    let destination = |object: &Value, key: &str| {
         object["spec"]["destination"][key].as_str().unwrap_or_default().to_owned()
     };
-    let is_moved = ["server", "name", "namespace"].iter().any(|key| text(live, key) != text(document, key));
+    let is_moved = ["server", "name", "namespace"]
+        .iter()
+        .any(|key| destination(live, key) != destination(document, key));
     let shares_repository =
         sources(live).any(|old| sources(document).any(|new| old["repoURL"] == new["repoURL"]));
     let has_same_owner = live["metadata"]["labels"][LABEL].is_string();
-    (theirs != ours && !has_same_owner && (is_moved || !shares_repository))
-        .then(|| format!("the file {theirs}"))
+    (live_file != document_file && !has_same_owner && (is_moved || !shares_repository))
+        .then(|| format!("the file {live_file}"))
 }
 
-/// A mark that the document has too is its own.
-fn by_mark(live: &Value, document: &Value) -> Option<String> {
+/// Detects an owner by its owner reference, label or annotation. Markers that the document has too are
+/// ignored.
+fn by_marker(live: &Value, document: &Value) -> Option<String> {
     let (live, document) = (&live["metadata"], &document["metadata"]);
     let references = |metadata: &Value| metadata["ownerReferences"].as_array().cloned().unwrap_or_default();
     let controller = references(live).into_iter().find(|reference| {
@@ -51,10 +54,10 @@ fn by_mark(live: &Value, document: &Value) -> Option<String> {
         let text = |key: &str| reference[key].as_str().unwrap_or_default();
         return Some(format!("the {} {}", text("kind"), text("name")));
     }
-    MARKS.into_iter().find_map(|(section, key, kind)| {
-        let mark = live[section][key].as_str().filter(|mark| document[section][key] != *mark)?;
+    OWNER_MARKERS.into_iter().find_map(|(section, key, kind)| {
+        let marker = live[section][key].as_str().filter(|marker| document[section][key] != *marker)?;
         // A tracking ID is APPLICATION:GROUP/KIND:NAMESPACE/NAME.
-        let owner = mark.split(':').next().unwrap_or(mark);
+        let owner = marker.split(':').next().unwrap_or(marker);
         // The root of an app of apps is bootstrapped from its file, and then tracks itself.
         let is_itself = key.starts_with("argocd.") && owner.rsplit('_').next() == live["name"].as_str();
         (!is_itself).then(|| format!("{kind} {owner}"))
@@ -68,7 +71,7 @@ mod tests {
 
     fn owner(mut metadata: Value) -> Option<String> {
         metadata["name"] = json!("shop");
-        other(&json!({"metadata": metadata}), &json!({"metadata": {"labels": {LABEL: "web"}}}))
+        find_foreign(&json!({"metadata": metadata}), &json!({"metadata": {"labels": {LABEL: "web"}}}))
     }
 
     #[test]
@@ -85,17 +88,17 @@ mod tests {
     }
 
     #[test]
-    fn another_file_is_an_owner_if_it_means_another_application() {
-        let from = |file: &str, repo: &str, namespace: &str| json!({"metadata": {"annotations": {FILE: file}}, "spec": {"source": {"repoURL": repo}, "destination": {"namespace": namespace}}});
+    fn another_file_is_an_owner_if_destination_or_repository_differs() {
+        let from = |file: &str, repo: &str, namespace: &str| json!({"metadata": {"annotations": {FILE_ANNOTATION: file}}, "spec": {"source": {"repoURL": repo}, "destination": {"namespace": namespace}}});
         let live = from("prod.yaml", "charts", "prod");
-        assert_eq!(other(&live, &from("test.yaml", "charts", "test")).unwrap(), "the file prod.yaml");
-        assert!(other(&live, &from("blog.yaml", "blog", "prod")).is_some());
-        assert_eq!(other(&live, &from("renamed.yaml", "charts", "prod")), None);
-        assert_eq!(other(&live, &from("prod.yaml", "moved", "elsewhere")), None);
+        assert_eq!(find_foreign(&live, &from("test.yaml", "charts", "test")).unwrap(), "the file prod.yaml");
+        assert!(find_foreign(&live, &from("blog.yaml", "blog", "prod")).is_some());
+        assert_eq!(find_foreign(&live, &from("renamed.yaml", "charts", "prod")), None);
+        assert_eq!(find_foreign(&live, &from("prod.yaml", "moved", "elsewhere")), None);
     }
 
     #[test]
-    fn an_unmarked_application_the_same_owner_and_the_application_itself_are_none() {
+    fn unmarked_same_owner_and_self_tracked_applications_have_no_foreign_owner() {
         assert_eq!(owner(json!({})), None);
         assert_eq!(owner(json!({"labels": {LABEL: "web"}})), None);
         let tracked = json!({"annotations": {"argocd.argoproj.io/tracking-id": "shop:argoproj.io/Application:argocd/shop"}});

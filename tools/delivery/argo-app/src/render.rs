@@ -1,4 +1,4 @@
-//! An application as options say it.
+//! Builds an Application manifest from command-line options.
 
 use std::str::FromStr;
 
@@ -6,17 +6,17 @@ use clap::ValueEnum;
 use cli::{Error, Result};
 use serde_json::{Map, Value, json};
 
-use crate::document::{self, CASCADE_FINALIZER, KIND, NAMESPACE, VERSION};
+use crate::document::{self, API_VERSION, CASCADE_FINALIZER, DEFAULT_NAMESPACE, KIND};
 use crate::owner;
 
-/// What `render` makes an application of.
+/// The options of `render`.
 #[derive(clap::Args)]
-pub(crate) struct Application {
+pub(crate) struct RenderArgs {
     /// Name of the application
     #[arg(long, value_name = "NAME")]
     name: String,
     /// Namespace of the application
-    #[arg(long, value_name = "NAME", default_value = NAMESPACE)]
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_NAMESPACE)]
     namespace: String,
     /// Argo CD project
     #[arg(long, value_name = "NAME", default_value = "default")]
@@ -55,7 +55,7 @@ pub(crate) struct Application {
     dest_namespace: String,
     /// Sync automatically; `prune` deletes what left the repository, `selfheal` reverts manual changes
     #[arg(long, value_name = "HOW", value_delimiter = ',', num_args = 0..=1)]
-    auto_sync: Option<Vec<Auto>>,
+    auto_sync: Option<Vec<AutoSyncOption>>,
     /// Sync option, such as CreateNamespace=true; may be repeated
     #[arg(long = "sync-option", value_name = "NAME=TEXT")]
     sync_options: Vec<String>,
@@ -66,13 +66,13 @@ pub(crate) struct Application {
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
     /// Annotation; may be repeated
-    #[arg(long = "annotation", value_name = "NAME=TEXT", value_parser = pair)]
+    #[arg(long = "annotation", value_name = "NAME=TEXT", value_parser = parse_key_value)]
     annotations: Vec<(String, String)>,
 }
 
-/// What a sync that comes by itself may do.
+/// An option of the automated sync policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Auto {
+enum AutoSyncOption {
     /// Delete resources that left the repository.
     Prune,
     /// Revert manual changes.
@@ -80,7 +80,7 @@ enum Auto {
     Selfheal,
 }
 
-/// Where manifests come from.
+/// A source of manifests: an entry of the application's `spec.sources`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Source {
     repo: String,
@@ -91,7 +91,7 @@ struct Source {
     values: Vec<String>,
 }
 
-fn pair(text: &str) -> std::result::Result<(String, String), String> {
+fn parse_key_value(text: &str) -> std::result::Result<(String, String), String> {
     let (name, text) = text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("use NAME=TEXT")?;
     Ok((name.to_owned(), text.to_owned()))
 }
@@ -102,7 +102,7 @@ impl FromStr for Source {
     fn from_str(text: &str) -> std::result::Result<Self, String> {
         let mut source = Self::default();
         for part in text.split(',') {
-            let (key, text) = pair(part)?;
+            let (key, text) = parse_key_value(part)?;
             if text.is_empty() {
                 return Err(format!("{key} is empty: is a variable unset?"));
             }
@@ -134,25 +134,25 @@ impl FromStr for Source {
 }
 
 impl Source {
-    fn document(&self) -> Value {
-        let mut written = Map::new();
-        written.insert("repoURL".to_owned(), self.repo.as_str().into());
-        written.insert("targetRevision".to_owned(), self.revision.as_deref().unwrap_or("HEAD").into());
+    fn to_json(&self) -> Value {
+        let mut fields = Map::new();
+        fields.insert("repoURL".to_owned(), self.repo.as_str().into());
+        fields.insert("targetRevision".to_owned(), self.revision.as_deref().unwrap_or("HEAD").into());
         for (key, value) in [("path", &self.path), ("chart", &self.chart), ("ref", &self.reference)] {
             if let Some(value) = value {
-                written.insert(key.to_owned(), value.as_str().into());
+                fields.insert(key.to_owned(), value.as_str().into());
             }
         }
         if !self.values.is_empty() {
-            written.insert("helm".to_owned(), json!({"valueFiles": self.values}));
+            fields.insert("helm".to_owned(), json!({"valueFiles": self.values}));
         }
-        written.into()
+        fields.into()
     }
 }
 
-impl Application {
-    pub(crate) fn document(&self) -> Result<Value> {
-        self.judge()?;
+impl RenderArgs {
+    pub(crate) fn to_manifest(&self) -> Result<Value> {
+        self.validate()?;
         let first = Source {
             repo: self.repo.clone(),
             path: self.path.clone(),
@@ -175,19 +175,19 @@ impl Application {
         }
         let mut spec = json!({"project": self.project});
         if self.sources.is_empty() {
-            spec["source"] = first.document();
+            spec["source"] = first.to_json();
         } else {
             let all = std::iter::once(&first).chain(&self.sources);
-            spec["sources"] = all.map(Source::document).collect();
+            spec["sources"] = all.map(Source::to_json).collect();
         }
         spec["destination"] = match &self.dest_name {
             Some(name) => json!({"name": name, "namespace": self.dest_namespace}),
             None => json!({"server": self.dest_server, "namespace": self.dest_namespace}),
         };
         let mut policy = Map::new();
-        if let Some(how) = &self.auto_sync {
-            let words = [(Auto::Prune, "prune"), (Auto::Selfheal, "selfHeal")];
-            let chosen = words.iter().filter(|(word, _)| how.contains(word));
+        if let Some(options) = &self.auto_sync {
+            let policy_keys = [(AutoSyncOption::Prune, "prune"), (AutoSyncOption::Selfheal, "selfHeal")];
+            let chosen = policy_keys.iter().filter(|(option, _)| options.contains(option));
             let chosen = chosen.map(|(_, name)| ((*name).to_owned(), true.into())).collect::<Map<_, _>>();
             policy.insert("automated".to_owned(), chosen.into());
         }
@@ -197,44 +197,48 @@ impl Application {
         if !policy.is_empty() {
             spec["syncPolicy"] = policy.into();
         }
-        let rendered = json!({"apiVersion": VERSION, "kind": KIND, "metadata": metadata, "spec": spec});
-        document::unset_field(&rendered)
-            .map_or(Ok(rendered), |why| Err(Error::invalid("reading arguments", why)))
+        let rendered = json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec});
+        document::find_unset_field(&rendered)
+            .map_or(Ok(rendered), |reason| Err(Error::invalid("reading arguments", reason)))
     }
 
-    /// What the API server would refuse, or Argo CD would wait for in vain.
-    fn judge(&self) -> Result<()> {
-        let mut wrong = Vec::new();
+    /// Rejects options that the API server would refuse, or that Argo CD could never resolve.
+    fn validate(&self) -> Result<()> {
+        let mut errors = Vec::new();
         for name in [&self.name, &self.namespace, &self.dest_namespace] {
-            let inside = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
-            let edge = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-            if !name.chars().all(inside) || !name.starts_with(edge) || !name.ends_with(edge) {
-                wrong.push(format!("`{name}` is not a valid name: use lower-case letters, digits and -"));
+            let is_name_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
+            let is_edge_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+            if !name.chars().all(is_name_char)
+                || !name.starts_with(is_edge_char)
+                || !name.ends_with(is_edge_char)
+            {
+                errors.push(format!("`{name}` is not a valid name: use lower-case letters, digits and -"));
             }
         }
-        let paths = self.path.iter().chain(self.sources.iter().filter_map(|it| it.path.as_ref()));
+        let paths = self.path.iter().chain(self.sources.iter().filter_map(|source| source.path.as_ref()));
         for path in paths.filter(|path| path.is_empty() || path.starts_with('/')) {
-            wrong.push(format!(
+            errors.push(format!(
                 "`{path}` is not a folder in a repository: use . for the root, or a path such as shop/api"
             ));
         }
-        let references: Vec<_> = self.sources.iter().filter_map(|it| it.reference.as_deref()).collect();
-        let files = self.values.iter().chain(self.sources.iter().flat_map(|it| &it.values));
+        let references: Vec<_> =
+            self.sources.iter().filter_map(|source| source.reference.as_deref()).collect();
+        let files = self.values.iter().chain(self.sources.iter().flat_map(|source| &source.values));
         for file in files {
             if file.is_empty() {
-                wrong.push("the name of a values file is empty: is a variable unset?".to_owned());
+                errors.push("the name of a values file is empty: is a variable unset?".to_owned());
             }
-            let named = file.strip_prefix('$').map(|rest| rest.split('/').next().unwrap_or_default());
+            let source_ref = file.strip_prefix('$').map(|rest| rest.split('/').next().unwrap_or_default());
             if file.starts_with("\\$") {
-                wrong.push(format!(
+                errors.push(format!(
                     "{file}: the backslash becomes part of the name: in single quotes, $ needs none"
                 ));
             }
-            if let Some(name) = named.filter(|name| !references.contains(name)) {
-                wrong.push(format!("{file}: no source has ref={name}"));
+            if let Some(name) = source_ref.filter(|name| !references.contains(name)) {
+                errors.push(format!("{file}: no source has ref={name}"));
             }
         }
-        if wrong.is_empty() { Ok(()) } else { Err(Error::invalid_all("reading arguments", wrong)) }
+        if errors.is_empty() { Ok(()) } else { Err(Error::invalid_all("reading arguments", errors)) }
     }
 }
 
@@ -246,54 +250,53 @@ mod tests {
     #[derive(Parser)]
     struct Args {
         #[command(flatten)]
-        application: Application,
+        application: RenderArgs,
     }
 
-    fn rendered(words: &str) -> Result<Value> {
-        let usual = "t --name shop --repo https://git.lan/c --dest-namespace shop ";
-        let words = format!("{usual}{words}");
-        Args::try_parse_from(words.split_whitespace()).unwrap().application.document()
+    fn render(options: &str) -> Result<Value> {
+        let base_args = "t --name shop --repo https://git.lan/c --dest-namespace shop ";
+        let command_line = format!("{base_args}{options}");
+        Args::try_parse_from(command_line.split_whitespace()).unwrap().application.to_manifest()
     }
 
     #[test]
-    fn one_source_is_a_source_and_two_are_sources() {
-        let one = rendered("--path shop").unwrap();
-        assert_eq!(one["spec"]["source"]["path"], "shop");
-        let two = rendered(
-            "--chart db --revision 1.2 --values $own/v.yaml --source repo=https://git.lan/v,ref=own",
-        )
-        .unwrap();
-        assert!(two["spec"].get("source").is_none());
-        assert_eq!(two["spec"]["sources"][0]["chart"], "db");
+    fn renders_source_for_one_and_sources_for_several() {
+        let single = render("--path shop").unwrap();
+        assert_eq!(single["spec"]["source"]["path"], "shop");
+        let multiple =
+            render("--chart db --revision 1.2 --values $own/v.yaml --source repo=https://git.lan/v,ref=own")
+                .unwrap();
+        assert!(multiple["spec"].get("source").is_none());
+        assert_eq!(multiple["spec"]["sources"][0]["chart"], "db");
         assert_eq!(
-            two["spec"]["sources"][1],
+            multiple["spec"]["sources"][1],
             json!({"repoURL": "https://git.lan/v", "targetRevision": "HEAD", "ref": "own"})
         );
     }
 
     /// argo-cd#8444
     #[test]
-    fn what_an_application_has_brought_goes_with_it_for_who_says_so() {
-        assert!(rendered("--path a").unwrap()["metadata"].get("finalizers").is_none());
-        let cascades = rendered("--path a --cascade").unwrap();
+    fn cascade_adds_the_resources_finalizer() {
+        assert!(render("--path a").unwrap()["metadata"].get("finalizers").is_none());
+        let cascades = render("--path a --cascade").unwrap();
         assert_eq!(cascades["metadata"]["finalizers"], json!([CASCADE_FINALIZER]));
     }
 
     #[test]
-    fn a_sync_that_comes_by_itself_removes_nothing_unless_told_to() {
-        assert!(rendered("--path a").unwrap()["spec"].get("syncPolicy").is_none());
-        assert_eq!(rendered("--path a --auto-sync").unwrap()["spec"]["syncPolicy"]["automated"], json!({}));
-        let both = rendered("--path a --auto-sync prune,selfheal").unwrap();
+    fn auto_sync_prunes_only_on_request() {
+        assert!(render("--path a").unwrap()["spec"].get("syncPolicy").is_none());
+        assert_eq!(render("--path a --auto-sync").unwrap()["spec"]["syncPolicy"]["automated"], json!({}));
+        let both = render("--path a --auto-sync prune,selfheal").unwrap();
         assert_eq!(both["spec"]["syncPolicy"]["automated"], json!({"prune": true, "selfHeal": true}));
     }
 
     #[test]
-    fn what_nobody_could_find_is_told_at_once() {
-        let told = |words| rendered(words).unwrap_err().to_string();
-        assert!(told("--path a --values $own/v.yaml").contains("no source has ref=own"));
-        assert!(told(r"--path a --values \$own/v.yaml").contains("needs none"));
-        assert!(told("--path /a").contains("`/a` is not a folder"));
-        assert!(told("--path a --namespace Argo").contains("`Argo` is not a valid name"));
+    fn rejects_invalid_names_paths_and_sources() {
+        let error_for = |options| render(options).unwrap_err().to_string();
+        assert!(error_for("--path a --values $own/v.yaml").contains("no source has ref=own"));
+        assert!(error_for(r"--path a --values \$own/v.yaml").contains("needs none"));
+        assert!(error_for("--path /a").contains("`/a` is not a folder"));
+        assert!(error_for("--path a --namespace Argo").contains("`Argo` is not a valid name"));
         for unset in [
             "--revision v",
             "--values a.yaml,",
@@ -301,11 +304,11 @@ mod tests {
             "--source repo=u,path=a,revision=release/",
         ] {
             assert!(
-                rendered(&format!("--path a {unset}")).unwrap_err().to_string().contains("unset"),
+                render(&format!("--path a {unset}")).unwrap_err().to_string().contains("unset"),
                 "{unset}"
             );
         }
-        for wrong in [
+        for invalid in [
             "repo=u,path=a,revision=",
             "path=a",
             "repo=u",
@@ -313,7 +316,7 @@ mod tests {
             "repo=u,path=a,branch=b",
             "repo",
         ] {
-            assert!(wrong.parse::<Source>().is_err(), "{wrong}");
+            assert!(invalid.parse::<Source>().is_err(), "{invalid}");
         }
     }
 }

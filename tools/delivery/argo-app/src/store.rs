@@ -1,4 +1,4 @@
-//! The applications of a cluster.
+//! Reads and writes a cluster's applications for the plan/apply engine.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
@@ -11,11 +11,11 @@ use records::{Finding, Rule, Severity};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::document::{CASCADE_FINALIZER, KIND, VERSION, name};
+use crate::document::{API_VERSION, CASCADE_FINALIZER, KIND, qualified_name};
 use crate::{metadata, owner};
 
-/// An answer may take so long.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The timeout of one request to the API server.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Argo CD's controller writes the status at any time, which makes a patch conflict.
 const MAX_CONFLICTS: u32 = 5;
 /// The clocks of this machine and of the API server may differ by this much.
@@ -30,63 +30,68 @@ struct ObjectMeta {
     uid: String,
 }
 
-pub(crate) struct Store {
+pub(crate) struct ApplicationStore {
     client: Client,
     deadline: Instant,
     /// The path of the document, unless it came through a pipe.
     file: Option<String>,
 }
 
-impl Store {
+impl ApplicationStore {
     pub(crate) fn new(client: Client, deadline: Instant, file: Option<String>) -> Self {
         Self { client, deadline, file }
     }
 
-    /// Has the API server judge documents by the definition of their type; nothing is kept.
-    pub(crate) fn judge(&self, documents: &[Value]) -> Result<()> {
-        let mut wrong = Vec::new();
+    /// Validates documents against their schema with a server-side dry run; nothing is stored.
+    pub(crate) fn validate(&self, documents: &[Value]) -> Result<()> {
+        let mut errors = Vec::new();
         for document in documents {
-            let path = format!("{}?dryRun=All&fieldValidation=Strict", folder(&name(document)));
-            match self.client.create(&path, document, self.soon()) {
-                // One is there by that name; who gets so far is of the right form.
+            let path =
+                format!("{}?dryRun=All&fieldValidation=Strict", collection_path(&qualified_name(document)));
+            match self.client.create(&path, document, self.request_deadline()) {
+                // 409: the name is taken, which the server checks only after the document has passed
+                // validation.
                 Ok(()) | Err(kubernetes::Error::Api { status: 409, .. }) => {}
                 Err(kubernetes::Error::Api { status: 400 | 422, message, .. }) => {
-                    wrong.push(format!("{}: {message}", name(document)));
+                    errors.push(format!("{}: {message}", qualified_name(document)));
                 }
                 Err(kubernetes::Error::Api { status: 404, reason, .. }) if reason.is_empty() => {
-                    return Err(Error::invalid(self.asking(), "Argo CD is not installed in this cluster"));
+                    return Err(Error::invalid(
+                        self.error_context(),
+                        "Argo CD is not installed in this cluster",
+                    ));
                 }
-                refused => refused.context(self.asking())?,
+                result => result.context(self.error_context())?,
             }
         }
-        if wrong.is_empty() { Ok(()) } else { Err(Error::invalid_all("judging documents", wrong)) }
+        if errors.is_empty() { Ok(()) } else { Err(Error::invalid_all("judging documents", errors)) }
     }
 
-    fn soon(&self) -> Instant {
-        self.deadline.min(Instant::now() + PATIENCE)
+    fn request_deadline(&self) -> Instant {
+        self.deadline.min(Instant::now() + REQUEST_TIMEOUT)
     }
 
-    fn asking(&self) -> String {
+    fn error_context(&self) -> String {
         format!("asking {}", self.client.server())
     }
 
     fn get(&self, name: &str) -> Result<Option<Value>> {
-        match self.client.get(&path(name), self.soon()) {
+        match self.client.get(&object_path(name), self.request_deadline()) {
             Err(error) if error.is_not_found() => Ok(None),
-            found => found.map(Some).context(self.asking()),
+            result => result.map(Some).context(self.error_context()),
         }
     }
 
-    /// Patches an application with what `change` makes of its current state, and returns that state; `None`
-    /// if there is no such application.
-    fn update(&self, name: &str, change: impl Fn(&Value) -> Option<Value>) -> Result<Option<Value>> {
+    /// Patches an application with the result of `build_patch` for its current state, and retries after
+    /// conflicts. Returns that state, or `None` if there is no such application.
+    fn update(&self, name: &str, build_patch: impl Fn(&Value) -> Option<Value>) -> Result<Option<Value>> {
         let mut conflicts = 0;
         loop {
             let Some(live) = self.get(name)? else { return Ok(None) };
-            let Some(mut change) = change(&live) else { return Ok(Some(live)) };
+            let Some(mut patch) = build_patch(&live) else { return Ok(Some(live)) };
             // A concurrent change must not be overwritten.
-            change["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
-            match self.client.patch::<Value>(&path(name), &change, self.soon()) {
+            patch["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
+            match self.client.patch::<Value>(&object_path(name), &patch, self.request_deadline()) {
                 Err(kubernetes::Error::Api { status: 409, .. }) if conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
                 }
@@ -96,22 +101,23 @@ impl Store {
     }
 }
 
-/// Where the applications of its namespace are.
-fn folder(name: &str) -> String {
+/// Returns the API path of the applications in the namespace of `NAMESPACE/NAME`.
+fn collection_path(name: &str) -> String {
     let namespace = name.split('/').next().unwrap_or_default();
     format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", percent_encode(namespace, ""))
 }
 
-fn path(name: &str) -> String {
-    format!("{}/{}", folder(name), percent_encode(name.rsplit('/').next().unwrap_or_default(), ""))
+fn object_path(name: &str) -> String {
+    format!("{}/{}", collection_path(name), percent_encode(name.rsplit('/').next().unwrap_or_default(), ""))
 }
 
-impl ObjectServer for Store {
-    /// Names include their namespace. The UID of kube-system is the usual ID of a cluster.
+impl ObjectServer for ApplicationStore {
+    /// Identifies the cluster by the UID of `kube-system`, as is usual. No namespace is needed, since names
+    /// include it.
     fn target(&mut self) -> Result<ServerIdentity> {
-        let uid = match self.client.get::<Value>("/api/v1/namespaces/kube-system", self.soon()) {
+        let uid = match self.client.get::<Value>("/api/v1/namespaces/kube-system", self.request_deadline()) {
             Err(error) if error.is_not_found() || error.is_denied() => Value::Null,
-            namespace => namespace.context(self.asking())?["metadata"]["uid"].clone(),
+            namespace => namespace.context(self.error_context())?["metadata"]["uid"].clone(),
         };
         Ok(uid.as_str().map_or_else(
             || ServerIdentity::new("server", self.client.server()),
@@ -120,30 +126,33 @@ impl ObjectServer for Store {
     }
 
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
-        Ok(self.get(name)?.map(|there| kept(&there)))
+        Ok(self.get(name)?.map(|live| strip_server_fields(&live)))
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
-        let change = |live: &Value| {
+        let build_patch = |live: &Value| {
             let mut adopted = live.clone();
             metadata::adopt(&mut adopted);
             let merged = metadata::merge(&adopted, object);
-            let mut change = json!({"spec": patch(&live["spec"], &object["spec"])});
+            let mut patch = json!({"spec": merge_patch(&live["spec"], &object["spec"])});
             for section in ["labels", "annotations", "finalizers"] {
                 let (old, new) = (&live["metadata"][section], &merged["metadata"][section]);
                 if old != new {
-                    change["metadata"][section] = patch(old, new);
+                    patch["metadata"][section] = merge_patch(old, new);
                 }
             }
-            Some(change)
+            Some(patch)
         };
-        match self.update(name, change)? {
+        match self.update(name, build_patch)? {
             Some(_) => Ok(()),
-            None => self.client.create(&folder(name), object, self.soon()).context(format!("writing {name}")),
+            None => self
+                .client
+                .create(&collection_path(name), object, self.request_deadline())
+                .context(format!("writing {name}")),
         }
     }
 
-    /// Only undo removes an application. Its resources may be older than it, so they are never deleted.
+    /// Deletes an application, which only undo does. Its resources may predate it, so they are never deleted.
     fn remove(&mut self, name: &str) -> Result<()> {
         let without_cascade = |live: &Value| {
             let (cascading, others): (Vec<_>, Vec<_>) =
@@ -155,77 +164,88 @@ impl ObjectServer for Store {
             cli::warn(format!("{name}: removing the application without its resources, which keep running"));
         }
         let ObjectMeta { uid } = ObjectMeta::deserialize(&live["metadata"])
-            .unavailable(format!("reading the response to GET {}", path(name)))?;
-        match self.client.delete(&path(name), &uid, None, self.soon()) {
+            .unavailable(format!("reading the response to GET {}", object_path(name)))?;
+        match self.client.delete(&object_path(name), &uid, None, self.request_deadline()) {
             Err(error) if error.is_not_found() => Ok(()),
-            done => done.context(format!("removing {name}")),
+            result => result.context(format!("removing {name}")),
         }
     }
 
-    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
-        said(&live["spec"]) == said(&wanted["spec"]) && metadata::same(live, wanted) && !is_terminating(live)
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
+        without_empty_fields(&live["spec"]) == without_empty_fields(&desired["spec"])
+            && metadata::is_in_sync(live, desired)
+            && !is_terminating(live)
     }
 
     fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
-        wanted: &Value,
+        desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
-        let mut marked = metadata::marked(wanted);
+        let mut marked = metadata::with_managed_keys(desired);
         if let Some(file) = &self.file {
-            marked["metadata"]["annotations"][metadata::FILE] = file.as_str().into();
+            marked["metadata"]["annotations"][metadata::FILE_ANNOTATION] = file.as_str().into();
         }
         let Some(live) = live else { return Ok(marked) };
-        let refuse = |by: String, fix: &str| {
-            Err(RefusedChange { name: name.to_owned(), reason: by, fix: Some(fix.to_owned()) })
+        let refuse = |reason: String, fix: &str| {
+            Err(RefusedChange { name: name.to_owned(), reason, fix: Some(fix.to_owned()) })
         };
         if is_terminating(live) {
             return refuse("it is being deleted".to_owned(), "apply again when it is gone");
         }
-        if let Some(owner) = owner::other(live, &marked) {
+        if let Some(owner) = owner::find_foreign(live, &marked) {
             return refuse(
                 format!("it belongs to {owner}"),
                 "change it there, or use another name; to take it over, see Owners in argo-app(1)",
             );
         }
         let mut merged = metadata::merge(live, &marked);
-        merged["spec"] = wanted["spec"].clone();
+        merged["spec"] = desired["spec"].clone();
         Ok(merged)
     }
 
-    /// Reports the applications of the file's owners that it no longer has.
-    fn unresolved_findings(&mut self, wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
-        let why = "it has the owner label of this file, which no longer names it";
-        let rule = Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Medium, why)
+    /// Reports applications that have the file's owner label but are no longer in the file.
+    fn unresolved_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
+        let reason = "it has the owner label of this file, which no longer names it";
+        let rule = Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Medium, reason)
             .fix("delete the application, or remove its label");
-        let owned = wanted.iter().filter_map(|one| {
-            Some((folder(&one.name), one.object.as_ref()?["metadata"]["labels"][owner::LABEL].as_str()?))
+        let owned = desired.iter().filter_map(|entry| {
+            Some((
+                collection_path(&entry.name),
+                entry.object.as_ref()?["metadata"]["labels"][owner::LABEL].as_str()?,
+            ))
         });
         let mut findings = Vec::new();
-        for (folder, owner) in owned.collect::<BTreeSet<_>>() {
+        for (collection, owner) in owned.collect::<BTreeSet<_>>() {
             let query = format!("labelSelector={}", percent_encode(&format!("{}={owner}", owner::LABEL), ""));
-            let listed: Vec<Value> = self.client.list(&folder, &query, self.soon()).context(self.asking())?;
-            let left_over = listed.iter().map(name).filter(|name| wanted.iter().all(|one| one.name != *name));
+            let listed: Vec<Value> = self
+                .client
+                .list(&collection, &query, self.request_deadline())
+                .context(self.error_context())?;
+            let left_over = listed
+                .iter()
+                .map(qualified_name)
+                .filter(|name| desired.iter().all(|entry| entry.name != *name));
             findings.extend(left_over.map(|name| rule.pass_if(&name, false)));
         }
         Ok(findings)
     }
 
     fn is_edited(&self, live: &Value, read_back: &Value) -> bool {
-        let by_people = |object: &Value| {
+        let user_fields = |object: &Value| {
             let mut finalizers = metadata::finalizers(object);
             finalizers.retain(|name| !HOOK_FINALIZERS.iter().any(|prefix| name.starts_with(prefix)));
             let metadata = &object["metadata"];
             json!([
-                said(&object["spec"]),
+                without_empty_fields(&object["spec"]),
                 metadata["labels"],
                 metadata["annotations"],
                 metadata["ownerReferences"],
                 finalizers
             ])
         };
-        by_people(live) != by_people(read_back)
+        user_fields(live) != user_fields(read_back)
     }
 
     /// An application that this command has never written, or that is newer than the journal, is a copy.
@@ -243,26 +263,25 @@ fn is_terminating(object: &Value) -> bool {
     object["metadata"]["deletionTimestamp"].is_string()
 }
 
-/// What people write of an application, and who owns it, without what servers add.
-fn kept(there: &Value) -> Value {
-    let mut there = there.clone();
-    metadata::adopt(&mut there);
-    if let Some(annotations) = there["metadata"].get_mut("annotations").and_then(Value::as_object_mut) {
+/// Returns the fields that users write and the ownership metadata, without the fields that servers add.
+fn strip_server_fields(live: &Value) -> Value {
+    let mut live = live.clone();
+    metadata::adopt(&mut live);
+    if let Some(annotations) = live["metadata"].get_mut("annotations").and_then(Value::as_object_mut) {
         annotations.retain(|name, _| !metadata::is_volatile(name));
     }
     let keys =
         ["name", "namespace", "labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"];
     let fields =
-        keys.into_iter().filter_map(|key| Some((key.to_owned(), there["metadata"].get(key)?.clone())));
-    json!({"apiVersion": VERSION, "kind": KIND, "metadata": fields.collect::<Map<_, _>>(), "spec": there["spec"]})
+        keys.into_iter().filter_map(|key| Some((key.to_owned(), live["metadata"].get(key)?.clone())));
+    json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": fields.collect::<Map<_, _>>(), "spec": live["spec"]})
 }
 
-/// A specification without the fields that say nothing: Argo CD leaves them out when it writes one
-/// (argo-cd#15898).
-fn said(value: &Value) -> Value {
-    let says = |key: &str, value: &Value| match value {
+/// Returns a spec without its empty fields, which Argo CD omits when it writes one (argo-cd#15898).
+fn without_empty_fields(value: &Value) -> Value {
+    let is_significant = |key: &str, value: &Value| match value {
         Value::Null => false,
-        Value::Bool(yes) => *yes || key == "enabled",
+        Value::Bool(flag) => *flag || key == "enabled",
         Value::String(text) => !text.is_empty(),
         Value::Array(items) => !items.is_empty(),
         Value::Object(fields) => !fields.is_empty() || key == "automated",
@@ -270,25 +289,27 @@ fn said(value: &Value) -> Value {
     };
     match value {
         Value::Object(fields) => {
-            // In these maps of the user's own, an empty value counts.
+            // These maps hold user data, so an empty value is significant.
             let verbatim = ["valuesObject", "labels", "annotations", "commonLabels", "commonAnnotations"];
-            let part =
-                |key: &str, value| if verbatim.contains(&key) { Value::clone(value) } else { said(value) };
-            let fields = fields.iter().map(|(key, value)| (key.clone(), part(key, value)));
-            fields.filter(|(key, value)| says(key, value)).collect::<Map<_, _>>().into()
+            let normalize = |key: &str, value| {
+                if verbatim.contains(&key) { Value::clone(value) } else { without_empty_fields(value) }
+            };
+            let fields = fields.iter().map(|(key, value)| (key.clone(), normalize(key, value)));
+            fields.filter(|(key, value)| is_significant(key, value)).collect::<Map<_, _>>().into()
         }
-        Value::Array(items) => items.iter().map(said).collect(),
+        Value::Array(items) => items.iter().map(without_empty_fields).collect(),
         other => other.clone(),
     }
 }
 
-/// What turns one value into the other (RFC 7396): what is gone is null.
-fn patch(there: &Value, wanted: &Value) -> Value {
-    let (Value::Object(old), Value::Object(new)) = (there, wanted) else { return wanted.clone() };
-    let gone = old.keys().filter(|key| !new.contains_key(*key)).map(|key| (key.clone(), Value::Null));
-    let set =
-        new.iter().map(|(key, value)| (key.clone(), patch(old.get(key).unwrap_or(&Value::Null), value)));
-    gone.chain(set).collect::<Map<_, _>>().into()
+/// Returns the JSON merge patch (RFC 7396) from `live` to `desired`; removed fields become null.
+fn merge_patch(live: &Value, desired: &Value) -> Value {
+    let (Value::Object(old), Value::Object(new)) = (live, desired) else { return desired.clone() };
+    let removed = old.keys().filter(|key| !new.contains_key(*key)).map(|key| (key.clone(), Value::Null));
+    let updated = new
+        .iter()
+        .map(|(key, value)| (key.clone(), merge_patch(old.get(key).unwrap_or(&Value::Null), value)));
+    removed.chain(updated).collect::<Map<_, _>>().into()
 }
 
 #[cfg(test)]
@@ -296,25 +317,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_document_no_longer_has_is_taken_away() {
-        let there = json!({"source": {"path": "a", "helm": {"x": 1}}, "syncPolicy": {"automated": {}}});
-        let wanted = json!({"source": {"path": "b"}, "project": "p"});
+    fn merge_patch_nulls_removed_fields() {
+        let live = json!({"source": {"path": "a", "helm": {"x": 1}}, "syncPolicy": {"automated": {}}});
+        let desired = json!({"source": {"path": "b"}, "project": "p"});
         let change = json!({"source": {"path": "b", "helm": null}, "project": "p", "syncPolicy": null});
-        assert_eq!(patch(&there, &wanted), change);
+        assert_eq!(merge_patch(&live, &desired), change);
     }
 
     #[test]
-    fn a_field_that_says_nothing_is_no_difference() {
+    fn empty_fields_are_not_a_difference() {
         let written = json!({"source": {"helm": {"valueFiles": [], "skipCrds": false}}, "ignoreDifferences": [],
             "syncPolicy": {"automated": {"prune": false}, "syncOptions": null}});
-        assert_eq!(said(&written), json!({"syncPolicy": {"automated": {}}}));
-        for telling in [
+        assert_eq!(without_empty_fields(&written), json!({"syncPolicy": {"automated": {}}}));
+        for significant in [
             json!({"automated": {"enabled": false}}),
             json!({"revisionHistoryLimit": 0}),
             json!({"managedNamespaceMetadata": {"labels": {"istio-injection": ""}}}),
             json!({"helm": {"valuesObject": {"debug": false, "nodeSelector": {}}}}),
         ] {
-            assert_eq!(said(&telling), telling);
+            assert_eq!(without_empty_fields(&significant), significant);
         }
     }
 }
