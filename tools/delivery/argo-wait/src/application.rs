@@ -1,4 +1,4 @@
-//! An application of Argo CD, with the fields that are read.
+//! The fields of an Argo CD Application that this command reads.
 
 use delivery_records::{App, BadResource};
 use kubernetes::ObjectMeta;
@@ -6,18 +6,18 @@ use serde::Deserialize;
 use serde_json::Value;
 use values::time;
 
-/// Names the files an application is made of: Argo CD passes over commits that touch no others.
-const PATHS: &str = "argocd.argoproj.io/manifest-generate-paths";
+/// The annotation that lists an application's files; Argo CD skips commits that touch none of them.
+const GENERATE_PATHS_ANNOTATION: &str = "argocd.argoproj.io/manifest-generate-paths";
 
-/// Asks the controller to look at the repository; it takes the annotation away when it has.
-pub(crate) const REFRESH: &str = "argocd.argoproj.io/refresh";
+/// The annotation that requests a refresh from the repository; the controller removes it when done.
+pub(crate) const REFRESH_ANNOTATION: &str = "argocd.argoproj.io/refresh";
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Application {
     pub(crate) metadata: ObjectMeta,
     spec: Spec,
-    /// What somebody has asked for and is not done yet.
+    /// The requested operation, until it has finished.
     pub(crate) operation: Option<Value>,
     pub(crate) status: Status,
 }
@@ -45,22 +45,22 @@ struct Helm {
     value_files: Option<Vec<String>>,
 }
 
-/// The files of the repository that an application is made of.
+/// The repository paths from which an application's manifests are generated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Files {
-    /// As git takes them; none stands for all.
+pub(crate) struct ManifestPaths {
+    /// Git pathspecs; an empty list means the whole repository.
     pub(crate) paths: Vec<String>,
-    /// Whether somebody has named them to Argo CD.
-    pub(crate) are_named: bool,
+    /// Whether the paths come from the `manifest-generate-paths` annotation.
+    pub(crate) is_annotated: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Status {
-    pub(crate) sync: Sync,
+    pub(crate) sync: SyncStatus,
     pub(crate) health: Health,
-    pub(crate) operation_state: Option<Operation>,
-    /// When the cluster was last compared with the repository.
+    pub(crate) operation_state: Option<OperationState>,
+    /// The time of the last comparison of the cluster with the repository.
     reconciled_at: Option<String>,
     resources: Option<Vec<Resource>>,
     pub(crate) conditions: Option<Vec<kubernetes::Condition>>,
@@ -68,7 +68,7 @@ pub(crate) struct Status {
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Sync {
+pub(crate) struct SyncStatus {
     pub(crate) status: String,
     revision: String,
     revisions: Option<Vec<String>>,
@@ -81,22 +81,22 @@ pub(crate) struct Health {
     pub(crate) message: String,
 }
 
-/// The last sync, and how it went.
+/// The state of the latest sync operation.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct Operation {
+pub(crate) struct OperationState {
     pub(crate) phase: String,
     pub(crate) message: String,
     finished_at: Option<String>,
     sync_result: Option<SyncResult>,
     #[serde(rename = "operation")]
-    asked: Asked,
+    request: OperationRequest,
 }
 
-/// What was asked for.
+/// The sync request that started an operation.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct Asked {
+struct OperationRequest {
     sync: SyncResult,
 }
 
@@ -108,7 +108,7 @@ struct SyncResult {
     resources: Option<Vec<Resource>>,
 }
 
-/// An object of the application: how it is, or what became of it in a sync.
+/// A resource of the application, with its health or its result in a sync.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Resource {
@@ -121,29 +121,33 @@ struct Resource {
     health: Option<Health>,
 }
 
-/// One source has a revision, several have a list of them.
-fn revisions(one: &str, several: Option<&Vec<String>>) -> Vec<String> {
-    match several {
-        Some(several) if !several.is_empty() => several.clone(),
-        _ if one.is_empty() => Vec::new(),
-        _ => vec![one.to_owned()],
+/// Returns Argo CD's `revisions` field (several sources) or else its `revision` field (one source), as a
+/// list.
+fn revision_list(single: &str, multiple: Option<&Vec<String>>) -> Vec<String> {
+    match multiple {
+        Some(multiple) if !multiple.is_empty() => multiple.clone(),
+        _ if single.is_empty() => Vec::new(),
+        _ => vec![single.to_owned()],
     }
 }
 
-impl Sync {
+impl SyncStatus {
     pub(crate) fn revisions(&self) -> Vec<String> {
-        revisions(&self.revision, self.revisions.as_ref())
+        revision_list(&self.revision, self.revisions.as_ref())
     }
 }
 
-impl Operation {
-    /// What it brought, or should have brought.
+impl OperationState {
+    /// Returns the revisions that the operation synced or, if it has no result, the requested ones.
     pub(crate) fn revisions(&self) -> Vec<String> {
-        let brought = self.sync_result.as_ref().map(|it| revisions(&it.revision, it.revisions.as_ref()));
-        let asked = &self.asked.sync;
-        brought
-            .filter(|it| !it.is_empty())
-            .unwrap_or_else(|| revisions(&asked.revision, asked.revisions.as_ref()))
+        let synced = self
+            .sync_result
+            .as_ref()
+            .map(|result| revision_list(&result.revision, result.revisions.as_ref()));
+        let requested = &self.request.sync;
+        synced
+            .filter(|revisions| !revisions.is_empty())
+            .unwrap_or_else(|| revision_list(&requested.revision, requested.revisions.as_ref()))
     }
 
     pub(crate) fn has_failed(&self) -> bool {
@@ -152,77 +156,82 @@ impl Operation {
 }
 
 impl Application {
-    /// Whether all of it comes from git, whose revisions are commits.
-    pub(crate) fn is_of_git(&self) -> bool {
-        let several = self.spec.sources.iter().flatten();
-        let mut all = self.spec.source.iter().chain(several).peekable();
-        all.peek().is_some() && all.all(|it| it.chart.is_empty() && !it.repo_url.starts_with("oci://"))
+    /// Whether every source is a Git repository, so that all revisions are commits.
+    pub(crate) fn has_only_git_sources(&self) -> bool {
+        let multiple = self.spec.sources.iter().flatten();
+        let mut sources = self.spec.source.iter().chain(multiple).peekable();
+        sources.peek().is_some()
+            && sources.all(|source| source.chart.is_empty() && !source.repo_url.starts_with("oci://"))
     }
 
-    /// What it is made of: the files that somebody has named, else its folder and its files of values.
-    pub(crate) fn files(&self) -> Files {
-        let named = self.metadata.annotations.get(PATHS).filter(|paths| !paths.trim().is_empty());
+    /// Returns the annotated paths if there are any, otherwise each source's directory and values files.
+    pub(crate) fn manifest_paths(&self) -> ManifestPaths {
+        let annotation =
+            self.metadata.annotations.get(GENERATE_PATHS_ANNOTATION).filter(|paths| !paths.trim().is_empty());
         let sources = self.spec.source.iter().chain(self.spec.sources.iter().flatten());
         let mut paths = Vec::new();
         for source in sources.filter(|source| source.chart.is_empty() || source.helm.is_some()) {
-            if let Some(named) = named {
-                paths.extend(named.split(';').map(|path| below(&source.path, path.trim())));
+            if let Some(annotation) = annotation {
+                paths.extend(annotation.split(';').map(|path| resolve_path(&source.path, path.trim())));
                 continue;
             }
             if source.chart.is_empty() && !source.path.is_empty() {
-                paths.push(below("", &source.path));
+                paths.push(resolve_path("", &source.path));
             }
             let values = source.helm.iter().filter_map(|helm| helm.value_files.as_ref()).flatten();
-            paths.extend(values.filter(|path| !path.contains("://")).map(|path| below(&source.path, path)));
+            paths.extend(
+                values.filter(|path| !path.contains("://")).map(|path| resolve_path(&source.path, path)),
+            );
         }
         if paths.iter().any(String::is_empty) {
             paths.clear();
         }
-        Files { paths, are_named: named.is_some() }
+        ManifestPaths { paths, is_annotated: annotation.is_some() }
     }
 
-    /// Whether a sync was asked for, or runs, or ended after the cluster was last looked at: what
-    /// the rest of the status says is then of before.
-    pub(crate) fn is_in_motion(&self) -> bool {
+    /// Whether a sync is requested, is running, or finished after the last reconciliation. In these cases the
+    /// rest of the status is stale.
+    pub(crate) fn is_syncing(&self) -> bool {
         let Some(last) = &self.status.operation_state else { return self.operation.is_some() };
         let time = |text: &Option<String>| text.as_deref().and_then(time::parse_system_time);
-        let (finished, looked) = (time(&last.finished_at), time(&self.status.reconciled_at));
-        self.operation.is_some() || finished.is_none() || looked < finished
+        let (finished_at, reconciled_at) = (time(&last.finished_at), time(&self.status.reconciled_at));
+        self.operation.is_some() || finished_at.is_none() || reconciled_at < finished_at
     }
 
-    /// Whether the repository is still to be looked at.
+    /// Whether a refresh from the repository is pending.
     pub(crate) fn is_refreshing(&self) -> bool {
-        self.metadata.annotations.contains_key(REFRESH)
+        self.metadata.annotations.contains_key(REFRESH_ANNOTATION)
     }
 
-    /// The record of it.
-    pub(crate) fn record(&self, target: &str) -> App {
+    /// Builds the output record for the application.
+    pub(crate) fn to_record(&self, target: &str) -> App {
         App {
             target: target.to_owned(),
-            sync: word(&self.status.sync.status),
-            health: word(&self.status.health.status),
+            sync: kebab_case(&self.status.sync.status),
+            health: kebab_case(&self.status.health.status),
             revisions: self.status.sync.revisions(),
-            operation: self.status.operation_state.as_ref().and_then(|last| word(&last.phase)),
-            bad_resources: self.bad(),
+            operation: self.status.operation_state.as_ref().and_then(|last| kebab_case(&last.phase)),
+            bad_resources: self.bad_resources(),
             error: None,
         }
     }
 
-    /// Objects that are not well, and those the last sync did not bring.
-    fn bad(&self) -> Vec<BadResource> {
-        let sick = self.status.resources.iter().flatten().filter_map(|it| {
-            let health = it.health.as_ref().filter(|health| health.status == "Degraded")?;
-            Some(it.bad(&health.message))
+    /// Returns the degraded resources, and those that failed in the last sync.
+    fn bad_resources(&self) -> Vec<BadResource> {
+        let degraded = self.status.resources.iter().flatten().filter_map(|resource| {
+            let health = resource.health.as_ref().filter(|health| health.status == "Degraded")?;
+            Some(resource.to_bad_resource(&health.message))
         });
         let last = self.status.operation_state.as_ref().filter(|last| last.phase != "Succeeded");
-        let brought =
+        let synced =
             last.and_then(|last| last.sync_result.as_ref()?.resources.as_ref()).into_iter().flatten();
-        let failed = brought
-            .filter(|it| it.status == "SyncFailed" || ["Failed", "Error"].contains(&it.hook_phase.as_str()));
-        let mut bad: Vec<BadResource> = sick.collect();
-        for one in failed.map(|it| it.bad(&it.message)) {
-            if bad.iter().all(|known| (&known.kind, &known.name) != (&one.kind, &one.name)) {
-                bad.push(one);
+        let failed = synced.filter(|resource| {
+            resource.status == "SyncFailed" || ["Failed", "Error"].contains(&resource.hook_phase.as_str())
+        });
+        let mut bad: Vec<BadResource> = degraded.collect();
+        for failure in failed.map(|resource| resource.to_bad_resource(&resource.message)) {
+            if bad.iter().all(|listed| (&listed.kind, &listed.name) != (&failure.kind, &failure.name)) {
+                bad.push(failure);
             }
         }
         bad
@@ -230,25 +239,25 @@ impl Application {
 }
 
 impl Resource {
-    fn bad(&self, why: &str) -> BadResource {
+    fn to_bad_resource(&self, reason: &str) -> BadResource {
         BadResource {
             kind: self.kind.clone(),
             namespace: Some(self.namespace.clone()).filter(|name| !name.is_empty()),
             name: self.name.clone(),
-            why: why.to_owned(),
+            why: reason.to_owned(),
         }
     }
 }
 
-/// A path from the repository's root: `/a` and `$values/a` begin there, others in the folder.
-fn below(folder: &str, path: &str) -> String {
+/// Resolves a path relative to the repository root: `/a` and `$values/a` start at the root, others in `dir`.
+fn resolve_path(dir: &str, path: &str) -> String {
     let from_root = if path.starts_with('$') { path.find('/').map(|at| &path[at..]) } else { Some(path) };
-    let whole = match from_root {
+    let joined = match from_root {
         Some(path) if path.starts_with('/') => path.to_owned(),
-        path => format!("{folder}/{}", path.unwrap_or_default()),
+        path => format!("{dir}/{}", path.unwrap_or_default()),
     };
     let mut parts = Vec::new();
-    for part in whole.split('/') {
+    for part in joined.split('/') {
         match part {
             "" | "." => {}
             ".." => {
@@ -260,16 +269,17 @@ fn below(folder: &str, path: &str) -> String {
     parts.join("/")
 }
 
-/// `OutOfSync` as records write it: `out-of-sync`.
-pub(crate) fn word(name: &str) -> Option<String> {
-    let mut word = String::new();
-    for (at, letter) in name.char_indices() {
-        if letter.is_ascii_uppercase() && at > 0 {
-            word.push('-');
+/// Converts a status to the spelling of records: `OutOfSync` becomes `out-of-sync`. Returns `None` if it is
+/// empty.
+pub(crate) fn kebab_case(name: &str) -> Option<String> {
+    let mut converted = String::new();
+    for (index, letter) in name.char_indices() {
+        if letter.is_ascii_uppercase() && index > 0 {
+            converted.push('-');
         }
-        word.push(letter.to_ascii_lowercase());
+        converted.push(letter.to_ascii_lowercase());
     }
-    (!word.is_empty()).then_some(word)
+    (!converted.is_empty()).then_some(converted)
 }
 
 #[cfg(test)]
@@ -277,21 +287,24 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn files(application: &Value) -> Files {
-        serde_json::from_value::<Application>(application.clone()).unwrap().files()
+    fn files(application: &Value) -> ManifestPaths {
+        serde_json::from_value::<Application>(application.clone()).unwrap().manifest_paths()
     }
 
     #[test]
-    fn an_application_is_made_of_its_folder_and_its_values_unless_somebody_names_the_files() {
+    fn manifest_paths_are_the_directory_and_values_files_unless_annotated() {
         let helm =
             json!({"valueFiles": ["prod.yaml", "../common/v.yaml", "/all.yaml", "https://a.lan/v.yaml"]});
         let mut app = json!({"spec": {"source": {"path": "./api/chart", "helm": helm}}});
         let paths = ["api/chart", "api/chart/prod.yaml", "api/common/v.yaml", "all.yaml"];
         assert_eq!(files(&app).paths, paths);
         app["metadata"] = json!({"annotations": {"argocd.argoproj.io/manifest-generate-paths": ".;/base"}});
-        let named = files(&app);
-        assert_eq!((named.paths, named.are_named), (vec!["api/chart".to_owned(), "base".to_owned()], true));
-        assert_eq!(files(&json!({"spec": {"source": {"path": "."}}})), Files::default());
+        let annotated = files(&app);
+        assert_eq!(
+            (annotated.paths, annotated.is_annotated),
+            (vec!["api/chart".to_owned(), "base".to_owned()], true)
+        );
+        assert_eq!(files(&json!({"spec": {"source": {"path": "."}}})), ManifestPaths::default());
     }
 
     #[test]

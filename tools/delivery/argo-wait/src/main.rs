@@ -54,10 +54,13 @@
 //! commit has replaced yours, or there is no such application or you may not see it (Argo CD does not tell
 //! these apart); 2 invalid argument or token; 3 time limit reached, or unavailable: try again.
 
+// `Waiter` reads and watches the `Application` through a `Backend` (the Argo CD API server or the Kubernetes
+// API). `progress::evaluate` compares each state with the `Conditions` to wait for, and `GitClone` determines
+// which other commits are equivalent to the requested one.
 mod application;
-mod clone;
-mod judge;
-mod place;
+mod backend;
+mod git_clone;
+mod progress;
 mod wait;
 
 use std::path::PathBuf;
@@ -68,18 +71,18 @@ use cli::{Duration, Error, Out, RunContext};
 use http_options::{Access, Url};
 use kube_options::ClusterArgs;
 
-use crate::clone::Clone;
-use crate::judge::{Wanted, is_commit};
-use crate::place::{Name, Place};
-use crate::wait::Wait;
+use crate::backend::{AppName, Backend};
+use crate::git_clone::GitClone;
+use crate::progress::{Conditions, is_commit};
+use crate::wait::Waiter;
 
 #[derive(Parser)]
 struct Args {
     /// Name of the application
-    #[arg(value_name = "[NAMESPACE/]NAME", value_parser = name)]
-    app: Name,
+    #[arg(value_name = "[NAMESPACE/]NAME", value_parser = parse_app_name)]
+    app: AppName,
     #[command(flatten)]
-    wanted: Wanted,
+    conditions: Conditions,
     /// Clone of the repository; accept other commits with the same application files
     #[arg(long, value_name = "FOLDER", requires = "revisions")]
     clone: Option<PathBuf>,
@@ -101,12 +104,13 @@ struct Args {
     access: Access,
 }
 
-fn name(text: &str) -> Result<Name, String> {
-    let (namespace, name) = text.split_once('/').map_or((None, text), |(space, name)| (Some(space), name));
+fn parse_app_name(text: &str) -> Result<AppName, String> {
+    let (namespace, name) =
+        text.split_once('/').map_or((None, text), |(namespace, name)| (Some(namespace), name));
     if name.is_empty() || name.contains('/') || namespace == Some("") {
         return Err("use NAME or NAMESPACE/NAME".to_owned());
     }
-    Ok(Name { namespace: namespace.map(str::to_owned), name: name.to_owned() })
+    Ok(AppName { namespace: namespace.map(str::to_owned), name: name.to_owned() })
 }
 
 fn main() -> ExitCode {
@@ -114,18 +118,20 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let look = RunContext::with_timeout(*args.timeout)?;
-    let place = match &args.url {
-        Some(url) => Place::Server(Box::new(args.access.site(url, &look)?)),
-        None => Place::Cluster(args.cluster.client()?.stopped_by(&look.stop), look.clone()),
+    let run_context = RunContext::with_timeout(*args.timeout)?;
+    let backend = match &args.url {
+        Some(url) => Backend::Server(Box::new(args.access.site(url, &run_context)?)),
+        None => Backend::Cluster(args.cluster.client()?.stopped_by(&run_context.stop), run_context.clone()),
     };
-    if args.wanted.revisions.iter().any(String::is_empty) {
+    if args.conditions.revisions.iter().any(String::is_empty) {
         return Err(Error::invalid("reading arguments", "--revision is empty"));
     }
-    let commits: Vec<_> = args.wanted.revisions.iter().filter(|it| is_commit(it)).cloned().collect();
-    let clone = args.clone.clone().map(|folder| Clone::of(folder, &commits)).transpose()?;
+    let commits: Vec<_> =
+        args.conditions.revisions.iter().filter(|revision| is_commit(revision)).cloned().collect();
+    let clone = args.clone.clone().map(|dir| GitClone::open(dir, &commits)).transpose()?;
     if args.refresh {
-        place.refresh(&args.app)?;
+        backend.refresh(&args.app)?;
     }
-    Wait::new(&args.app, args.wanted.clone().or_all(), clone, *args.fail_on_degraded, look).run(&place, out)
+    Waiter::new(&args.app, args.conditions.clone().or_all(), clone, *args.fail_on_degraded, run_context)
+        .run(&backend, out)
 }

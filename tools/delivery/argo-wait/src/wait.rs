@@ -1,4 +1,4 @@
-//! Asking, watching, and when to give up.
+//! The wait loop: fetches and watches the application until it is ready, has failed or times out.
 
 use std::time::{Duration, Instant};
 
@@ -6,201 +6,225 @@ use cli::{Answer, Error, Out, Result, RunContext};
 use delivery_records::App;
 use fault::FaultKind;
 
-use crate::application::{Application, Operation};
-use crate::clone::{Clone, Kin};
-use crate::judge::{Standing, Wanted, is_same, judge};
-use crate::place::{Name, Place};
+use crate::application::{Application, OperationState};
+use crate::backend::{AppName, Backend};
+use crate::git_clone::{CommitRelation, GitClone};
+use crate::progress::{Conditions, Progress, evaluate, is_same_revision};
 
-/// The first pause before another question, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+/// The initial and the maximum delay between polls.
+const POLL_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 
-/// Somebody who waits.
-pub(crate) struct Wait<'a> {
-    name: &'a Name,
-    /// The name, for people.
+/// The state of the wait for one application.
+pub(crate) struct Waiter<'a> {
+    name: &'a AppName,
+    /// The application's name in records and messages.
     target: String,
-    wanted: Wanted,
-    /// Who knows which commits will do for those.
-    clone: Option<Clone>,
-    /// How long it may be degraded.
-    grace: Duration,
-    look: RunContext,
-    /// Since when it is.
-    degraded: Option<Instant>,
-    /// What was printed last.
-    told: Option<App>,
-    /// What is still missing.
-    missing: String,
+    conditions: Conditions,
+    /// The clone that finds commits equivalent to the requested ones.
+    clone: Option<GitClone>,
+    /// The time for which the application may be degraded.
+    degraded_timeout: Duration,
+    run_context: RunContext,
+    degraded_since: Option<Instant>,
+    /// The record that was printed last.
+    last_record: Option<App>,
+    /// The reason why the conditions do not hold yet, for the timeout message.
+    pending_reason: String,
 }
 
-impl<'a> Wait<'a> {
+impl<'a> Waiter<'a> {
     pub(crate) fn new(
-        name: &'a Name,
-        wanted: Wanted,
-        clone: Option<Clone>,
-        grace: Duration,
-        look: RunContext,
+        name: &'a AppName,
+        conditions: Conditions,
+        clone: Option<GitClone>,
+        degraded_timeout: Duration,
+        run_context: RunContext,
     ) -> Self {
         let target = name.namespace.iter().chain([&name.name]).cloned().collect::<Vec<_>>().join("/");
-        let missing = String::new();
-        Self { name, target, wanted, clone, grace, look, degraded: None, told: None, missing }
+        let pending_reason = String::new();
+        Self {
+            name,
+            target,
+            conditions,
+            clone,
+            degraded_timeout,
+            run_context,
+            degraded_since: None,
+            last_record: None,
+            pending_reason,
+        }
     }
 
-    /// Asks first: of an application that is there already no change comes (argo-cd#12211).
-    pub(crate) fn run(mut self, place: &Place, out: &mut Out) -> Result {
-        let mut idle = 0;
-        while !self.is_over() {
-            let asked = Instant::now();
-            match place.ask(self.name) {
+    /// Fetches the application before each watch, since one that is already ready sends no event
+    /// (argo-cd#12211).
+    pub(crate) fn run(mut self, backend: &Backend, out: &mut Out) -> Result {
+        let mut short_watches = 0;
+        while !self.should_stop() {
+            let started_at = Instant::now();
+            match backend.get(self.name) {
                 Ok(Some(app)) => {
-                    if let Some(answer) = self.watch(place, &app, out)? {
-                        return Ok(answer);
+                    if let Some(verdict) = self.watch(backend, &app, out)? {
+                        return Ok(verdict);
                     }
                 }
-                Ok(None) => return self.nobody(out),
-                // Who has answered once may be starting anew.
-                Err(error) if self.told.is_some() && error.kind() == FaultKind::Unavailable => {
-                    if idle == 0 && !self.is_over() {
+                Ok(None) => return self.report_not_found(out),
+                // A server that has responded before may be restarting.
+                Err(error) if self.last_record.is_some() && error.kind() == FaultKind::Unavailable => {
+                    if short_watches == 0 && !self.should_stop() {
                         cli::warn(error.to_string());
                     }
                 }
                 Err(error) => return Err(error),
             }
-            // Changes that end at once are asked for less and less often.
-            idle = if asked.elapsed() < PAUSES.1 { idle + 1 } else { 0 };
-            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, idle.max(1));
-            self.look.stop.sleep(pause.min(self.until().saturating_duration_since(Instant::now())));
+            // Back off while watches keep ending immediately.
+            short_watches = if started_at.elapsed() < POLL_BACKOFF.1 { short_watches + 1 } else { 0 };
+            let pause = process::backoff_delay(POLL_BACKOFF.0, POLL_BACKOFF.1, short_watches.max(1));
+            self.run_context
+                .stop
+                .sleep(pause.min(self.next_deadline().saturating_duration_since(Instant::now())));
         }
-        self.late(out)
+        self.report_timeout(out)
     }
 
-    /// Judges what is there, then every change; none if it has to be asked for again.
-    fn watch(&mut self, place: &Place, app: &Application, out: &mut Out) -> Result<Option<Answer>> {
-        if let Some(name) = self.wanted.no_commit().filter(|_| app.is_of_git()) {
-            let why = format!("{name} is not a commit, and Argo CD only reports commits");
-            return Err(Error::invalid("reading arguments", why).hint(format!("git rev-parse {name}")));
+    /// Evaluates the current state and then every change. Returns `None` if the application must be fetched
+    /// again.
+    fn watch(&mut self, backend: &Backend, app: &Application, out: &mut Out) -> Result<Option<Answer>> {
+        if let Some(name) = self.conditions.first_non_commit().filter(|_| app.has_only_git_sources()) {
+            let reason = format!("{name} is not a commit, and Argo CD only reports commits");
+            return Err(Error::invalid("reading arguments", reason).hint(format!("git rev-parse {name}")));
         }
-        if let Some(answer) = self.see(app, out)? {
-            return Ok(Some(answer));
+        if let Some(verdict) = self.handle_update(app, out)? {
+            return Ok(Some(verdict));
         }
-        let until = self.until();
-        for app in place.watch(self.name, app, until).into_iter().flatten() {
-            let answer = self.see(&app, out)?;
-            // The grace may end before the watch does.
-            if answer.is_some() || self.until() < until || self.is_over() {
-                return Ok(answer);
+        let deadline = self.next_deadline();
+        for app in backend.watch(self.name, app, deadline).into_iter().flatten() {
+            let verdict = self.handle_update(&app, out)?;
+            // The degraded timeout may expire before the watch ends.
+            if verdict.is_some() || self.next_deadline() < deadline || self.should_stop() {
+                return Ok(verdict);
             }
         }
         Ok(None)
     }
 
-    /// Tells a change; the answer, once there is one.
-    fn see(&mut self, app: &Application, out: &mut Out) -> Result<Option<Answer>> {
-        let replaced = self.compare(app);
-        let standing = judge(app, &self.wanted);
-        let mut record = app.record(&self.target);
-        let (answer, why) = match (standing, replaced) {
-            (Standing::Coming(_), Some((wanted, by))) => {
+    /// Evaluates one state and prints its record; returns the verdict once there is one.
+    fn handle_update(&mut self, app: &Application, out: &mut Out) -> Result<Option<Answer>> {
+        let replaced = self.compare_commits(app);
+        let progress = evaluate(app, &self.conditions);
+        let mut record = app.to_record(&self.target);
+        let (verdict, reason) = match (progress, replaced) {
+            (Progress::Pending(_), Some((requested, replacement))) => {
                 record.error = Some("replaced".to_owned());
-                (Some(Answer::No), format!("{wanted} will never run: {by} has changed the files again"))
+                (
+                    Some(Answer::No),
+                    format!("{requested} will never run: {replacement} has changed the files again"),
+                )
             }
-            (Standing::There, _) => (Some(Answer::Yes), String::new()),
-            (Standing::Failed(why), _) => {
+            (Progress::Reached, _) => (Some(Answer::Yes), String::new()),
+            (Progress::Failed(reason), _) => {
                 record.error = Some("failed".to_owned());
-                (Some(Answer::No), format!("its sync failed: {why}"))
+                (Some(Answer::No), format!("its sync failed: {reason}"))
             }
-            (Standing::Degraded(why), _) => {
-                let since = *self.degraded.get_or_insert_with(Instant::now);
-                let is_enough = since.elapsed() >= self.grace;
-                record.error = is_enough.then(|| "degraded".to_owned());
-                (is_enough.then_some(Answer::No), format!("it is degraded: {why}"))
+            (Progress::Degraded(reason), _) => {
+                let since = *self.degraded_since.get_or_insert_with(Instant::now);
+                let has_expired = since.elapsed() >= self.degraded_timeout;
+                record.error = has_expired.then(|| "degraded".to_owned());
+                (has_expired.then_some(Answer::No), format!("it is degraded: {reason}"))
             }
-            (Standing::Coming(why), None) => {
-                self.degraded = None;
-                (None, why)
+            (Progress::Pending(reason), None) => {
+                self.degraded_since = None;
+                (None, reason)
             }
         };
-        if answer == Some(Answer::No) {
-            cli::warn(format!("{}: {}{}", self.target, why.trim_end_matches(": "), names(&record)));
+        if verdict == Some(Answer::No) {
+            cli::warn(format!(
+                "{}: {}{}",
+                self.target,
+                reason.trim_end_matches(": "),
+                describe_bad_resources(&record)
+            ));
         }
-        self.missing = conditions(app, why);
-        self.tell(record, out)?;
-        Ok(answer)
+        self.pending_reason = with_error_conditions(app, reason);
+        self.emit_if_changed(record, out)?;
+        Ok(verdict)
     }
 
-    /// Learns which of its commits will do; a commit that is wanted and was replaced, and by which.
-    fn compare(&mut self, app: &Application) -> Option<(String, String)> {
+    /// Records which of the application's commits are equivalent to requested ones. If a requested commit was
+    /// replaced, returns it with its replacement.
+    fn compare_commits(&mut self, app: &Application) -> Option<(String, String)> {
         let clone = self.clone.as_mut()?;
-        let (files, now) = (app.files(), app.status.sync.revisions());
-        let last = app.status.operation_state.iter().flat_map(Operation::revisions);
+        let (files, current) = (app.manifest_paths(), app.status.sync.revisions());
+        let last_synced = app.status.operation_state.iter().flat_map(OperationState::revisions);
         let mut replaced = None;
-        for there in now.iter().cloned().chain(last) {
-            for wanted in self.wanted.revisions.iter().filter(|wanted| !is_same(&there, wanted)) {
-                match clone.kin(wanted, &there, &files) {
-                    Kin::Same => {
-                        self.wanted.alike.insert((wanted.clone(), there.clone()));
+        for actual in current.iter().cloned().chain(last_synced) {
+            for requested in
+                self.conditions.revisions.iter().filter(|requested| !is_same_revision(&actual, requested))
+            {
+                match clone.relation(requested, &actual, &files) {
+                    CommitRelation::Equivalent => {
+                        self.conditions.equivalent_commits.insert((requested.clone(), actual.clone()));
                     }
-                    Kin::Replaced if now.contains(&there) => {
-                        replaced = Some((wanted.clone(), there.clone()));
+                    CommitRelation::Replaced if current.contains(&actual) => {
+                        replaced = Some((requested.clone(), actual.clone()));
                     }
-                    Kin::Replaced | Kin::Other => {}
+                    CommitRelation::Replaced | CommitRelation::Other => {}
                 }
             }
         }
         replaced
     }
 
-    fn tell(&mut self, record: App, out: &mut Out) -> Result<()> {
-        if self.told.as_ref() != Some(&record) {
+    fn emit_if_changed(&mut self, record: App, out: &mut Out) -> Result<()> {
+        if self.last_record.as_ref() != Some(&record) {
             out.emit(&record)?;
             out.flush()?;
-            self.told = Some(record);
+            self.last_record = Some(record);
         }
         Ok(())
     }
 
-    /// When there is something to decide, whatever happens until then.
-    fn until(&self) -> Instant {
-        let grace = self.degraded.map(|since| since + self.grace);
-        grace.map_or(self.look.deadline, |end| end.min(self.look.deadline))
+    /// Returns the end of the degraded timeout or of the whole run, whichever is earlier.
+    fn next_deadline(&self) -> Instant {
+        let degraded_deadline = self.degraded_since.map(|since| since + self.degraded_timeout);
+        degraded_deadline.map_or(self.run_context.deadline, |end| end.min(self.run_context.deadline))
     }
 
-    fn is_over(&self) -> bool {
-        self.look.stop.is_requested() || Instant::now() >= self.look.deadline
+    fn should_stop(&self) -> bool {
+        self.run_context.stop.is_requested() || Instant::now() >= self.run_context.deadline
     }
 
-    fn nobody(mut self, out: &mut Out) -> Result {
+    fn report_not_found(mut self, out: &mut Out) -> Result {
         let record =
             App { target: self.target.clone(), error: Some("not_found".to_owned()), ..App::default() };
         cli::warn(format!("{}: no such application, or no permission to see it", self.target));
-        self.tell(record, out)?;
+        self.emit_if_changed(record, out)?;
         Ok(Answer::No)
     }
 
-    fn late(mut self, out: &mut Out) -> Result {
-        let doing = format!("waiting for {}", self.target);
-        if self.look.stop.is_requested() {
-            return Err(Error::unavailable(doing, self.look.stop.reason()));
+    fn report_timeout(mut self, out: &mut Out) -> Result {
+        let context = format!("waiting for {}", self.target);
+        if self.run_context.stop.is_requested() {
+            return Err(Error::unavailable(context, self.run_context.stop.reason()));
         }
-        if let Some(told) = self.told.clone() {
-            self.tell(App { error: Some("timeout".to_owned()), ..told }, out)?;
+        if let Some(record) = self.last_record.clone() {
+            self.emit_if_changed(App { error: Some("timeout".to_owned()), ..record }, out)?;
         }
-        Err(Error::unavailable(doing, format!("time limit reached: {}", self.missing)))
+        Err(Error::unavailable(context, format!("time limit reached: {}", self.pending_reason)))
     }
 }
 
-/// What is not well, for people.
-fn names(record: &App) -> String {
-    let names = record.bad_resources.iter().map(|it| match it.why.as_str() {
-        "" => format!("{} {}", it.kind, it.name),
-        why => format!("{} {} ({why})", it.kind, it.name),
+/// Formats the failed and degraded resources as a suffix for a message.
+fn describe_bad_resources(record: &App) -> String {
+    let names = record.bad_resources.iter().map(|resource| match resource.why.as_str() {
+        "" => format!("{} {}", resource.kind, resource.name),
+        reason => format!("{} {} ({reason})", resource.kind, resource.name),
     });
     let names = names.collect::<Vec<_>>().join(", ");
     if names.is_empty() { names } else { format!("; {names}") }
 }
 
-/// Why it does not come, where Argo CD knows: a repository that does not answer, manifests that make no sense.
-fn conditions(app: &Application, why: String) -> String {
-    let errors = app.status.conditions.iter().flatten().filter(|it| it.kind.ends_with("Error"));
-    errors.fold(why, |why, it| format!("{why}; {}: {}", it.kind, it.message))
+/// Appends the application's error conditions, such as an unreachable repository or invalid manifests.
+fn with_error_conditions(app: &Application, reason: String) -> String {
+    let errors = app.status.conditions.iter().flatten().filter(|condition| condition.kind.ends_with("Error"));
+    errors.fold(reason, |reason, condition| format!("{reason}; {}: {}", condition.kind, condition.message))
 }

@@ -1,0 +1,195 @@
+//! Reads, refreshes and watches an application through the Argo CD API server or the Kubernetes API.
+
+use std::time::{Duration, Instant};
+
+use cli::{Context, Error, Result, RunContext};
+use fault::FaultKind;
+use http_client::{BodyReader, Request, percent_encode};
+use http_options::Site;
+use kubernetes::{Client, WatchEvent, WatchStream};
+use ndjson::LineReader;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::application::{Application, REFRESH_ANNOTATION};
+
+/// The size limit of a response, far above the size of any application.
+const MAX_RESPONSE_BYTES: u64 = 64 << 20;
+const MAX_LINE_BYTES: usize = 64 << 20;
+/// The timeout of a request to the cluster, and the interval at which a watch is renewed.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The namespace in which Argo CD keeps its applications by default.
+const DEFAULT_NAMESPACE: &str = "argocd";
+
+/// The API that serves applications.
+pub(crate) enum Backend {
+    Server(Box<Site>),
+    Cluster(Client, RunContext),
+}
+
+/// An application's name, and its namespace if it is not Argo CD's own.
+#[derive(Clone, Debug)]
+pub(crate) struct AppName {
+    pub(crate) namespace: Option<String>,
+    pub(crate) name: String,
+}
+
+/// A stream of an application's states, one for each change.
+pub(crate) enum AppStream {
+    Server(Box<LineReader<BodyReader>>),
+    Cluster(Box<WatchStream<Application>>),
+}
+
+/// A line of the Argo CD server's watch stream.
+#[derive(Deserialize)]
+struct StreamMessage {
+    result: AppEvent,
+}
+
+#[derive(Deserialize)]
+struct AppEvent {
+    #[serde(rename = "type")]
+    kind: String,
+    application: Application,
+}
+
+impl AppName {
+    /// Returns the `appNamespace` query parameter, or an empty string for the default namespace.
+    fn namespace_param(&self) -> String {
+        let namespace = self.namespace.as_ref();
+        namespace.map(|name| format!("appNamespace={}", percent_encode(name, ""))).unwrap_or_default()
+    }
+
+    fn collection_path(&self) -> String {
+        let namespace = self.namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE);
+        format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", percent_encode(namespace, ""))
+    }
+}
+
+impl Backend {
+    /// Fetches the application; returns `None` if it does not exist.
+    pub(crate) fn get(&self, name: &AppName) -> Result<Option<Application>> {
+        match self {
+            Self::Server(client) => get_from_server(client, name, ""),
+            Self::Cluster(client, run_context) => {
+                let path = format!("{}/{}", name.collection_path(), percent_encode(&name.name, ""));
+                let context = format!("asking {}", client.server());
+                match client.get(&path, request_deadline(run_context.deadline)) {
+                    Err(kubernetes::Error::Api { status: 404, reason, .. }) if reason.is_empty() => {
+                        Err(Error::invalid(context, "Argo CD is not installed in this cluster"))
+                    }
+                    Err(error) if error.is_not_found() => Ok(None),
+                    result => result.map(Some).context(context),
+                }
+            }
+        }
+    }
+
+    /// Makes Argo CD check the repository immediately; on its own it does so every few minutes.
+    pub(crate) fn refresh(&self, name: &AppName) -> Result<()> {
+        match self {
+            Self::Server(client) => {
+                // The server responds only after the refresh, which may take long. After a timeout the
+                // refresh is still requested.
+                match get_from_server(&client.by(Instant::now() + REQUEST_TIMEOUT), name, "refresh=normal") {
+                    Err(error) if error.kind() == FaultKind::Unavailable => Ok(()),
+                    result => result.map(drop),
+                }
+            }
+            Self::Cluster(client, run_context) => {
+                let path = format!("{}/{}", name.collection_path(), percent_encode(&name.name, ""));
+                let patch = json!({"metadata": {"annotations": {REFRESH_ANNOTATION: "normal"}}});
+                match client.patch::<Application>(&path, &patch, request_deadline(run_context.deadline)) {
+                    Err(error) if error.is_not_found() => Ok(()),
+                    result => result.map(drop).context(format!("asking {} for a refresh", client.server())),
+                }
+            }
+        }
+    }
+
+    /// Watches for changes after the state `last_seen`; returns `None` if the watch cannot be opened.
+    pub(crate) fn watch(
+        &self,
+        name: &AppName,
+        last_seen: &Application,
+        deadline: Instant,
+    ) -> Option<AppStream> {
+        let version = &last_seen.metadata.resource_version;
+        let encoded_name = percent_encode(&name.name, "");
+        match self {
+            Self::Server(client) => {
+                let parts = [
+                    format!("name={encoded_name}"),
+                    format!("resourceVersion={version}"),
+                    name.namespace_param(),
+                ];
+                let query = query_string(&parts.each_ref().map(String::as_str));
+                let request = Request::get(&client.at(&format!("/api/v1/stream/applications{query}")));
+                let reader = client
+                    .by(deadline)
+                    .send_once(&request, |response| Ok(response.error_for_status()?.reader()));
+                Some(AppStream::Server(Box::new(LineReader::new(reader.ok()?, MAX_LINE_BYTES))))
+            }
+            Self::Cluster(client, _) => {
+                let selector = format!("fieldSelector=metadata.name%3D{encoded_name}");
+                let events =
+                    client.watch(&name.collection_path(), &selector, version, request_deadline(deadline));
+                Some(AppStream::Cluster(Box::new(events.ok()?)))
+            }
+        }
+    }
+}
+
+fn request_deadline(deadline: Instant) -> Instant {
+    deadline.min(Instant::now() + REQUEST_TIMEOUT)
+}
+
+/// Joins parameters into a query string with a leading `?`, skipping empty ones.
+fn query_string(parts: &[&str]) -> String {
+    let parts = parts.iter().filter(|part| !part.is_empty()).copied().collect::<Vec<_>>().join("&");
+    if parts.is_empty() { parts } else { format!("?{parts}") }
+}
+
+/// Fetches an application from the Argo CD server, which responds with "permission denied" if it does not
+/// exist.
+fn get_from_server(client: &Site, name: &AppName, extra_param: &str) -> Result<Option<Application>> {
+    let path = format!(
+        "/api/v1/applications/{}{}",
+        percent_encode(&name.name, ""),
+        query_string(&[extra_param, &name.namespace_param()])
+    );
+    let request = Request::get(&client.at(&path));
+    client.patiently(&request, |response| {
+        if response.status() != 403 {
+            return response.error_for_status()?.json(MAX_RESPONSE_BYTES).map(Some);
+        }
+        match response.error_for_status() {
+            Err(http_client::Error::Status { text, .. }) if text.contains("permission denied") => Ok(None),
+            Err(error) => Err(error),
+            Ok(_) => Ok(None),
+        }
+    })
+}
+
+/// Ends on any error without reporting it: the caller's next request reports the cause.
+impl Iterator for AppStream {
+    type Item = Application;
+
+    fn next(&mut self) -> Option<Application> {
+        match self {
+            Self::Cluster(events) => match events.next()?.ok()? {
+                WatchEvent::Applied(app) => Some(app),
+                WatchEvent::Deleted => None,
+            },
+            Self::Server(lines) => loop {
+                if let Some(line) = lines.next_line() {
+                    let message: StreamMessage = serde_json::from_slice(line.bytes).ok()?;
+                    return (message.result.kind != "DELETED").then_some(message.result.application);
+                }
+                if !lines.fill().ok()? {
+                    return None;
+                }
+            },
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! Evaluates an application's status against the conditions to wait for.
+
+use std::collections::BTreeSet;
+
+use crate::application::{Application, kebab_case};
+
+/// The conditions to wait for.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
+pub(crate) struct Conditions {
+    /// Wait for this commit; may be repeated for several sources
+    #[arg(long = "revision", value_name = "COMMIT")]
+    pub(crate) revisions: Vec<String>,
+    /// Wait until the cluster matches the repository
+    #[arg(long)]
+    pub(crate) sync: bool,
+    /// Wait until the application is healthy
+    #[arg(long)]
+    pub(crate) health: bool,
+    /// Wait until the sync has finished
+    #[arg(long)]
+    pub(crate) operation: bool,
+    /// Accept a rollout that is paused until someone promotes it
+    #[arg(long)]
+    pub(crate) suspended: bool,
+    /// Pairs of a requested commit and a commit that is equivalent to it.
+    #[arg(skip)]
+    pub(crate) equivalent_commits: BTreeSet<(String, String)>,
+}
+
+/// The progress of an application towards the conditions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// All conditions hold.
+    Reached,
+    /// The sync of the requested revision has failed.
+    Failed(String),
+    /// The requested revision is deployed, but degraded.
+    Degraded(String),
+    /// The conditions do not hold yet, for this reason.
+    Pending(String),
+}
+
+/// The length of Git's shortest default abbreviation of a commit hash.
+const MIN_HASH_LENGTH: usize = 7;
+
+impl Conditions {
+    /// Enables all conditions if the user named none.
+    pub(crate) fn or_all(self) -> Self {
+        if self.sync || self.health || self.operation {
+            return self;
+        }
+        Self { sync: true, health: true, operation: true, ..self }
+    }
+
+    /// Returns the first revision that a Git source can never report: a branch, a tag or too short a hash.
+    pub(crate) fn first_non_commit(&self) -> Option<&str> {
+        self.revisions.iter().find(|revision| !is_commit(revision)).map(String::as_str)
+    }
+
+    fn is_healthy(&self, status: &str) -> bool {
+        status == "Healthy" || self.suspended && status == "Suspended"
+    }
+
+    /// Whether every requested revision, or an equivalent commit, is among `reported`.
+    fn matches_revisions(&self, reported: &[String]) -> bool {
+        let is_accepted = |requested: &String, actual: &String| {
+            is_same_revision(actual, requested)
+                || self.equivalent_commits.contains(&(requested.clone(), actual.clone()))
+        };
+        self.revisions.iter().all(|requested| reported.iter().any(|actual| is_accepted(requested, actual)))
+    }
+}
+
+pub(crate) fn is_commit(text: &str) -> bool {
+    text.len() >= MIN_HASH_LENGTH && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Whether two revisions are the same; the requested one may be an abbreviated commit hash.
+pub(crate) fn is_same_revision(actual: &str, requested: &str) -> bool {
+    actual == requested
+        || is_commit(requested) && is_commit(actual) && actual.starts_with(&requested.to_lowercase())
+}
+
+/// Compares the application's status with the conditions.
+pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
+    let status = &app.status;
+    let revisions = status.sync.revisions();
+    let is_synced = status.sync.status == "Synced";
+    // The last sync may have been for another revision.
+    let last = status.operation_state.as_ref().filter(|last| conditions.matches_revisions(&last.revisions()));
+    if let Some(last) = last
+        && conditions.operation
+        && app.operation.is_none()
+        && last.has_failed()
+    {
+        return Progress::Failed(last.message.clone());
+    }
+    let has_arrived = conditions.matches_revisions(&revisions);
+    if conditions.health && status.health.status == "Degraded" && (last.is_some() || has_arrived && is_synced)
+    {
+        return Progress::Degraded(status.health.message.clone());
+    }
+    let revision_text = if revisions.is_empty() { "nothing yet".to_owned() } else { revisions.join(", ") };
+    let describe = |text: &str| kebab_case(text).unwrap_or_else(|| "not known yet".to_owned());
+    if conditions.revisions.is_empty() && app.is_refreshing() {
+        Progress::Pending("Argo CD has not read the repository yet".to_owned())
+    } else if !has_arrived {
+        Progress::Pending(format!("it is {} with {revision_text}", describe(&status.sync.status)))
+    } else if conditions.operation && app.is_syncing() {
+        let last = status.operation_state.as_ref().filter(|last| !last.message.is_empty());
+        let detail = last.map(|last| format!(": {}", last.message)).unwrap_or_default();
+        Progress::Pending(format!("its sync is not finished{detail}"))
+    } else if (conditions.sync || !conditions.revisions.is_empty()) && !is_synced {
+        Progress::Pending(format!("it is {} with {revision_text}", describe(&status.sync.status)))
+    } else if conditions.health && !conditions.is_healthy(&status.health.status) {
+        Progress::Pending(format!("its health is {}", describe(&status.health.status)))
+    } else {
+        Progress::Reached
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    const OLD: &str = "4f2c1d0a9b8c7d6e5f4a3b2c1d0e9f8a7b6c5d4e";
+    const NEW: &str = "9e8d7c6b5a4f3e2d1c0b9a8f7e6d5c4b3a2f1e0d";
+
+    fn conditions(revision: &str) -> Conditions {
+        let revisions = if revision.is_empty() { Vec::new() } else { vec![revision.to_owned()] };
+        Conditions { revisions, ..Conditions::default() }.or_all()
+    }
+
+    /// Builds an application that runs `revision`, with `change` merged into it.
+    fn app(revision: &str, change: &Value) -> Application {
+        let mut app = json!({
+            "spec": {"source": {"repoURL": "https://git.lan/charts"}},
+            "status": {
+                "sync": {"status": "Synced", "revision": revision},
+                "health": {"status": "Healthy"},
+                "reconciledAt": "2026-01-31T12:00:10Z",
+                "operationState": {"phase": "Succeeded", "finishedAt": "2026-01-31T12:00:10Z", "syncResult": {"revision": revision}},
+            },
+        });
+        merge(&mut app, change);
+        serde_json::from_value(app).unwrap()
+    }
+
+    fn merge(into: &mut Value, change: &Value) {
+        match change {
+            Value::Object(change) => change.iter().for_each(|(key, value)| merge(&mut into[key], value)),
+            value => *into = value.clone(),
+        }
+    }
+
+    fn progress(revision: &str, change: &Value) -> Progress {
+        evaluate(&app(revision, change), &conditions(NEW))
+    }
+
+    #[test]
+    fn a_synced_application_at_the_revision_meets_the_conditions() {
+        assert_eq!(progress(NEW, &json!({})), Progress::Reached);
+        assert_eq!(evaluate(&app(NEW, &json!({})), &conditions(&NEW[..7].to_uppercase())), Progress::Reached);
+        assert_eq!(evaluate(&app(OLD, &json!({})), &conditions("")), Progress::Reached);
+    }
+
+    /// argo-cd#542: the finished sync may be that of the previous revision.
+    #[test]
+    fn ignores_the_sync_of_an_older_revision() {
+        assert!(matches!(progress(OLD, &json!({})), Progress::Pending(_)));
+        let out_of_sync = json!({"status": {"sync": {"status": "OutOfSync", "revision": NEW}}});
+        assert!(
+            matches!(progress(OLD, &out_of_sync), Progress::Pending(reason) if reason.contains("out-of-sync"))
+        );
+        let failed = json!({"status": {"operationState": {"phase": "Failed"}}});
+        assert!(matches!(progress(OLD, &failed), Progress::Pending(_)));
+    }
+
+    #[test]
+    fn a_commit_that_changes_no_object_needs_no_sync_of_its_own() {
+        let readme = json!({"status": {"sync": {"revision": NEW}}});
+        assert_eq!(progress(OLD, &readme), Progress::Reached);
+    }
+
+    #[test]
+    fn waits_for_a_requested_running_or_just_finished_sync() {
+        for change in [
+            json!({"operation": {"sync": {}}}),
+            json!({"status": {"operationState": {"phase": "Running", "finishedAt": null}}}),
+            json!({"status": {"operationState": {"finishedAt": "2026-01-31T12:00:11Z"}}}),
+        ] {
+            assert!(
+                matches!(progress(NEW, &change), Progress::Pending(reason) if reason.contains("sync")),
+                "{change}"
+            );
+        }
+    }
+
+    #[test]
+    fn waits_for_the_refresh_if_no_revision_is_given() {
+        let refreshing =
+            app(OLD, &json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "normal"}}}));
+        assert!(matches!(evaluate(&refreshing, &conditions("")), Progress::Pending(_)));
+        assert_eq!(evaluate(&refreshing, &conditions(OLD)), Progress::Reached);
+    }
+
+    #[test]
+    fn reports_a_failed_sync_unless_another_is_requested() {
+        let mut change =
+            json!({"status": {"operationState": {"phase": "Failed", "message": "no such hook"}}});
+        assert_eq!(progress(NEW, &change), Progress::Failed("no such hook".to_owned()));
+        change["operation"] = json!({"sync": {}});
+        assert!(matches!(progress(NEW, &change), Progress::Pending(_)));
+        // The operation failed before it had a sync result.
+        let early = json!({"status": {"operationState": {"phase": "Error", "syncResult": null, "operation": {"sync": {"revision": NEW}}}}});
+        assert!(matches!(progress(OLD, &early), Progress::Failed(_)));
+    }
+
+    #[test]
+    fn ignores_degraded_health_of_the_previous_revision() {
+        let degraded = json!({"status": {"health": {"status": "Degraded"}}});
+        assert!(matches!(progress(OLD, &degraded), Progress::Pending(_)));
+        assert!(matches!(progress(NEW, &degraded), Progress::Degraded(_)));
+    }
+
+    /// argo-cd#6013
+    #[test]
+    fn ignores_health_unless_it_is_a_condition() {
+        let degraded = app(NEW, &json!({"status": {"health": {"status": "Degraded"}}}));
+        assert_eq!(evaluate(&degraded, &Conditions { health: false, ..conditions(NEW) }), Progress::Reached);
+    }
+
+    /// argo-cd#5501
+    #[test]
+    fn accepts_a_paused_rollout_only_with_suspended() {
+        let paused = app(NEW, &json!({"status": {"health": {"status": "Suspended"}}}));
+        assert!(
+            matches!(evaluate(&paused, &conditions(NEW)), Progress::Pending(reason) if reason.contains("suspended"))
+        );
+        assert_eq!(evaluate(&paused, &Conditions { suspended: true, ..conditions(NEW) }), Progress::Reached);
+    }
+
+    /// argo-cd#1886
+    #[test]
+    fn reports_the_message_of_a_running_sync() {
+        let running = json!({"status": {"operationState": {"phase": "Running", "finishedAt": null, "message": "waiting for healthy state of Job/migrate"}}});
+        assert!(
+            matches!(progress(NEW, &running), Progress::Pending(reason) if reason.ends_with("Job/migrate"))
+        );
+    }
+
+    #[test]
+    fn accepts_an_equivalent_commit() {
+        let equivalent_commits = [(NEW.to_owned(), OLD.to_owned())].into();
+        assert_eq!(
+            evaluate(&app(OLD, &json!({})), &Conditions { equivalent_commits, ..conditions(NEW) }),
+            Progress::Reached
+        );
+    }
+
+    #[test]
+    fn each_revision_must_match_one_of_several_sources() {
+        let several = |first: &str| json!({"status": {"sync": {"revision": "", "revisions": [first, "1.4.2"]}, "operationState": {"syncResult": {"revisions": [first, "1.4.2"]}}}});
+        assert_eq!(progress("", &several(NEW)), Progress::Reached);
+        assert!(matches!(progress("", &several(OLD)), Progress::Pending(_)));
+        let both = Conditions { revisions: vec![NEW.into(), "1.4.2".into()], ..conditions("") };
+        assert_eq!(evaluate(&app("", &several(NEW)), &both), Progress::Reached);
+    }
+
+    #[test]
+    fn branches_tags_and_short_hashes_are_not_commits() {
+        for (name, expected) in
+            [("main", false), ("v1.2.3", false), ("4f2c1d", false), (&OLD[..7], true), (OLD, true)]
+        {
+            assert_eq!(conditions(name).first_non_commit().is_none(), expected, "{name}");
+        }
+        assert!(!is_same_revision("1.4.2", "1.4"), "a version does not match by prefix");
+    }
+}
