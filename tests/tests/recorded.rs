@@ -16,7 +16,7 @@ enum Need {
 
 /// Command, recorded run and its need. A run whose need is not met is reported as skipped.
 const NEEDS: &[(&str, &str, Need)] = &[
-    ("chart-push", "unavailable-nobody-answers", Need::Program("git")),
+    ("chart-push", "unavailable-connection-refused", Need::Program("git")),
     // The journals of the `undo` runs record root as the files' owner.
     ("hosts-render", "undo", Need::Root),
     ("lb-apply", "validate-without-ca", Need::Program("haproxy")),

@@ -1,4 +1,4 @@
-//! What is other than before, as records.
+//! Builds the `change` record of a file.
 
 use fault::FailureReason;
 use records::{Action, Change};
@@ -6,27 +6,35 @@ use records::{Action, Change};
 use crate::git::Git;
 
 /// A longer diff is left out.
-const DIFF_BYTES: usize = 1 << 20;
+const MAX_DIFF_BYTES: usize = 1 << 20;
 
 impl Git<'_> {
-    /// The change of a file between two commits.
-    pub(crate) fn change(
+    /// Describes how a file changed between two commits.
+    pub(crate) fn file_change(
         &self,
         repository: &str,
         [before, after]: [&str; 2],
         path: &str,
     ) -> Result<Change, FailureReason> {
-        // There is no such blob where the file is new, or gone.
-        let digest = |of: &str| {
-            let content = self.ask(&["cat-file", "blob", &format!("{of}:{path}")]).ok()?;
+        // The blob does not exist if the file was created or deleted.
+        let digest = |commit: &str| {
+            let content = self.run_local(&["cat-file", "blob", &format!("{commit}:{path}")]).ok()?;
             Some(files::sha256_hex(&content))
         };
         let (before_sha256, after_sha256) = (digest(before), digest(after));
-        let diff =
-            self.ask(&["diff", "--no-color", "--no-ext-diff", "--no-renames", before, after, "--", path])?;
+        let diff = self.run_local(&[
+            "diff",
+            "--no-color",
+            "--no-ext-diff",
+            "--no-renames",
+            before,
+            after,
+            "--",
+            path,
+        ])?;
         let diff = String::from_utf8(diff)
             .ok()
-            .filter(|text| text.len() <= DIFF_BYTES && !text.contains("\nBinary files "));
+            .filter(|text| text.len() <= MAX_DIFF_BYTES && !text.contains("\nBinary files "));
         Ok(Change {
             target: repository.to_owned(),
             path: Some(path.to_owned()),

@@ -5,11 +5,11 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Holds a hash of the names of the changed files.
+/// The commit trailer that holds a hash of the names of the changed files.
 const FILES_TRAILER: &str = "Chart-Push";
-/// Holds a hash of the command, and the number of suspected repeats.
+/// The commit trailer that holds a hash of the command, and the number of suspected repeats.
 const RUN_TRAILER: &str = "Chart-Push-Run";
-/// An older commit has not started a pipeline whose trigger is unknown.
+/// If a pipeline's trigger is unknown, a commit older than this does not count as its cause.
 const MAX_TRIGGER_AGE: Duration = Duration::from_hours(3);
 /// A longer series of commits, each made by a pipeline on the one before, is a loop.
 pub(crate) const MAX_REPEATS: u32 = 10;
@@ -20,7 +20,7 @@ enum Trigger {
     Push,
     /// A schedule, a person, an API call, a tag.
     Other,
-    /// Jenkins and GitLab's child pipelines have no variable for it.
+    /// Jenkins and GitLab's child pipelines do not report their trigger.
     Unknown,
 }
 
@@ -51,8 +51,8 @@ pub(crate) enum Verdict {
 impl Fingerprint {
     pub(crate) fn new(files: &[String], command: &[std::ffi::OsString]) -> Self {
         let hash = |bytes: &[u8]| files::sha256_hex(bytes)[..12].to_owned();
-        let words: Vec<_> = command.iter().map(|word| word.as_encoded_bytes()).collect();
-        Self { files: hash(files.join("\n").as_bytes()), command: hash(&words.join(&0)) }
+        let args: Vec<_> = command.iter().map(|arg| arg.as_encoded_bytes()).collect();
+        Self { files: hash(files.join("\n").as_bytes()), command: hash(&args.join(&0)) }
     }
 
     pub(crate) fn trailers(&self, repeats: u32) -> [String; 2] {
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn only_a_push_of_the_commit_is_a_loop_on_gitlab() {
-        let gitlab = |more: &str| verdict(&format!("CI_COMMIT_SHA=a1 {more}"), RECENT, false);
+        let gitlab = |variables: &str| verdict(&format!("CI_COMMIT_SHA=a1 {variables}"), RECENT, false);
         assert_eq!(gitlab("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=main CI_COMMIT_TAG="), Verdict::Repeat);
         assert_eq!(gitlab("CI_PIPELINE_SOURCE=merge_request_event"), Verdict::Repeat);
         for source in ["schedule", "web", "api", "trigger", "pipeline", "chat"] {

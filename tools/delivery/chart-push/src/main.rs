@@ -53,16 +53,19 @@
 //! repository or branch (`not_found`); 3 the server is unavailable, or others were faster each time
 //! (`race_lost`): try again. If your command fails, its status.
 
+// `push` drives the retry loop: fetch the branch into a `TempClone`, run the user's command, commit and push
+// through `Git`. `git_output` classifies Git's errors, `loop_guard` detects pipeline loops, and
+// `source_branch` and `merge_request` handle GitLab merge requests.
 mod changes;
-mod clone;
 mod git;
+mod git_output;
 mod loop_guard;
 mod merge_request;
 mod message;
 mod push;
-mod said;
 mod server;
 mod source_branch;
+mod temp_clone;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -71,7 +74,7 @@ use clap::Parser;
 use cli::{Duration, Out};
 
 use crate::message::Template;
-use crate::server::Server;
+use crate::server::ServerArgs;
 
 #[derive(Parser)]
 struct Args {
@@ -104,7 +107,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: Duration,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
     /// Command that makes the edit, with its arguments
     #[arg(required = true, last = true, value_name = "COMMAND")]
     command: Vec<OsString>,

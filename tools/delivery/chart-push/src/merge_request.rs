@@ -6,19 +6,18 @@ use http_client::{Client, Options, Request, Token, Trust, percent_encode};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::server::{Repository, Server};
+use crate::server::{Repository, ServerArgs};
 
-/// No answer is longer.
-const LIMIT_BYTES: u64 = 16 << 20;
+const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 
-/// The merge requests of a project.
-pub(crate) struct MergeRequests<'a> {
+/// A client for the merge requests of one project.
+pub(crate) struct MergeRequestClient<'a> {
     client: Client,
     url: String,
-    look: &'a RunContext,
+    run_context: &'a RunContext,
 }
 
-/// One of them.
+/// A merge request, as GitLab's API returns it.
 #[derive(Deserialize)]
 pub(crate) struct MergeRequest {
     pub(crate) web_url: String,
@@ -36,11 +35,15 @@ impl MergeRequest {
     }
 }
 
-impl<'a> MergeRequests<'a> {
-    pub(crate) fn of(repository: &Repository, server: &Server, look: &'a RunContext) -> cli::Result<Self> {
-        let Some((api, path)) = repository.project(server.api.as_deref()) else {
-            let why = "a merge request needs GitLab, not a folder";
-            return Err(Error::invalid("reading arguments", why).hint("give its address with --api"));
+impl<'a> MergeRequestClient<'a> {
+    pub(crate) fn new(
+        repository: &Repository,
+        server: &ServerArgs,
+        run_context: &'a RunContext,
+    ) -> cli::Result<Self> {
+        let Some((api, path)) = repository.gitlab_project(server.api.as_deref()) else {
+            let reason = "a merge request needs GitLab, not a folder";
+            return Err(Error::invalid("reading arguments", reason).hint("give its address with --api"));
         };
         let trust = match &server.ca_file {
             Some(path) => Trust::ca_file(path).context("reading the certificates of --ca-file")?,
@@ -48,12 +51,12 @@ impl<'a> MergeRequests<'a> {
         };
         let token = match &server.token {
             Some(SecretRef::File(path)) => Some(Token::File(path.into())),
-            Some(place) => Some(Token::Text(cli::read_secret(place)?)),
+            Some(source) => Some(Token::Text(cli::read_secret(source)?)),
             None => None,
         };
         let client = Client::new(&Options { trust, token, ..Options::default() }).context("asking GitLab")?;
         let url = format!("{api}/projects/{}/merge_requests", percent_encode(&path, ""));
-        Ok(Self { client: client.with_stop(&look.stop), url, look })
+        Ok(Self { client: client.with_stop(&run_context.stop), url, run_context })
     }
 
     /// Lists the newest requests for a branch, in any state.
@@ -77,44 +80,50 @@ impl<'a> MergeRequests<'a> {
         let target =
             target.map(|name| format!("&target_branch={}", percent_encode(name, ""))).unwrap_or_default();
         let url = format!("{}?state={state}&source_branch={}{target}", self.url, percent_encode(source, ""));
-        let response = self.client.send(&Request::get(&url), self.look.deadline)?;
-        let mut requests: Vec<MergeRequest> = response.error_for_status()?.json(LIMIT_BYTES)?;
+        let response = self.client.send(&Request::get(&url), self.run_context.deadline)?;
+        let mut requests: Vec<MergeRequest> = response.error_for_status()?.json(MAX_RESPONSE_BYTES)?;
         // A fork may have a branch of the same name.
         requests.retain(|request| request.source_project_id == request.target_project_id);
         Ok(requests)
     }
 
-    /// The page of the one that brings `source` to `target`, and whether it had to be opened.
-    pub(crate) fn ensure(&self, source: &str, target: &str, message: &str) -> cli::Result<(String, bool)> {
-        let doing = format!("asking {}", self.url);
+    /// Opens a merge request from `source` to `target` unless one is open. Returns its URL, and whether it
+    /// was created.
+    pub(crate) fn ensure_open(
+        &self,
+        source: &str,
+        target: &str,
+        message: &str,
+    ) -> cli::Result<(String, bool)> {
+        let context = format!("asking {}", self.url);
         let (title, description) = message.split_once('\n').unwrap_or((message, ""));
-        let wanted = json!({
+        let body = json!({
             "source_branch": source, "target_branch": target, "title": title,
             "description": description.trim(), "remove_source_branch": true,
         });
-        let open = Request::post_json(&self.url, wanted.to_string());
-        let mut backoff = Backoff::new(&self.look.stop);
+        let create_request = Request::post_json(&self.url, body.to_string());
+        let mut backoff = Backoff::new(&self.run_context.stop);
         loop {
-            let done = match self.query("opened", source, Some(target)) {
-                Ok(there) => match there.into_iter().next() {
-                    Some(there) => return Ok((there.web_url, false)),
-                    None => self
-                        .client
-                        .send(&open, self.look.deadline)
-                        .and_then(|answer| answer.error_for_status()?.json::<MergeRequest>(LIMIT_BYTES)),
-                },
-                Err(error) => Err(error),
-            };
-            match done {
+            let result =
+                match self.query("opened", source, Some(target)) {
+                    Ok(open_requests) => match open_requests.into_iter().next() {
+                        Some(existing) => return Ok((existing.web_url, false)),
+                        None => self.client.send(&create_request, self.run_context.deadline).and_then(
+                            |response| response.error_for_status()?.json::<MergeRequest>(MAX_RESPONSE_BYTES),
+                        ),
+                    },
+                    Err(error) => Err(error),
+                };
+            match result {
                 Ok(opened) => return Ok((opened.web_url, true)),
-                // Somebody else has opened one meanwhile: it is found now.
+                // Another writer has just opened the request; the next query finds it.
                 Err(http_client::Error::Status { status: 409, text, .. }) => {
-                    backoff.wait(&doing, "conflict", &text, None)?;
+                    backoff.wait(&context, "conflict", &text, None)?;
                 }
                 Err(error) if error.kind() == FaultKind::Unavailable => {
-                    backoff.wait(&doing, error.code(), &error.to_string(), error.retry_after())?;
+                    backoff.wait(&context, error.code(), &error.to_string(), error.retry_after())?;
                 }
-                Err(error) => return Err(error).context(doing),
+                Err(error) => return Err(error).context(context),
             }
         }
     }

@@ -1,14 +1,14 @@
-//! What a commit says.
+//! The commit message template.
 
 use std::str::FromStr;
 
 use delivery_records::ChartValue;
 
-/// A text in which `{files}` and `{changes}` stand for what changed.
+/// A commit message with the placeholders `{files}` and `{changes}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Template(String);
 
-const WORDS: [&str; 2] = ["{files}", "{changes}"];
+const PLACEHOLDERS: [&str; 2] = ["{files}", "{changes}"];
 
 impl FromStr for Template {
     type Err = String;
@@ -17,13 +17,16 @@ impl FromStr for Template {
         if text.trim().is_empty() {
             return Err("the commit message is empty".to_owned());
         }
-        // A word in braces that means nothing here was meant to mean something.
-        for (at, _) in text.match_indices('{') {
-            let word = text[at + 1..].split_once('}').map_or("", |(word, _)| word);
-            let is_word =
-                !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-            if is_word && !WORDS.contains(&format!("{{{word}}}").as_str()) {
-                return Err(format!("unknown placeholder {{{word}}}; there are: {}", WORDS.join(", ")));
+        // An unknown name in braces is probably a misspelt placeholder.
+        for (index, _) in text.match_indices('{') {
+            let name = text[index + 1..].split_once('}').map_or("", |(name, _)| name);
+            let is_placeholder =
+                !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+            if is_placeholder && !PLACEHOLDERS.contains(&format!("{{{name}}}").as_str()) {
+                return Err(format!(
+                    "unknown placeholder {{{name}}}; there are: {}",
+                    PLACEHOLDERS.join(", ")
+                ));
             }
         }
         Ok(Self(text.to_owned()))
@@ -31,18 +34,21 @@ impl FromStr for Template {
 }
 
 impl Template {
-    /// The message for these files, of which the command may have said what it set there.
-    pub(crate) fn fill(&self, files: &[String], values: &[ChartValue], skip_ci: bool) -> String {
+    /// Renders the message for the changed files, and the values that the command reported setting.
+    pub(crate) fn render(&self, files: &[String], values: &[ChartValue], skip_ci: bool) -> String {
         let names = files.join(", ");
-        let set: Vec<_> = values.iter().map(|value| format!("{} {}", value.field, value.after)).collect();
-        let changes = if set.is_empty() { names.clone() } else { set.join(", ") };
-        // What is put in is not looked through again.
+        let assignments: Vec<_> =
+            values.iter().map(|value| format!("{} {}", value.field, value.after)).collect();
+        let changes = if assignments.is_empty() { names.clone() } else { assignments.join(", ") };
+        // A single pass, so that placeholders in substituted text are not expanded.
         let mut text = String::new();
         let mut rest = self.0.as_str();
-        while let Some((at, word)) = WORDS.iter().filter_map(|word| Some((rest.find(word)?, *word))).min() {
-            text += &rest[..at];
-            text += if word == WORDS[0] { &names } else { &changes };
-            rest = &rest[at + word.len()..];
+        while let Some((index, placeholder)) =
+            PLACEHOLDERS.iter().filter_map(|placeholder| Some((rest.find(placeholder)?, *placeholder))).min()
+        {
+            text += &rest[..index];
+            text += if placeholder == PLACEHOLDERS[0] { &names } else { &changes };
+            rest = &rest[index + placeholder.len()..];
         }
         text += rest;
         if skip_ci {
@@ -52,9 +58,9 @@ impl Template {
     }
 }
 
-/// The values that helm-bump says it has set, among whatever a command prints.
-pub(crate) fn values(printed: &[u8]) -> Vec<ChartValue> {
-    printed.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
+/// Extracts helm-bump's `chart-value` records from a command's output, and ignores all other lines.
+pub(crate) fn parse_chart_values(stdout: &[u8]) -> Vec<ChartValue> {
+    stdout.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect()
 }
 
 #[cfg(test)]
@@ -62,19 +68,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_changed_stands_where_its_word_was() {
-        let printed = br#"{"record":"chart-value","file":"v.yaml","line":6,"field":"image.tag","before":"1","after":"{files}"}
+    fn replaces_placeholders_in_a_single_pass() {
+        let stdout = br#"{"record":"chart-value","file":"v.yaml","line":6,"field":"image.tag","before":"1","after":"{files}"}
 text
 "#;
-        let fill = |text: &str, printed| {
-            text.parse::<Template>().unwrap().fill(&["v.yaml".to_owned()], &values(printed), false)
+        let render = |text: &str, stdout| {
+            text.parse::<Template>().unwrap().render(
+                &["v.yaml".to_owned()],
+                &parse_chart_values(stdout),
+                false,
+            )
         };
-        assert_eq!(fill("api: {changes} in {files} {}", printed), "api: image.tag {files} in v.yaml {}");
-        assert_eq!(fill("{changes}", b"text"), "v.yaml");
+        assert_eq!(render("api: {changes} in {files} {}", stdout), "api: image.tag {files} in v.yaml {}");
+        assert_eq!(render("{changes}", b"text"), "v.yaml");
     }
 
     #[test]
-    fn a_word_that_means_nothing_is_refused() {
+    fn rejects_an_unknown_placeholder() {
         assert!("bump {file}".parse::<Template>().unwrap_err().contains("{files}"));
         assert!("bump {\"a\": 1} {A}".parse::<Template>().is_ok());
     }

@@ -1,4 +1,4 @@
-//! The edit, made and pushed until the branch has it.
+//! The retry loop: applies the edit and pushes it until the branch has the commit.
 
 use std::io::Write;
 use std::time::{Duration, Instant, SystemTime};
@@ -9,30 +9,30 @@ use fault::{FailureReason, FaultKind};
 use process::ProcessExit;
 
 use crate::Args;
-use crate::clone::Clone;
 use crate::git::{Git, History};
+use crate::git_output::PushResult;
 use crate::loop_guard::{self, Fingerprint, MAX_REPEATS, Pipeline, Verdict};
-use crate::merge_request::{MergeRequest, MergeRequests};
+use crate::merge_request::{MergeRequest, MergeRequestClient};
 use crate::message;
-use crate::said::Pushed;
 use crate::server::Repository;
-use crate::source_branch::{self, Start};
+use crate::source_branch::{self, StartPoint};
+use crate::temp_clone::TempClone;
 
-/// Between tries while the server does not answer: the first pause, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+/// The initial and the maximum delay between attempts while the server is unavailable.
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 
-/// How a try ended that needs no other.
-enum Done {
-    /// The branch has it.
+/// The final outcome of an attempt, which needs no retry.
+enum PushOutcome {
+    /// The branch has the commit.
     Pushed(Commit),
-    /// It would be pushed.
+    /// The commit would be pushed without `--plan`.
     Planned(Commit),
-    /// The branch has all of it already.
-    Nothing,
+    /// There is nothing to push.
+    Unchanged,
     /// The command failed with this status.
-    Failed(u8),
-    /// The server or a guard refuses it.
-    Refused { error: &'static str, why: String, hint: Option<&'static str> },
+    CommandFailed(u8),
+    /// The server or a safety check rejected the edit.
+    Rejected { error: &'static str, reason: String, hint: Option<&'static str> },
 }
 
 /// The staged result of the command.
@@ -42,20 +42,20 @@ struct Edit {
     stdout: Vec<u8>,
 }
 
-/// Why a try has come to nothing.
-enum Missed {
-    /// Somebody else was faster.
-    Race(String),
-    Trouble(FailureReason),
+/// The failure of one attempt.
+enum AttemptError {
+    /// Another writer pushed first.
+    LostRace(String),
+    Failed(FailureReason),
 }
 
-impl From<FailureReason> for Missed {
+impl From<FailureReason> for AttemptError {
     fn from(reason: FailureReason) -> Self {
-        Self::Trouble(reason)
+        Self::Failed(reason)
     }
 }
 
-/// One of ours.
+/// A commit that this run created.
 #[derive(Clone, Debug)]
 struct Commit {
     id: String,
@@ -64,29 +64,30 @@ struct Commit {
     message: String,
 }
 
-struct Push<'a> {
+struct Pusher<'a> {
     args: &'a Args,
     git: Git<'a>,
-    requests: Option<MergeRequests<'a>>,
+    merge_requests: Option<MergeRequestClient<'a>>,
     /// The branch that the arguments name for the edit.
-    name: String,
-    /// Where the last try started.
-    start: Option<Start>,
-    /// What was sent last: the server may have it, although its answer was lost.
-    sent: Option<Commit>,
-    /// What the command complained of last.
-    complaints: Vec<u8>,
+    branch_name: String,
+    /// The starting point of the last attempt.
+    start: Option<StartPoint>,
+    /// The commit that was pushed last: the server may have it even though its response was lost.
+    last_pushed: Option<Commit>,
+    /// The standard error of the command's last run.
+    command_stderr: Vec<u8>,
 }
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
-    // Not by the arguments' parser, which would repeat a password.
-    let repository: Repository = args.repo.parse().map_err(|why| Error::invalid("reading --repo", why))?;
-    let look = RunContext::with_timeout(*args.timeout)?;
-    let requests = match args.merge_request {
-        Some(_) => Some(MergeRequests::of(&repository, &args.server, &look)?),
+    // Not parsed by clap, whose error message would repeat a password in the URL.
+    let repository: Repository =
+        args.repo.parse().map_err(|reason| Error::invalid("reading --repo", reason))?;
+    let run_context = RunContext::with_timeout(*args.timeout)?;
+    let merge_requests = match args.merge_request {
+        Some(_) => Some(MergeRequestClient::new(&repository, &args.server, &run_context)?),
         None => None,
     };
-    let name = match &args.merge_request {
+    let branch_name = match &args.merge_request {
         None => args.branch.clone(),
         Some(None) => source_branch::default_name(&args.branch),
         Some(Some(name)) if *name == args.branch => {
@@ -97,35 +98,53 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Some(Some(name)) => name.clone(),
     };
-    let clone = Clone::new()?;
-    let git = Git { folder: clone.path(), address: repository.address(), server: &args.server, look: &look };
-    let mut push = Push { args, git, requests, name, start: None, sent: None, complaints: Vec::new() };
-    let (done, tries) = push.patiently();
-    let _ = std::io::stderr().write_all(&push.complaints);
-    push.tell(done, tries, out)
+    let clone = TempClone::new()?;
+    let git = Git {
+        dir: clone.path(),
+        remote_url: repository.remote_url(),
+        server: &args.server,
+        run_context: &run_context,
+    };
+    let mut pusher = Pusher {
+        args,
+        git,
+        merge_requests,
+        branch_name,
+        start: None,
+        last_pushed: None,
+        command_stderr: Vec::new(),
+    };
+    let (outcome, tries) = pusher.run_with_retries();
+    let _ = std::io::stderr().write_all(&pusher.command_stderr);
+    pusher.report(outcome, tries, out)
 }
 
-impl Push<'_> {
-    /// Tries until it is done, or no other try would help; and how often that was.
-    fn patiently(&mut self) -> (Result<Done, FailureReason>, u32) {
-        let names = [&self.args.branch, &self.name];
+impl Pusher<'_> {
+    /// Retries until there is a final outcome or retrying cannot help. Also returns the number of attempts.
+    fn run_with_retries(&mut self) -> (Result<PushOutcome, FailureReason>, u32) {
+        let names = [&self.args.branch, &self.branch_name];
         let checked = names.into_iter().try_for_each(|name| self.git.check_branch_name(name));
         if let Err(reason) = checked.and_then(|()| self.git.init()) {
             return (Err(reason), 0);
         }
-        let RunContext { stop, deadline } = self.git.look;
-        let (mut tries, mut lost) = (0, 0);
+        let RunContext { stop, deadline } = self.git.run_context;
+        let (mut tries, mut lost_races) = (0, 0);
         loop {
             tries += 1;
-            let began = Instant::now();
-            let (reason, pause) = match self.once() {
-                Ok(done) => return (Ok(done), tries),
-                Err(Missed::Race(why)) => {
-                    lost += 1;
-                    let why = format!("other writers were faster {lost} times ({why})");
-                    (FailureReason::unavailable("race_lost", why), after_race(began.elapsed(), lost))
+            let started_at = Instant::now();
+            let (reason, pause) = match self.attempt() {
+                Ok(outcome) => return (Ok(outcome), tries),
+                Err(AttemptError::LostRace(message)) => {
+                    lost_races += 1;
+                    let message = format!("other writers were faster {lost_races} times ({message})");
+                    (
+                        FailureReason::unavailable("race_lost", message),
+                        race_backoff(started_at.elapsed(), lost_races),
+                    )
                 }
-                Err(Missed::Trouble(reason)) => (reason, process::backoff_delay(PAUSES.0, PAUSES.1, tries)),
+                Err(AttemptError::Failed(reason)) => {
+                    (reason, process::backoff_delay(RETRY_BACKOFF.0, RETRY_BACKOFF.1, tries))
+                }
             };
             let is_last = tries == self.args.tries
                 || reason.kind == FaultKind::Invalid
@@ -137,20 +156,20 @@ impl Push<'_> {
         }
     }
 
-    /// The edit, made on what is there now, and pushed.
-    fn once(&mut self) -> Result<Done, Missed> {
+    /// Fetches the branch, applies the edit to its current state, and pushes the commit.
+    fn attempt(&mut self) -> Result<PushOutcome, AttemptError> {
         let start = self.fetch()?;
         self.start = Some(start.clone());
         let tip = start.pending.as_ref().unwrap_or(&start.target);
-        if let Some(sent) = self.sent.take().filter(|sent| self.git.contains(tip, &sent.id)) {
-            return Ok(Done::Pushed(sent));
+        if let Some(commit) = self.last_pushed.take().filter(|commit| self.git.contains(tip, &commit.id)) {
+            return Ok(PushOutcome::Pushed(commit));
         }
         let Edit { base, files, stdout } = match self.edit_from(&start)? {
             Ok(edit) => edit,
-            Err(done) => return Ok(done),
+            Err(outcome) => return Ok(outcome),
         };
         if files.is_empty() {
-            return Ok(Done::Nothing);
+            return Ok(PushOutcome::Unchanged);
         }
         let fingerprint = Fingerprint::new(&files, &self.args.command);
         let repeats = match self.loop_verdict(&start, &fingerprint)? {
@@ -160,45 +179,48 @@ impl Push<'_> {
                     "this pipeline was started by a commit of chart-push and would repeat the same change: {}",
                     files.join(", ")
                 ));
-                return Ok(Done::Nothing);
+                return Ok(PushOutcome::Unchanged);
             }
             Verdict::Runaway => {
-                let why = format!(
+                let reason = format!(
                     "{MAX_REPEATS} pipelines in a row ran on a commit of chart-push and pushed again"
                 );
                 let hint = Some("start no pipeline for the commits of chart-push");
-                return Ok(Done::Refused { error: "loop", why, hint });
+                return Ok(PushOutcome::Rejected { error: "loop", reason, hint });
             }
         };
-        let message = self.args.message.fill(&files, &message::values(&stdout), self.args.skip_ci);
+        let message =
+            self.args.message.render(&files, &message::parse_chart_values(&stdout), self.args.skip_ci);
         let id = self.git.commit(&message, &fingerprint.trailers(repeats), self.args.sign)?;
         let commit = Commit { id, base, files, message };
         if self.args.plan {
-            return Ok(Done::Planned(commit));
+            return Ok(PushOutcome::Planned(commit));
         }
-        self.sent = Some(commit.clone());
+        self.last_pushed = Some(commit.clone());
         match self.git.push(&start.branch)? {
-            Pushed::Taken => Ok(Done::Pushed(commit)),
-            Pushed::Lost(why) => Err(Missed::Race(why)),
-            Pushed::Refused(why) => Ok(Done::Refused { error: "refused", why, hint: None }),
+            PushResult::Accepted => Ok(PushOutcome::Pushed(commit)),
+            PushResult::LostRace(reason) => Err(AttemptError::LostRace(reason)),
+            PushResult::Rejected(reason) => {
+                Ok(PushOutcome::Rejected { error: "refused", reason, hint: None })
+            }
         }
     }
 
-    fn fetch(&self) -> Result<Start, FailureReason> {
-        if let Some(requests) = &self.requests {
-            return source_branch::choose(&self.git, requests, &self.name, &self.args.branch);
+    fn fetch(&self) -> Result<StartPoint, FailureReason> {
+        if let Some(requests) = &self.merge_requests {
+            return source_branch::choose(&self.git, requests, &self.branch_name, &self.args.branch);
         }
         let target = self.git.fetch(&self.args.branch, History::Tip)?;
-        Ok(Start { branch: self.name.clone(), target, pending: None })
+        Ok(StartPoint { branch: self.branch_name.clone(), target, pending: None })
     }
 
     /// The branch that the edit goes to.
     fn branch(&self) -> &str {
-        self.start.as_ref().map_or(&self.name, |start| &start.branch)
+        self.start.as_ref().map_or(&self.branch_name, |start| &start.branch)
     }
 
     /// Edits the target's current files, merged with the pending changes of the source branch.
-    fn edit_from(&mut self, start: &Start) -> Result<Result<Edit, Done>, FailureReason> {
+    fn edit_from(&mut self, start: &StartPoint) -> Result<Result<Edit, PushOutcome>, FailureReason> {
         let Some(pending) = &start.pending else {
             self.git.checkout(&start.target)?;
             return self.edit();
@@ -213,48 +235,48 @@ impl Push<'_> {
         if conflicts.is_empty() {
             return self.edit();
         }
-        // A conflict loses nobody's change if the command gives the same files whichever side wins.
+        // A conflict loses no change if the command produces the same files whichever side wins.
         let mut first_tree = None;
         for side in ["--strategy-option=ours", "--strategy-option=theirs"] {
             if !merge(&self.git, &[&message, side])?.is_empty() {
                 break;
             }
             let edit = self.edit()?;
-            let tree = Some(self.git.text(&["write-tree"])?);
+            let tree = Some(self.git.run_local_text(&["write-tree"])?);
             if edit.is_err() || tree == first_tree {
                 return Ok(edit);
             }
             first_tree = tree;
         }
-        let why = format!("it conflicts with {} in {}", self.args.branch, conflicts.join(", "));
+        let reason = format!("it conflicts with {} in {}", self.args.branch, conflicts.join(", "));
         let hint = Some("resolve the conflict in the merge request, or close it");
-        Ok(Err(Done::Refused { error: "conflict", why, hint }))
+        Ok(Err(PushOutcome::Rejected { error: "conflict", reason, hint }))
     }
 
     /// Runs the command in the clone, and stages its changes.
-    fn edit(&mut self) -> Result<Result<Edit, Done>, FailureReason> {
+    fn edit(&mut self) -> Result<Result<Edit, PushOutcome>, FailureReason> {
         let base = self.git.head()?;
         Ok(match self.run_command()? {
             Ok(stdout) => Ok(Edit { files: self.git.stage(&base)?, base, stdout }),
-            Err(status) => Err(Done::Failed(status)),
+            Err(status) => Err(PushOutcome::CommandFailed(status)),
         })
     }
 
-    /// Runs the command; what it printed, or the status it failed with.
+    /// Runs the command; returns its standard output, or the status it failed with.
     fn run_command(&mut self) -> Result<Result<Vec<u8>, u8>, FailureReason> {
-        let [name, words @ ..] = self.args.command.as_slice() else { return Ok(Err(2)) };
-        let mut program = self.git.program(name);
-        program.args(words);
-        let done = match self.git.run(program, b"") {
+        let [name, args @ ..] = self.args.command.as_slice() else { return Ok(Err(2)) };
+        let mut program = self.git.command(name);
+        program.args(args);
+        let output = match self.git.run(program, b"") {
             Err(reason) if reason.code == "missing" => {
-                self.complaints = format!("chart-push: starting {reason}\n").into_bytes();
+                self.command_stderr = format!("chart-push: starting {reason}\n").into_bytes();
                 return Ok(Err(127));
             }
-            done => done?,
+            output => output?,
         };
-        self.complaints = done.stderr.into_bytes();
-        let status = match done.exit {
-            Some(ProcessExit::Code(0)) => return Ok(Ok(done.stdout.into_bytes())),
+        self.command_stderr = output.stderr.into_bytes();
+        let status = match output.exit {
+            Some(ProcessExit::Code(0)) => return Ok(Ok(output.stdout.into_bytes())),
             Some(ProcessExit::Code(status)) => status,
             Some(ProcessExit::Signal(signal)) => 128 + signal,
             _ => 1,
@@ -262,20 +284,21 @@ impl Push<'_> {
         Ok(Err(u8::try_from(status).unwrap_or(1)))
     }
 
-    fn loop_verdict(&self, start: &Start, edit: &Fingerprint) -> Result<Verdict, FailureReason> {
+    fn loop_verdict(&self, start: &StartPoint, edit: &Fingerprint) -> Result<Verdict, FailureReason> {
         let pipeline = Pipeline::detect(|name| std::env::var(name).ok(), [&self.args.branch, &start.branch]);
         let is_tip = |commit: &String| *commit == start.target || start.pending.as_ref() == Some(commit);
         let Some(pipeline) = pipeline.filter(|pipeline| is_tip(&pipeline.commit)) else {
             return Ok(Verdict::Push { repeats: 0 });
         };
         let format = loop_guard::log_format();
-        let log = self.git.text(&["log", "-1", "--no-show-signature", &format, &pipeline.commit])?;
+        let log =
+            self.git.run_local_text(&["log", "-1", "--no-show-signature", &format, &pipeline.commit])?;
         Ok(pipeline.verdict(&log, edit, self.args.skip_ci, SystemTime::now()))
     }
 
-    /// Prints what has become of it, and answers.
-    fn tell(&self, done: Result<Done, FailureReason>, tries: u32, out: &mut Out) -> cli::Result {
-        let doing = format!("pushing to {} of {}", self.branch(), self.args.repo);
+    /// Prints the records and messages for the outcome, and returns the exit status.
+    fn report(&self, outcome: Result<PushOutcome, FailureReason>, tries: u32, out: &mut Out) -> cli::Result {
+        let context = format!("pushing to {} of {}", self.branch(), self.args.repo);
         let mut record = ChartPush {
             repository: self.args.repo.clone(),
             branch: self.branch().to_owned(),
@@ -284,35 +307,35 @@ impl Push<'_> {
             merge_request: None,
             error: None,
         };
-        match done {
-            Ok(Done::Pushed(commit)) => {
-                let requests = self.requests.as_ref();
-                let request =
-                    requests.map(|all| all.ensure(self.branch(), &self.args.branch, &commit.message));
-                self.changes(&commit, out)?;
+        match outcome {
+            Ok(PushOutcome::Pushed(commit)) => {
+                let requests = self.merge_requests.as_ref();
+                let request = requests
+                    .map(|client| client.ensure_open(self.branch(), &self.args.branch, &commit.message));
+                self.emit_changes(&commit, out)?;
                 record.commit = Some(commit.id);
-                // The commit is there, whatever becomes of the request.
-                let failed = match request.transpose() {
-                    Ok(page) => {
-                        record.merge_request = page.map(|(page, _)| page);
+                // The commit is pushed, so its record is printed even if the merge request failed.
+                let request_error = match request.transpose() {
+                    Ok(url) => {
+                        record.merge_request = url.map(|(url, _)| url);
                         None
                     }
                     Err(error) => Some(error),
                 };
                 out.emit(&record)?;
-                failed.map_or(Ok(Answer::Yes), Err)
+                request_error.map_or(Ok(Answer::Yes), Err)
             }
-            Ok(Done::Planned(commit)) => {
-                self.changes(&commit, out)?;
+            Ok(PushOutcome::Planned(commit)) => {
+                self.emit_changes(&commit, out)?;
                 Ok(Answer::No)
             }
-            Ok(Done::Nothing) => self.complete(record, out),
-            Ok(Done::Failed(status)) => {
+            Ok(PushOutcome::Unchanged) => self.open_missing_merge_request(record, out),
+            Ok(PushOutcome::CommandFailed(status)) => {
                 cli::warn(format!("nothing pushed: {} answered {status}", self.args.command[0].display()));
                 Ok(Answer::ChildStatus(status))
             }
-            Ok(Done::Refused { error, why, hint }) => {
-                let message = format!("{doing}: refused: {why}");
+            Ok(PushOutcome::Rejected { error, reason, hint }) => {
+                let message = format!("{context}: refused: {reason}");
                 match hint {
                     Some(hint) => cli::warn_with_hint(message, hint),
                     None => cli::warn(message),
@@ -328,10 +351,10 @@ impl Push<'_> {
                     record.error = Some(reason.code.to_owned());
                     out.emit(&record)?;
                 }
-                let why = format!("{}: {reason}", reason.code);
+                let message = format!("{}: {reason}", reason.code);
                 let error = match reason.kind {
-                    FaultKind::Invalid => Error::invalid(doing, why),
-                    FaultKind::Unavailable => Error::unavailable(doing, why),
+                    FaultKind::Invalid => Error::invalid(context, message),
+                    FaultKind::Unavailable => Error::unavailable(context, message),
                 };
                 Err(match reason.hint {
                     Some(hint) => error.hint(hint),
@@ -341,52 +364,55 @@ impl Push<'_> {
         }
     }
 
-    /// Opens the merge request that a run before us was killed over.
-    fn complete(&self, record: ChartPush, out: &mut Out) -> cli::Result {
-        let (Some(requests), Some(Start { branch, target, pending: Some(tip) })) =
-            (&self.requests, &self.start)
+    /// Opens the merge request if an earlier run was killed after its push.
+    fn open_missing_merge_request(&self, record: ChartPush, out: &mut Out) -> cli::Result {
+        let (Some(requests), Some(StartPoint { branch, target, pending: Some(tip) })) =
+            (&self.merge_requests, &self.start)
         else {
             return Ok(Answer::Yes);
         };
-        let failed = |reason: FailureReason| {
+        let to_error = |reason: FailureReason| {
             Error::unavailable(format!("checking the merge request of {branch}"), reason)
         };
-        if self.git.ask(&["diff", "--quiet", "HEAD", target]).is_ok() {
+        if self.git.run_local(&["diff", "--quiet", "HEAD", target]).is_ok() {
             return Ok(Answer::Yes);
         }
         if self.args.plan {
-            let known = requests.list(branch, Some(&self.args.branch)).map_err(failed)?;
-            let is_open = known.iter().any(MergeRequest::is_open);
+            let existing = requests.list(branch, Some(&self.args.branch)).map_err(to_error)?;
+            let is_open = existing.iter().any(MergeRequest::is_open);
             if !is_open {
                 cli::warn(format!("{branch} has the edit; its merge request would be opened"));
             }
             return Ok(Answer::from(is_open));
         }
         let subject = ["log", "-1", "--no-show-signature", "--no-merges", "--format=%s", tip];
-        let (page, is_new) =
-            requests.ensure(branch, &self.args.branch, &self.git.text(&subject).map_err(failed)?)?;
+        let (url, is_new) = requests.ensure_open(
+            branch,
+            &self.args.branch,
+            &self.git.run_local_text(&subject).map_err(to_error)?,
+        )?;
         if is_new {
-            out.emit(&ChartPush { commit: Some(tip.clone()), merge_request: Some(page), ..record })?;
+            out.emit(&ChartPush { commit: Some(tip.clone()), merge_request: Some(url), ..record })?;
         }
         Ok(Answer::Yes)
     }
 
-    fn changes(&self, commit: &Commit, out: &mut Out) -> cli::Result<()> {
+    fn emit_changes(&self, commit: &Commit, out: &mut Out) -> cli::Result<()> {
         for file in &commit.files {
-            let change = self.git.change(&self.args.repo, [&commit.base, &commit.id], file);
-            let told = |reason| Error::unavailable(format!("comparing {file}"), reason);
-            out.emit(&change.map_err(told)?)?;
+            let change = self.git.file_change(&self.args.repo, [&commit.base, &commit.id], file);
+            let to_error = |reason| Error::unavailable(format!("comparing {file}"), reason);
+            out.emit(&change.map_err(to_error)?)?;
         }
         Ok(())
     }
 }
 
-/// How long to wait after a race was lost, where a try takes `cycle`: any part of two of them the first time,
-/// and of sixteen from then on. Of those who push at the same time one always wins, and each who waits
-/// leaves the others alone; by chance they come one after the other.
-fn after_race(cycle: Duration, lost: u32) -> Duration {
-    let most = cycle * if lost == 1 { 2 } else { 16 };
-    process::backoff_delay(2 * most, 2 * most, 1).saturating_sub(most)
+/// Returns a random delay after a lost race: up to 2 times `attempt_time` after the first loss, and up to 16
+/// times after later ones. One of the concurrent writers always wins, and the random delays spread out the
+/// others.
+fn race_backoff(attempt_time: Duration, lost_races: u32) -> Duration {
+    let max_delay = attempt_time * if lost_races == 1 { 2 } else { 16 };
+    process::backoff_delay(2 * max_delay, 2 * max_delay, 1).saturating_sub(max_delay)
 }
 
 #[cfg(test)]
@@ -394,10 +420,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_loses_twice_meets_many_and_waits_longer() {
-        let cycle = Duration::from_secs(1);
-        let longest = |lost| (0..200).map(|_| after_race(cycle, lost)).max().unwrap();
-        assert!(longest(1) <= 2 * cycle);
-        assert!(longest(2) > 4 * cycle && longest(2) <= 16 * cycle);
+    fn backoff_grows_after_the_second_lost_race() {
+        let attempt_time = Duration::from_secs(1);
+        let max_delay = |lost_races| (0..200).map(|_| race_backoff(attempt_time, lost_races)).max().unwrap();
+        assert!(max_delay(1) <= 2 * attempt_time);
+        assert!(max_delay(2) > 4 * attempt_time && max_delay(2) <= 16 * attempt_time);
     }
 }

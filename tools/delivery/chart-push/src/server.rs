@@ -1,14 +1,14 @@
-//! Where the repository is, and who we are there.
+//! The repository's address, and the options for connecting to its server.
 
 use std::path::PathBuf;
 use std::str::FromStr;
 
 use fault::SecretRef;
 
-/// Who we are, and where GitLab's API is.
+/// The credentials, CA certificates and GitLab API URL.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Server options")]
-pub(crate) struct Server {
+pub(crate) struct ServerArgs {
     /// Token or password: a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
     pub(crate) token: Option<SecretRef>,
@@ -23,7 +23,7 @@ pub(crate) struct Server {
     pub(crate) api: Option<String>,
 }
 
-/// What git calls a repository: a URL, HOST:PATH, or a folder. No password stands in it.
+/// A Git repository address: a URL, `HOST:PATH` or a directory. It never contains a password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Repository(String);
 
@@ -31,9 +31,11 @@ impl FromStr for Repository {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        // None of these repeats the text: a password may stand in it.
+        // No error message repeats the text, which may contain a password.
         let authority = text.split_once("://").map(|(_, rest)| rest.split('/').next().unwrap_or_default());
-        if authority.is_some_and(|host| host.rsplit_once('@').is_some_and(|(who, _)| who.contains(':'))) {
+        if authority
+            .is_some_and(|host| host.rsplit_once('@').is_some_and(|(userinfo, _)| userinfo.contains(':')))
+        {
             return Err("the URL contains a password: remove it, and use --token");
         }
         if text.is_empty() || text.starts_with('-') || text.chars().any(char::is_control) {
@@ -44,15 +46,15 @@ impl FromStr for Repository {
 }
 
 impl Repository {
-    /// What git is given: a folder from here on, since git runs elsewhere.
-    pub(crate) fn address(&self) -> String {
-        let is_folder = !self.0.contains("://") && std::path::Path::new(&self.0).is_dir();
-        let whole = if is_folder { std::fs::canonicalize(&self.0).ok() } else { None };
-        whole.map_or_else(|| self.0.clone(), |folder| format!("file://{}", folder.display()))
+    /// Returns the address to pass to Git. A directory is made absolute, since Git runs in the clone.
+    pub(crate) fn remote_url(&self) -> String {
+        let is_dir = !self.0.contains("://") && std::path::Path::new(&self.0).is_dir();
+        let absolute = if is_dir { std::fs::canonicalize(&self.0).ok() } else { None };
+        absolute.map_or_else(|| self.0.clone(), |dir| format!("file://{}", dir.display()))
     }
 
-    /// GitLab's API and the project's path there; none for a folder.
-    pub(crate) fn project(&self, api: Option<&str>) -> Option<(String, String)> {
+    /// Returns the URL of GitLab's API and the project's path; `None` for a directory.
+    pub(crate) fn gitlab_project(&self, api: Option<&str>) -> Option<(String, String)> {
         let (scheme, host, path) = if let Some((scheme, rest)) = self.0.split_once("://") {
             let (host, path) = rest.split_once('/')?;
             (scheme, host, path)
@@ -64,16 +66,16 @@ impl Repository {
         let api = match api {
             Some(api) => api.to_owned(),
             None if scheme.starts_with("http") => format!("{scheme}://{host}/api/v4"),
-            // SSH has a port of its own.
+            // The port in an SSH address is not that of the API.
             None if scheme == "ssh" => format!("https://{}/api/v4", host.split(':').next().unwrap_or(host)),
             None => return None,
         };
-        // A GitLab that lives below a path has it in both.
-        let below =
+        // A GitLab with a relative URL root has this prefix in both the API URL and the repository path.
+        let url_root =
             api.split_once("://").and_then(|(_, rest)| rest.split_once('/')).map_or("", |(_, path)| path);
-        let below = below.strip_suffix("api/v4").unwrap_or_default();
+        let url_root = url_root.strip_suffix("api/v4").unwrap_or_default();
         let path = path.trim_matches('/');
-        let path = path.strip_prefix(below).unwrap_or(path);
+        let path = path.strip_prefix(url_root).unwrap_or(path);
         Some((api, path.strip_suffix(".git").unwrap_or(path).to_owned()))
     }
 }
@@ -96,17 +98,17 @@ mod tests {
     }
 
     #[test]
-    fn gitlab_is_found_from_the_repository() {
-        let project = |text: &str, api| text.parse::<Repository>().unwrap().project(api);
-        let found = |api: &str, path: &str| Some((api.to_owned(), path.to_owned()));
+    fn derives_the_gitlab_api_and_project_from_the_repository() {
+        let project = |text: &str, api| text.parse::<Repository>().unwrap().gitlab_project(api);
+        let expected = |api: &str, path: &str| Some((api.to_owned(), path.to_owned()));
         assert_eq!(
             project("https://git.lan:8443/a/b/c.git", None),
-            found("https://git.lan:8443/api/v4", "a/b/c")
+            expected("https://git.lan:8443/api/v4", "a/b/c")
         );
-        assert_eq!(project("git@git.lan:a/b.git", None), found("https://git.lan/api/v4", "a/b"));
-        assert_eq!(project("ssh://git@git.lan:2222/a/b", None), found("https://git.lan/api/v4", "a/b"));
-        let below = "https://lan/gitlab/api/v4";
-        assert_eq!(project("https://lan/gitlab/a/b.git", Some(below)), found(below, "a/b"));
+        assert_eq!(project("git@git.lan:a/b.git", None), expected("https://git.lan/api/v4", "a/b"));
+        assert_eq!(project("ssh://git@git.lan:2222/a/b", None), expected("https://git.lan/api/v4", "a/b"));
+        let prefixed_api = "https://lan/gitlab/api/v4";
+        assert_eq!(project("https://lan/gitlab/a/b.git", Some(prefixed_api)), expected(prefixed_api, "a/b"));
         assert_eq!(project("file:///srv/charts.git", None), None);
     }
 }

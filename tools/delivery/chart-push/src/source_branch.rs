@@ -1,19 +1,19 @@
 //! Chooses the source branch of the merge request.
 //!
-//! GitLab keeps the branch of a closed merge request, and that of a merged one unless it is told to
-//! delete it. Such a branch is left as it is, with whatever people have added, and the next request gets
-//! a new one: `NAME--2`, `NAME--3`.
+//! GitLab keeps the branch of a closed merge request, and that of a merged one unless it is configured to
+//! delete it. Such a branch is left as it is, with any commits that users have added, and the next request
+//! gets a new one: `NAME--2`, `NAME--3`.
 
 use fault::FailureReason;
 
 use crate::git::{Git, History};
-use crate::merge_request::{MergeRequest, MergeRequests};
+use crate::merge_request::{MergeRequest, MergeRequestClient};
 
 const SEPARATOR: &str = "--";
 
 /// The commits that an edit starts from.
 #[derive(Clone, Debug)]
-pub(crate) struct Start {
+pub(crate) struct StartPoint {
     /// The branch to push to.
     pub(crate) branch: String,
     /// The tip of the target branch.
@@ -25,46 +25,50 @@ pub(crate) struct Start {
 /// Fetches the target, and the newest source branch of this name.
 pub(crate) fn choose(
     git: &Git,
-    requests: &MergeRequests,
+    requests: &MergeRequestClient,
     name: &str,
     target: &str,
-) -> Result<Start, FailureReason> {
+) -> Result<StartPoint, FailureReason> {
     let existing = git.branches(&format!("{name}*"))?;
-    let Some(number) = existing.iter().filter_map(|branch| number(name, branch)).max() else {
-        return Ok(Start {
+    let Some(number) = existing.iter().filter_map(|branch| branch_number(name, branch)).max() else {
+        return Ok(StartPoint {
             branch: name.to_owned(),
             target: git.fetch(target, History::Tip)?,
             pending: None,
         });
     };
-    let branch = numbered(name, number);
+    let branch = numbered_name(name, number);
     let target_tip = git.fetch(target, History::Full)?;
     let tip = match git.fetch(&branch, History::Full) {
-        // It was merged and deleted a moment ago.
+        // The branch was merged and deleted after it was listed.
         Err(reason) if reason.code == "not_found" => target_tip.clone(),
         fetched => fetched?,
     };
     if git.contains(&target_tip, &tip) {
-        return Ok(Start { branch, target: target_tip, pending: None });
+        return Ok(StartPoint { branch, target: target_tip, pending: None });
     }
     // A request may be of an earlier branch of the same name, or completely merged.
     let has_unmerged_commits = |request: &MergeRequest| {
         request.sha.as_ref().is_none_or(|sha| git.contains(&tip, sha) && !git.contains(&target_tip, sha))
     };
-    let mut known = requests.list(&branch, Some(target))?;
-    if known.iter().any(MergeRequest::is_open) {
-        return Ok(Start { branch, target: target_tip, pending: Some(tip) });
+    let mut branch_requests = requests.list(&branch, Some(target))?;
+    if branch_requests.iter().any(MergeRequest::is_open) {
+        return Ok(StartPoint { branch, target: target_tip, pending: Some(tip) });
     }
     if name != default_name(target) {
-        known = requests.list(&branch, None)?;
+        branch_requests = requests.list(&branch, None)?;
     }
-    Ok(match known.iter().find(|request| request.is_open() || has_unmerged_commits(request)) {
+    Ok(match branch_requests.iter().find(|request| request.is_open() || has_unmerged_commits(request)) {
         Some(request) => {
             cli::verbose(format!("{branch} belongs to {}, and is left as it is", request.web_url));
-            Start { branch: numbered(name, number.saturating_add(1)), target: target_tip, pending: None }
+            StartPoint {
+                branch: numbered_name(name, number.saturating_add(1)),
+                target: target_tip,
+                pending: None,
+            }
         }
         // A run was killed between its push and its request, or a person has prepared the branch.
-        None => Start { branch, target: target_tip, pending: Some(tip) },
+        None => StartPoint { branch, target: target_tip, pending: Some(tip) },
     })
 }
 
@@ -72,15 +76,15 @@ pub(crate) fn default_name(target: &str) -> String {
     format!("chart-push-{target}")
 }
 
-fn numbered(name: &str, number: u32) -> String {
+fn numbered_name(name: &str, number: u32) -> String {
     if number == 1 { name.to_owned() } else { format!("{name}{SEPARATOR}{number}") }
 }
 
-/// The inverse of [`numbered`].
-fn number(name: &str, branch: &str) -> Option<u32> {
+/// The inverse of [`numbered_name`].
+fn branch_number(name: &str, branch: &str) -> Option<u32> {
     let suffix = branch.strip_prefix(name)?;
     let number = if suffix.is_empty() { 1 } else { suffix.strip_prefix(SEPARATOR)?.parse().ok()? };
-    (number > 0 && numbered(name, number) == branch).then_some(number)
+    (number > 0 && numbered_name(name, number) == branch).then_some(number)
 }
 
 #[cfg(test)]
@@ -89,10 +93,10 @@ mod tests {
 
     #[test]
     fn the_branches_of_other_targets_have_no_number() {
-        assert_eq!(number("bump", "bump"), Some(1));
-        assert_eq!(number("bump", "bump--12"), Some(12));
+        assert_eq!(branch_number("bump", "bump"), Some(1));
+        assert_eq!(branch_number("bump", "bump--12"), Some(12));
         for other in ["bump-2", "bump2", "bump--x", "bump--02", "bump--1", "bump--0", "a/bump"] {
-            assert_eq!(number("bump", other), None, "{other}");
+            assert_eq!(branch_number("bump", other), None, "{other}");
         }
     }
 }
