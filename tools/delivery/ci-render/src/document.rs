@@ -1,4 +1,4 @@
-//! What a pipeline does, as its document says it.
+//! Parses and validates the pipeline document.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use yaml::{Field, Problem, Problems, Value};
 
 use crate::pattern;
 
-/// A pipeline.
+/// A CI pipeline, independent of the system that runs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Pipeline {
     pub(crate) agent: Option<String>,
@@ -16,7 +16,7 @@ pub(crate) struct Pipeline {
     pub(crate) stages: Vec<Stage>,
 }
 
-/// One of its stages.
+/// A stage of the pipeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stage {
     pub(crate) name: String,
@@ -32,51 +32,53 @@ pub(crate) struct Stage {
     pub(crate) tags: Vec<String>,
 }
 
-/// A secret that a stage needs: its variable, and what it is called where secrets are kept.
+/// A secret that a stage needs: the name of its variable, and its ID in the credential store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Secret {
     pub(crate) name: String,
     pub(crate) id: String,
-    pub(crate) kind: Kind,
+    pub(crate) kind: SecretKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum SecretKind {
     Text,
     File,
     Login,
 }
 
 impl Secret {
-    /// The variables it comes in.
+    /// Returns the names of the environment variables that hold the secret.
     pub(crate) fn variables(&self) -> Vec<String> {
         match self.kind {
-            Kind::Login => ["USER", "PASSWORD"].iter().map(|part| format!("{}_{part}", self.name)).collect(),
-            Kind::Text | Kind::File => vec![self.name.clone()],
+            SecretKind::Login => {
+                ["USER", "PASSWORD"].iter().map(|suffix| format!("{}_{suffix}", self.name)).collect()
+            }
+            SecretKind::Text | SecretKind::File => vec![self.name.clone()],
         }
     }
 }
 
-/// Reads a document; tells everything that is wrong with it.
+/// Parses a document, and reports all of its problems at once.
 pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let pipeline = pipeline(&Field::root(&tree, &problems));
+    let pipeline = parse_pipeline(&Field::root(&tree, &problems));
     match pipeline {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
         _ => Err(problems.into_sorted()),
     }
 }
 
-fn pipeline(root: &Field) -> Option<Pipeline> {
+fn parse_pipeline(root: &Field) -> Option<Pipeline> {
     let mut keys = root.mapping()?;
-    let agent = keys.optional("agent", word);
-    let timeout = keys.optional_or("timeout", Duration::from_hours(1), duration);
-    let environment = keys.optional_or("environment", Vec::new(), environment);
+    let agent = keys.optional("agent", parse_name);
+    let timeout = keys.optional_or("timeout", Duration::from_hours(1), parse_duration);
+    let environment = keys.optional_or("environment", Vec::new(), parse_environment);
     let names = std::cell::RefCell::new(BTreeSet::new());
     let stages = keys.required("stages", |list| {
         let stages = list.list(|field| {
-            let stage = stage(field)?;
+            let stage = parse_stage(field)?;
             if !names.borrow_mut().insert(stage.name.clone()) {
                 field.report(format!("two stages are named {}", stage.name));
             }
@@ -91,27 +93,27 @@ fn pipeline(root: &Field) -> Option<Pipeline> {
     Some(Pipeline { agent, timeout, environment, stages: stages? })
 }
 
-fn stage(field: &Field) -> Option<Stage> {
+fn parse_stage(field: &Field) -> Option<Stage> {
     let mut keys = field.mapping()?;
-    let name = keys.required("name", stage_name);
-    let run = keys.required("run", commands);
+    let name = keys.required("name", parse_stage_name);
+    let run = keys.required("run", parse_commands);
     let image = keys.optional("image", |field| {
         field.parse::<oci::Reference>()?;
         field.text()
     });
-    let environment = keys.optional_or("environment", Vec::new(), environment);
-    let secrets = keys.optional_or("secrets", Vec::new(), secrets);
+    let environment = keys.optional_or("environment", Vec::new(), parse_environment);
+    let secrets = keys.optional_or("secrets", Vec::new(), parse_secrets);
     for secret in &secrets {
         if let Some((name, _)) = environment.iter().find(|(name, _)| secret.variables().contains(name)) {
             field.report(format!("{name} is in environment and in secrets"));
         }
     }
-    let artifacts = keys.optional_or("artifacts", Vec::new(), paths);
-    let junit = keys.optional_or("junit", Vec::new(), paths);
-    let timeout = keys.optional("timeout", duration);
+    let artifacts = keys.optional_or("artifacts", Vec::new(), parse_paths);
+    let junit = keys.optional_or("junit", Vec::new(), parse_paths);
+    let timeout = keys.optional("timeout", parse_duration);
     let tries = keys.optional_or("tries", 1, |field| field.integer(1..=3));
-    let branches = keys.optional_or("branches", Vec::new(), references);
-    let tags = keys.optional_or("tags", Vec::new(), references);
+    let branches = keys.optional_or("branches", Vec::new(), parse_ref_patterns);
+    let tags = keys.optional_or("tags", Vec::new(), parse_ref_patterns);
     keys.finish();
     Some(Stage {
         name: name?,
@@ -128,10 +130,10 @@ fn stage(field: &Field) -> Option<Stage> {
     })
 }
 
-fn stage_name(field: &Field) -> Option<String> {
+fn parse_stage_name(field: &Field) -> Option<String> {
     let name = field.text()?;
-    let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if !name.chars().all(fits) || !name.starts_with(|c: char| c.is_ascii_lowercase()) {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if !name.chars().all(is_allowed) || !name.starts_with(|c: char| c.is_ascii_lowercase()) {
         field.report("a stage's name has lower-case letters, digits and hyphens");
         return None;
     }
@@ -142,9 +144,9 @@ fn stage_name(field: &Field) -> Option<String> {
     Some(name)
 }
 
-/// One text, or a list of them; none of them empty.
-fn texts(field: &Field) -> Option<Vec<String>> {
-    let one = |field: &Field| {
+/// Parses a string or a list of strings; none may be empty.
+fn parse_strings(field: &Field) -> Option<Vec<String>> {
+    let parse_item = |field: &Field| {
         let text = field.text()?;
         if text.trim().is_empty() {
             field.report("it is empty");
@@ -152,13 +154,13 @@ fn texts(field: &Field) -> Option<Vec<String>> {
         Some(text)
     };
     match field.value() {
-        Value::List(_) => field.list(one),
-        _ => Some(vec![one(field)?]),
+        Value::List(_) => field.list(parse_item),
+        _ => Some(vec![parse_item(field)?]),
     }
 }
 
-fn commands(field: &Field) -> Option<Vec<String>> {
-    let commands = texts(field)?;
+fn parse_commands(field: &Field) -> Option<Vec<String>> {
+    let commands = parse_strings(field)?;
     match commands.first() {
         None => field.report("no command: the stage would do nothing"),
         Some(first) if first.starts_with("#!") => {
@@ -169,10 +171,10 @@ fn commands(field: &Field) -> Option<Vec<String>> {
     Some(commands.iter().map(|command| command.trim_end().to_owned()).collect())
 }
 
-fn environment(field: &Field) -> Option<Vec<(String, String)>> {
+fn parse_environment(field: &Field) -> Option<Vec<(String, String)>> {
     let entries = field.entries()?.into_iter().filter_map(|(name, field)| {
         let value = field.text()?;
-        variable(name, &field);
+        check_variable_name(name, &field);
         if value.contains('$') {
             field.report_with_hint("Jenkins and GitLab treat $ differently here", "set it in `run`");
         }
@@ -181,39 +183,39 @@ fn environment(field: &Field) -> Option<Vec<(String, String)>> {
     Some(entries.collect())
 }
 
-fn variable(name: &str, field: &Field) {
-    let fits = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    if !name.chars().all(fits) || name.starts_with(|c: char| c.is_ascii_digit()) {
+fn check_variable_name(name: &str, field: &Field) {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    if !name.chars().all(is_allowed) || name.starts_with(|c: char| c.is_ascii_digit()) {
         field.report("not a valid name for a shell variable");
     }
 }
 
-fn secrets(field: &Field) -> Option<Vec<Secret>> {
+fn parse_secrets(field: &Field) -> Option<Vec<Secret>> {
     let entries = field.entries()?.into_iter().filter_map(|(name, field)| {
-        variable(name, &field);
+        check_variable_name(name, &field);
         let (kind, id) = match field.value() {
             Value::Map(_) => {
                 let mut keys = field.mapping()?;
-                let (file, login) = (keys.optional("file", word), keys.optional("login", word));
+                let (file, login) = (keys.optional("file", parse_name), keys.optional("login", parse_name));
                 keys.finish();
                 match (file, login) {
-                    (Some(id), None) => (Kind::File, id),
-                    (None, Some(id)) => (Kind::Login, id),
+                    (Some(id), None) => (SecretKind::File, id),
+                    (None, Some(id)) => (SecretKind::Login, id),
                     _ => {
                         field.report("use ID, {file: ID} or {login: ID}");
                         return None;
                     }
                 }
             }
-            _ => (Kind::Text, word(&field)?),
+            _ => (SecretKind::Text, parse_name(&field)?),
         };
         Some(Secret { name: name.to_owned(), id, kind })
     });
     Some(entries.collect())
 }
 
-/// A name without blanks.
-fn word(field: &Field) -> Option<String> {
+/// Parses a non-empty name without whitespace.
+fn parse_name(field: &Field) -> Option<String> {
     let text = field.text()?;
     if text.is_empty() || text.contains(char::is_whitespace) {
         field.report("expected a name without blanks");
@@ -222,7 +224,7 @@ fn word(field: &Field) -> Option<String> {
     Some(text)
 }
 
-fn duration(field: &Field) -> Option<Duration> {
+fn parse_duration(field: &Field) -> Option<Duration> {
     let time = values::parse_duration(&field.text()?).filter(|time| time.as_secs() > 0);
     if time.is_none() {
         field.report("not a duration such as 90s or 20m");
@@ -230,8 +232,8 @@ fn duration(field: &Field) -> Option<Duration> {
     time
 }
 
-fn paths(field: &Field) -> Option<Vec<String>> {
-    let paths = texts(field)?;
+fn parse_paths(field: &Field) -> Option<Vec<String>> {
+    let paths = parse_strings(field)?;
     for path in &paths {
         if path.contains([',', '$', '\\']) || path.contains(char::is_whitespace) {
             field.report(format!("`{path}`: Jenkins accepts no path with blanks, commas, $ or backslashes"));
@@ -242,14 +244,14 @@ fn paths(field: &Field) -> Option<Vec<String>> {
     Some(paths)
 }
 
-fn references(field: &Field) -> Option<Vec<String>> {
-    let patterns = texts(field)?;
+fn parse_ref_patterns(field: &Field) -> Option<Vec<String>> {
+    let patterns = parse_strings(field)?;
     if patterns.is_empty() {
         field.report_with_hint("the stage would never run", "leave the key out to run everywhere");
     }
     for pattern in &patterns {
-        if let Err(why) = pattern::check(pattern) {
-            field.report(format!("`{pattern}` {why}: the stage would never run"));
+        if let Err(reason) = pattern::check(pattern) {
+            field.report(format!("`{pattern}` {reason}: the stage would never run"));
         }
     }
     Some(patterns)
@@ -259,41 +261,46 @@ fn references(field: &Field) -> Option<Vec<String>> {
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> Vec<String> {
+    fn errors(text: &str) -> Vec<String> {
         parse(text).unwrap_err().iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn a_command_may_stand_alone_or_in_a_list() {
-        let one = parse("stages: [{name: a, run: make}]").unwrap();
-        assert_eq!(parse("stages: [{name: a, run: [make]}]").unwrap(), one);
+    fn run_accepts_a_string_or_a_list() {
+        let single = parse("stages: [{name: a, run: make}]").unwrap();
+        assert_eq!(parse("stages: [{name: a, run: [make]}]").unwrap(), single);
     }
 
     #[test]
-    fn a_stage_that_never_runs_is_refused_where_it_stands() {
-        for (rest, why) in [
+    fn rejects_a_stage_that_never_runs_at_its_line() {
+        for (rest, expected) in [
             ("branches: []", "never run"),
             ("branches: refs/heads/main", "never run"),
             ("tags: 'v 1'", "never run"),
             ("tries: 0", "from 1 to 3"),
             ("timeout: 0s", "not a duration"),
         ] {
-            let told = told(&format!("stages:\n  - name: a\n    run: make\n    {rest}\n"));
-            assert!(told.len() == 1 && told[0].starts_with("line 4 ") && told[0].contains(why), "{told:?}");
+            let messages = errors(&format!("stages:\n  - name: a\n    run: make\n    {rest}\n"));
+            assert!(
+                messages.len() == 1 && messages[0].starts_with("line 4 ") && messages[0].contains(expected),
+                "{messages:?}"
+            );
         }
-        assert!(told("stages: [{name: a, run: []}]")[0].contains("no command"));
-        assert!(told("stages: []")[0].contains("no stage"));
+        assert!(errors("stages: [{name: a, run: []}]")[0].contains("no command"));
+        assert!(errors("stages: []")[0].contains("no stage"));
     }
 
     #[test]
-    fn what_is_misspelt_is_told_with_what_was_meant() {
+    fn reports_misspelt_keys_duplicates_and_invalid_variables() {
         assert!(
-            told("stages: [{name: a, run: make, artefacts: x}]")[0].contains("did you mean `artifacts`?")
+            errors("stages: [{name: a, run: make, artefacts: x}]")[0].contains("did you mean `artifacts`?")
         );
-        assert!(told("stages: [{name: a, run: x}, {name: a, run: y}]")[0].contains("two stages are named a"));
-        assert!(told("stages: [{name: a, run: x, environment: {A: $B}}]")[0].contains("set it in `run`"));
         assert!(
-            told("stages: [{name: a, run: x, environment: {A: b}, secrets: {A: c}}]")[0]
+            errors("stages: [{name: a, run: x}, {name: a, run: y}]")[0].contains("two stages are named a")
+        );
+        assert!(errors("stages: [{name: a, run: x, environment: {A: $B}}]")[0].contains("set it in `run`"));
+        assert!(
+            errors("stages: [{name: a, run: x, environment: {A: b}, secrets: {A: c}}]")[0]
                 .contains("in secrets")
         );
     }

@@ -1,4 +1,4 @@
-//! A .gitlab-ci.yml (<https://docs.gitlab.com/ci/yaml/>).
+//! Renders a `.gitlab-ci.yml` (<https://docs.gitlab.com/ci/yaml/>).
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use quoting::yaml_string;
 use crate::document::{Pipeline, Secret, Stage};
 use crate::pattern;
 
-/// Names that mean something else at the top of the file.
-const RESERVED: [&str; 14] = [
+/// Top-level keywords, which cannot be job names.
+const RESERVED_KEYWORDS: [&str; 14] = [
     "image",
     "services",
     "stages",
@@ -25,8 +25,9 @@ const RESERVED: [&str; 14] = [
     "nil",
 ];
 
-/// A push to a branch and a new tag start a pipeline. A merge request shows that of its branch, and starts no second one.
-const HEAD: &str = "\
+/// The start of every file. Branch pushes and new tags start a pipeline; a merge request shows the pipeline
+/// of its branch, and starts no second one.
+const HEADER: &str = "\
 # Rendered by ci-render: change its document, not this file.
 workflow:
   rules:
@@ -35,61 +36,64 @@ workflow:
 ";
 
 pub(crate) fn render(pipeline: &Pipeline) -> String {
-    let mut text = HEAD.to_owned();
-    let names: Vec<_> = pipeline.stages.iter().map(|stage| name(&stage.name)).collect();
+    let mut text = HEADER.to_owned();
+    let names: Vec<_> = pipeline.stages.iter().map(|stage| name_scalar(&stage.name)).collect();
     text += &format!("stages: [{}]\n", names.join(", "));
-    text += &format!("default:\n  timeout: {}\n", time(pipeline.timeout));
+    text += &format!("default:\n  timeout: {}\n", format_duration(pipeline.timeout));
     if let Some(label) = &pipeline.agent {
         text += &format!("  tags: [{}]\n", yaml_string(label));
     }
-    text += &variables("", &pipeline.environment);
-    pipeline.stages.iter().for_each(|each| text += &stage(each));
+    text += &render_variables("", &pipeline.environment);
+    pipeline.stages.iter().for_each(|stage| text += &render_stage(stage));
     text
 }
 
-fn stage(stage: &Stage) -> String {
-    let job = if RESERVED.contains(&stage.name.as_str()) {
+fn render_stage(stage: &Stage) -> String {
+    let job = if RESERVED_KEYWORDS.contains(&stage.name.as_str()) {
         format!("{}:job", stage.name)
     } else {
-        name(&stage.name)
+        name_scalar(&stage.name)
     };
-    let mut text = format!("\n{job}:\n  stage: {}\n", name(&stage.name));
+    let mut text = format!("\n{job}:\n  stage: {}\n", name_scalar(&stage.name));
     if let Some(image) = &stage.image {
         text += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_string(image));
     }
     if let Some(limit) = stage.timeout {
-        text += &format!("  timeout: {}\n", time(limit));
+        text += &format!("  timeout: {}\n", format_duration(limit));
     }
     if stage.tries > 1 {
         text += &format!("  retry: {}\n", stage.tries - 1);
     }
-    let places = [("BRANCH", &stage.branches), ("TAG", &stage.tags)];
-    let rules: Vec<_> =
-        places.iter().flat_map(|(kind, patterns)| patterns.iter().map(|one| rule(kind, one))).collect();
-    text += &list("  ", "rules", &rules);
-    text += &variables("  ", &stage.environment);
-    // The shell says which one it is, and never what is in it.
-    let there =
+    let ref_patterns = [("BRANCH", &stage.branches), ("TAG", &stage.tags)];
+    let rules: Vec<_> = ref_patterns
+        .iter()
+        .flat_map(|(kind, patterns)| patterns.iter().map(|pattern| render_rule(kind, pattern)))
+        .collect();
+    text += &render_list("  ", "rules", &rules);
+    text += &render_variables("  ", &stage.environment);
+    // The shell's error names the missing variable, and never prints a secret's value.
+    let require_variable =
         |name: &String| format!("test \"${{{name}:?is no variable of this project, or a protected one}}\"");
     let secrets: Vec<_> = stage.secrets.iter().flat_map(Secret::variables).collect();
-    text += &list("  ", "before_script", &secrets.iter().map(there).collect::<Vec<_>>());
-    text += &list("  ", "script", &stage.run.iter().map(|run| command(run)).collect::<Vec<_>>());
-    text + &artifacts(stage)
+    text += &render_list("  ", "before_script", &secrets.iter().map(require_variable).collect::<Vec<_>>());
+    text +=
+        &render_list("  ", "script", &stage.run.iter().map(|run| command_scalar(run)).collect::<Vec<_>>());
+    text + &render_artifacts(stage)
 }
 
-fn rule(kind: &str, pattern: &str) -> String {
+fn render_rule(kind: &str, pattern: &str) -> String {
     let condition = if pattern.contains('*') {
         // GitLab matches an unset variable as an empty text, so `*` alone would match refs of the other kind.
         let is_set =
             if pattern.chars().all(|c| c == '*') { format!("$CI_COMMIT_{kind} && ") } else { String::new() };
-        format!("{is_set}$CI_COMMIT_{kind} =~ /{}/", pattern::expression(pattern))
+        format!("{is_set}$CI_COMMIT_{kind} =~ /{}/", pattern::to_regex(pattern))
     } else {
         format!("$CI_COMMIT_{kind} == \"{pattern}\"")
     };
-    format!("if: {}", command(&condition))
+    format!("if: {}", command_scalar(&condition))
 }
 
-fn artifacts(stage: &Stage) -> String {
+fn render_artifacts(stage: &Stage) -> String {
     let paths = |paths: &[String]| paths.iter().map(|path| yaml_string(path)).collect::<Vec<_>>();
     if stage.artifacts.is_empty() && stage.junit.is_empty() {
         return String::new();
@@ -98,32 +102,33 @@ fn artifacts(stage: &Stage) -> String {
     if !stage.junit.is_empty() {
         text += "    when: always\n";
     }
-    text += &list("    ", "paths", &paths(&stage.artifacts));
+    text += &render_list("    ", "paths", &paths(&stage.artifacts));
     if !stage.junit.is_empty() {
         text += "    reports:\n";
-        text += &list("      ", "junit", &paths(&stage.junit));
+        text += &render_list("      ", "junit", &paths(&stage.junit));
     }
     text
 }
 
-fn variables(indent: &str, variables: &[(String, String)]) -> String {
-    let lines =
-        variables.iter().map(|(key, value)| format!("{indent}  {}: {}\n", name(key), yaml_string(value)));
+fn render_variables(indent: &str, variables: &[(String, String)]) -> String {
+    let lines = variables
+        .iter()
+        .map(|(key, value)| format!("{indent}  {}: {}\n", name_scalar(key), yaml_string(value)));
     let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("{indent}variables:\n{lines}") }
 }
 
-/// A list, an item a line; nothing if there is none.
-fn list(indent: &str, key: &str, items: &[String]) -> String {
+/// Renders a YAML list with one item per line, or nothing if it is empty.
+fn render_list(indent: &str, key: &str, items: &[String]) -> String {
     let lines: String = items.iter().map(|item| format!("{indent}  - {item}\n")).collect();
     if lines.is_empty() { lines } else { format!("{indent}{key}:\n{lines}") }
 }
 
-/// A command as people write it, where YAML leaves it as it is.
-fn command(text: &str) -> String {
-    let is_odd = |c: char| c.is_control() || !c.is_ascii();
+/// Renders a command as a plain or block scalar if YAML preserves it that way, otherwise in quotes.
+fn command_scalar(text: &str) -> String {
+    let needs_escape = |c: char| c.is_control() || !c.is_ascii();
     let lines: Vec<_> = text.split('\n').collect();
-    if text.starts_with(' ') || lines.iter().any(|line| line.contains(is_odd) || line.ends_with(' ')) {
+    if text.starts_with(' ') || lines.iter().any(|line| line.contains(needs_escape) || line.ends_with(' ')) {
         return yaml_string(text);
     }
     if let [line] = lines[..] {
@@ -138,8 +143,8 @@ fn command(text: &str) -> String {
     format!("|-{}", lines.iter().map(indented).collect::<String>())
 }
 
-/// A name: in quotes where Ruby's YAML would take it for a boolean.
-fn name(name: &str) -> String {
+/// Quotes a name if Ruby's YAML parser would read it as a boolean or null.
+fn name_scalar(name: &str) -> String {
     if ["true", "false", "null", "yes", "no", "on", "off", "y", "n"].contains(&&*name.to_ascii_lowercase()) {
         yaml_string(name)
     } else {
@@ -147,7 +152,7 @@ fn name(name: &str) -> String {
     }
 }
 
-fn time(time: Duration) -> String {
+fn format_duration(time: Duration) -> String {
     match time.as_secs() {
         seconds if seconds % 60 == 0 => format!("{} minutes", seconds / 60),
         seconds => format!("{seconds} seconds"),

@@ -1,24 +1,24 @@
-//! Texts as Groovy writes them, in single quotes: nothing in them is ever worked out.
+//! Quotes Groovy string literals. Single quotes are used, so Groovy never interpolates their content.
 
-/// A text on one line.
-pub(crate) fn text(text: &str) -> String {
-    format!("'{}'", escaped(text).replace('\n', "\\n"))
+/// Quotes a string on one line.
+pub(crate) fn quote(text: &str) -> String {
+    format!("'{}'", escape(text).replace('\n', "\\n"))
 }
 
-/// The commands of one shell: on a line if they are one line, otherwise as they stand.
-pub(crate) fn script(text_of_it: &str) -> String {
-    if text_of_it.contains('\n') { format!("'''\\\n{}\n'''", escaped(text_of_it)) } else { text(text_of_it) }
+/// Quotes a shell script; one of several lines becomes a triple-quoted string.
+pub(crate) fn quote_script(script: &str) -> String {
+    if script.contains('\n') { format!("'''\\\n{}\n'''", escape(script)) } else { quote(script) }
 }
 
-fn escaped(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut written, c| {
+fn escape(text: &str) -> String {
+    text.chars().fold(String::with_capacity(text.len()), |mut out, c| {
         match c {
-            '\\' | '\'' => written.extend(['\\', c]),
-            '\n' => written.push(c),
-            c if c.is_control() => written += &format!("\\u{:04x}", u32::from(c)),
-            c => written.push(c),
+            '\\' | '\'' => out.extend(['\\', c]),
+            '\n' => out.push(c),
+            c if c.is_control() => out += &format!("\\u{:04x}", u32::from(c)),
+            c => out.push(c),
         }
-        written
+        out
     })
 }
 
@@ -28,17 +28,17 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_variable_is_left_to_the_shell() {
-        assert_eq!(text(r#"echo "$TOKEN" \ 'x'"#), r#"'echo "$TOKEN" \\ \'x\''"#);
-        assert_eq!(script("a\nb"), "'''\\\na\nb\n'''");
+    fn variables_are_not_interpolated() {
+        assert_eq!(quote(r#"echo "$TOKEN" \ 'x'"#), r#"'echo "$TOKEN" \\ \'x\''"#);
+        assert_eq!(quote_script("a\nb"), "'''\\\na\nb\n'''");
     }
 
     proptest! {
         #[test]
-        fn no_text_ends_its_quotes(inner in "[\\\\'$a\n]*") {
-            let written = script(&inner);
-            let inside = written.trim_matches('\'').replace("\\\\", "").replace("\\'", "");
-            prop_assert!(!inside.contains('\''), "{written}");
+        fn content_cannot_close_the_quotes(inner in "[\\\\'$a\n]*") {
+            let quoted = quote_script(&inner);
+            let inside = quoted.trim_matches('\'').replace("\\\\", "").replace("\\'", "");
+            prop_assert!(!inside.contains('\''), "{quoted}");
         }
     }
 }

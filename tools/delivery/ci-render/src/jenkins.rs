@@ -1,21 +1,22 @@
-//! A declarative Jenkinsfile (<https://www.jenkins.io/doc/book/pipeline/syntax/>).
+//! Renders a declarative Jenkinsfile (<https://www.jenkins.io/doc/book/pipeline/syntax/>).
 
 use std::time::Duration;
 
-use crate::document::{Kind, Pipeline, Secret, Stage};
+use crate::document::{Pipeline, Secret, SecretKind, Stage};
 use crate::{groovy, pattern};
 
 /// The first line of a script with a pipe.
-const PIPES: &str = "(set -o pipefail) 2>/dev/null && set -o pipefail || exec bash -xeo pipefail \"$0\"\n";
+const PIPEFAIL_PRELUDE: &str =
+    "(set -o pipefail) 2>/dev/null && set -o pipefail || exec bash -xeo pipefail \"$0\"\n";
 
-/// Blocks within blocks.
+/// Writes nested, indented blocks.
 #[derive(Default)]
-struct Page {
+struct BlockWriter {
     text: String,
     depth: usize,
 }
 
-impl Page {
+impl BlockWriter {
     fn line(&mut self, line: &str) {
         self.text += &format!("{:1$}{line}\n", "", self.depth * 4);
     }
@@ -30,146 +31,153 @@ impl Page {
 }
 
 pub(crate) fn render(pipeline: &Pipeline) -> String {
-    let mut page = Page::default();
-    page.line("// Rendered by ci-render: change its document, not this file.");
-    page.block("pipeline", |page| {
+    let mut writer = BlockWriter::default();
+    writer.line("// Rendered by ci-render: change its document, not this file.");
+    writer.block("pipeline", |writer| {
         match &pipeline.agent {
-            Some(label) => page.line(&format!("agent {{ label {} }}", groovy::text(label))),
-            None => page.line("agent any"),
+            Some(label) => writer.line(&format!("agent {{ label {} }}", groovy::quote(label))),
+            None => writer.line("agent any"),
         }
-        page.block("options", |page| {
-            page.line(&timeout(pipeline.timeout));
-            page.line("disableConcurrentBuilds()");
-            page.line("timestamps()");
-            page.line("skipDefaultCheckout()");
+        writer.block("options", |writer| {
+            writer.line(&timeout_option(pipeline.timeout));
+            writer.line("disableConcurrentBuilds()");
+            writer.line("timestamps()");
+            writer.line("skipDefaultCheckout()");
         });
-        environment(page, &pipeline.environment);
-        page.block("stages", |page| {
-            page.block("stage('checkout')", |page| page.block("steps", |page| page.line("checkout scm")));
-            pipeline.stages.iter().for_each(|each| stage(page, each));
+        write_environment(writer, &pipeline.environment);
+        writer.block("stages", |writer| {
+            writer.block("stage('checkout')", |writer| {
+                writer.block("steps", |writer| writer.line("checkout scm"));
+            });
+            pipeline.stages.iter().for_each(|stage| write_stage(writer, stage));
         });
     });
-    page.text
+    writer.text
 }
 
-fn stage(page: &mut Page, stage: &Stage) {
-    page.block(&format!("stage({})", groovy::text(&stage.name)), |page| {
+fn write_stage(writer: &mut BlockWriter, stage: &Stage) {
+    writer.block(&format!("stage({})", groovy::quote(&stage.name)), |writer| {
         if let Some(image) = &stage.image {
-            page.block("agent", |page| {
-                page.block("docker", |page| {
-                    page.line(&format!("image {}", groovy::text(image)));
-                    // Nobody in there knows Jenkins' user: without a home npm and others write to `/`.
-                    page.line("args '--entrypoint= -e HOME=/tmp'");
-                    page.line("reuseNode true");
+            writer.block("agent", |writer| {
+                writer.block("docker", |writer| {
+                    writer.line(&format!("image {}", groovy::quote(image)));
+                    // The image has no account for Jenkins' user, and without a home directory npm and others
+                    // write to `/`.
+                    writer.line("args '--entrypoint= -e HOME=/tmp'");
+                    writer.line("reuseNode true");
                 });
             });
         }
-        when(page, stage);
+        write_when(writer, stage);
         if stage.timeout.is_some() || stage.tries > 1 {
-            page.block("options", |page| {
+            writer.block("options", |writer| {
                 if let Some(time) = stage.timeout {
-                    page.line(&timeout(time));
+                    writer.line(&timeout_option(time));
                 }
                 if stage.tries > 1 {
-                    page.line(&format!("retry({})", stage.tries));
+                    writer.line(&format!("retry({})", stage.tries));
                 }
             });
         }
-        environment(page, &stage.environment);
-        page.block("steps", |page| {
-            let run = format!("sh {}", groovy::script(&script(stage)));
+        write_environment(writer, &stage.environment);
+        writer.block("steps", |writer| {
+            let run = format!("sh {}", groovy::quote_script(&stage_script(stage)));
             if stage.secrets.is_empty() {
-                page.line(&run);
+                writer.line(&run);
             } else {
-                let secrets: Vec<_> = stage.secrets.iter().map(binding).collect();
-                page.block(&format!("withCredentials([{}])", secrets.join(", ")), |page| page.line(&run));
+                let secrets: Vec<_> = stage.secrets.iter().map(credential_binding).collect();
+                writer
+                    .block(&format!("withCredentials([{}])", secrets.join(", ")), |writer| writer.line(&run));
             }
         });
-        post(page, stage);
+        write_post(writer, stage);
     });
 }
 
-/// Its commands. GitLab's shell fails with whatever fails in a pipe; Jenkins' only if told so, and the `sh` of
-/// Debian does not know how: then it is bash.
-fn script(stage: &Stage) -> String {
+/// Returns the stage's shell script. GitLab's shell fails if any command in a pipe fails; Jenkins' needs
+/// `pipefail` for that. Debian's `sh` lacks the option, so the script then switches to bash.
+fn stage_script(stage: &Stage) -> String {
     let commands = stage.run.join("\n");
     let has_pipe = commands.replace("||", "").contains('|');
-    let head = if has_pipe { PIPES } else { "" };
+    let head = if has_pipe { PIPEFAIL_PRELUDE } else { "" };
     format!("{head}{commands}")
 }
 
-/// Before the image is fetched.
-fn when(page: &mut Page, stage: &Stage) {
+/// Writes the `when` block, which Jenkins evaluates before it pulls the image.
+fn write_when(writer: &mut BlockWriter, stage: &Stage) {
     if stage.branches.is_empty() && stage.tags.is_empty() {
         return;
     }
-    page.block("when", |page| {
-        page.line("beforeAgent true");
-        page.block("anyOf", |page| {
+    writer.block("when", |writer| {
+        writer.line("beforeAgent true");
+        writer.block("anyOf", |writer| {
             if !stage.branches.is_empty() {
                 // `branch` compares BRANCH_NAME, which tags and merge requests have too.
-                page.block("allOf", |page| {
-                    page.line("not { buildingTag() }");
-                    page.line("not { changeRequest() }");
-                    page.block("anyOf", |page| {
-                        stage.branches.iter().for_each(|pattern| page.line(&condition("branch", pattern)));
+                writer.block("allOf", |writer| {
+                    writer.line("not { buildingTag() }");
+                    writer.line("not { changeRequest() }");
+                    writer.block("anyOf", |writer| {
+                        stage
+                            .branches
+                            .iter()
+                            .for_each(|pattern| writer.line(&ref_condition("branch", pattern)));
                     });
                 });
             }
-            stage.tags.iter().for_each(|pattern| page.line(&condition("tag", pattern)));
+            stage.tags.iter().for_each(|pattern| writer.line(&ref_condition("tag", pattern)));
         });
     });
 }
 
 /// Jenkins' default comparator ignores case, so an unprotected branch `Main` would pass for `main`.
-fn condition(kind: &str, pattern: &str) -> String {
+fn ref_condition(kind: &str, pattern: &str) -> String {
     let (pattern, comparator) = if pattern.contains('*') {
-        (pattern::expression(pattern), "REGEXP")
+        (pattern::to_regex(pattern), "REGEXP")
     } else {
         (pattern.to_owned(), "EQUALS")
     };
-    format!("{kind} pattern: {}, comparator: '{comparator}'", groovy::text(&pattern))
+    format!("{kind} pattern: {}, comparator: '{comparator}'", groovy::quote(&pattern))
 }
 
-fn post(page: &mut Page, stage: &Stage) {
+fn write_post(writer: &mut BlockWriter, stage: &Stage) {
     if stage.junit.is_empty() && stage.artifacts.is_empty() {
         return;
     }
-    page.block("post", |page| {
+    writer.block("post", |writer| {
         if !stage.junit.is_empty() {
-            page.block("always", |page| {
-                page.line(&format!("junit {}", groovy::text(&stage.junit.join(","))));
+            writer.block("always", |writer| {
+                writer.line(&format!("junit {}", groovy::quote(&stage.junit.join(","))));
             });
         }
         if !stage.artifacts.is_empty() {
-            let paths = groovy::text(&stage.artifacts.join(","));
-            page.block("success", |page| page.line(&format!("archiveArtifacts {paths}")));
+            let paths = groovy::quote(&stage.artifacts.join(","));
+            writer.block("success", |writer| writer.line(&format!("archiveArtifacts {paths}")));
         }
     });
 }
 
-fn environment(page: &mut Page, variables: &[(String, String)]) {
+fn write_environment(writer: &mut BlockWriter, variables: &[(String, String)]) {
     if !variables.is_empty() {
-        page.block("environment", |page| {
+        writer.block("environment", |writer| {
             for (name, value) in variables {
-                page.line(&format!("{name} = {}", groovy::text(value)));
+                writer.line(&format!("{name} = {}", groovy::quote(value)));
             }
         });
     }
 }
 
-fn binding(secret: &Secret) -> String {
-    let (id, name) = (groovy::text(&secret.id), &secret.name);
+fn credential_binding(secret: &Secret) -> String {
+    let (id, name) = (groovy::quote(&secret.id), &secret.name);
     match secret.kind {
-        Kind::Text => format!("string(credentialsId: {id}, variable: '{name}')"),
-        Kind::File => format!("file(credentialsId: {id}, variable: '{name}')"),
-        Kind::Login => format!(
+        SecretKind::Text => format!("string(credentialsId: {id}, variable: '{name}')"),
+        SecretKind::File => format!("file(credentialsId: {id}, variable: '{name}')"),
+        SecretKind::Login => format!(
             "usernamePassword(credentialsId: {id}, usernameVariable: '{name}_USER', passwordVariable: '{name}_PASSWORD')"
         ),
     }
 }
 
-fn timeout(time: Duration) -> String {
+fn timeout_option(time: Duration) -> String {
     match time.as_secs() {
         seconds if seconds % 60 == 0 => format!("timeout(time: {}, unit: 'MINUTES')", seconds / 60),
         seconds => format!("timeout(time: {seconds}, unit: 'SECONDS')"),

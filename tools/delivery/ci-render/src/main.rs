@@ -62,6 +62,8 @@
 //! 0 rendered, or the file of `--check` is up to date; 1 the file differs (the difference is printed); 2
 //! invalid document or argument.
 
+// `document` parses and validates the YAML into a `Pipeline`, which `jenkins` or `gitlab` renders. `groovy`
+// quotes strings for Jenkins, and `pattern` translates branch and tag patterns for both.
 mod document;
 mod gitlab;
 mod groovy;
@@ -99,8 +101,8 @@ enum Target {
     Gitlab,
 }
 
-/// No such file is longer.
-const LIMIT_BYTES: u64 = 4 << 20;
+/// The size limit of the file that `--check` reads.
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
@@ -113,18 +115,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Target::Gitlab => gitlab::render(&pipeline),
     };
     if let Some(path) = &args.check {
-        // Line ends and a byte order mark are the editor's.
-        let there = Input::File(path.clone()).read_text(LIMIT_BYTES)?.replace("\r\n", "\n");
-        if there == text {
+        // Ignore line endings and a byte order mark, which an editor may have changed.
+        let existing = Input::File(path.clone()).read_text(MAX_FILE_BYTES)?.replace("\r\n", "\n");
+        if existing == text {
             return Ok(Answer::Yes);
         }
-        out.emit(&file_transaction::text_change(&path.display().to_string(), &there, &text))?;
+        out.emit(&file_transaction::text_change(&path.display().to_string(), &existing, &text))?;
         return Ok(Answer::No);
     }
     match &args.out {
         Some(path) => {
-            let doing = format!("writing {}", path.display());
-            files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).context(doing)?;
+            let context = format!("writing {}", path.display());
+            files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).context(context)?;
         }
         None => out.write(text.as_bytes())?,
     }
