@@ -1,4 +1,4 @@
-//! The chart's own versions: `Chart.yaml`.
+//! Edits `version` and `appVersion` in `Chart.yaml`.
 
 use cli::Error;
 use version::SemanticVersion;
@@ -7,7 +7,7 @@ use yaml_edit::Node;
 use crate::edit::Editor;
 use crate::path::{Path, Step};
 
-/// Which part of a chart's version goes up.
+/// The component of a chart's version to increment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Bump {
     /// 1.2.3 becomes 2.0.0.
@@ -18,7 +18,7 @@ pub(crate) enum Bump {
     Patch,
 }
 
-/// Whether this is a chart's description.
+/// Whether the document is a `Chart.yaml`.
 pub(crate) fn is_chart(root: &Node) -> bool {
     root.get("apiVersion").and_then(Node::text).is_some_and(|version| ["v1", "v2"].contains(&version))
         && root.get("name").is_some()
@@ -26,7 +26,7 @@ pub(crate) fn is_chart(root: &Node) -> bool {
         && root.get("kind").is_none()
 }
 
-/// Sets the version of what the chart installs, and raises the chart's own.
+/// Sets the chart's `appVersion`, and bumps its `version`.
 pub(crate) fn edit(
     editor: &mut Editor,
     root: &Node,
@@ -36,34 +36,34 @@ pub(crate) fn edit(
     let key = |key: &str| Path(vec![Step::Key(key.to_owned())]);
     if let Some(version) = app_version {
         match root.get("appVersion") {
-            Some(node) => editor.put(&key("appVersion"), node, version)?,
+            Some(node) => editor.set_string(&key("appVersion"), node, version)?,
             None => editor.create(&key("appVersion"), version)?,
         }
     }
     if let (Some(bump), Some(node)) = (bump, root.get("version")) {
         let old = node.text().unwrap_or_default();
-        let Some(version) = raised(old, bump) else {
-            let why = format!("line {}: `{old}` is not a version such as 1.2.3", node.line);
-            return Err(Error::invalid("raising the chart's version", why));
+        let Some(version) = bump_version(old, bump) else {
+            let reason = format!("line {}: `{old}` is not a version such as 1.2.3", node.line);
+            return Err(Error::invalid("raising the chart's version", reason));
         };
-        editor.put(&key("version"), node, &version)?;
+        editor.set_string(&key("version"), node, &version)?;
     }
     Ok(())
 }
 
-/// The next version; what is behind the numbers goes.
-fn raised(old: &str, bump: Bump) -> Option<String> {
+/// Returns the next version, without pre-release and build metadata.
+fn bump_version(old: &str, bump: Bump) -> Option<String> {
     let version: SemanticVersion = old.parse().ok()?;
     if version.precision < 3 || !old.starts_with(|first: char| first.is_ascii_digit()) {
         return None;
     }
     let [major, minor, patch] = version.numbers;
-    let is_early = !version.prerelease.is_empty();
+    let is_prerelease = !version.prerelease.is_empty();
     let [major, minor, patch] = match bump {
-        // What comes before a version is followed by that version.
-        Bump::Major if is_early && (minor, patch) == (0, 0) => version.numbers,
-        Bump::Minor if is_early && patch == 0 => version.numbers,
-        Bump::Patch if is_early => version.numbers,
+        // A pre-release is followed by its own release.
+        Bump::Major if is_prerelease && (minor, patch) == (0, 0) => version.numbers,
+        Bump::Minor if is_prerelease && patch == 0 => version.numbers,
+        Bump::Patch if is_prerelease => version.numbers,
         Bump::Major => [major + 1, 0, 0],
         Bump::Minor => [major, minor + 1, 0],
         Bump::Patch => [major, minor, patch + 1],
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_goes_up_by_semver() {
+    fn bumps_versions_by_semver() {
         for (old, bump, new) in [
             ("1.2.3", Bump::Patch, "1.2.4"),
             ("1.2.3", Bump::Minor, "1.3.0"),
@@ -86,8 +86,8 @@ mod tests {
             ("1.2.3-rc1", Bump::Minor, "1.3.0"),
             ("2.0.0-0", Bump::Major, "2.0.0"),
         ] {
-            assert_eq!(raised(old, bump).as_deref(), Some(new), "{old}");
+            assert_eq!(bump_version(old, bump).as_deref(), Some(new), "{old}");
         }
-        assert!(["1.2", "v1.2.3", "", "1.2.x"].iter().all(|text| raised(text, Bump::Patch).is_none()));
+        assert!(["1.2", "v1.2.3", "", "1.2.x"].iter().all(|text| bump_version(text, Bump::Patch).is_none()));
     }
 }

@@ -1,12 +1,12 @@
-//! What is wanted of a file, and the file with it.
+//! Applies the requested value edits to one file.
 
 use cli::{Context, Error};
 use delivery_records::ChartValue;
 use oci::Reference;
 use yaml_edit::{Edits, Node, Stream, Style, Value};
 
-use crate::image::{self, At, Kind, Part};
-use crate::path::{Lost, Path, Step, escaped};
+use crate::image::{self, Layout, LocatedNode, MarkerField};
+use crate::path::{LookupError, Path, Step, escape_key};
 use crate::{readers, unset};
 
 /// A value of `--set` or `--set-literal`.
@@ -14,7 +14,7 @@ use crate::{readers, unset};
 pub(crate) struct Assignment {
     pub(crate) path: Path,
     pub(crate) text: String,
-    /// Whether the text is meant as it is, however incomplete it looks.
+    /// Whether the text is accepted even if it looks incomplete.
     pub(crate) is_literal: bool,
 }
 
@@ -22,50 +22,50 @@ impl Assignment {
     /// Refuses a text that is the likely result of an unset variable. `old` is the value that it replaces.
     pub(crate) fn check(&self, old: Option<&str>) -> cli::Result<()> {
         let Self { path, text, is_literal } = self;
-        let why = match text.trim() {
+        let reason = match text.trim() {
             _ if *is_literal => return Ok(()),
             "" => "the value is empty".to_owned(),
             _ if unset::lacks_part(path, old, text) => format!("`{text}` is incomplete"),
             _ => return Ok(()),
         };
-        Err(Error::invalid(format!("reading --set {path}"), format!("{why}: is a variable unset?"))
+        Err(Error::invalid(format!("reading --set {path}"), format!("{reason}: is a variable unset?"))
             .hint(format!("if you mean it, use --set-literal {path}={text}")))
     }
 }
 
-/// All that is wanted of files that hold values.
+/// The requested edits of values files.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Wishes {
+pub(crate) struct ValueEdits {
     pub(crate) sets: Vec<Assignment>,
     pub(crate) images: Vec<Reference>,
-    /// Policies of Flux, and the image each of them has chosen.
+    /// Flux image policies, each with the image to set.
     pub(crate) policies: Vec<(String, Reference)>,
-    /// Every place of an image, not the only one.
-    pub(crate) all: bool,
-    /// Keys that are missing are made.
-    pub(crate) create: bool,
+    /// Whether to change every occurrence of an image, instead of requiring exactly one.
+    pub(crate) all_occurrences: bool,
+    /// Whether to create missing keys.
+    pub(crate) create_missing: bool,
 }
 
-/// Which wishes a file could fulfil; those that none could are told.
+/// One flag for each requested edit, set once it has matched in some file.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct MatchedEdits {
     pub(crate) sets: Vec<bool>,
     pub(crate) images: Vec<bool>,
     pub(crate) policies: Vec<bool>,
 }
 
-impl Found {
+impl MatchedEdits {
     /// Starts with every edit unmatched.
-    pub(crate) fn new(wishes: &Wishes) -> Self {
+    pub(crate) fn new(edits: &ValueEdits) -> Self {
         Self {
-            sets: vec![false; wishes.sets.len()],
-            images: vec![false; wishes.images.len()],
-            policies: vec![false; wishes.policies.len()],
+            sets: vec![false; edits.sets.len()],
+            images: vec![false; edits.images.len()],
+            policies: vec![false; edits.policies.len()],
         }
     }
 }
 
-/// One file, being edited.
+/// Collects the edits of one file.
 pub(crate) struct Editor<'s, 't> {
     file: &'s str,
     stream: &'s Stream<'t>,
@@ -80,19 +80,19 @@ impl<'s, 't> Editor<'s, 't> {
         Self { file, stream, edits: Edits::new(stream), values: Vec::new(), cleared: Vec::new() }
     }
 
-    fn doing(&self) -> String {
+    fn error_context(&self) -> String {
         format!("editing {}", self.file)
     }
 
-    /// Gives a version another text. What every reader takes for this text already stays.
-    pub(crate) fn put(&mut self, path: &Path, node: &Node, text: &str) -> cli::Result<()> {
-        let before = self.edits.len();
+    /// Sets a value to a string. A value that every YAML parser already reads as this string is left alone.
+    pub(crate) fn set_string(&mut self, path: &Path, node: &Node, text: &str) -> cli::Result<()> {
+        let edits_before = self.edits.len();
         if self.is_json_literal(node) {
             self.edits.replace(node.range.clone(), yaml_edit::double_quote(text));
         } else {
-            self.edits.set_text(node, text).context(self.doing())?;
+            self.edits.set_text(node, text).context(self.error_context())?;
         }
-        self.note(path, node, text, before);
+        self.record_change(path, node, text, edits_before);
         Ok(())
     }
 
@@ -102,8 +102,8 @@ impl<'s, 't> Editor<'s, 't> {
             && serde_json::from_str::<serde_json::Value>(self.stream.text).is_ok()
     }
 
-    fn note(&mut self, path: &Path, node: &Node, text: &str, before: usize) {
-        if self.edits.len() > before {
+    fn record_change(&mut self, path: &Path, node: &Node, text: &str, edits_before: usize) {
+        if self.edits.len() > edits_before {
             self.values.push(ChartValue {
                 file: self.file.to_owned(),
                 line: node.line,
@@ -114,27 +114,27 @@ impl<'s, 't> Editor<'s, 't> {
         }
     }
 
-    /// Fulfils what this file can, and notes it.
-    pub(crate) fn fulfil(&mut self, wishes: &Wishes, found: &mut Found) -> cli::Result<()> {
-        for (number, assignment) in wishes.sets.iter().enumerate() {
-            found.sets[number] |= self.set(assignment)?;
+    /// Applies the edits that match in this file, and marks them in `matched`.
+    pub(crate) fn apply(&mut self, edits: &ValueEdits, matched: &mut MatchedEdits) -> cli::Result<()> {
+        for (index, assignment) in edits.sets.iter().enumerate() {
+            matched.sets[index] |= self.apply_assignment(assignment)?;
         }
-        for (number, image) in wishes.images.iter().enumerate() {
-            found.images[number] |= self.image(image, wishes.all)?;
+        for (index, image) in edits.images.iter().enumerate() {
+            matched.images[index] |= self.set_image(image, edits.all_occurrences)?;
         }
-        for (number, (policy, image)) in wishes.policies.iter().enumerate() {
-            found.policies[number] |= self.policy(policy, image)?;
+        for (index, (policy, image)) in edits.policies.iter().enumerate() {
+            matched.policies[index] |= self.set_policy_values(policy, image)?;
         }
         Ok(())
     }
 
-    fn set(&mut self, assignment: &Assignment) -> cli::Result<bool> {
+    fn apply_assignment(&mut self, assignment: &Assignment) -> cli::Result<bool> {
         let Assignment { path, text, .. } = assignment;
         // Helm reads numbers as floats, and renders 20260131 as 2.0260131e+07.
         let is_long_version = unset::is_version_key(path) && text.len() > 6 && text.parse::<u64>().is_ok();
-        let mut there = false;
+        let mut is_matched = false;
         for document in &self.stream.documents {
-            let node = match parameter(&document.root, path) {
+            let node = match find_helm_parameter(&document.root, path) {
                 Some(node) => Ok(node),
                 None => path.find(&document.root),
             };
@@ -146,97 +146,104 @@ impl<'s, 't> Editor<'s, 't> {
                     }
                     let is_text = || serde_json::from_str::<serde_json::Value>(text).is_err();
                     if is_long_version || self.is_json_literal(node) && is_text() {
-                        self.put(path, node, text)?;
+                        self.set_string(path, node, text)?;
                     } else {
-                        let before = self.edits.len();
+                        let edits_before = self.edits.len();
                         self.edits
                             .set_preserving_type(node, text)
                             .context(format!("editing {}: {path}", self.file))?;
-                        self.note(path, node, text, before);
+                        self.record_change(path, node, text, edits_before);
                     }
-                    there = true;
+                    is_matched = true;
                 }
-                Err(Lost::Missing(..)) => {}
-                Err(Lost::Barred(why)) => return Err(Error::invalid(self.doing(), format!("{path}: {why}"))),
+                Err(LookupError::Missing(..)) => {}
+                Err(LookupError::Uneditable(reason)) => {
+                    return Err(Error::invalid(self.error_context(), format!("{path}: {reason}")));
+                }
             }
         }
-        Ok(there)
+        Ok(is_matched)
     }
 
-    /// Adds a key that is missing to the mapping it belongs to, the last one of it.
+    /// Adds a missing key at the end of its parent mapping.
     pub(crate) fn create(&mut self, path: &Path, text: &str) -> cli::Result<()> {
-        let refuse =
-            |why: &str| Err(Error::invalid(format!("editing {}", self.file), format!("{path}: {why}")));
-        let Some(document) = self.stream.documents.first().filter(|it| !it.root.is_null()) else {
-            return self.begin(path, text);
+        let reject =
+            |reason: &str| Err(Error::invalid(format!("editing {}", self.file), format!("{path}: {reason}")));
+        let Some(document) = self.stream.documents.first().filter(|document| !document.root.is_null()) else {
+            return self.create_in_empty_file(path, text);
         };
-        if let Some(last) = parameters(&document.root).flat_map(Node::items).last() {
+        if let Some(last) = helm_parameters(&document.root).flat_map(Node::items).last() {
             return self.create_parameter(last, path, text);
         }
         if let Some(kind) = readers::rejects_top_level_key(&document.root, path) {
-            return refuse(&format!("the kind {kind} has no such key: give the full path, from spec on"));
+            return reject(&format!("the kind {kind} has no such key: give the full path, from spec on"));
         }
-        let Err(Lost::Missing(depth, parent)) = path.find(&document.root) else { return Ok(()) };
-        let Some(keys) = keys(&path.0[depth..]) else { return refuse("list items cannot be created") };
+        let Err(LookupError::Missing(depth, parent)) = path.find(&document.root) else { return Ok(()) };
+        let Some(keys) = mapping_keys(&path.0[depth..]) else {
+            return reject("list items cannot be created");
+        };
         if self.stream.text[parent.range.clone()].starts_with('{') || parent.is_null() {
-            self.insert(parent, &keys, path, text);
+            self.insert_flow_entry(parent, &keys, path, text);
             return Ok(());
         }
         let Some((first, _)) = parent.entries().first() else {
-            return refuse("no mapping to add the key to");
+            return reject("no mapping to add the key to");
         };
         let line = self.stream.line_range(first.line);
         let indent = &self.stream.text[line.start..first.range.start.max(line.start)];
         if !indent.chars().all(|letter| letter == ' ' || letter == '-') {
-            return refuse("the mapping starts in the middle of a line: add the key by hand");
+            return reject("the mapping starts in the middle of a line: add the key by hand");
         }
-        let lines = block(indent.len(), &keys, text);
-        self.add(parent, &lines, lines.len(), path, text);
+        let lines = nested_key_lines(indent.len(), &keys, text);
+        self.insert_lines(parent, &lines, lines.len(), path, text);
         Ok(())
     }
 
     /// Adds the first key to a file that holds nothing but comments.
-    fn begin(&mut self, path: &Path, text: &str) -> cli::Result<()> {
-        let Some(keys) = keys(&path.0) else {
-            return Err(Error::invalid(self.doing(), format!("{path}: list items cannot be created")));
+    fn create_in_empty_file(&mut self, path: &Path, text: &str) -> cli::Result<()> {
+        let Some(keys) = mapping_keys(&path.0) else {
+            return Err(Error::invalid(
+                self.error_context(),
+                format!("{path}: list items cannot be created"),
+            ));
         };
         let old = self.stream.text;
         let end = if old.is_empty() || old.ends_with('\n') { "" } else { self.stream.line_ending() };
-        let lines = block(0, &keys, text);
+        let lines = nested_key_lines(0, &keys, text);
         let new = lines.join(self.stream.line_ending());
         self.edits.replace(old.len()..old.len(), format!("{end}{new}{}", self.stream.line_ending()));
         let line = self.stream.line_count() + u32::try_from(lines.len()).unwrap_or(u32::MAX);
-        self.made(line, path, text);
+        self.record_creation(line, path, text);
         Ok(())
     }
 
-    /// Adds a key to a mapping in braces, or to one of which nothing is written yet.
-    fn insert(&mut self, parent: &Node, keys: &[&str], path: &Path, text: &str) {
+    /// Adds a key to a flow mapping (in braces) or to an empty value.
+    fn insert_flow_entry(&mut self, parent: &Node, keys: &[&str], path: &Path, text: &str) {
         let is_json = self.stream.text.trim_start().starts_with('{');
         let mut pair = String::new();
         for key in keys.iter().rev() {
             let value = if pair.is_empty() { yaml_edit::double_quote(text) } else { format!("{{{pair}}}") };
-            let key = if is_json { yaml_edit::double_quote(key) } else { written(key) };
+            let key = if is_json { yaml_edit::double_quote(key) } else { format_key(key) };
             pair = format!("{key}: {value}");
         }
         if let Some((key, value)) = parent.entries().last() {
             let end = key.range.end.max(value.range.end);
             self.edits.replace(end..end, format!(", {pair}"));
-            self.made(self.stream.line_at(end), path, text);
+            self.record_creation(self.stream.line_at(end), path, text);
         } else {
-            let blank = if parent.range.is_empty() { " " } else { "" };
-            self.edits.replace(parent.range.clone(), format!("{blank}{{{pair}}}"));
-            self.made(parent.line, path, text);
+            let separator = if parent.range.is_empty() { " " } else { "" };
+            self.edits.replace(parent.range.clone(), format!("{separator}{{{pair}}}"));
+            self.record_creation(parent.line, path, text);
         }
     }
 
-    /// Adds a parameter of Helm's behind the last one that Argo CD hands on.
+    /// Adds a Helm parameter after the last one that Argo CD passes to Helm.
     fn create_parameter(&mut self, last: &Node, path: &Path, text: &str) -> cli::Result<()> {
         let line = self.stream.line_range(last.line).start;
         let dash = &self.stream.text[line..last.range.start.max(line)];
         if dash.trim() != "-" {
-            let why = format!("{path}: the parameters are on one line, in brackets: add it by hand");
-            return Err(Error::invalid(self.doing(), why));
+            let reason = format!("{path}: the parameters are on one line, in brackets: add it by hand");
+            return Err(Error::invalid(self.error_context(), reason));
         }
         let indent = " ".repeat(dash.len());
         let lines = [
@@ -244,19 +251,19 @@ impl<'s, 't> Editor<'s, 't> {
             format!("{indent}value: {}", yaml_edit::double_quote(text)),
             format!("{indent}forcestring: true"),
         ];
-        self.add(last, &lines, 2, path, text);
+        self.insert_lines(last, &lines, 2, path, text);
         Ok(())
     }
 
-    /// Adds lines behind a value; the new one is on the line of this number among them.
-    fn add(&mut self, behind: &Node, lines: &[String], number: usize, path: &Path, text: &str) {
-        let end = self.stream.line_at(behind.range.end.saturating_sub(1).max(behind.range.start));
+    /// Inserts lines after a node. The new value is on the inserted line `value_line`, counted from 1.
+    fn insert_lines(&mut self, after: &Node, lines: &[String], value_line: usize, path: &Path, text: &str) {
+        let end = self.stream.line_at(after.range.end.saturating_sub(1).max(after.range.start));
         self.edits.add_lines(end, &lines.join("\n"));
-        self.made(end + u32::try_from(number).unwrap_or(u32::MAX), path, text);
+        self.record_creation(end + u32::try_from(value_line).unwrap_or(u32::MAX), path, text);
     }
 
-    /// Notes a value that was not there before.
-    fn made(&mut self, line: u32, path: &Path, text: &str) {
+    /// Records a newly created value.
+    fn record_creation(&mut self, line: u32, path: &Path, text: &str) {
         self.values.push(ChartValue {
             file: self.file.to_owned(),
             line,
@@ -266,90 +273,104 @@ impl<'s, 't> Editor<'s, 't> {
         });
     }
 
-    fn image(&mut self, image: &Reference, all: bool) -> cli::Result<bool> {
+    fn set_image(&mut self, image: &Reference, all_occurrences: bool) -> cli::Result<bool> {
         let roots = self.stream.documents.iter().map(|document| &document.root);
-        let places: Vec<_> = roots.flat_map(|root| image::places(root, image)).collect();
-        if places.len() > 1 && !all {
-            let there: Vec<_> = places.iter().map(|place| place.version().to_string()).collect();
-            let why = format!("ambiguous: {} has {} in {} places", self.file, name(image), there.len());
-            return Err(Error::invalid("looking for the image", why)
-                .hint(format!("use --all for all, or --set for one of them: {}", there.join(", "))));
+        let occurrences: Vec<_> = roots.flat_map(|root| image::find_occurrences(root, image)).collect();
+        if occurrences.len() > 1 && !all_occurrences {
+            let paths: Vec<_> =
+                occurrences.iter().map(|occurrence| occurrence.version_path().to_string()).collect();
+            let reason =
+                format!("ambiguous: {} has {} in {} places", self.file, image_name(image), paths.len());
+            return Err(Error::invalid("looking for the image", reason)
+                .hint(format!("use --all for all, or --set for one of them: {}", paths.join(", "))));
         }
-        for place in &places {
-            match &place.kind {
-                Kind::Whole(node) => self.put(&place.path, node, &renamed(node, image))?,
-                Kind::Parts { tag, digest } => self.parts(tag.as_ref(), digest.as_ref(), image)?,
+        for occurrence in &occurrences {
+            match &occurrence.layout {
+                Layout::Combined(node) => {
+                    self.set_string(&occurrence.path, node, &with_new_version(node, image))?;
+                }
+                Layout::Split { tag, digest } => {
+                    self.set_tag_and_digest(tag.as_ref(), digest.as_ref(), image)?;
+                }
             }
         }
-        Ok(!places.is_empty())
+        Ok(!occurrences.is_empty())
     }
 
-    fn parts(&mut self, tag: Option<&At>, digest: Option<&At>, image: &Reference) -> cli::Result<()> {
+    fn set_tag_and_digest(
+        &mut self,
+        tag: Option<&LocatedNode>,
+        digest: Option<&LocatedNode>,
+        image: &Reference,
+    ) -> cli::Result<()> {
         let is_pinned = digest.is_some_and(|(_, node)| {
             node.text().is_some_and(|text| !text.is_empty()) && !self.cleared.contains(&node.range.start)
         });
         match (digest, image.digest.as_ref().map(ToString::to_string)) {
-            (Some((path, node)), Some(digest)) => self.put(path, node, &digest)?,
-            // A digest wins over the tag: the old image would run on.
+            (Some((path, node)), Some(digest)) => self.set_string(path, node, &digest)?,
+            // A digest overrides the tag, so the old image would keep running.
             (Some((path, node)), None) if is_pinned => {
-                let why =
+                let reason =
                     format!("line {}: {path} pins the old image, so a new tag has no effect", node.line);
-                return Err(Error::invalid(self.doing(), why).hint(format!(
+                return Err(Error::invalid(self.error_context(), reason).hint(format!(
                     "give the new digest with --image {image}@sha256:…, or clear it with --set-literal {path}="
                 )));
             }
             (None, Some(digest)) => {
                 let Some((path, node)) = tag else { return Ok(()) };
-                // Templates put `:` before it, and take what follows as it is.
+                // Templates join the name and this value with `:`, so the digest can be appended to the tag.
                 let version = format!("{}@{digest}", image.tag.as_deref().unwrap_or("latest"));
-                return self.put(path, node, &version);
+                return self.set_string(path, node, &version);
             }
             _ => {}
         }
         match (tag, &image.tag) {
-            (Some((path, node)), Some(tag)) => self.put(path, node, tag),
+            (Some((path, node)), Some(tag)) => self.set_string(path, node, tag),
             _ => Ok(()),
         }
     }
 
-    fn policy(&mut self, policy: &str, image: &Reference) -> cli::Result<bool> {
-        let mut there = false;
+    fn set_policy_values(&mut self, policy: &str, image: &Reference) -> cli::Result<bool> {
+        let mut is_matched = false;
         for document in &self.stream.documents {
-            for (path, node, part) in image::marked(self.stream, &document.root, policy) {
+            for (path, node, part) in image::find_marked(self.stream, &document.root, policy) {
                 let text = match part {
-                    Part::Whole => image.to_string(),
-                    Part::Name => name(image),
-                    Part::Tag => image.tag.clone().ok_or_else(|| {
-                        Error::invalid(self.doing(), format!("{path} needs a tag, and {image} has none"))
+                    MarkerField::Reference => image.to_string(),
+                    MarkerField::Name => image_name(image),
+                    MarkerField::Tag => image.tag.clone().ok_or_else(|| {
+                        Error::invalid(
+                            self.error_context(),
+                            format!("{path} needs a tag, and {image} has none"),
+                        )
                     })?,
-                    Part::Digest => image.digest.as_ref().map(ToString::to_string).unwrap_or_default(),
+                    MarkerField::Digest => image.digest.as_ref().map(ToString::to_string).unwrap_or_default(),
                 };
-                self.put(&path, node, &text)?;
-                there = true;
+                self.set_string(&path, node, &text)?;
+                is_matched = true;
             }
         }
-        Ok(there)
+        Ok(is_matched)
     }
 
-    /// The file with all of it, and what is other than before.
+    /// Returns the edited text, and a record of each changed value.
     pub(crate) fn finish(self) -> cli::Result<(String, Vec<ChartValue>)> {
-        // What stays as it is need not be read again.
+        // An unchanged file need not be parsed again.
         if self.edits.is_empty() {
             return Ok((self.stream.text.to_owned(), self.values));
         }
-        let doing = self.doing();
-        Ok((self.edits.apply().context(doing)?, self.values))
+        let context = self.error_context();
+        Ok((self.edits.apply().context(context)?, self.values))
     }
 }
 
-/// The name of an image without tag and digest, as its registry is asked for it.
-pub(crate) fn name(image: &Reference) -> String {
+/// Returns an image's full name, without tag and digest.
+pub(crate) fn image_name(image: &Reference) -> String {
     let bare = Reference { tag: None, digest: None, ..image.clone() };
     bare.to_string()
 }
 
-/// The text of a place that names an image whole: the name stays as it was written.
-fn renamed(node: &Node, image: &Reference) -> String {
+/// Returns the image reference in `node` with the tag and digest of `image`; the name keeps its spelling.
+fn with_new_version(node: &Node, image: &Reference) -> String {
     let text = node.text().unwrap_or_default();
     let (bare, ..) = Reference::split(text);
     let tag = image.tag.as_ref().map(|tag| format!(":{tag}")).unwrap_or_default();
@@ -357,51 +378,51 @@ fn renamed(node: &Node, image: &Reference) -> String {
     format!("{bare}{tag}{digest}")
 }
 
-/// The parameters that Argo CD hands to Helm, in `.argocd-source-*.yaml` or an Application.
-fn parameters(root: &Node) -> impl Iterator<Item = &Node> {
+/// Returns the lists of parameters that Argo CD passes to Helm, in `.argocd-source-*.yaml` or an Application.
+fn helm_parameters(root: &Node) -> impl Iterator<Item = &Node> {
     [["helm"].as_slice(), &["spec", "source", "helm"]]
         .into_iter()
         .filter_map(|path| root.get_path(path)?.get("parameters"))
 }
 
-/// The value of the parameter with this name.
-fn parameter<'n>(root: &'n Node, path: &Path) -> Option<&'n Node> {
+/// Returns the value of the Helm parameter whose name is `path`.
+fn find_helm_parameter<'n>(root: &'n Node, path: &Path) -> Option<&'n Node> {
     let name = path.to_string();
-    let mut items = parameters(root).flat_map(Node::items);
+    let mut items = helm_parameters(root).flat_map(Node::items);
     items.find(|item| item.get("name").and_then(Node::text) == Some(&name))?.get("value")
 }
 
-/// The keys of steps that are all keys.
-fn keys(steps: &[Step]) -> Option<Vec<&str>> {
+/// Returns the keys of the steps, or `None` if any step selects a list item.
+fn mapping_keys(steps: &[Step]) -> Option<Vec<&str>> {
     steps.iter().map(|step| if let Step::Key(key) = step { Some(key.as_str()) } else { None }).collect()
 }
 
-/// Keys below each other with a text below the last, as lines.
-fn block(indent: usize, keys: &[&str], text: &str) -> Vec<String> {
+/// Renders nested keys as lines of block YAML, with `text` as the value of the innermost.
+fn nested_key_lines(indent: usize, keys: &[&str], text: &str) -> Vec<String> {
     let line = |(depth, key): (usize, &&str)| {
         let value = if depth + 1 == keys.len() {
             format!(" {}", yaml_edit::double_quote(text))
         } else {
             String::new()
         };
-        format!("{}{}:{value}", " ".repeat(indent + 2 * depth), written(key))
+        format!("{}{}:{value}", " ".repeat(indent + 2 * depth), format_key(key))
     };
     keys.iter().enumerate().map(line).collect()
 }
 
-/// A key as YAML writes it.
-fn written(key: &str) -> String {
+/// Formats a key for YAML, in quotes if necessary.
+fn format_key(key: &str) -> String {
     let plain = key.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./".contains(letter))
         && key.starts_with(|letter: char| letter.is_ascii_alphabetic());
     if plain { key.to_owned() } else { yaml_edit::double_quote(key) }
 }
 
-/// The keys beside which something was looked for, in the order they are written.
-pub(crate) fn there(node: &Node) -> String {
+/// Describes the content of a node in which a key was not found, for the error message.
+pub(crate) fn describe_content(node: &Node) -> String {
     match &node.value {
         Value::Map(entries) if !entries.is_empty() => {
             let keys: Vec<_> =
-                entries.iter().filter_map(|(key, _)| key.text()).take(12).map(escaped).collect();
+                entries.iter().filter_map(|(key, _)| key.text()).take(12).map(escape_key).collect();
             format!("there are: {}", keys.join(", "))
         }
         Value::List(items) => format!("it is a list of {}", items.len()),

@@ -63,11 +63,11 @@ impl EditedFile {
     }
 
     fn write(&self) -> cli::Result<()> {
-        let doing = format!("writing {}", self.name);
+        let context = format!("writing {}", self.name);
         // Replace the target of a symbolic link, not the link.
-        let path = std::fs::canonicalize(&self.name).context(&doing)?;
-        let attributes = files::Attributes::from_path(&path).context(&doing)?;
-        files::replace(&path, self.after.as_bytes(), &attributes).context(doing)
+        let path = std::fs::canonicalize(&self.name).context(&context)?;
+        let attributes = files::Attributes::from_path(&path).context(&context)?;
+        files::replace(&path, self.after.as_bytes(), &attributes).context(context)
     }
 }
 

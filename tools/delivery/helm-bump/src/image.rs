@@ -1,6 +1,6 @@
-//! Where a document names an image.
+//! Finds the references to an image in a document.
 //!
-//! Charts write one in three ways, Kustomize in a fourth:
+//! Charts refer to an image in three ways, and Kustomize in a fourth:
 //!
 //! ```yaml
 //! image: {registry: registry.lan, repository: shop/api, tag: "1.4", digest: ""}
@@ -9,7 +9,7 @@
 //! images: [{name: shop/api, newName: registry.lan/shop/api, newTag: "1.4"}]
 //! ```
 //!
-//! Argo CD hands them on: as texts to Kustomize, as parameters to Helm.
+//! Argo CD passes images on as strings to Kustomize, and as parameters to Helm:
 //!
 //! ```yaml
 //! kustomize: {images: ["api=registry.lan/shop/api:1.4"]}
@@ -23,101 +23,104 @@ use yaml_edit::{Node, Stream, Value};
 
 use crate::path::{Path, Step};
 
-/// A place that names an image.
+/// An occurrence of an image in a document.
 #[derive(Debug)]
-pub(crate) struct Place<'n> {
+pub(crate) struct Occurrence<'n> {
     pub(crate) path: Path,
-    pub(crate) kind: Kind<'n>,
+    pub(crate) layout: Layout<'n>,
 }
 
-/// A value with its own place.
-pub(crate) type At<'n> = (Path, &'n Node);
+/// A node with its path.
+pub(crate) type LocatedNode<'n> = (Path, &'n Node);
 
 #[derive(Debug)]
-pub(crate) enum Kind<'n> {
-    /// One text with all of it.
-    Whole(&'n Node),
-    /// A tag with a key of its own, and a digest if there is one.
-    Parts { tag: Option<At<'n>>, digest: Option<At<'n>> },
+pub(crate) enum Layout<'n> {
+    /// A single string with the whole reference.
+    Combined(&'n Node),
+    /// Separate keys for the tag and the digest, either of which may be missing.
+    Split { tag: Option<LocatedNode<'n>>, digest: Option<LocatedNode<'n>> },
 }
 
-impl Place<'_> {
-    /// Where its version stands.
-    pub(crate) fn version(&self) -> &Path {
-        match &self.kind {
-            Kind::Parts { tag: Some((path, _)), .. } | Kind::Parts { digest: Some((path, _)), .. } => path,
+impl Occurrence<'_> {
+    /// Returns the path of the value that holds the tag or digest.
+    pub(crate) fn version_path(&self) -> &Path {
+        match &self.layout {
+            Layout::Split { tag: Some((path, _)), .. } | Layout::Split { digest: Some((path, _)), .. } => {
+                path
+            }
             _ => &self.path,
         }
     }
 }
 
-/// What a comment of Flux says of the value before it.
+/// The part of an image reference that a Flux marker comment assigns to a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
-    Whole,
+pub(crate) enum MarkerField {
+    Reference,
     Name,
     Tag,
     Digest,
 }
 
-/// Keys beside which the tag stands by itself: the usual ones, and that of old charts.
-const TAGS: [&str; 2] = ["tag", "imageTag"];
+/// The keys that hold only a tag: the usual one, and that of old charts.
+const TAG_KEYS: [&str; 2] = ["tag", "imageTag"];
 
-/// Every place that names this repository, wherever its registry stands.
-pub(crate) fn places<'n>(root: &'n Node, image: &Reference) -> Vec<Place<'n>> {
+/// Finds every occurrence of the image's repository, whether or not the registry has its own key.
+pub(crate) fn find_occurrences<'n>(root: &'n Node, image: &Reference) -> Vec<Occurrence<'n>> {
     let mut found = Vec::new();
-    // Many charts let one registry stand for all of theirs.
+    // Many charts set one registry for all their images.
     let global =
         root.get_path(&["global", "imageRegistry"]).and_then(Node::text).filter(|text| !text.is_empty());
-    let is_ours = |name: &str| name.parse::<Reference>().is_ok_and(|it| same(&it, image));
-    let is_split = |registry: Option<&str>, repository: &str| {
-        let mut named = registry.into_iter().chain(global).map(|host| format!("{host}/{repository}"));
-        named.any(|name| is_ours(&name)) || (registry.is_none() && is_ours(repository))
+    let matches_image =
+        |name: &str| name.parse::<Reference>().is_ok_and(|reference| is_same_repository(&reference, image));
+    let matches_split_name = |registry: Option<&str>, repository: &str| {
+        let mut full_names = registry.into_iter().chain(global).map(|host| format!("{host}/{repository}"));
+        full_names.any(|name| matches_image(&name)) || (registry.is_none() && matches_image(repository))
     };
-    let anchors = Anchors::of(root);
+    let anchors = Anchors::collect(root);
     walk(root, &mut Path(Vec::new()), &mut |path, node| {
         if node.entries().is_empty() {
             return;
         }
         let text = |key: &str| anchors.get(node, key).and_then(Node::text).filter(|text| !text.is_empty());
-        let at = |key: &str| Some((path.with(Step::Key(key.to_owned())), node.get(key)?));
+        let locate = |key: &str| Some((path.join(Step::Key(key.to_owned())), node.get(key)?));
         let has = |key: &str| node.get(key).is_some();
-        let is_kustomize = has("newTag") || in_images(path) && has("digest");
-        let tag = TAGS.into_iter().find(|tag| has(tag));
-        let is_named = if is_kustomize {
-            text("newName").or(text("name")).is_some_and(is_ours)
+        let is_kustomize = has("newTag") || is_kustomize_image(path) && has("digest");
+        let tag = TAG_KEYS.into_iter().find(|tag| has(tag));
+        let has_split_match = if is_kustomize {
+            text("newName").or(text("name")).is_some_and(matches_image)
         } else {
-            // A name that has its version in it needs none beside it.
+            // A name that includes its version does not use a sibling tag.
             let names = ["repository", "name", "image"].into_iter().filter_map(text);
             let mut names = names.filter(|name| matches!(Reference::split(name), (_, None, None)));
-            (tag.is_some() || has("digest")) && names.any(|name| is_split(text("registry"), name))
+            (tag.is_some() || has("digest")) && names.any(|name| matches_split_name(text("registry"), name))
         };
-        if is_named {
+        if has_split_match {
             let tag = if is_kustomize { "newTag" } else { tag.unwrap_or("tag") };
-            let kind = Kind::Parts { tag: at(tag), digest: at("digest") };
-            found.push(Place { path: path.clone(), kind });
+            let layout = Layout::Split { tag: locate(tag), digest: locate("digest") };
+            found.push(Occurrence { path: path.clone(), layout });
         }
-        let mut whole = |(path, node): At<'n>| {
-            // Kustomize's may say what they stand for: `api=registry.lan/shop/api:1.4`.
+        let mut add_combined = |(path, node): LocatedNode<'n>| {
+            // A Kustomize image may start with the name that it replaces: `api=registry.lan/shop/api:1.4`.
             let name = node.text().map(|text| text.rsplit('=').next().unwrap_or_default());
-            if name.is_some_and(is_ours) {
-                found.push(Place { path, kind: Kind::Whole(node) });
+            if name.is_some_and(matches_image) {
+                found.push(Occurrence { path, layout: Layout::Combined(node) });
             }
         };
-        at("image").filter(|_| !is_named).into_iter().for_each(&mut whole);
-        if let Some((path, images)) = at("images") {
+        locate("image").filter(|_| !has_split_match).into_iter().for_each(&mut add_combined);
+        if let Some((path, images)) = locate("images") {
             let items = images.items().iter().enumerate();
-            items.for_each(|(number, item)| whole((path.with(Step::Item(number)), item)));
+            items.for_each(|(index, item)| add_combined((path.join(Step::Index(index)), item)));
         }
-        if let Some((path, list)) = at("parameters") {
-            found.extend(parameters(list, &path, &is_split));
+        if let Some((path, list)) = locate("parameters") {
+            found.extend(find_in_parameters(list, &path, &matches_split_name));
         }
     });
     found
 }
 
-/// Where the repository is named without anything that could hold its tag.
-pub(crate) fn untagged(root: &Node, image: &Reference) -> Option<Path> {
+/// Returns the path of the first mapping that names the image's repository, for when no key holds its tag.
+pub(crate) fn find_untagged(root: &Node, image: &Reference) -> Option<Path> {
     let mut found = None;
     walk(root, &mut Path(Vec::new()), &mut |path, node| {
         let text = |key: &str| node.get(key).and_then(Node::text);
@@ -125,119 +128,125 @@ pub(crate) fn untagged(root: &Node, image: &Reference) -> Option<Path> {
             Some(registry) if !registry.is_empty() => format!("{registry}/{name}"),
             _ => name.to_owned(),
         });
-        if name.is_some_and(|name| name.parse::<Reference>().is_ok_and(|it| same(&it, image))) {
+        if name.is_some_and(|name| {
+            name.parse::<Reference>().is_ok_and(|reference| is_same_repository(&reference, image))
+        }) {
             found.get_or_insert_with(|| path.clone());
         }
     });
     found
 }
 
-/// What carries an anchor, by its number.
+/// The nodes that have a YAML anchor, by anchor ID.
 struct Anchors<'n>(HashMap<usize, &'n Node>);
 
 impl<'n> Anchors<'n> {
-    fn of(root: &'n Node) -> Self {
-        let (mut found, mut left) = (HashMap::new(), vec![root]);
-        while let Some(node) = left.pop() {
+    fn collect(root: &'n Node) -> Self {
+        let (mut anchors, mut stack) = (HashMap::new(), vec![root]);
+        while let Some(node) = stack.pop() {
             if node.anchor_id > 0 {
-                found.insert(node.anchor_id, node);
+                anchors.insert(node.anchor_id, node);
             }
-            left.extend(node.items());
-            left.extend(node.entries().iter().map(|(_, value)| value));
+            stack.extend(node.items());
+            stack.extend(node.entries().iter().map(|(_, value)| value));
         }
-        Self(found)
+        Self(anchors)
     }
 
-    /// The value of a key, be it taken over from another mapping by `<<: *name`.
+    /// Returns the value of a key, following merge keys (`<<: *name`).
     fn get(&self, node: &'n Node, key: &str) -> Option<&'n Node> {
-        self.before(node, key, usize::MAX)
+        self.get_bounded(node, key, usize::MAX)
     }
 
-    /// The same from mappings with a lower number alone: nothing is taken over from itself.
-    fn before(&self, node: &'n Node, key: &str, bound: usize) -> Option<&'n Node> {
-        let taken = || {
-            let from = node.get("<<")?;
-            [from].into_iter().chain(from.items()).find_map(|from| match from.value {
-                Value::Alias(number) if number < bound => self.before(self.0.get(&number)?, key, number),
+    /// Like `get`, but follows only anchors with an ID below `bound`, which prevents cycles.
+    fn get_bounded(&self, node: &'n Node, key: &str, bound: usize) -> Option<&'n Node> {
+        let merged = || {
+            let source = node.get("<<")?;
+            [source].into_iter().chain(source.items()).find_map(|source| match source.value {
+                Value::Alias(id) if id < bound => self.get_bounded(self.0.get(&id)?, key, id),
                 _ => None,
             })
         };
-        node.get(key).or_else(taken)
+        node.get(key).or_else(merged)
     }
 }
 
-/// Images among the parameters that Argo CD hands to Helm.
-fn parameters<'n>(
+/// Finds the image among the parameters that Argo CD passes to Helm.
+fn find_in_parameters<'n>(
     list: &'n Node,
     path: &Path,
-    is_ours: &impl Fn(Option<&str>, &str) -> bool,
-) -> Vec<Place<'n>> {
-    let named = |prefix: &str, key: &str| {
+    matches_image: &impl Fn(Option<&str>, &str) -> bool,
+) -> Vec<Occurrence<'n>> {
+    let find_parameter = |prefix: &str, key: &str| {
         let name = format!("{prefix}{key}");
         let item = list.items().iter().find(|item| item.get("name").and_then(Node::text) == Some(&name))?;
-        let path = path.with(Step::Named("name".into(), name)).with(Step::Key("value".into()));
+        let path = path.join(Step::Selector("name".into(), name)).join(Step::Key("value".into()));
         Some((path, item.get("value")?))
     };
-    let place = |item: &'n Node| {
+    let to_occurrence = |item: &'n Node| {
         let (name, value) = (item.get("name")?.text()?, item.get("value")?);
         let prefix = &name[..name.rfind('.').map_or(0, |dot| dot + 1)];
-        let registry = named(prefix, "registry").and_then(|(_, node)| node.text());
-        let (path, _) = named(name, "")?;
-        let tag = named(prefix, "tag");
-        let kind = if tag.is_some() {
-            Kind::Parts { tag, digest: named(prefix, "digest") }
+        let registry = find_parameter(prefix, "registry").and_then(|(_, node)| node.text());
+        let (path, _) = find_parameter(name, "")?;
+        let tag = find_parameter(prefix, "tag");
+        let layout = if tag.is_some() {
+            Layout::Split { tag, digest: find_parameter(prefix, "digest") }
         } else {
-            Kind::Whole(value)
+            Layout::Combined(value)
         };
-        is_ours(registry, value.text()?).then_some(Place { path, kind })
+        matches_image(registry, value.text()?).then_some(Occurrence { path, layout })
     };
-    list.items().iter().filter_map(place).collect()
+    list.items().iter().filter_map(to_occurrence).collect()
 }
 
-/// Whether these are images of a Kustomize file.
-fn in_images(path: &Path) -> bool {
-    matches!(path.0.as_slice(), [Step::Key(key), Step::Item(_)] if key == "images")
+/// Whether the path leads to an item of a Kustomize file's `images`.
+fn is_kustomize_image(path: &Path) -> bool {
+    matches!(path.0.as_slice(), [Step::Key(key), Step::Index(_)] if key == "images")
 }
 
-fn same(a: &Reference, b: &Reference) -> bool {
+fn is_same_repository(a: &Reference, b: &Reference) -> bool {
     (&a.registry, &a.repository) == (&b.registry, &b.repository)
 }
 
-/// Every value that a comment of Flux's image automation gives to this policy.
-pub(crate) fn marked<'n>(stream: &Stream, root: &'n Node, policy: &str) -> Vec<(Path, &'n Node, Part)> {
+/// Finds every value that a Flux image automation marker assigns to this policy.
+pub(crate) fn find_marked<'n>(
+    stream: &Stream,
+    root: &'n Node,
+    policy: &str,
+) -> Vec<(Path, &'n Node, MarkerField)> {
     let mut found = Vec::new();
     walk(root, &mut Path(Vec::new()), &mut |path, node| {
         if node.text().is_none() {
             return;
         }
-        let line = stream.line_range(node.line).end;
-        let behind = stream.text.get(node.range.end..line).unwrap_or_default();
-        found.extend(part(behind, policy).map(|part| (path.clone(), node, part)));
+        let line_end = stream.line_range(node.line).end;
+        let rest_of_line = stream.text.get(node.range.end..line_end).unwrap_or_default();
+        found.extend(parse_marker(rest_of_line, policy).map(|part| (path.clone(), node, part)));
     });
     found
 }
 
-/// `# {"$imagepolicy": "NAMESPACE:NAME[:tag|:name|:digest]"}`
-fn part(comment: &str, policy: &str) -> Option<Part> {
+/// Parses a Flux marker for `policy`: `# {"$imagepolicy": "NAMESPACE:NAME[:tag|:name|:digest]"}`.
+fn parse_marker(comment: &str, policy: &str) -> Option<MarkerField> {
     let (_, rest) = comment.trim_start().strip_prefix('#')?.split_once("\"$imagepolicy\"")?;
-    let said = rest.trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?.split('"').next()?;
-    match said.strip_prefix(policy)? {
-        "" => Some(Part::Whole),
-        ":name" => Some(Part::Name),
-        ":tag" => Some(Part::Tag),
-        ":digest" => Some(Part::Digest),
+    let marker = rest.trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?.split('"').next()?;
+    match marker.strip_prefix(policy)? {
+        "" => Some(MarkerField::Reference),
+        ":name" => Some(MarkerField::Name),
+        ":tag" => Some(MarkerField::Tag),
+        ":digest" => Some(MarkerField::Digest),
         _ => None,
     }
 }
 
-/// Every node with its place, from the outside in.
-fn walk<'n>(node: &'n Node, path: &mut Path, see: &mut impl FnMut(&Path, &'n Node)) {
-    see(path, node);
+/// Visits every node with its path, parents first.
+fn walk<'n>(node: &'n Node, path: &mut Path, visit: &mut impl FnMut(&Path, &'n Node)) {
+    visit(path, node);
     let keys = node.entries().iter().filter_map(|(key, value)| Some((Step::Key(key.text()?.into()), value)));
-    let items = node.items().iter().enumerate().map(|(number, item)| (Step::Item(number), item));
-    for (step, below) in keys.chain(items) {
+    let items = node.items().iter().enumerate().map(|(index, item)| (Step::Index(index), item));
+    for (step, child) in keys.chain(items) {
         path.0.push(step);
-        walk(below, path, see);
+        walk(child, path, visit);
         path.0.pop();
     }
 }
@@ -246,62 +255,71 @@ fn walk<'n>(node: &'n Node, path: &mut Path, see: &mut impl FnMut(&Path, &'n Nod
 mod tests {
     use super::*;
 
-    fn found(text: &str, image: &str) -> Vec<String> {
+    fn find_paths(text: &str, image: &str) -> Vec<String> {
         let stream = Stream::parse(text).unwrap();
         let image = image.parse().unwrap();
-        places(&stream.documents[0].root, &image).iter().map(|place| place.path.to_string()).collect()
+        find_occurrences(&stream.documents[0].root, &image)
+            .iter()
+            .map(|occurrence| occurrence.path.to_string())
+            .collect()
     }
 
     #[test]
     fn an_image_is_found_however_its_name_is_split_or_shortened() {
         assert_eq!(
-            found("a: {image: {registry: r.lan, repository: x/y, tag: 1}}", "r.lan/x/y:2"),
+            find_paths("a: {image: {registry: r.lan, repository: x/y, tag: 1}}", "r.lan/x/y:2"),
             ["a.image"]
         );
-        assert_eq!(found("image: {repository: r.lan/x/y, tag: 1}", "r.lan/x/y:2"), ["image"]);
-        assert_eq!(found("image: {repository: nginx, tag: 1}", "docker.io/library/nginx:2"), ["image"]);
-        assert_eq!(found("c: [{image: 'nginx:1'}]", "nginx:2"), ["c[0].image"]);
-        assert_eq!(found("images: [{name: x, newName: r.lan/x, newTag: 1}]", "r.lan/x:2"), ["images[0]"]);
-        assert_eq!(found("{global: {imageRegistry: r.lan}, a: {repository: x, tag: 1}}", "r.lan/x:2"), ["a"]);
+        assert_eq!(find_paths("image: {repository: r.lan/x/y, tag: 1}", "r.lan/x/y:2"), ["image"]);
+        assert_eq!(find_paths("image: {repository: nginx, tag: 1}", "docker.io/library/nginx:2"), ["image"]);
+        assert_eq!(find_paths("c: [{image: 'nginx:1'}]", "nginx:2"), ["c[0].image"]);
         assert_eq!(
-            found("kustomize: {images: ['y:1', 'a=r.lan/x:1']}", "r.lan/x:2"),
+            find_paths("images: [{name: x, newName: r.lan/x, newTag: 1}]", "r.lan/x:2"),
+            ["images[0]"]
+        );
+        assert_eq!(
+            find_paths("{global: {imageRegistry: r.lan}, a: {repository: x, tag: 1}}", "r.lan/x:2"),
+            ["a"]
+        );
+        assert_eq!(
+            find_paths("kustomize: {images: ['y:1', 'a=r.lan/x:1']}", "r.lan/x:2"),
             ["kustomize.images[1]"]
         );
-        assert_eq!(found("image: {name: r.lan/x, tag: 1}", "r.lan/x:2"), ["image"]);
-        assert!(found("image: {repository: r.lan/x/yy, tag: 1}", "r.lan/x/y:2").is_empty());
-        assert!(found("image: {repository: x/y, pullPolicy: Always}", "x/y:2").is_empty());
+        assert_eq!(find_paths("image: {name: r.lan/x, tag: 1}", "r.lan/x:2"), ["image"]);
+        assert!(find_paths("image: {repository: r.lan/x/yy, tag: 1}", "r.lan/x/y:2").is_empty());
+        assert!(find_paths("image: {repository: x/y, pullPolicy: Always}", "x/y:2").is_empty());
     }
 
     /// `image: r.lan/x:2` beside `tag: 1` is `r.lan/x:2:1` in the chart's templates.
     #[test]
-    fn a_name_whose_tag_stands_beside_it_gets_no_other() {
-        assert_eq!(found("a: {image: r.lan/x, tag: 1}", "r.lan/x:2"), ["a"]);
-        assert_eq!(found("{image: r.lan/x, imageTag: 1}", "r.lan/x:2"), [""]);
-        assert_eq!(found("a: {image: 'r.lan/x:1', tag: of-something-else}", "r.lan/x:2"), ["a.image"]);
+    fn a_name_with_a_sibling_tag_is_a_split_reference() {
+        assert_eq!(find_paths("a: {image: r.lan/x, tag: 1}", "r.lan/x:2"), ["a"]);
+        assert_eq!(find_paths("{image: r.lan/x, imageTag: 1}", "r.lan/x:2"), [""]);
+        assert_eq!(find_paths("a: {image: 'r.lan/x:1', tag: of-something-else}", "r.lan/x:2"), ["a.image"]);
     }
 
     #[test]
-    fn a_name_may_come_from_another_mapping() {
+    fn a_name_may_come_from_a_merge_key() {
         let text =
             "a: &a {repository: r.lan/x, tag: 1}\nb: {<<: *a, tag: 1}\nc: {<<: [*a], tag: 1}\nd: {<<: *a}\n";
-        assert_eq!(found(text, "r.lan/x:2"), ["a", "b", "c"]);
-        assert!(found("a: &a {<<: *a, tag: 1}", "r.lan/x:2").is_empty());
+        assert_eq!(find_paths(text, "r.lan/x:2"), ["a", "b", "c"]);
+        assert!(find_paths("a: &a {<<: *a, tag: 1}", "r.lan/x:2").is_empty());
     }
 
     #[test]
     fn an_image_among_parameters_is_found_by_its_name() {
         let text = "helm: {parameters: [{name: a.name, value: r.lan/x}, {name: a.tag, value: 1}, {name: b, value: 'r.lan/y:1'}]}";
-        assert_eq!(found(text, "r.lan/x:2"), ["helm.parameters[name=a.name].value"]);
-        assert_eq!(found(text, "r.lan/y:2"), ["helm.parameters[name=b].value"]);
-        assert!(found(text, "r.lan/z:2").is_empty());
+        assert_eq!(find_paths(text, "r.lan/x:2"), ["helm.parameters[name=a.name].value"]);
+        assert_eq!(find_paths(text, "r.lan/y:2"), ["helm.parameters[name=b].value"]);
+        assert!(find_paths(text, "r.lan/z:2").is_empty());
     }
 
     #[test]
     fn a_marker_belongs_to_its_own_policy() {
         let text = "a: x:1 # {\"$imagepolicy\": \"f:api\"}\nb: \"1\" # {\"$imagepolicy\": \"f:api:tag\"}\nc: 1 # {\"$imagepolicy\": \"f:api2:tag\"}\n";
         let stream = Stream::parse(text).unwrap();
-        let found = marked(&stream, &stream.documents[0].root, "f:api");
+        let found = find_marked(&stream, &stream.documents[0].root, "f:api");
         let found: Vec<_> = found.iter().map(|(path, _, part)| (path.to_string(), *part)).collect();
-        assert_eq!(found, [("a".to_owned(), Part::Whole), ("b".to_owned(), Part::Tag)]);
+        assert_eq!(found, [("a".to_owned(), MarkerField::Reference), ("b".to_owned(), MarkerField::Tag)]);
     }
 }

@@ -57,6 +57,9 @@
 //! place, or several such images (`ambiguous`). If a run is killed between two files, run it again to
 //! complete it; until then, the file `.Chart.yaml.helm-bump` records that the version has to be raised.
 
+// The options become `ValueEdits` and `ChartEdits`. `plan` applies them in memory to each `SourceFile` with
+// an `Editor`, which locates values through `path` and `image`. `unset` and `readers` reject unsafe edits,
+// and `file` prints or writes the resulting `EditedFile`s.
 mod arguments;
 mod chart;
 mod edit;
@@ -76,7 +79,7 @@ use cli::{Answer, Input, Out};
 use oci::Reference;
 
 use crate::chart::Bump;
-use crate::edit::{Assignment, Wishes};
+use crate::edit::{Assignment, ValueEdits};
 use crate::file::{EditedFile, SourceFile};
 use crate::path::Path;
 use crate::plan::ChartEdits;
@@ -84,15 +87,15 @@ use crate::plan::ChartEdits;
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Print the file with the new values
     Edit {
         #[command(flatten)]
-        wanted: Wanted,
+        edits: EditArgs,
         /// File to read; standard input if `-`
         #[arg(default_value = "-")]
         file: Input,
@@ -100,7 +103,7 @@ enum Verb {
     /// Show what would change
     Plan {
         #[command(flatten)]
-        wanted: Wanted,
+        edits: EditArgs,
         /// Files to change
         #[arg(required = true)]
         files: Vec<PathBuf>,
@@ -108,16 +111,16 @@ enum Verb {
     /// Change the files
     Apply {
         #[command(flatten)]
-        wanted: Wanted,
+        edits: EditArgs,
         /// Files to change
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
 }
 
-/// What is wanted.
+/// The requested edits.
 #[derive(clap::Args)]
-struct Wanted {
+struct EditArgs {
     /// Set the value at PLACE; may be repeated
     #[arg(long = "set", value_name = "PLACE=TEXT", value_parser = arguments::parse_assignment)]
     sets: Vec<(Path, String)>,
@@ -144,8 +147,8 @@ struct Wanted {
     bump: Option<Bump>,
 }
 
-impl Wanted {
-    fn value_edits(&self) -> Wishes {
+impl EditArgs {
+    fn value_edits(&self) -> ValueEdits {
         let sets =
             self.sets.iter().map(|set| (set, false)).chain(self.literals.iter().map(|set| (set, true)));
         let sets = sets.map(|((path, text), is_literal)| Assignment {
@@ -153,12 +156,12 @@ impl Wanted {
             text: text.clone(),
             is_literal,
         });
-        Wishes {
+        ValueEdits {
             sets: sets.collect(),
             images: self.images.clone(),
             policies: self.policies.clone(),
-            all: self.all,
-            create: self.create,
+            all_occurrences: self.all,
+            create_missing: self.create,
         }
     }
 }
@@ -168,33 +171,34 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (Verb::Edit { wanted, .. } | Verb::Plan { wanted, .. } | Verb::Apply { wanted, .. }) = &args.verb;
-    let values = wanted.sets.len() + wanted.literals.len() + wanted.images.len() + wanted.policies.len();
-    if values == 0 && wanted.app_version.is_none() && wanted.bump.is_none() {
+    let (Command::Edit { edits, .. } | Command::Plan { edits, .. } | Command::Apply { edits, .. }) =
+        &args.command;
+    let values = edits.sets.len() + edits.literals.len() + edits.images.len() + edits.policies.len();
+    if values == 0 && edits.app_version.is_none() && edits.bump.is_none() {
         return Err(cli::Error::invalid("reading arguments", "no edit given")
             .hint("use --set, --image, --policy, --app-version or --bump"));
     }
-    let files = match &args.verb {
-        Verb::Edit { file, .. } => vec![SourceFile::read(file)?],
-        Verb::Plan { files, .. } | Verb::Apply { files, .. } => files
+    let files = match &args.command {
+        Command::Edit { file, .. } => vec![SourceFile::read(file)?],
+        Command::Plan { files, .. } | Command::Apply { files, .. } => files
             .iter()
             .map(|path| SourceFile::read(&Input::File(path.clone())))
             .collect::<cli::Result<_>>()?,
     };
-    let chart_edits = ChartEdits { app_version: wanted.app_version.as_deref(), bump: wanted.bump };
-    let mut edited = plan::edit_files(&files, &wanted.value_edits(), chart_edits)?;
-    match &args.verb {
-        Verb::Edit { .. } => {
+    let chart_edits = ChartEdits { app_version: edits.app_version.as_deref(), bump: edits.bump };
+    let mut edited = plan::edit_files(&files, &edits.value_edits(), chart_edits)?;
+    match &args.command {
+        Command::Edit { .. } => {
             edited.iter().try_for_each(|file| out.write(file.after.as_bytes()))?;
             Ok(Answer::Yes)
         }
-        Verb::Plan { .. } => {
+        Command::Plan { .. } => {
             edited.retain(EditedFile::is_changed);
             edited.iter().try_for_each(|file| file.report(out))?;
             Ok(Answer::from(edited.is_empty()))
         }
-        Verb::Apply { .. } => {
-            file::write_all(&edited, wanted.bump.is_some())?;
+        Command::Apply { .. } => {
+            file::write_all(&edited, edits.bump.is_some())?;
             edited.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
             Ok(Answer::Yes)
         }

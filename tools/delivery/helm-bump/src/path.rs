@@ -1,4 +1,4 @@
-//! Places in a document, as people write them: `api.image.tag`, `hosts[0].name`,
+//! Paths to values in a document, as users write them: `api.image.tag`, `hosts[0].name`,
 //! `containers[name=api].image`, `annotations.example\.org/team`.
 
 use std::fmt;
@@ -6,66 +6,66 @@ use std::str::FromStr;
 
 use yaml_edit::{Node, Value};
 
-/// A place.
+/// A path from the root of a document to a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Path(pub(crate) Vec<Step>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Key(String),
-    /// The item with this number, from 0.
-    Item(usize),
-    /// The item whose key has this value.
-    Named(String, String),
+    /// The list item at this index, from 0.
+    Index(usize),
+    /// The list item in which this key has this value.
+    Selector(String, String),
 }
 
-/// Why a path leads nowhere.
+/// The reason why a path cannot be resolved.
 #[derive(Debug)]
-pub(crate) enum Lost<'n> {
-    /// This step has no such thing; here is what it was looked for in.
+pub(crate) enum LookupError<'n> {
+    /// The step at this index does not exist in this node.
     Missing(usize, &'n Node),
-    /// Something in the way is written in a form that is not edited.
-    Barred(String),
+    /// The path crosses an alias or a duplicate key, which cannot be edited.
+    Uneditable(String),
 }
 
 impl FromStr for Path {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
+        let invalid = || {
             format!("`{text}` is not a path such as image.tag, hosts[0].name or containers[name=api].image")
         };
-        let (mut steps, mut key, mut letters) = (Vec::new(), String::new(), text.chars());
-        // Whether a key has begun, or has to.
-        let mut wanted = true;
-        while let Some(letter) = letters.next() {
-            match letter {
-                '\\' => key.push(letters.next().ok_or_else(wrong)?),
+        let (mut steps, mut key, mut chars) = (Vec::new(), String::new(), text.chars());
+        // True at the start and after a dot, where a key is being read or must follow.
+        let mut expects_key = true;
+        while let Some(c) = chars.next() {
+            match c {
+                '\\' => key.push(chars.next().ok_or_else(invalid)?),
                 '.' | '[' => {
                     if !key.is_empty() {
                         steps.push(Step::Key(std::mem::take(&mut key)));
-                    } else if wanted && (letter == '.' || !steps.is_empty()) {
-                        return Err(wrong());
+                    } else if expects_key && (c == '.' || !steps.is_empty()) {
+                        return Err(invalid());
                     }
-                    wanted = letter == '.';
-                    if letter == '[' {
-                        let inside: String = letters.by_ref().take_while(|letter| *letter != ']').collect();
+                    expects_key = c == '.';
+                    if c == '[' {
+                        let inside: String = chars.by_ref().take_while(|c| *c != ']').collect();
                         steps.push(match (inside.parse(), inside.split_once('=')) {
-                            (Ok(number), _) => Step::Item(number),
+                            (Ok(index), _) => Step::Index(index),
                             (_, Some((key, value))) if !key.is_empty() => {
-                                Step::Named(key.into(), value.into())
+                                Step::Selector(key.into(), value.into())
                             }
-                            _ => return Err(wrong()),
+                            _ => return Err(invalid()),
                         });
                     }
                 }
-                _ if !wanted => return Err(wrong()),
-                _ => key.push(letter),
+                _ if !expects_key => return Err(invalid()),
+                _ => key.push(c),
             }
         }
-        match (key.is_empty(), wanted) {
+        match (key.is_empty(), expects_key) {
             (false, _) => steps.push(Step::Key(key)),
-            (true, true) => return Err(wrong()),
+            (true, true) => return Err(invalid()),
             (true, false) => {}
         }
         Ok(Self(steps))
@@ -74,50 +74,53 @@ impl FromStr for Path {
 
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (number, step) in self.0.iter().enumerate() {
+        for (position, step) in self.0.iter().enumerate() {
             match step {
-                Step::Key(key) => write!(f, "{}{}", if number > 0 { "." } else { "" }, escaped(key))?,
-                Step::Item(item) => write!(f, "[{item}]")?,
-                Step::Named(key, value) => write!(f, "[{key}={value}]")?,
+                Step::Key(key) => write!(f, "{}{}", if position > 0 { "." } else { "" }, escape_key(key))?,
+                Step::Index(index) => write!(f, "[{index}]")?,
+                Step::Selector(key, value) => write!(f, "[{key}={value}]")?,
             }
         }
         Ok(())
     }
 }
 
-/// A key as a part of a place.
-pub(crate) fn escaped(key: &str) -> String {
+/// Escapes a key for use in a path.
+pub(crate) fn escape_key(key: &str) -> String {
     key.replace('\\', "\\\\").replace('.', "\\.").replace('[', "\\[")
 }
 
 impl Path {
-    /// The place one step further.
-    pub(crate) fn with(&self, step: Step) -> Self {
+    /// Returns this path extended by one step.
+    pub(crate) fn join(&self, step: Step) -> Self {
         Self(self.0.iter().cloned().chain([step]).collect())
     }
 
-    /// The node at this place below `root`.
-    pub(crate) fn find<'n>(&self, root: &'n Node) -> Result<&'n Node, Lost<'n>> {
+    /// Returns the node at this path below `root`.
+    pub(crate) fn find<'n>(&self, root: &'n Node) -> Result<&'n Node, LookupError<'n>> {
         let mut node = root;
-        for (number, step) in self.0.iter().enumerate() {
+        for (position, step) in self.0.iter().enumerate() {
             let next = match step {
                 Step::Key(key) => {
-                    let mut there = node.entries().iter().filter(|(name, _)| name.text() == Some(key));
-                    let first = there.next();
-                    if let Some((twice, _)) = there.next() {
-                        return Err(Lost::Barred(format!("line {}: {key} occurs twice", twice.line)));
+                    let mut entries = node.entries().iter().filter(|(name, _)| name.text() == Some(key));
+                    let first = entries.next();
+                    if let Some((duplicate, _)) = entries.next() {
+                        return Err(LookupError::Uneditable(format!(
+                            "line {}: {key} occurs twice",
+                            duplicate.line
+                        )));
                     }
                     first.map(|(_, value)| value)
                 }
-                Step::Item(item) => node.items().get(*item),
-                Step::Named(key, value) => {
-                    node.items().iter().find(|item| item.get(key).and_then(Node::text) == Some(value))
+                Step::Index(index) => node.items().get(*index),
+                Step::Selector(key, value) => {
+                    node.items().iter().find(|index| index.get(key).and_then(Node::text) == Some(value))
                 }
             };
-            node = next.ok_or(Lost::Missing(number, node))?;
+            node = next.ok_or(LookupError::Missing(position, node))?;
             if matches!(node.value, Value::Alias(_)) {
-                let why = format!("line {}: it is an alias (*…): edit its anchor instead", node.line);
-                return Err(Lost::Barred(why));
+                let reason = format!("line {}: it is an alias (*…): edit its anchor instead", node.line);
+                return Err(LookupError::Uneditable(reason));
             }
         }
         Ok(node)
@@ -134,25 +137,29 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_written_as_it_is_read() {
+    fn paths_round_trip_and_invalid_ones_are_rejected() {
         for text in
             ["image.tag", "a[0].b", "a[0][1]", "[0].b", "containers[name=api].image", "a\\.b.c", "a\\[b"]
         {
             assert_eq!(path(text).to_string(), text);
         }
-        for wrong in ["", ".", "a.", ".a", "a..b", "a[", "a[]", "a[x]", "a[0]b", "a.[0]", "a\\"] {
-            assert!(wrong.parse::<Path>().is_err(), "{wrong}");
+        for invalid in ["", ".", "a.", ".a", "a..b", "a[", "a[]", "a[x]", "a[0]b", "a.[0]", "a\\"] {
+            assert!(invalid.parse::<Path>().is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn what_is_behind_an_alias_or_there_twice_is_not_found_by_chance() {
+    fn find_rejects_aliases_and_duplicate_keys() {
         let stream = Stream::parse("a: &x {b: 1}\nc: *x\nd: 1\nd: 2\ne: [{name: p, v: 3}]\n").unwrap();
         let root = &stream.documents[0].root;
         assert_eq!(path("a.b").find(root).ok().and_then(Node::text), Some("1"));
         assert_eq!(path("e[name=p].v").find(root).ok().and_then(Node::text), Some("3"));
-        assert!(matches!(path("c.b").find(root), Err(Lost::Barred(why)) if why.contains("alias")));
-        assert!(matches!(path("d").find(root), Err(Lost::Barred(why)) if why.contains("twice")));
-        assert!(matches!(path("a.z").find(root), Err(Lost::Missing(1, _))));
+        assert!(
+            matches!(path("c.b").find(root), Err(LookupError::Uneditable(reason)) if reason.contains("alias"))
+        );
+        assert!(
+            matches!(path("d").find(root), Err(LookupError::Uneditable(reason)) if reason.contains("twice"))
+        );
+        assert!(matches!(path("a.z").find(root), Err(LookupError::Missing(1, _))));
     }
 }

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use cli::Context;
 
-fn marker(chart: &str) -> PathBuf {
+fn marker_path(chart: &str) -> PathBuf {
     let chart = Path::new(chart);
     chart.with_file_name(format!(".{}.helm-bump", chart.file_name().unwrap_or_default().display()))
 }
 
 /// Records that the chart with this content needs a new version.
 pub(crate) fn record(chart: &str, content: &str) -> cli::Result<()> {
-    let path = marker(chart);
+    let path = marker_path(chart);
     let hash = files::sha256_hex(content.as_bytes());
     files::replace(&path, hash.as_bytes(), &files::Attributes::mode(0o644))
         .context(format!("writing {}", path.display()))
@@ -22,10 +22,11 @@ pub(crate) fn record(chart: &str, content: &str) -> cli::Result<()> {
 
 /// Whether a killed run has left this chart without its new version.
 pub(crate) fn is_recorded(chart: &str, content: &str) -> bool {
-    std::fs::read_to_string(marker(chart)).is_ok_and(|hash| hash == files::sha256_hex(content.as_bytes()))
+    std::fs::read_to_string(marker_path(chart))
+        .is_ok_and(|hash| hash == files::sha256_hex(content.as_bytes()))
 }
 
 pub(crate) fn clear(chart: &str) -> cli::Result<()> {
-    let path = marker(chart);
+    let path = marker_path(chart);
     if path.exists() { files::remove(&path).context(format!("removing {}", path.display())) } else { Ok(()) }
 }

@@ -5,9 +5,9 @@ use oci::Reference;
 use yaml_edit::Stream;
 
 use crate::chart::{self, Bump};
-use crate::edit::{self, Assignment, Editor, Found, Wishes};
+use crate::edit::{self, Assignment, Editor, MatchedEdits, ValueEdits};
 use crate::file::{EditedFile, SourceFile, split_bom};
-use crate::path::{Lost, Path, Step};
+use crate::path::{LookupError, Path, Step};
 use crate::{image, pending, readers};
 
 /// The requested edits of `Chart.yaml`.
@@ -20,11 +20,11 @@ pub(crate) struct ChartEdits<'a> {
 /// Edits the values files and then the charts, and returns them with the charts first.
 pub(crate) fn edit_files(
     files: &[SourceFile],
-    value_edits: &Wishes,
+    value_edits: &ValueEdits,
     chart_edits: ChartEdits,
 ) -> cli::Result<Vec<EditedFile>> {
     value_edits.sets.iter().try_for_each(|assignment| assignment.check(None))?;
-    let mut found = Found::new(value_edits);
+    let mut matched = MatchedEdits::new(value_edits);
     let (mut edited, mut charts) = (Vec::new(), Vec::new());
     for file in files {
         let stream = parse(file)?;
@@ -33,10 +33,10 @@ pub(crate) fn edit_files(
             continue;
         }
         let mut editor = Editor::new(&file.name, &stream);
-        editor.fulfil(value_edits, &mut found)?;
+        editor.apply(value_edits, &mut matched)?;
         edited.push(EditedFile::new(file, editor, false)?);
     }
-    resolve_unmatched(files, value_edits, &found, &mut edited)?;
+    resolve_unmatched(files, value_edits, &matched, &mut edited)?;
     edit_charts(&charts, chart_edits, &mut edited)?;
     for file in edited.iter().filter(|file| file.is_changed()) {
         readers::check(&file.name, split_bom(&file.before).1, file.body())?;
@@ -75,43 +75,42 @@ fn edit_charts(charts: &[&SourceFile], edits: ChartEdits, edited: &mut Vec<Edite
 /// Every other unmatched edit is an error.
 fn resolve_unmatched(
     files: &[SourceFile],
-    edits: &Wishes,
-    found: &Found,
+    edits: &ValueEdits,
+    matched: &MatchedEdits,
     edited: &mut [EditedFile],
 ) -> cli::Result<()> {
     let names: Vec<_> = files.iter().map(|file| file.name.as_str()).collect();
-    let doing = format!("looking in {}", names.join(", "));
-    let first_unmatched = |list: &[bool]| list.iter().position(|found| !found);
-    if let Some(index) = first_unmatched(&found.images) {
+    let context = format!("looking in {}", names.join(", "));
+    let first_unmatched = |list: &[bool]| list.iter().position(|is_matched| !is_matched);
+    if let Some(index) = first_unmatched(&matched.images) {
         let image = &edits.images[index];
         if let Some(path) = edited.iter().find_map(|file| find_untagged(file, image)) {
-            let reason = format!("{path} has {} without a tag", edit::name(image));
-            let tag = path.with(Step::Key("tag".to_owned()));
-            return Err(
-                Error::invalid(doing, reason).hint(format!("--create --set {tag}={}", image.digest_or_tag()))
-            );
+            let reason = format!("{path} has {} without a tag", edit::image_name(image));
+            let tag = path.join(Step::Key("tag".to_owned()));
+            return Err(Error::invalid(context, reason)
+                .hint(format!("--create --set {tag}={}", image.digest_or_tag())));
         }
-        let reason = format!("no value has the image {}", edit::name(image));
-        return Err(Error::invalid(doing, reason)
+        let reason = format!("no value has the image {}", edit::image_name(image));
+        return Err(Error::invalid(context, reason)
             .hint("give its place with --set image.tag=…; add --create if the key is new"));
     }
-    if let Some(index) = first_unmatched(&found.policies) {
+    if let Some(index) = first_unmatched(&matched.policies) {
         let reason = format!("no comment marks a value for the policy {}", edits.policies[index].0);
-        return Err(Error::invalid(doing, reason));
+        return Err(Error::invalid(context, reason));
     }
-    let missing = found.sets.iter().zip(&edits.sets).filter(|(found, _)| !**found);
+    let missing = matched.sets.iter().zip(&edits.sets).filter(|(is_matched, _)| !**is_matched);
     for (_, Assignment { path, text, .. }) in missing {
         let Some(file) = edited.first_mut() else {
-            return Err(Error::invalid(doing, format!("no file has values for {path}")));
+            return Err(Error::invalid(context, format!("no file has values for {path}")));
         };
-        let stream = Stream::parse(file.body()).context(&doing)?;
-        if !edits.create {
+        let stream = Stream::parse(file.body()).context(&context)?;
+        if !edits.create_missing {
             let existing_keys = match stream.documents.first().map(|document| path.find(&document.root)) {
-                Some(Err(Lost::Missing(_, node))) => edit::there(node),
+                Some(Err(LookupError::Missing(_, node))) => edit::describe_content(node),
                 _ => "the file is empty".to_owned(),
             };
             let reason = format!("no key {path}; {existing_keys}");
-            return Err(Error::invalid(doing, reason).hint("add a missing key with --create"));
+            return Err(Error::invalid(context, reason).hint("add a missing key with --create"));
         }
         let mut editor = Editor::new(&file.name, &stream);
         editor.create(path, text)?;
@@ -125,5 +124,5 @@ fn resolve_unmatched(
 /// Returns the path at which the file names the image without a tag.
 fn find_untagged(file: &EditedFile, image: &Reference) -> Option<Path> {
     let stream = Stream::parse(file.body()).ok()?;
-    stream.documents.iter().find_map(|document| image::untagged(&document.root, image))
+    stream.documents.iter().find_map(|document| image::find_untagged(&document.root, image))
 }

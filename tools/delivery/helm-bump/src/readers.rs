@@ -1,4 +1,4 @@
-//! Refuses edits that are valid YAML, but that the file's real reader would reject or ignore.
+//! Rejects edits that are valid YAML, but that the program that reads the file would reject or ignore.
 
 use cli::Error;
 use yaml_edit::{Node, Stream};
@@ -7,15 +7,18 @@ use crate::path::{Path, Step};
 
 /// Checks a changed file.
 pub(crate) fn check(name: &str, before: &str, after: &str) -> cli::Result<()> {
-    let doing = format!("editing {name}");
+    let context = format!("editing {name}");
     if yaml_edit::is_sops_encrypted(before) {
-        return Err(Error::invalid(doing, "it is encrypted by SOPS, which cannot decrypt it after any edit")
-            .hint("use `sops set`, or keep the value in a plain values file"));
+        return Err(Error::invalid(
+            context,
+            "it is encrypted by SOPS, which cannot decrypt it after any edit",
+        )
+        .hint("use `sops set`, or keep the value in a plain values file"));
     }
     if let Some(label) = unmatched_selectors(after).into_iter().next()
         && unmatched_selectors(before).is_empty()
     {
-        return Err(Error::invalid(doing, format!("the selector would not match the pod label {label}"))
+        return Err(Error::invalid(context, format!("the selector would not match the pod label {label}"))
             .hint("a workload's selector cannot be changed: use a label that it does not select"));
     }
     Ok(())

@@ -5,7 +5,7 @@ use version::is_incomplete;
 
 use crate::path::{Path, Step};
 
-/// Whether the key's name says that it holds a version.
+/// Whether the key's name suggests that it holds a version.
 pub(crate) fn is_version_key(path: &Path) -> bool {
     key_ends_with(path, &["tag", "version", "revision", "digest", "sha"])
 }
@@ -36,7 +36,7 @@ pub(crate) fn is_incomplete_image(text: &str) -> bool {
 fn key_ends_with(path: &Path, endings: &[&str]) -> bool {
     let key = match path.0.as_slice() {
         // A Helm parameter or an environment variable.
-        [.., Step::Named(_, name), Step::Key(key)] if key == "value" => name,
+        [.., Step::Selector(_, name), Step::Key(key)] if key == "value" => name,
         [.., Step::Key(key)] => key,
         _ => return false,
     };
