@@ -18,9 +18,9 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    /// Marks an event that the options do not allow as nothing to build.
+    /// Marks an event as skipped unless the options allow it.
     pub(crate) fn apply(&self, hook: Webhook) -> Webhook {
-        let why = match hook.action {
+        let skip_reason = match hook.action {
             BuildAction::Ignore(_) => return hook,
             _ if !self.projects.is_empty() && !matches_any(&self.projects, hook.project.as_deref()) => {
                 "project"
@@ -28,7 +28,7 @@ impl Filter {
             _ if !self.allows_ref(&hook) => "ref",
             _ => return hook,
         };
-        Webhook { action: BuildAction::Ignore(why), ..hook }
+        Webhook { action: BuildAction::Ignore(skip_reason), ..hook }
     }
 
     fn allows_ref(&self, hook: &Webhook) -> bool {
@@ -38,7 +38,9 @@ impl Filter {
         if hook.merge_request.is_some() {
             return matches_any(&self.targets, hook.target_branch.as_deref());
         }
-        hook.git_ref.as_deref().is_some_and(|full| self.refs.iter().any(|pattern| matches_ref(pattern, full)))
+        hook.git_ref
+            .as_deref()
+            .is_some_and(|full_ref| self.refs.iter().any(|pattern| matches_ref(pattern, full_ref)))
     }
 }
 
@@ -46,14 +48,14 @@ fn matches_any(patterns: &[Pattern], name: Option<&str>) -> bool {
     name.is_some_and(|name| patterns.iter().any(|pattern| pattern.matches(name)))
 }
 
-fn matches_ref(pattern: &Pattern, full: &str) -> bool {
+fn matches_ref(pattern: &Pattern, full_ref: &str) -> bool {
     if pattern.as_str().starts_with("refs/") {
-        return pattern.matches(full);
+        return pattern.matches(full_ref);
     }
     // Protecting the branch `main` does not stop anyone from pushing a tag `main`.
     let has_wildcard = pattern.as_str().contains(['*', '?', '[']);
-    let tag = full.strip_prefix("refs/tags/").filter(|_| has_wildcard);
-    full.strip_prefix("refs/heads/").or(tag).is_some_and(|name| pattern.matches(name))
+    let tag = full_ref.strip_prefix("refs/tags/").filter(|_| has_wildcard);
+    full_ref.strip_prefix("refs/heads/").or(tag).is_some_and(|name| pattern.matches(name))
 }
 
 #[cfg(test)]
@@ -68,14 +70,14 @@ mod tests {
         filter: Filter,
     }
 
-    fn news(options: &str, mut body: Value) -> BuildAction {
+    fn classify(options: &str, mut body: Value) -> BuildAction {
         body["project"] = json!({"path_with_namespace": "shop/api"});
         let args = Args::parse_from(["hook-recv"].into_iter().chain(options.split_whitespace()));
         args.filter.apply(Webhook::parse(body.to_string().as_bytes()).unwrap()).action
     }
 
     fn push(options: &str, reference: &str) -> BuildAction {
-        news(options, json!({"object_kind": "push", "ref": reference, "after": "a1"}))
+        classify(options, json!({"object_kind": "push", "ref": reference, "after": "a1"}))
     }
 
     const SKIPPED: BuildAction = BuildAction::Ignore("ref");
@@ -93,11 +95,12 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_request_is_no_push_to_its_target() {
+    fn merge_requests_and_pushes_have_separate_filters() {
         let attributes =
             json!({"iid": 3, "action": "open", "target_branch": "main", "last_commit": {"id": "a1"}});
-        let opened =
-            |options| news(options, json!({"object_kind": "merge_request", "object_attributes": attributes}));
+        let opened = |options| {
+            classify(options, json!({"object_kind": "merge_request", "object_attributes": attributes}))
+        };
         for options in ["--allow-ref main", "--allow-ref *", "--allow-merge-request develop"] {
             assert_eq!(opened(options), SKIPPED, "{options}");
         }
@@ -108,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_does_not_pass_for_the_branch_of_its_name() {
+    fn a_branch_pattern_does_not_match_a_tag_of_the_same_name() {
         assert_eq!(push("--allow-ref main", "refs/tags/main"), SKIPPED);
         assert_eq!(push("--allow-ref refs/heads/release/*", "refs/tags/release/1"), SKIPPED);
         assert_eq!(push("--allow-ref refs/tags/v*", "refs/heads/refs/tags/v1"), SKIPPED);

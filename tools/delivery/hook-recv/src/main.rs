@@ -64,13 +64,16 @@
 //! 0 ended by a signal, or `replay` has queued the event; 1 `replay` found no such event, or its command is
 //! running; 2 invalid argument, token, certificate or spool; 3 the address is in use, or the disk is full.
 
-mod door;
+// `Receiver` serves HTTP, checks each request with `Authenticator` and `Filter`, and passes the delivery to
+// `SpoolWriter`, which stores it in the SQLite `Spool`. `Scheduler` then starts a separate `hook-recv run`
+// process (`runner`) for each pending event.
+mod auth;
 mod filter;
-mod keeper;
 mod receiver;
 mod runner;
+mod scheduler;
 mod spool;
-mod starter;
+mod spool_writer;
 
 use std::ffi::OsString;
 use std::net::{SocketAddr, TcpListener};
@@ -88,18 +91,18 @@ use process::StopSignal;
 use tokio::runtime::Builder;
 use units::Size;
 
-use crate::door::Door;
+use crate::auth::Authenticator;
 use crate::filter::Filter;
-use crate::keeper::Keeper;
-use crate::receiver::{Counts, Receiver};
+use crate::receiver::{Counters, Receiver};
+use crate::scheduler::Scheduler;
 use crate::spool::Spool;
-use crate::starter::Starter;
+use crate::spool_writer::SpoolWriter;
 
 #[derive(Parser)]
 #[command(subcommand_negates_reqs = true)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<Verb>,
+    subcommand: Option<Action>,
     /// Store events in FILE, and in files beside it
     #[arg(long, value_name = "FILE", default_value = "/var/lib/bareplane/hooks", global = true)]
     spool: PathBuf,
@@ -121,16 +124,16 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "7d")]
     keep: Duration,
     #[command(flatten)]
-    start: Start,
+    command: CommandArgs,
     #[command(flatten)]
     tls: listen_options::ServerTlsArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
 
-/// The command, and how it is run.
+/// The command to run for each event, and its limits.
 #[derive(clap::Args)]
-struct Start {
+struct CommandArgs {
     /// Number of commands to run in parallel
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
     parallel: u32,
@@ -146,7 +149,7 @@ struct Start {
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Action {
     /// List the stored events and their results
     List,
     /// Run the command for an event again
@@ -160,7 +163,7 @@ enum Verb {
     Run {
         id: u64,
         #[command(flatten)]
-        start: Start,
+        command: CommandArgs,
     },
 }
 
@@ -169,55 +172,56 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
+    match &args.subcommand {
         None => listen(args),
-        Some(Verb::List) => {
-            Spool::existing(&args.spool)?.each(|event| out.emit(&event)).map(|()| Answer::Yes)
+        Some(Action::List) => {
+            Spool::open_existing(&args.spool)?.for_each_event(|event| out.emit(&event)).map(|()| Answer::Yes)
         }
-        Some(Verb::Replay { ids }) => replay(args, ids, out),
-        Some(Verb::Run { id, start }) => runner::run(start, &args.spool, *id),
+        Some(Action::Replay { ids }) => replay(args, ids, out),
+        Some(Action::Run { id, command }) => runner::run(command, &args.spool, *id),
     }
 }
 
 fn replay(args: &Args, ids: &[u64], out: &mut Out) -> cli::Result {
-    let mut spool = Spool::existing(&args.spool)?;
-    let mut waits = true;
+    let mut spool = Spool::open_existing(&args.spool)?;
+    let mut is_all_queued = true;
     for id in ids {
         if let Some(event) = spool.replay(*id).unavailable(format!("event {id}"))? {
-            waits &= event.state == HookState::Pending;
+            is_all_queued &= event.state == HookState::Pending;
             out.emit(&event)?;
         } else {
-            waits = false;
+            is_all_queued = false;
             cli::warn_with_hint(format!("no event {id}"), "`hook-recv list` shows the events");
         }
     }
-    Ok(Answer::from(waits))
+    Ok(Answer::from(is_all_queued))
 }
 
 fn listen(args: &Args) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-    let door = Door::new(&args.tokens)?;
+    let authenticator = Authenticator::new(&args.tokens)?;
     let tls = args.tls.config()?.map(Into::into);
     let spool = Spool::open(&args.spool)?;
-    let doing = format!("listening on {}", args.listen);
-    let listener = TcpListener::bind(args.listen).context(&doing)?;
-    listener.set_nonblocking(true).context(&doing)?;
-    let runtime = Builder::new_current_thread().enable_all().build().context(&doing)?;
+    let context = format!("listening on {}", args.listen);
+    let listener = TcpListener::bind(args.listen).context(&context)?;
+    listener.set_nonblocking(true).context(&context)?;
+    let runtime = Builder::new_current_thread().enable_all().build().context(&context)?;
 
-    let counts = Arc::new(Counts::default());
-    let (wake, wakes) = channel();
-    let starter = Starter::new(args, wake.clone())?;
-    let (keeper, kept) = Keeper::begin(spool, wake);
-    let limit_bytes = usize::try_from(args.max_body.bytes).unwrap_or(usize::MAX);
-    let receiver = Receiver::new(door, args.filter.clone(), keeper, limit_bytes, Arc::clone(&counts));
+    let counts = Arc::new(Counters::default());
+    let (wakeup_sender, wakeups) = channel();
+    let scheduler = Scheduler::new(args, wakeup_sender.clone())?;
+    let (writer, writer_thread) = SpoolWriter::spawn(spool, wakeup_sender);
+    let max_body_bytes = usize::try_from(args.max_body.bytes).unwrap_or(usize::MAX);
+    let receiver =
+        Receiver::new(authenticator, args.filter.clone(), writer, max_body_bytes, Arc::clone(&counts));
     let connections = usize::try_from(args.connections).unwrap_or(usize::MAX);
-    let listens = {
+    let listener_thread = {
         let stop = Arc::clone(&stop);
         thread::spawn(move || runtime.block_on(receiver.run(listener, tls, connections, &stop)))
     };
-    let went = starter.run(&wakes, &counts, &stop);
-    let ended = || Error::unavailable("receiving", "a thread ended unexpectedly");
-    listens.join().map_err(|_| ended())??;
-    kept.join().map_err(|_| ended())?;
-    went.map(|()| Answer::Yes)
+    let result = scheduler.run(&wakeups, &counts, &stop);
+    let thread_error = || Error::unavailable("receiving", "a thread ended unexpectedly");
+    listener_thread.join().map_err(|_| thread_error())??;
+    writer_thread.join().map_err(|_| thread_error())?;
+    result.map(|()| Answer::Yes)
 }

@@ -1,4 +1,4 @@
-//! Takes deliveries over HTTP, and answers once they are safe.
+//! The HTTP server: accepts deliveries, and responds once they are on disk.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -24,130 +24,130 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::door::{Door, Entry};
+use crate::auth::{Authentication, Authenticator};
 use crate::filter::Filter;
-use crate::keeper::{Asked, Keeper};
-use crate::spool::{BODY_KEY, Delivery, Taken, word};
+use crate::spool::{BODY_KEY_PREFIX, Delivery, Receipt, state_name};
+use crate::spool_writer::{SpoolWriter, WriteRequest};
 
-/// Who has not said all by then is not listened to any longer: GitLab itself gives up after ten seconds.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// No headers are longer.
-const HEADER_BYTES: usize = 64 << 10;
-/// So much may all bodies have together that are on their way, in KiB.
-const SHARED_KIB: usize = 256 << 10;
-/// Longer ones are read where nobody waits for it.
-const SMALL_BYTES: usize = 128 << 10;
-/// How often it is looked whether the end was asked for.
-const TICK: Duration = Duration::from_millis(50);
-/// What had begun by then has so long.
-const GRACE: Duration = Duration::from_secs(2);
+/// The timeout for each of the TLS handshake, the headers and the body. GitLab itself gives up after ten
+/// seconds.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_HEADER_BYTES: usize = 64 << 10;
+/// The memory budget for the bodies of all requests in flight, in KiB.
+const BODY_BUDGET_KIB: usize = 256 << 10;
+/// Larger bodies are parsed on a blocking thread, so that they do not stall other connections.
+const MAX_INLINE_PARSE_BYTES: usize = 128 << 10;
+/// The interval between checks for a shutdown request.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time that requests in flight get to finish at shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-type Answer = Response<Full<Bytes>>;
+type JsonResponse = Response<Full<Bytes>>;
 
-/// What has come.
+/// The request counters for the metrics.
 #[derive(Debug, Default)]
-pub(crate) struct Counts {
-    taken: AtomicU64,
-    again: AtomicU64,
-    refused: AtomicU64,
+pub(crate) struct Counters {
+    accepted: AtomicU64,
+    duplicates: AtomicU64,
+    rejected: AtomicU64,
 }
 
-impl Counts {
+impl Counters {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     pub(crate) fn write(&self, metrics: &MetricsArgs, pending: u32) -> cli::Result<()> {
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed) as f64;
         metrics.write(&[
-            ("hook_recv_deliveries_total", "Deliveries accepted.", count(&self.taken)),
-            ("hook_recv_duplicate_total", "Deliveries received before.", count(&self.again)),
-            ("hook_recv_refused_total", "Requests that were refused.", count(&self.refused)),
+            ("hook_recv_deliveries_total", "Deliveries accepted.", count(&self.accepted)),
+            ("hook_recv_duplicate_total", "Deliveries received before.", count(&self.duplicates)),
+            ("hook_recv_refused_total", "Requests that were refused.", count(&self.rejected)),
             ("hook_recv_pending", "Events that wait for their command.", pending.into()),
         ])
     }
 }
 
-/// What all conversations share.
+/// The state that all connections share.
 pub(crate) struct Receiver {
-    pub(crate) door: Door,
+    pub(crate) authenticator: Authenticator,
     pub(crate) filter: Filter,
-    pub(crate) keeper: Keeper,
-    pub(crate) limit_bytes: usize,
-    pub(crate) counts: Arc<Counts>,
-    pub(crate) complaints: Complaints,
-    pub(crate) room: Arc<Semaphore>,
+    pub(crate) writer: SpoolWriter,
+    pub(crate) max_body_bytes: usize,
+    pub(crate) counts: Arc<Counters>,
+    pub(crate) rejection_log: RejectionLog,
+    pub(crate) body_budget: Arc<Semaphore>,
 }
 
-/// Why a request is refused.
-struct Refusal {
+/// The status and reason for rejecting a request.
+struct Rejection {
     status: StatusCode,
-    why: String,
+    reason: String,
 }
 
-fn refusal(status: StatusCode, why: impl Into<String>) -> Refusal {
-    Refusal { status, why: why.into() }
+fn rejection(status: StatusCode, reason: impl Into<String>) -> Rejection {
+    Rejection { status, reason: reason.into() }
 }
 
 impl Receiver {
     pub(crate) fn new(
-        door: Door,
+        authenticator: Authenticator,
         filter: Filter,
-        keeper: Keeper,
-        limit_bytes: usize,
-        counts: Arc<Counts>,
+        writer: SpoolWriter,
+        max_body_bytes: usize,
+        counts: Arc<Counters>,
     ) -> Self {
-        let room = SHARED_KIB.max(kib(limit_bytes) as usize);
+        let budget_kib = BODY_BUDGET_KIB.max(kib(max_body_bytes) as usize);
         Self {
-            door,
+            authenticator,
             filter,
-            keeper,
-            limit_bytes,
+            writer,
+            max_body_bytes,
             counts,
-            complaints: Complaints::default(),
-            room: Arc::new(Semaphore::new(room)),
+            rejection_log: RejectionLog::default(),
+            body_budget: Arc::new(Semaphore::new(budget_kib)),
         }
     }
 
-    /// Listens until the end is asked for.
+    /// Accepts connections until shutdown is requested.
     pub(crate) async fn run(
         self,
         listener: std::net::TcpListener,
         tls: Option<TlsAcceptor>,
-        connections: usize,
+        max_connections: usize,
         stop: &StopSignal,
     ) -> cli::Result<()> {
         let listener = TcpListener::from_std(listener).context("listening")?;
-        let (receiver, seats) = (Arc::new(self), Arc::new(Semaphore::new(connections)));
-        let begun = GracefulShutdown::new();
+        let (receiver, connection_permits) = (Arc::new(self), Arc::new(Semaphore::new(max_connections)));
+        let graceful = GracefulShutdown::new();
         loop {
             let next = async {
-                // Who finds no seat waits outside.
-                let seat = Arc::clone(&seats).acquire_owned().await;
-                (seat, listener.accept().await)
+                // At the connection limit, new clients wait in the listen backlog.
+                let permit = Arc::clone(&connection_permits).acquire_owned().await;
+                (permit, listener.accept().await)
             };
-            let Some((seat, accepted)) = until(stop, next).await else { break };
+            let Some((permit, accepted)) = until_stopped(stop, next).await else { break };
             match accepted {
-                Ok((stream, from)) => {
-                    let (receiver, tls, watcher) = (Arc::clone(&receiver), tls.clone(), begun.watcher());
+                Ok((stream, peer)) => {
+                    let (receiver, tls, watcher) = (Arc::clone(&receiver), tls.clone(), graceful.watcher());
                     tokio::spawn(async move {
-                        receiver.serve(stream, from, tls, watcher).await;
-                        drop(seat);
+                        receiver.serve(stream, peer, tls, watcher).await;
+                        drop(permit);
                     });
                 }
                 Err(error) => {
-                    // No descriptor is left: somebody may leave.
+                    // Probably out of file descriptors: wait for a connection to close.
                     cli::warn(format!("listening: {}", cli::normalize_message(&error.to_string())));
-                    sleep(TICK).await;
+                    sleep(POLL_INTERVAL).await;
                 }
             }
         }
-        let _ = timeout(GRACE, begun.shutdown()).await;
+        let _ = timeout(SHUTDOWN_GRACE, graceful.shutdown()).await;
         Ok(())
     }
 
-    /// Answers whatever is asked by one connection.
+    /// Serves all requests of one connection.
     async fn serve(
         self: Arc<Self>,
         stream: TcpStream,
-        from: SocketAddr,
+        peer: SocketAddr,
         tls: Option<TlsAcceptor>,
         watcher: hyper_util::server::graceful::Watcher,
     ) {
@@ -156,116 +156,122 @@ impl Receiver {
             let receiver = Arc::clone(&self);
             service_fn(move |request| {
                 let receiver = Arc::clone(&receiver);
-                async move { Ok::<_, Infallible>(receiver.answer(request, from.ip()).await) }
+                async move { Ok::<_, Infallible>(receiver.respond(request, peer.ip()).await) }
             })
         };
         let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEADER_BYTES);
+        http.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
         let served = match tls {
             None => watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await,
-            Some(tls) => match timeout(PATIENCE, tls.accept(stream)).await {
+            Some(tls) => match timeout(READ_TIMEOUT, tls.accept(stream)).await {
                 Ok(Ok(stream)) => watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await,
-                Ok(Err(error)) => return self.complain(from.ip(), &error.to_string()),
-                Err(_) => return self.complain(from.ip(), "it connected without TLS"),
+                Ok(Err(error)) => return self.record_rejection(peer.ip(), &error.to_string()),
+                Err(_) => return self.record_rejection(peer.ip(), "it connected without TLS"),
             },
         };
         if let Err(error) = served
-            // Balancers look whether we are there, and leave.
+            // Load balancers connect and disconnect as a health check.
             && !error.is_closed()
             && !error.is_incomplete_message()
         {
-            self.complain(from.ip(), &error.to_string());
+            self.record_rejection(peer.ip(), &error.to_string());
         }
     }
 
-    async fn answer(&self, request: Request<Incoming>, from: IpAddr) -> Answer {
+    async fn respond(&self, request: Request<Incoming>, peer: IpAddr) -> JsonResponse {
         let is_post = request.method() == Method::POST;
-        match self.take(request).await {
-            Ok(taken) => {
-                let count = if taken.is_again { &self.counts.again } else { &self.counts.taken };
+        match self.accept_delivery(request).await {
+            Ok(receipt) => {
+                let count =
+                    if receipt.is_duplicate { &self.counts.duplicates } else { &self.counts.accepted };
                 count.fetch_add(1, Ordering::Relaxed);
-                let told = json!({"id": taken.id, "state": word(taken.state), "again": taken.is_again});
-                answer(StatusCode::ACCEPTED, &told)
+                let body = json!({"id": receipt.id, "state": state_name(receipt.state), "again": receipt.is_duplicate});
+                json_response(StatusCode::ACCEPTED, &body)
             }
-            Err(Refusal { status, why }) => {
-                self.complain(from, &format!("answered {}: {why}", status.as_u16()));
-                let mut answer = answer(status, &json!({"error": why}));
+            Err(Rejection { status, reason }) => {
+                self.record_rejection(peer, &format!("answered {}: {reason}", status.as_u16()));
+                let mut response = json_response(status, &json!({"error": reason}));
                 if !is_post {
-                    answer.headers_mut().insert(ALLOW, hyper::header::HeaderValue::from_static("POST"));
+                    response.headers_mut().insert(ALLOW, hyper::header::HeaderValue::from_static("POST"));
                 }
                 if status == StatusCode::SERVICE_UNAVAILABLE {
-                    answer.headers_mut().insert(RETRY_AFTER, 5.into());
+                    response.headers_mut().insert(RETRY_AFTER, 5.into());
                 }
-                answer
+                response
             }
         }
     }
 
-    async fn take(&self, request: Request<Incoming>) -> Result<Taken, Refusal> {
+    async fn accept_delivery(&self, request: Request<Incoming>) -> Result<Receipt, Rejection> {
         if request.method() != Method::POST {
-            return Err(refusal(StatusCode::METHOD_NOT_ALLOWED, "only POST is accepted"));
+            return Err(rejection(StatusCode::METHOD_NOT_ALLOWED, "only POST is accepted"));
         }
         let (head, body) = request.into_parts();
-        let entry = self.door.judge(&head.headers);
-        if entry == Entry::Refused {
-            return Err(refusal(StatusCode::UNAUTHORIZED, "unknown token"));
+        let authentication = self.authenticator.check_headers(&head.headers);
+        if authentication == Authentication::Rejected {
+            return Err(rejection(StatusCode::UNAUTHORIZED, "unknown token"));
         }
-        let large = || {
-            refusal(
+        let too_large = || {
+            rejection(
                 StatusCode::PAYLOAD_TOO_LARGE,
-                format!("the body is longer than {} bytes", self.limit_bytes),
+                format!("the body is longer than {} bytes", self.max_body_bytes),
             )
         };
-        // Who does not say how long it is may take all that is allowed.
+        // A body without a declared length reserves the maximum size.
         let length = body
             .size_hint()
             .exact()
             .and_then(|length| usize::try_from(length).ok())
-            .unwrap_or(self.limit_bytes);
-        if length > self.limit_bytes {
-            return Err(large());
+            .unwrap_or(self.max_body_bytes);
+        if length > self.max_body_bytes {
+            return Err(too_large());
         }
-        let slow = |_| refusal(StatusCode::REQUEST_TIMEOUT, "the body did not come in time");
+        let timed_out = |_| rejection(StatusCode::REQUEST_TIMEOUT, "the body did not come in time");
         let read = async {
-            let room = Arc::clone(&self.room).acquire_many_owned(kib(length)).await;
-            (room, Limited::new(body, self.limit_bytes).collect().await)
+            let permit = Arc::clone(&self.body_budget).acquire_many_owned(kib(length)).await;
+            (permit, Limited::new(body, self.max_body_bytes).collect().await)
         };
-        let (_room, read) = timeout(PATIENCE, read).await.map_err(slow)?;
+        let (_permit, read) = timeout(READ_TIMEOUT, read).await.map_err(timed_out)?;
         let body = read.map(http_body_util::Collected::to_bytes).map_err(|error| {
             if error.is::<LengthLimitError>() {
-                large()
+                too_large()
             } else {
-                refusal(StatusCode::BAD_REQUEST, "the body broke off")
+                rejection(StatusCode::BAD_REQUEST, "the body broke off")
             }
         })?;
-        if entry == Entry::IfSigned && !self.door.is_signed(&head.headers, &body) {
-            return Err(refusal(StatusCode::UNAUTHORIZED, "unknown token, and no valid signature"));
+        if authentication == Authentication::NeedsSignature
+            && !self.authenticator.is_signed(&head.headers, &body)
+        {
+            return Err(rejection(StatusCode::UNAUTHORIZED, "unknown token, and no valid signature"));
         }
-        let hook = read_hook(&body)
+        let hook = parse_hook(&body)
             .await
-            .map_err(|why| refusal(StatusCode::BAD_REQUEST, format!("not an event: {why}")))?;
-        let delivery =
-            Delivery { key: key(&head.headers, &body), hook: self.filter.apply(hook), payload: body.into() };
-        let (tell, told) = oneshot::channel();
-        self.keeper.keep(Asked { delivery, tell });
-        match told.await {
-            Ok(Some(taken)) => Ok(taken),
-            _ => Err(refusal(StatusCode::SERVICE_UNAVAILABLE, "it cannot be stored now")),
+            .map_err(|reason| rejection(StatusCode::BAD_REQUEST, format!("not an event: {reason}")))?;
+        let delivery = Delivery {
+            key: deduplication_key(&head.headers, &body),
+            hook: self.filter.apply(hook),
+            payload: body.into(),
+        };
+        let (reply, stored) = oneshot::channel();
+        self.writer.submit(WriteRequest { delivery, reply });
+        match stored.await {
+            Ok(Some(receipt)) => Ok(receipt),
+            _ => Err(rejection(StatusCode::SERVICE_UNAVAILABLE, "it cannot be stored now")),
         }
     }
 
-    fn complain(&self, from: IpAddr, why: &str) {
-        self.counts.refused.fetch_add(1, Ordering::Relaxed);
-        self.complaints.tell(from, why);
+    fn record_rejection(&self, peer: IpAddr, reason: &str) {
+        self.counts.rejected.fetch_add(1, Ordering::Relaxed);
+        self.rejection_log.warn(peer, reason);
     }
 }
 
-/// Work that is not waited for once the end is asked for.
-async fn until<T>(stop: &StopSignal, work: impl Future<Output = T>) -> Option<T> {
-    let mut work = std::pin::pin!(work);
+/// Awaits a future; returns `None` if shutdown is requested first.
+async fn until_stopped<T>(stop: &StopSignal, future: impl Future<Output = T>) -> Option<T> {
+    let mut future = std::pin::pin!(future);
     while !stop.is_requested() {
-        if let Ok(done) = timeout(TICK, work.as_mut()).await {
-            return Some(done);
+        if let Ok(output) = timeout(POLL_INTERVAL, future.as_mut()).await {
+            return Some(output);
         }
     }
     None
@@ -275,16 +281,16 @@ fn kib(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
 }
 
-async fn read_hook(body: &Bytes) -> Result<Webhook, String> {
-    if body.len() <= SMALL_BYTES {
+async fn parse_hook(body: &Bytes) -> Result<Webhook, String> {
+    if body.len() <= MAX_INLINE_PARSE_BYTES {
         return Webhook::parse(body);
     }
     let body = body.clone();
     tokio::task::spawn_blocking(move || Webhook::parse(&body)).await.map_err(|error| error.to_string())?
 }
 
-/// By what a delivery is known when it comes again.
-fn key(headers: &HeaderMap, body: &[u8]) -> String {
+/// Returns the key that identifies a repeated delivery.
+fn deduplication_key(headers: &HeaderMap, body: &[u8]) -> String {
     let header = |name: &str| {
         headers.get(name).and_then(|value| value.to_str().ok()).filter(|value| !value.is_empty())
     };
@@ -293,38 +299,39 @@ fn key(headers: &HeaderMap, body: &[u8]) -> String {
     }
     let body = files::sha256_hex(body);
     match header("x-gitlab-event-uuid") {
-        // Events that follow from one another have the same.
+        // Events that trigger one another share a UUID, so the body's hash is added.
         Some(event) => format!("event {event} {body}"),
-        None => format!("{BODY_KEY}{body}"),
+        None => format!("{BODY_KEY_PREFIX}{body}"),
     }
 }
 
-fn answer(status: StatusCode, text: &serde_json::Value) -> Answer {
-    let mut answer = Response::new(Full::new(format!("{text}\n").into()));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static("application/json"));
-    answer
+fn json_response(status: StatusCode, body: &serde_json::Value) -> JsonResponse {
+    let mut response = Response::new(Full::new(format!("{body}\n").into()));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static("application/json"));
+    response
 }
 
-/// Messages about who is refused: whoever knocks without end does not fill the log.
+/// Logs at most one rejected request a second, so that a persistent client cannot flood the log. Holds the
+/// time of the last message, and the number suppressed since.
 #[derive(Debug, Default)]
-pub(crate) struct Complaints(Mutex<(Option<Instant>, u64)>);
+pub(crate) struct RejectionLog(Mutex<(Option<Instant>, u64)>);
 
-impl Complaints {
-    fn tell(&self, from: IpAddr, why: &str) {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (last, silent) = &mut *told;
-        if last.is_some_and(|last| last.elapsed() < Duration::from_secs(1)) {
-            *silent += 1;
+impl RejectionLog {
+    fn warn(&self, peer: IpAddr, reason: &str) {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (last_logged_at, suppressed) = &mut *state;
+        if last_logged_at.is_some_and(|last_logged_at| last_logged_at.elapsed() < Duration::from_secs(1)) {
+            *suppressed += 1;
             return;
         }
-        let more = if *silent == 0 {
+        let suffix = if *suppressed == 0 {
             String::new()
         } else {
-            format!("; {silent} more were refused since the last message")
+            format!("; {suppressed} more were refused since the last message")
         };
-        (*last, *silent) = (Some(Instant::now()), 0);
-        cli::warn(format!("{from}: {why}{more}"));
+        (*last_logged_at, *suppressed) = (Some(Instant::now()), 0);
+        cli::warn(format!("{peer}: {reason}{suffix}"));
     }
 }
 
@@ -333,10 +340,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delivery_is_known_by_its_key_else_by_its_event_and_body() {
+    fn deduplicates_by_idempotency_key_or_else_by_event_and_body() {
         let key = |headers: &[(&'static str, &'static str)], body: &str| {
             let headers = headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-            key(&headers.collect(), body.as_bytes())
+            deduplication_key(&headers.collect(), body.as_bytes())
         };
         let (idempotency, event) = (("idempotency-key", "k"), ("x-gitlab-event-uuid", "e"));
         assert_eq!(key(&[idempotency, event], "a"), key(&[idempotency], "b"));

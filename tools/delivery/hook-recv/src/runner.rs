@@ -1,5 +1,5 @@
-//! Runs the command of one event, in a process of its own: it goes on, and its end is kept, whatever
-//! happens to the process that receives.
+//! Runs the command of one event in a separate process, so that the command continues and its result is
+//! stored even if the receiving process exits.
 
 use std::fs::File;
 use std::io;
@@ -12,43 +12,43 @@ use cli::{Answer, Context};
 use delivery_records::{HookEvent, HookState};
 use process::{OutputSink, ProcessExit, ProcessSet, ProcessSpec, StopSignal};
 
-use crate::Start;
-use crate::spool::{Ended, Spool, Work, beside};
+use crate::CommandArgs;
+use crate::spool::{ClaimedEvent, CommandResult, Spool, sidecar_path};
 
-/// The pauses before other tries.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mins(5));
-/// A command that is asked to end has so long.
-const GRACE: Duration = Duration::from_secs(8);
+/// The initial and the maximum delay before a retry.
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mins(5));
+/// The time a command gets to exit after it is told to terminate.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(8);
 
-pub(crate) fn run(start: &Start, spool: &std::path::Path, id: u64) -> cli::Result {
+pub(crate) fn run(args: &CommandArgs, spool: &std::path::Path, id: u64) -> cli::Result {
     let stop = StopSignal::on_signals().context("catching signals")?;
-    let doing = format!("event {id}");
-    let Some((slot, _held)) = slot(spool, start.parallel)? else { return Ok(Answer::No) };
+    let context = format!("event {id}");
+    let Some((slot, _lock)) = acquire_slot(spool, args.parallel)? else { return Ok(Answer::No) };
     let mut spool = Spool::open(spool)?;
-    cut_off(&mut spool, slot)?;
-    let Some(Work { mut event, payload }) = spool.begin(id, slot).unavailable(&doing)? else {
+    report_interrupted(&mut spool, slot)?;
+    let Some(ClaimedEvent { mut event, payload }) = spool.claim(id, slot).unavailable(&context)? else {
         return Ok(Answer::No);
     };
-    event.payload = Some(serde_json::from_slice(&payload).invalid(&doing)?);
-    let ended = match end(job(start, &event)?, &stop) {
-        Ok(end) => judge(end, event.tries, start.tries),
+    event.payload = Some(serde_json::from_slice(&payload).invalid(&context)?);
+    let result = match run_job(build_job(args, &event)?, &stop) {
+        Ok(end) => classify_exit(end, event.tries, args.tries),
         Err(error) => {
-            cli::warn(format!("{doing}: {}", cli::normalize_message(&error.to_string())));
-            Ended {
+            cli::warn(format!("{context}: {}", cli::normalize_message(&error.to_string())));
+            CommandResult {
                 state: HookState::Failed,
-                why: Some("no_command"),
+                reason: Some("no_command"),
                 exit_status: None,
-                pause: Duration::ZERO,
+                retry_delay: Duration::ZERO,
             }
         }
     };
-    tell(&event, &ended);
-    spool.end(id, &ended).unavailable(doing).map(|()| Answer::Yes)
+    log_result(&event, &result);
+    spool.finish(id, &result).unavailable(context).map(|()| Answer::Yes)
 }
 
-/// Tells of commands that are said to run in a slot where nobody is.
-pub(crate) fn cut_off(spool: &mut Spool, slot: u32) -> cli::Result<()> {
-    for id in spool.cut_off(slot).unavailable("looking for interrupted commands")? {
+/// Marks the events that are recorded as running in an abandoned slot as interrupted, and warns about each.
+pub(crate) fn report_interrupted(spool: &mut Spool, slot: u32) -> cli::Result<()> {
+    for id in spool.mark_interrupted(slot).unavailable("looking for interrupted commands")? {
         cli::warn_with_hint(
             format!("event {id}: its command was interrupted by a restart; it may have finished in part"),
             format!("start it again with `hook-recv replay {id}`"),
@@ -57,10 +57,11 @@ pub(crate) fn cut_off(spool: &mut Spool, slot: u32) -> cli::Result<()> {
     Ok(())
 }
 
-/// A place among those that run at a time. It is ours for as long as we live.
-fn slot(spool: &std::path::Path, parallel: u32) -> cli::Result<Option<(u32, files::Lock)>> {
+/// Locks one of the `parallel` concurrency slots, until the lock is dropped or the process exits. Returns
+/// `None` if all are in use.
+fn acquire_slot(spool: &std::path::Path, parallel: u32) -> cli::Result<Option<(u32, files::Lock)>> {
     for slot in 1..=parallel {
-        match files::Lock::acquire(&beside(spool, &format!("slot{slot}"))) {
+        match files::Lock::acquire(&sidecar_path(spool, &format!("slot{slot}"))) {
             Ok(lock) => return Ok(Some((slot, lock))),
             Err(files::Error::Locked { .. }) => {}
             Err(error) => return Err(error).context("taking a slot"),
@@ -69,69 +70,74 @@ fn slot(spool: &std::path::Path, parallel: u32) -> cli::Result<Option<(u32, file
     Ok(None)
 }
 
-fn job(start: &Start, event: &HookEvent) -> cli::Result<ProcessSpec> {
-    let doing = "starting the command";
-    let mut input = serde_json::to_vec(event).invalid(doing)?;
+fn build_job(args: &CommandArgs, event: &HookEvent) -> cli::Result<ProcessSpec> {
+    let context = "starting the command";
+    let mut input = serde_json::to_vec(event).invalid(context)?;
     input.push(b'\n');
-    // What it prints belongs to our messages: standard output is for records.
-    let messages = || -> io::Result<OutputSink> {
+    // The command's output goes to standard error, since standard output is for records.
+    let stderr_sink = || -> io::Result<OutputSink> {
         Ok(OutputSink::File(File::from(io::stderr().as_fd().try_clone_to_owned()?)))
     };
-    let mut command = Command::new(&start.command[0]);
-    command.args(&start.command[1..]);
+    let mut command = Command::new(&args.command[0]);
+    command.args(&args.command[1..]);
     Ok(ProcessSpec {
         command,
         input: Arc::new(input),
-        timeout: *start.timeout,
-        stdout: messages().context(doing)?,
-        stderr: messages().context(doing)?,
+        timeout: *args.timeout,
+        stdout: stderr_sink().context(context)?,
+        stderr: stderr_sink().context(context)?,
     })
 }
 
-/// How it ended; none if it was asked to, because we were.
-fn end(job: ProcessSpec, stop: &StopSignal) -> Result<Option<ProcessExit>, process::Error> {
-    let mut many = ProcessSet::default();
-    many.start((), job)?;
-    let mut ended = many.wait(stop, None);
-    if ended.is_empty() {
-        ended = many.terminate_all(GRACE);
+/// Runs the job to its end; returns `None` if it was terminated because this process got a signal.
+fn run_job(job: ProcessSpec, stop: &StopSignal) -> Result<Option<ProcessExit>, process::Error> {
+    let mut jobs = ProcessSet::default();
+    jobs.start((), job)?;
+    let mut finished = jobs.wait(stop, None);
+    if finished.is_empty() {
+        finished = jobs.terminate_all(SHUTDOWN_GRACE);
     }
-    Ok(ended.pop().and_then(|((), outcome)| outcome.exit))
+    Ok(finished.pop().and_then(|((), outcome)| outcome.exit))
 }
 
-/// What the end of a command means.
-fn judge(end: Option<ProcessExit>, tries: u32, most: u32) -> Ended {
-    let ended = |state, why, exit_status| Ended { state, why, exit_status, pause: Duration::ZERO };
+/// Maps the way a command ended to the event's new state.
+fn classify_exit(end: Option<ProcessExit>, tries: u32, max_tries: u32) -> CommandResult {
+    let result = |state, reason, exit_status| CommandResult {
+        state,
+        reason,
+        exit_status,
+        retry_delay: Duration::ZERO,
+    };
     match end {
-        None => ended(HookState::CutOff, Some("interrupted"), None),
-        Some(ProcessExit::Code(0)) => ended(HookState::Done, None, Some(0)),
-        Some(ProcessExit::Code(3)) if tries < most => Ended {
-            pause: process::backoff_delay(PAUSES.0, PAUSES.1, tries),
-            ..ended(HookState::Pending, Some("unavailable"), Some(3))
+        None => result(HookState::CutOff, Some("interrupted"), None),
+        Some(ProcessExit::Code(0)) => result(HookState::Done, None, Some(0)),
+        Some(ProcessExit::Code(3)) if tries < max_tries => CommandResult {
+            retry_delay: process::backoff_delay(RETRY_BACKOFF.0, RETRY_BACKOFF.1, tries),
+            ..result(HookState::Pending, Some("unavailable"), Some(3))
         },
-        Some(ProcessExit::Code(status)) => ended(HookState::Failed, None, Some(status)),
-        Some(ProcessExit::Signal(_)) => ended(HookState::Failed, Some("signal"), None),
-        Some(ProcessExit::TimedOut) => ended(HookState::Failed, Some("timeout"), None),
+        Some(ProcessExit::Code(status)) => result(HookState::Failed, None, Some(status)),
+        Some(ProcessExit::Signal(_)) => result(HookState::Failed, Some("signal"), None),
+        Some(ProcessExit::TimedOut) => result(HookState::Failed, Some("timeout"), None),
     }
 }
 
-fn tell(event: &HookEvent, ended: &Ended) {
-    let about = format!(
+fn log_result(event: &HookEvent, result: &CommandResult) {
+    let subject = format!(
         "event {}, {} {}",
         event.id,
         event.project.as_deref().unwrap_or_default(),
         event.git_ref.as_deref().unwrap_or_default()
     );
-    let how = match (ended.exit_status, ended.why) {
+    let detail = match (result.exit_status, result.reason) {
         (Some(status), _) => format!("the command answered {status}"),
         (None, Some("timeout")) => "the command took longer than --timeout and was stopped".to_owned(),
-        (None, why) => format!("the command was stopped: {}", why.unwrap_or_default()),
+        (None, reason) => format!("the command was stopped: {}", reason.unwrap_or_default()),
     };
-    match ended.state {
-        HookState::Done => cli::verbose(format!("{about}: done")),
-        HookState::Pending => cli::warn(format!("{about}: {how}; trying again")),
+    match result.state {
+        HookState::Done => cli::verbose(format!("{subject}: done")),
+        HookState::Pending => cli::warn(format!("{subject}: {detail}; trying again")),
         _ => cli::warn_with_hint(
-            format!("{about}: {how}"),
+            format!("{subject}: {detail}"),
             format!("start it again with `hook-recv replay {}`", event.id),
         ),
     }
@@ -142,17 +148,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_unavailable_is_tried_again_and_not_for_ever() {
-        assert_eq!(judge(Some(ProcessExit::Code(3)), 1, 2).state, HookState::Pending);
-        assert!(judge(Some(ProcessExit::Code(3)), 1, 2).pause >= PAUSES.0 / 2);
+    fn retries_only_exit_status_3_up_to_the_limit() {
+        assert_eq!(classify_exit(Some(ProcessExit::Code(3)), 1, 2).state, HookState::Pending);
+        assert!(classify_exit(Some(ProcessExit::Code(3)), 1, 2).retry_delay >= RETRY_BACKOFF.0 / 2);
         for (end, tries) in [
             (ProcessExit::Code(3), 2),
             (ProcessExit::Code(1), 1),
             (ProcessExit::Code(2), 1),
             (ProcessExit::TimedOut, 1),
         ] {
-            assert_eq!(judge(Some(end), tries, 2).state, HookState::Failed, "{end:?}");
+            assert_eq!(classify_exit(Some(end), tries, 2).state, HookState::Failed, "{end:?}");
         }
-        assert_eq!(judge(None, 1, 2).state, HookState::CutOff);
+        assert_eq!(classify_exit(None, 1, 2).state, HookState::CutOff);
     }
 }
