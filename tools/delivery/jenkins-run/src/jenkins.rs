@@ -1,4 +1,4 @@
-//! What is asked of Jenkins.
+//! A client for the Jenkins REST API.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -13,20 +13,20 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// The pauses while nobody answers.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
+/// The initial and the maximum delay between retries while the server is unavailable.
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
 
-/// A job of a server.
+/// A client for one job on a Jenkins server.
 pub(crate) struct Jenkins<'a> {
-    pub(crate) site: Site,
+    pub(crate) client: Site,
     pub(crate) stop: &'a StopSignal,
-    /// Nobody may be silent for longer.
-    pub(crate) patience: Duration,
-    /// The job's place: `/job/shop/job/api`.
-    pub(crate) path: String,
+    /// The time for which requests to an unavailable server are retried.
+    pub(crate) retry_timeout: Duration,
+    /// The URL path of the job, such as `/job/shop/job/api`.
+    pub(crate) job_path: String,
 }
 
-/// What a job takes.
+/// The definition of a job: whether it can be built, and its parameters.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Job {
     pub(crate) buildable: Option<bool>,
@@ -40,7 +40,7 @@ struct Property {
     parameters: Option<Vec<Parameter>>,
 }
 
-/// A parameter, or what a build was given for it.
+/// A parameter definition, or a parameter of a build with its value.
 #[derive(Debug, Deserialize)]
 struct Parameter {
     name: String,
@@ -52,26 +52,26 @@ struct Action {
     parameters: Option<Vec<Parameter>>,
 }
 
-/// What became of a place in the queue.
+/// The state of a queue item.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Item {
+pub(crate) struct QueueItem {
     pub(crate) cancelled: Option<bool>,
     pub(crate) why: Option<String>,
-    pub(crate) executable: Option<Begun>,
+    pub(crate) executable: Option<Executable>,
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Begun {
+pub(crate) struct Executable {
     pub(crate) number: u64,
 }
 
 #[derive(Debug, Deserialize)]
 struct Queue {
-    items: Vec<Waiting>,
+    items: Vec<QueueEntry>,
 }
 
 #[derive(Debug, Deserialize)]
-struct Waiting {
+struct QueueEntry {
     id: u64,
     task: Option<Task>,
     #[serde(default)]
@@ -84,7 +84,7 @@ struct Task {
 }
 
 #[derive(Debug, Deserialize)]
-struct Builds {
+struct BuildList {
     builds: Vec<Build>,
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct Build {
 }
 
 impl Build {
-    /// How it ended; none while it runs.
+    /// Returns the result of the build, or `None` while it runs.
     pub(crate) fn result(&self) -> Option<BuildResult> {
         if self.building == Some(true) {
             return None;
@@ -117,48 +117,48 @@ impl Build {
     }
 }
 
-/// What came of asking for a build.
+/// The server's response to a build request.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
-    /// It has this place in the queue.
+pub(crate) enum TriggerResponse {
+    /// The build is queued with this item ID.
     Queued(u64),
-    /// It was taken, and nobody says where.
-    Taken,
-    /// The server wants a crumb.
-    Crumb,
-    /// The server takes nothing now.
+    /// The request was accepted, but the response names no queue item.
+    Accepted,
+    /// The server requires a CSRF crumb.
+    NeedsCrumb,
+    /// The server accepts no builds at the moment.
     Busy,
 }
 
-/// Where a build is.
+/// A reference to a queued or started build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
-    /// In the queue.
-    Queue(u64),
-    /// It has begun.
-    Build(u64),
+pub(crate) enum BuildRef {
+    /// The ID of a queue item.
+    Queued(u64),
+    /// The number of a started build.
+    Started(u64),
 }
 
 /// A build that `--idempotency-param` has found.
 #[derive(Debug)]
-pub(crate) struct Known {
-    pub(crate) place: Place,
+pub(crate) struct ExistingBuild {
+    pub(crate) build_ref: BuildRef,
     actions: Vec<Option<Action>>,
 }
 
-impl Known {
+impl ExistingBuild {
     /// Returns the name of a parameter for which the build has another value. Passwords and files have none.
-    pub(crate) fn differing<'p>(&self, given: &'p [(String, String)]) -> Option<&'p str> {
-        let differs = |(name, given): &&(String, String)| {
+    pub(crate) fn differing_parameter<'p>(&self, requested: &'p [(String, String)]) -> Option<&'p str> {
+        let differs = |(name, expected): &&(String, String)| {
             let mut same_name = parameters(&self.actions).filter(|parameter| parameter.name == *name);
             same_name.any(|parameter| match &parameter.value {
                 // Jenkins may trim a text.
-                Some(Value::String(text)) => text.trim() != given.trim(),
-                Some(Value::Bool(value)) => *value != given.eq_ignore_ascii_case("true"),
+                Some(Value::String(text)) => text.trim() != expected.trim(),
+                Some(Value::Bool(value)) => *value != expected.eq_ignore_ascii_case("true"),
                 _ => false,
             })
         };
-        given.iter().find(differs).map(|(name, _)| name.as_str())
+        requested.iter().find(differs).map(|(name, _)| name.as_str())
     }
 }
 
@@ -169,8 +169,8 @@ struct Crumb {
     field: String,
 }
 
-/// The path of a job that people call `shop/api`.
-pub(crate) fn path(job: &str) -> String {
+/// Converts a job name such as `shop/api` to its URL path.
+pub(crate) fn job_url_path(job: &str) -> String {
     job.split('/').filter(|part| !part.is_empty()).fold(String::new(), |mut path, part| {
         let _ = write!(path, "/job/{}", percent_encode(part, ""));
         path
@@ -178,7 +178,7 @@ pub(crate) fn path(job: &str) -> String {
 }
 
 impl Job {
-    /// The names of its parameters.
+    /// Returns the names of the job's parameters.
     pub(crate) fn parameters(&self) -> BTreeSet<&str> {
         let lists = self.property.iter().filter_map(|property| property.parameters.as_ref());
         lists.flatten().map(|parameter| parameter.name.as_str()).collect()
@@ -186,20 +186,20 @@ impl Job {
 }
 
 impl Jenkins<'_> {
-    /// Does it again until somebody answers, or nobody has for too long.
-    pub(crate) fn patiently<T>(&self, mut ask: impl FnMut() -> Result<T>) -> Result<T> {
-        let (since, mut tries) = (Instant::now(), 0);
+    /// Retries a request while the server is unavailable, up to the retry timeout.
+    pub(crate) fn with_retries<T>(&self, mut request: impl FnMut() -> Result<T>) -> Result<T> {
+        let (started_at, mut tries) = (Instant::now(), 0);
         loop {
-            let error = match ask() {
+            let error = match request() {
                 Err(error) if error.kind() == FaultKind::Unavailable => error,
-                answer => return answer,
+                result => return result,
             };
             tries += 1;
-            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tries);
-            if since.elapsed() + pause > self.patience || self.stop.is_requested() {
+            let pause = process::backoff_delay(RETRY_BACKOFF.0, RETRY_BACKOFF.1, tries);
+            if started_at.elapsed() + pause > self.retry_timeout || self.stop.is_requested() {
                 return Err(error);
             }
-            // What is over in a moment is nobody's business.
+            // Warn only if the outage lasts.
             if tries == 4 {
                 cli::warn(format!("{error}; asking again"));
             }
@@ -209,157 +209,168 @@ impl Jenkins<'_> {
         }
     }
 
-    /// What is there; none if nothing is. Old servers say a field twice: the last one counts.
+    /// Fetches JSON; returns `None` if it is not found. Old servers repeat fields, so the response is parsed
+    /// into a `Value` first, where the last one wins.
     fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
-        let found: Option<Value> = self.patiently(|| self.site.find(path))?;
-        let read = |found| serde_json::from_value(found).invalid(format!("asking {}", self.site.at(path)));
-        found.map(read).transpose()
+        let found: Option<Value> = self.with_retries(|| self.client.find(path))?;
+        let deserialize =
+            |value| serde_json::from_value(value).invalid(format!("asking {}", self.client.at(path)));
+        found.map(deserialize).transpose()
     }
 
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
-        self.find(path)?.ok_or_else(|| Error::invalid(format!("asking {}", self.site.at(path)), "not found"))
+        self.find(path)?
+            .ok_or_else(|| Error::invalid(format!("asking {}", self.client.at(path)), "not found"))
     }
 
-    /// What the job takes.
+    /// Fetches the job's definition.
     pub(crate) fn job(&self) -> Result<Job> {
-        let path = format!("{}/api/json?tree=buildable,property[parameterDefinitions[name]]", self.path);
+        let path = format!("{}/api/json?tree=buildable,property[parameterDefinitions[name]]", self.job_path);
         let found = self.find(&path)?;
         found.ok_or_else(|| {
             Error::invalid(
-                format!("asking {}", self.site.at(&self.path)),
+                format!("asking {}", self.client.at(&self.job_path)),
                 "no such job, or no permission to see it",
             )
         })
     }
 
-    /// Asks for a build, once.
-    pub(crate) fn ask(
+    /// Requests a build, without retries.
+    pub(crate) fn trigger(
         &self,
         parameters: &[(String, String)],
         is_parameterized: bool,
         crumb: &[(String, String)],
-    ) -> Result<Asked> {
-        let (verb, body) = if is_parameterized {
-            ("buildWithParameters", form(parameters))
+    ) -> Result<TriggerResponse> {
+        let (endpoint, body) = if is_parameterized {
+            ("buildWithParameters", encode_form(parameters))
         } else {
             ("build", String::new())
         };
-        let mut request = Request::new("POST", &self.site.at(&format!("{}/{verb}", self.path)));
+        let mut request = Request::new("POST", &self.client.at(&format!("{}/{endpoint}", self.job_path)));
         request = request.header("content-type", "application/x-www-form-urlencoded").body(body);
         for (name, value) in crumb {
             request = request.header(name, value);
         }
-        self.site.send_once(&request, |answer| {
-            let place = answer.header("location").and_then(queue_id);
-            match answer.status() {
-                200 | 201 | 302 | 303 => Ok(place.map_or(Asked::Taken, Asked::Queued)),
-                429 | 503 => Ok(Asked::Busy),
-                403 if crumb.is_empty() => match answer.error_for_status() {
+        self.client.send_once(&request, |response| {
+            let item_id = response.header("location").and_then(parse_queue_id);
+            match response.status() {
+                200 | 201 | 302 | 303 => {
+                    Ok(item_id.map_or(TriggerResponse::Accepted, TriggerResponse::Queued))
+                }
+                429 | 503 => Ok(TriggerResponse::Busy),
+                403 if crumb.is_empty() => match response.error_for_status() {
                     Err(http_client::Error::Status { text, .. }) if text.to_lowercase().contains("crumb") => {
-                        Ok(Asked::Crumb)
+                        Ok(TriggerResponse::NeedsCrumb)
                     }
-                    answer => answer.map(|_| Asked::Taken),
+                    result => result.map(|_| TriggerResponse::Accepted),
                 },
-                _ => answer.error_for_status().map(|_| Asked::Taken),
+                _ => response.error_for_status().map(|_| TriggerResponse::Accepted),
             }
         })
     }
 
-    /// The headers by which a request with a password is believed to be meant: the crumb, and the session it is for.
-    pub(crate) fn crumb(&self) -> Result<Vec<(String, String)>> {
-        self.patiently(|| {
-            self.site.patiently(&Request::get(&self.site.at("/crumbIssuer/api/json")), |answer| {
-                let answer = answer.error_for_status()?;
-                let cookies = answer.headers("set-cookie").filter_map(|cookie| cookie.split(';').next());
+    /// Fetches the CSRF headers that password authentication needs: the crumb, and the cookie of its session.
+    pub(crate) fn crumb_headers(&self) -> Result<Vec<(String, String)>> {
+        self.with_retries(|| {
+            self.client.patiently(&Request::get(&self.client.at("/crumbIssuer/api/json")), |response| {
+                let response = response.error_for_status()?;
+                let cookies = response.headers("set-cookie").filter_map(|cookie| cookie.split(';').next());
                 let cookies = cookies.collect::<Vec<_>>().join("; ");
-                let Crumb { crumb, field } = answer.json(64 << 10)?;
+                let Crumb { crumb, field } = response.json(64 << 10)?;
                 let session = (!cookies.is_empty()).then(|| ("cookie".to_owned(), cookies));
                 Ok([(field, crumb)].into_iter().chain(session).collect())
             })
         })
     }
 
-    /// What became of a place in the queue; none if the server has forgotten it, as it does after some minutes.
-    pub(crate) fn item(&self, id: u64) -> Result<Option<Item>> {
+    /// Fetches a queue item; returns `None` once the server has dropped it, which happens after some minutes.
+    pub(crate) fn queue_item(&self, id: u64) -> Result<Option<QueueItem>> {
         let path = format!("/queue/item/{id}/api/json?tree=cancelled,why,executable[number]");
         self.find(&path)
     }
 
-    /// The newest builds: Jenkins tells of a hundred.
+    /// Fetches the newest builds; Jenkins returns up to 100.
     fn builds(&self) -> Result<Vec<Build>> {
         let fields = "number,url,queueId,building,result,duration,actions[parameters[name,value]]";
-        let path = format!("{}/api/json?tree=builds[{fields}]", self.path);
-        self.get(&path).map(|Builds { builds }| builds)
+        let path = format!("{}/api/json?tree=builds[{fields}]", self.job_path);
+        self.get(&path).map(|BuildList { builds }| builds)
     }
 
-    /// The build that had this place in the queue.
-    pub(crate) fn of_queue(&self, id: u64) -> Result<Option<u64>> {
+    /// Returns the number of the build that came from this queue item.
+    pub(crate) fn build_for_queue_item(&self, id: u64) -> Result<Option<u64>> {
         Ok(self.builds()?.iter().find(|build| build.queue_id == Some(id)).map(|build| build.number))
     }
 
-    /// A build with this parameter that waits, runs, or ended as it should.
-    pub(crate) fn known(
+    /// Finds a build with this parameter value that is queued, running, or has a result that `is_good`
+    /// accepts.
+    pub(crate) fn find_existing(
         &self,
         parameter: &(String, String),
         is_good: impl Fn(BuildResult) -> bool,
-    ) -> Result<Option<Known>> {
-        // The queue first: what leaves it meanwhile is among the builds.
+    ) -> Result<Option<ExistingBuild>> {
+        // Read the queue first: an item that leaves it in the meantime appears among the builds.
         let path = "/queue/api/json?tree=items[id,task[url],actions[parameters[name,value]]]";
         let queue: Queue = self.get(path)?;
-        let own_url = self.site.at(&self.path);
-        let is_ours = |task: &Task| task.url.as_ref().is_some_and(|url| job_path(url) == job_path(&own_url));
+        let job_url = self.client.at(&self.job_path);
+        let is_this_job = |task: &Task| {
+            task.url.as_ref().is_some_and(|url| strip_server_url(url) == strip_server_url(&job_url))
+        };
         let mut items = queue.items.into_iter();
-        if let Some(item) =
-            items.find(|item| item.task.as_ref().is_some_and(is_ours) && has(&item.actions, parameter))
-        {
-            return Ok(Some(Known { place: Place::Queue(item.id), actions: item.actions }));
+        if let Some(item) = items.find(|item| {
+            item.task.as_ref().is_some_and(is_this_job) && has_parameter(&item.actions, parameter)
+        }) {
+            return Ok(Some(ExistingBuild { build_ref: BuildRef::Queued(item.id), actions: item.actions }));
         }
         let mut builds = self.builds()?.into_iter();
-        let known =
-            builds.find(|build| has(&build.actions, parameter) && build.result().is_none_or(&is_good));
-        Ok(known.map(|build| Known { place: Place::Build(build.number), actions: build.actions }))
+        let existing = builds
+            .find(|build| has_parameter(&build.actions, parameter) && build.result().is_none_or(&is_good));
+        Ok(existing.map(|build| ExistingBuild {
+            build_ref: BuildRef::Started(build.number),
+            actions: build.actions,
+        }))
     }
 
-    /// How a build is.
+    /// Fetches the state of a build.
     pub(crate) fn build(&self, number: u64) -> Result<Build> {
         let path =
-            format!("{}/{number}/api/json?tree=number,url,queueId,building,result,duration", self.path);
+            format!("{}/{number}/api/json?tree=number,url,queueId,building,result,duration", self.job_path);
         self.get(&path)
     }
 
-    /// Ends a build, or takes it out of the queue.
-    pub(crate) fn cancel(&self, place: Place) -> Result<()> {
-        let path = match place {
-            Place::Queue(id) => format!("/queue/cancelItem?id={id}"),
-            Place::Build(number) => format!("{}/{number}/stop", self.path),
+    /// Stops a running build, or cancels a queued one.
+    pub(crate) fn cancel(&self, build_ref: BuildRef) -> Result<()> {
+        let path = match build_ref {
+            BuildRef::Queued(id) => format!("/queue/cancelItem?id={id}"),
+            BuildRef::Started(number) => format!("{}/{number}/stop", self.job_path),
         };
         let send = |crumb: &[(String, String)]| {
-            let mut request = Request::new("POST", &self.site.at(&path));
+            let mut request = Request::new("POST", &self.client.at(&path));
             for (name, value) in crumb {
                 request = request.header(name, value);
             }
-            // It sends people back to a page, which may be gone.
-            self.site.patiently(&request, |answer| match answer.status() {
+            // Jenkins redirects to a page that may no longer exist.
+            self.client.patiently(&request, |response| match response.status() {
                 204 | 302 | 303 | 404 => Ok(true),
                 403 if crumb.is_empty() => Ok(false),
-                _ => answer.error_for_status().map(|_| true),
+                _ => response.error_for_status().map(|_| true),
             })
         };
-        if send(&[])? { Ok(()) } else { send(&self.crumb()?).map(drop) }
+        if send(&[])? { Ok(()) } else { send(&self.crumb_headers()?).map(drop) }
     }
 }
 
-/// The part of a job's URL that names it with all its folders, whatever the server calls itself.
-fn job_path(url: &str) -> &str {
-    url.find("/job/").map_or(url, |at| &url[at..]).trim_end_matches('/')
+/// Returns the part of a job's URL that names the job and its folders, without the server's address.
+fn strip_server_url(url: &str) -> &str {
+    url.find("/job/").map_or(url, |index| &url[index..]).trim_end_matches('/')
 }
 
 fn parameters(actions: &[Option<Action>]) -> impl Iterator<Item = &Parameter> {
     actions.iter().flatten().filter_map(|action| action.parameters.as_ref()).flatten()
 }
 
-/// Whether this is among the parameters.
-fn has(actions: &[Option<Action>], (name, value): &(String, String)) -> bool {
+/// Whether the actions contain this parameter with this value.
+fn has_parameter(actions: &[Option<Action>], (name, value): &(String, String)) -> bool {
     parameters(actions).filter(|parameter| parameter.name == *name).any(|parameter| match &parameter.value {
         Some(Value::String(text)) => text == value,
         Some(other) => *value == format!("{other}"),
@@ -367,12 +378,12 @@ fn has(actions: &[Option<Action>], (name, value): &(String, String)) -> bool {
     })
 }
 
-/// The number in `…/queue/item/17/`, whatever the server believes to be called.
-fn queue_id(location: &str) -> Option<u64> {
+/// Extracts the ID from `…/queue/item/17/`, ignoring the server's address.
+fn parse_queue_id(location: &str) -> Option<u64> {
     location.split("/queue/item/").nth(1)?.split('/').next()?.parse().ok()
 }
 
-fn form(parameters: &[(String, String)]) -> String {
+fn encode_form(parameters: &[(String, String)]) -> String {
     let pairs = parameters
         .iter()
         .map(|(name, value)| format!("{}={}", percent_encode(name, ""), percent_encode(value, "")));
@@ -384,49 +395,60 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_is_found_in_its_folders() {
-        assert_eq!(path("shop/api"), "/job/shop/job/api");
-        assert_eq!(path("/my shop/feature%2Fa/"), "/job/my%20shop/job/feature%252Fa");
+    fn job_path_includes_encoded_folders() {
+        assert_eq!(job_url_path("shop/api"), "/job/shop/job/api");
+        assert_eq!(job_url_path("/my shop/feature%2Fa/"), "/job/my%20shop/job/feature%252Fa");
     }
 
     #[test]
-    fn a_place_in_the_queue_is_known_whatever_the_server_is_called() {
-        for place in ["http://localhost:8080/queue/item/17/", "/ci/queue/item/17"] {
-            assert_eq!(queue_id(place), Some(17));
+    fn parses_the_queue_id_with_any_server_address() {
+        for location in ["http://localhost:8080/queue/item/17/", "/ci/queue/item/17"] {
+            assert_eq!(parse_queue_id(location), Some(17));
         }
-        assert_eq!(queue_id("http://ci.lan/job/api/"), None);
+        assert_eq!(parse_queue_id("http://ci.lan/job/api/"), None);
     }
 
     #[test]
-    fn a_build_is_known_by_its_parameter_alone() {
+    fn matches_a_build_by_parameter_name_and_value() {
         let build: Build = serde_json::from_str(
             r#"{"number": 3, "building": false, "result": "SUCCESS",
                 "actions": [null, {}, {"parameters": [{"name": "RUN", "value": "7"}, {"name": "N", "value": 5}]}]}"#,
         )
         .unwrap();
-        let has = |name: &str, value: &str| has(&build.actions, &(name.to_owned(), value.to_owned()));
+        let has =
+            |name: &str, value: &str| has_parameter(&build.actions, &(name.to_owned(), value.to_owned()));
         assert!(has("RUN", "7") && has("N", "5") && !has("RUN", "5") && !has("WHO", "7"));
         assert_eq!(build.result(), Some(BuildResult::Success));
     }
 
     #[test]
     fn a_job_of_the_same_name_in_a_folder_is_another_job() {
-        assert_eq!(job_path("http://ci.lan/jenkins/job/api/"), job_path("https://proxy/job/api"));
-        assert_ne!(job_path("http://ci.lan/job/shop/job/api/"), job_path("http://ci.lan/job/api"));
+        assert_eq!(
+            strip_server_url("http://ci.lan/jenkins/job/api/"),
+            strip_server_url("https://proxy/job/api")
+        );
+        assert_ne!(
+            strip_server_url("http://ci.lan/job/shop/job/api/"),
+            strip_server_url("http://ci.lan/job/api")
+        );
     }
 
     #[test]
     fn a_build_with_the_key_may_differ_in_other_parameters() {
         let actions = r#"[{"parameters": [{"name": "SHA", "value": "a1"}, {"name": "DRY", "value": true}, {"name": "PASSWORD"}]}]"#;
-        let known = Known { place: Place::Build(1), actions: serde_json::from_str(actions).unwrap() };
-        let differs =
-            |name: &str, value: &str| known.differing(&[(name.to_owned(), value.to_owned())]).is_some();
+        let existing = ExistingBuild {
+            build_ref: BuildRef::Started(1),
+            actions: serde_json::from_str(actions).unwrap(),
+        };
+        let differs = |name: &str, value: &str| {
+            existing.differing_parameter(&[(name.to_owned(), value.to_owned())]).is_some()
+        };
         assert!(differs("SHA", "b2") && differs("DRY", "false"));
         assert!(!differs("SHA", "a1") && !differs("DRY", "True") && !differs("PASSWORD", "x"));
     }
 
     #[test]
-    fn values_stay_values() {
-        assert_eq!(form(&[("A".to_owned(), "x&B=1 +%ä".to_owned())]), "A=x%26B%3D1%20%2B%25%C3%A4");
+    fn form_values_are_percent_encoded() {
+        assert_eq!(encode_form(&[("A".to_owned(), "x&B=1 +%ä".to_owned())]), "A=x%26B%3D1%20%2B%25%C3%A4");
     }
 }

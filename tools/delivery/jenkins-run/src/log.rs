@@ -1,112 +1,114 @@
-//! The log of a build as it grows: each byte once.
+//! Follows the console log of a build, and prints each byte exactly once.
 
 use std::io::{self, Read, Write};
 
 use http_client::Response;
 
-/// What was printed, and where to go on.
+/// The position up to which the log has been printed.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
-    /// Up to here the server's log is printed whole.
-    start: u64,
-    /// So many bytes behind it are printed as well, of an answer that broke off.
-    ahead: u64,
-    /// Whether it was told that the server has lost some of it.
-    is_short: bool,
-    /// Whether the last byte was a carriage return that may belong to a line's end.
-    has_return: bool,
+pub(crate) struct LogFollower {
+    /// The offset in the server's log up to which everything is printed.
+    offset: u64,
+    /// The number of bytes after `offset` that were printed from an interrupted response.
+    partial_bytes: u64,
+    /// Whether the warning about a truncated log has been printed.
+    has_warned_truncated: bool,
+    /// Whether the last byte was a carriage return that may be part of a line ending.
+    has_pending_cr: bool,
 }
 
-/// What an answer brought.
+/// The state of the log after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Came {
-    /// There may be more.
+pub(crate) enum LogStatus {
+    /// The log may still grow.
     More,
-    /// This was the end.
-    End,
+    /// The log is complete.
+    Complete,
     /// The build has no log yet.
-    Nothing,
+    Missing,
 }
 
-impl Log {
-    /// How much of the server's log is printed.
-    pub(crate) fn start(&self) -> u64 {
-        self.start
+impl LogFollower {
+    /// Returns the offset in the server's log up to which everything is printed.
+    pub(crate) fn offset(&self) -> u64 {
+        self.offset
     }
 
-    /// What to ask for.
-    pub(crate) fn path(&self, build: &str) -> String {
-        format!("{build}/logText/progressiveText?start={}", self.start)
+    /// Returns the URL path of the next part of the log.
+    pub(crate) fn next_path(&self, build: &str) -> String {
+        format!("{build}/logText/progressiveText?start={}", self.offset)
     }
 
-    /// Prints what is new. An answer that breaks off is asked for again, and what was printed of it left out:
-    /// the server may send fewer bytes than its log has, so only it knows where to go on.
+    /// Prints the new part of the log. After an interrupted response the same offset is requested again, and
+    /// the bytes already printed are skipped: the server may send fewer bytes than its log holds, so only the
+    /// server knows the next offset.
     ///
     /// # Errors
-    /// The inner one if the log cannot be printed.
-    pub(crate) fn take(
+    /// The inner error means that the log cannot be written; the outer one, that the response failed.
+    pub(crate) fn consume(
         &mut self,
-        answer: Response,
+        response: Response,
         out: &mut dyn Write,
-    ) -> http_client::Result<io::Result<Came>> {
-        if answer.status() == 404 {
-            return Ok(Ok(Came::Nothing));
+    ) -> http_client::Result<io::Result<LogStatus>> {
+        if response.status() == 404 {
+            return Ok(Ok(LogStatus::Missing));
         }
-        let answer = answer.error_for_status()?;
-        let number = |name| answer.header(name).and_then(|size| size.trim().parse::<u64>().ok());
+        let response = response.error_for_status()?;
+        let number = |name| response.header(name).and_then(|size| size.trim().parse::<u64>().ok());
         let size = number("x-text-size")
             .ok_or_else(|| http_client::Error::InvalidBody("a log without its size".to_owned()))?;
-        let has_more = answer.header("x-more-data").is_some_and(|more| more.eq_ignore_ascii_case("true"));
-        if size < self.start {
-            // Asked for what is behind its end, it sends the whole log again.
-            if !self.is_short {
+        let has_more = response.header("x-more-data").is_some_and(|more| more.eq_ignore_ascii_case("true"));
+        if size < self.offset {
+            // For an offset beyond the end, the server sends the whole log again.
+            if !self.has_warned_truncated {
                 cli::warn(format!(
                     "the server's log became shorter: it lost {} bytes that are printed here",
-                    self.start - size
+                    self.offset - size
                 ));
-                self.is_short = true;
+                self.has_warned_truncated = true;
             }
-            return Ok(Ok(if has_more { Came::More } else { Came::End }));
+            return Ok(Ok(if has_more { LogStatus::More } else { LogStatus::Complete }));
         }
-        match self.copy(answer.reader(), out) {
+        match self.copy(response.reader(), out) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Ok(Err(error)),
-            Err(error) => return Err(broken(error)),
+            Err(error) => return Err(to_http_error(error)),
         }
-        (self.start, self.ahead) = (size, 0);
-        Ok(Ok(if has_more { Came::More } else { Came::End }))
+        (self.offset, self.partial_bytes) = (size, 0);
+        Ok(Ok(if has_more { LogStatus::More } else { LogStatus::Complete }))
     }
 
-    /// The inner error is that of who reads the log here.
+    /// Copies the body, skipping bytes already printed. The outer error is a read error, the inner one a
+    /// write error.
     fn copy(&mut self, mut body: impl Read, out: &mut dyn Write) -> io::Result<io::Result<()>> {
-        let (mut room, mut printed) = (vec![0; 64 << 10], self.ahead);
+        let (mut buffer, mut to_skip) = (vec![0; 64 << 10], self.partial_bytes);
         loop {
-            let read = body.read(&mut room)?;
+            let read = body.read(&mut buffer)?;
             if read == 0 {
                 return Ok(out.flush());
             }
-            let known = usize::try_from(printed).unwrap_or(usize::MAX).min(read);
-            printed -= known as u64;
-            if let Err(error) = self.print(&room[known..read], out) {
+            let skipped = usize::try_from(to_skip).unwrap_or(usize::MAX).min(read);
+            to_skip -= skipped as u64;
+            if let Err(error) = self.print(&buffer[skipped..read], out) {
                 return Ok(Err(error));
             }
-            self.ahead += (read - known) as u64;
+            self.partial_bytes += (read - skipped) as u64;
         }
     }
 
-    /// Prints lines as the build wrote them: Jenkins ends each with a carriage return and a line feed.
+    /// Prints lines as the build wrote them: Jenkins ends each with CRLF, which is converted back to LF.
     fn print(&mut self, mut bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
-        if self.has_return && !bytes.is_empty() {
-            self.has_return = false;
+        if self.has_pending_cr && !bytes.is_empty() {
+            self.has_pending_cr = false;
             if bytes[0] != b'\n' {
                 out.write_all(b"\r")?;
             }
         }
-        while let Some(at) = bytes.iter().position(|byte| *byte == b'\r') {
-            out.write_all(&bytes[..at])?;
-            bytes = &bytes[at + 1..];
+        while let Some(index) = bytes.iter().position(|byte| *byte == b'\r') {
+            out.write_all(&bytes[..index])?;
+            bytes = &bytes[index + 1..];
             match bytes.first() {
-                None => self.has_return = true,
+                None => self.has_pending_cr = true,
                 Some(b'\n') => {}
                 Some(_) => out.write_all(b"\r")?,
             }
@@ -115,7 +117,7 @@ impl Log {
     }
 }
 
-fn broken(error: io::Error) -> http_client::Error {
+fn to_http_error(error: io::Error) -> http_client::Error {
     let text = error.to_string();
     let inner = error.into_inner().and_then(|inner| inner.downcast::<http_client::Error>().ok());
     inner.map_or(http_client::Error::Connection { code: "reset", text }, |inner| *inner)
@@ -125,33 +127,33 @@ fn broken(error: io::Error) -> http_client::Error {
 mod tests {
     use super::*;
 
-    /// Breaks off after its text.
-    struct Cut<'a>(&'a [u8]);
+    /// A reader that fails with a connection reset after its bytes.
+    struct InterruptedReader<'a>(&'a [u8]);
 
-    impl Read for Cut<'_> {
-        fn read(&mut self, room: &mut [u8]) -> io::Result<usize> {
-            if self.0.is_empty() { Err(io::ErrorKind::ConnectionReset.into()) } else { self.0.read(room) }
+    impl Read for InterruptedReader<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            if self.0.is_empty() { Err(io::ErrorKind::ConnectionReset.into()) } else { self.0.read(buffer) }
         }
     }
 
     #[test]
-    fn what_was_printed_of_a_broken_answer_is_not_printed_again() {
-        let (mut log, mut out) = (Log::default(), Vec::new());
-        // In the middle of a letter, twice, and then shorter than before.
-        for cut in ["gr\u{fc}n".as_bytes().split_at(3).0, "gr\u{fc}n und".as_bytes(), b"gr"] {
-            assert!(log.copy(Cut(cut), &mut out).is_err());
+    fn does_not_repeat_bytes_of_an_interrupted_response() {
+        let (mut log, mut out) = (LogFollower::default(), Vec::new());
+        // Interrupted within a UTF-8 character, then later, and then earlier than before.
+        for partial in ["gr\u{fc}n".as_bytes().split_at(3).0, "gr\u{fc}n und".as_bytes(), b"gr"] {
+            assert!(log.copy(InterruptedReader(partial), &mut out).is_err());
         }
         log.copy("gr\u{fc}n und blau".as_bytes(), &mut out).unwrap().unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "gr\u{fc}n und blau");
     }
 
     #[test]
-    fn lines_end_as_the_build_ended_them_wherever_they_are_cut() {
+    fn converts_crlf_at_any_chunk_boundary() {
         let text = b"a\r\nb\rc\r\r\n\r\n";
         for cut in 0..=text.len() {
-            let (mut log, mut out) = (Log::default(), Vec::new());
-            for part in [&text[..cut], &text[cut..]] {
-                log.print(part, &mut out).unwrap();
+            let (mut log, mut out) = (LogFollower::default(), Vec::new());
+            for chunk in [&text[..cut], &text[cut..]] {
+                log.print(chunk, &mut out).unwrap();
             }
             assert_eq!(out, b"a\nb\rc\r\n\n", "{cut}");
         }

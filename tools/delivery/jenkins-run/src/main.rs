@@ -35,6 +35,8 @@
 //! or login refused; 3 the server is unavailable, `--timeout` is over, or a signal arrived: the build
 //! continues, unless `--cancel-on-signal` stopped it.
 
+// `run` triggers or finds the build, waits for it to leave the queue, and follows it. `Jenkins` wraps the
+// REST API of one job with retries, and `LogFollower` copies the console log without duplicates.
 mod jenkins;
 mod log;
 mod run;
@@ -49,10 +51,10 @@ use http_options::Server;
 #[derive(Parser)]
 struct Args {
     /// Job to run, with its folders, such as shop/api
-    #[arg(long, value_name = "NAME", value_parser = job)]
+    #[arg(long, value_name = "NAME", value_parser = parse_job)]
     job: String,
     /// Parameter of the build; may be repeated
-    #[arg(long = "param", value_name = "NAME=TEXT", value_parser = parameter)]
+    #[arg(long = "param", value_name = "NAME=TEXT", value_parser = parse_parameter)]
     parameters: Vec<(String, String)>,
     /// Parameter to set to an empty text; may be repeated
     #[arg(long = "empty-param", value_name = "NAME")]
@@ -93,15 +95,16 @@ impl Args {
     }
 }
 
-/// `$FOLDER/api` without its folder is another job.
-fn job(text: &str) -> Result<String, &'static str> {
+/// Parses a job name. Empty parts are rejected, since `$FOLDER/api` with an unset variable would name another
+/// job.
+fn parse_job(text: &str) -> Result<String, &'static str> {
     if text.split('/').any(str::is_empty) {
         return Err("a part of the name is empty: is a variable unset?");
     }
     Ok(text.to_owned())
 }
 
-fn parameter(text: &str) -> Result<(String, String), String> {
+fn parse_parameter(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() && value.trim().is_empty() => {
             Err(format!("the value is empty: is a variable unset? If you mean it, use --empty-param {name}"))

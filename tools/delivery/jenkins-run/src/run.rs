@@ -1,4 +1,4 @@
-//! From a job to what became of its build.
+//! Starts or finds a build, and follows it to its result.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -11,59 +11,66 @@ use fault::FaultKind;
 use process::{InterruptibleWriter, StopSignal};
 
 use crate::Args;
-use crate::jenkins::{self, Asked, Jenkins, Job, Place};
-use crate::log::{Came, Log};
+use crate::jenkins::{self, BuildRef, Jenkins, Job, TriggerResponse};
+use crate::log::{LogFollower, LogStatus};
 
-/// The end of a build has so long when a signal came.
-const GRACE: Duration = Duration::from_secs(8);
+/// The time allowed for cancelling the build after a signal.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     let deadline = Instant::now() + *args.timeout;
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(Some(deadline)))
         .context("catching signals")?;
-    let look = RunContext { deadline, stop: Arc::new(stop) };
-    let jenkins = reach(args, &look)?;
-    let once = once(args)?;
+    let run_context = RunContext { deadline, stop: Arc::new(stop) };
+    let jenkins = connect(args, &run_context)?;
+    let idempotency_key = idempotency_parameter(args)?;
     let job = jenkins.job()?;
-    check(args, &job)?;
+    validate_job(args, &job)?;
     let mut log: Box<dyn Write> = match &args.out {
         Some(path) => Box::new(File::create(path).context(format!("writing {}", path.display()))?),
         None => Box::new(InterruptibleWriter::new(io::stderr())),
     };
 
-    let (place, attached) = begin(&jenkins, args, once, !job.parameters().is_empty())?;
-    let queue_id = if let Some(Place::Queue(id)) = place { Some(id) } else { None };
-    let number = if let Some(Place::Build(number)) = place { Some(number) } else { None };
+    let (build_ref, attached) =
+        start_or_attach(&jenkins, args, idempotency_key, !job.parameters().is_empty())?;
+    let queue_id = if let Some(BuildRef::Queued(id)) = build_ref { Some(id) } else { None };
+    let number = if let Some(BuildRef::Started(number)) = build_ref { Some(number) } else { None };
     let job = args.job.clone();
     let mut build = Build { job, queue_id, number, url: None, attached, result: None, duration_ms: None };
-    let Some(place) = place.filter(|_| args.follow) else {
+    let Some(build_ref) = build_ref.filter(|_| args.follow) else {
         out.emit(&build)?;
         return Ok(Answer::Yes);
     };
-    let mut went = follow(&jenkins, args, place, &mut build, &mut *log);
-    if went.is_err() && look.stop.signal().is_some() && args.cancel_on_signal {
-        went = cancel(args, place, &mut build);
+    let mut followed = follow(&jenkins, args, build_ref, &mut build, &mut *log);
+    if followed.is_err() && run_context.stop.signal().is_some() && args.cancel_on_signal {
+        followed = cancel(args, build_ref, &mut build);
     }
     out.emit(&build)?;
-    went.map(|()| Answer::from(build.result.is_some_and(|result| is_good(result, args.allow_unstable))))
+    followed
+        .map(|()| Answer::from(build.result.is_some_and(|result| is_success(result, args.allow_unstable))))
 }
 
-fn reach<'a>(args: &Args, look: &'a RunContext) -> Result<Jenkins<'a>> {
-    let site = args.server.site(look)?;
-    Ok(Jenkins { site, stop: &look.stop, patience: *args.retry_timeout, path: jenkins::path(&args.job) })
+fn connect<'a>(args: &Args, run_context: &'a RunContext) -> Result<Jenkins<'a>> {
+    let client = args.server.site(run_context)?;
+    Ok(Jenkins {
+        client,
+        stop: &run_context.stop,
+        retry_timeout: *args.retry_timeout,
+        job_path: jenkins::job_url_path(&args.job),
+    })
 }
 
-/// The parameter that makes a build this one.
-fn once(args: &Args) -> Result<Option<&(String, String)>> {
+/// Returns the name and value of the parameter that `--idempotency-param` names.
+fn idempotency_parameter(args: &Args) -> Result<Option<&(String, String)>> {
     let Some(name) = &args.idempotency_param else { return Ok(None) };
-    let found = args.parameters.iter().find(|(given, _)| given == name);
-    // Every later run would take the first build for its own.
+    let found = args.parameters.iter().find(|(candidate, _)| candidate == name);
+    // With such a value, every later run would mistake the first build for its own.
     if let Some((_, value)) =
         found.filter(|(_, value)| value == "null" || !value.contains(char::is_alphanumeric))
     {
-        let why = format!("--idempotency-param {name}: `{value}` identifies no run: is a variable unset?");
-        return Err(Error::invalid("reading arguments", why));
+        let reason = format!("--idempotency-param {name}: `{value}` identifies no run: is a variable unset?");
+        return Err(Error::invalid("reading arguments", reason));
     }
     found.map(Some).ok_or_else(|| {
         Error::invalid("reading arguments", format!("--idempotency-param {name}: no --param sets it"))
@@ -71,72 +78,78 @@ fn once(args: &Args) -> Result<Option<&(String, String)>> {
     })
 }
 
-fn check(args: &Args, job: &Job) -> Result<()> {
-    let doing = format!("starting {}", args.job);
+fn validate_job(args: &Args, job: &Job) -> Result<()> {
+    let context = format!("starting {}", args.job);
     if job.buildable == Some(false) {
-        return Err(Error::invalid(doing, "the job is disabled, or a folder"));
+        return Err(Error::invalid(context, "the job is disabled, or a folder"));
     }
-    let known = job.parameters();
-    let given = args.all_parameters();
-    let unknown = given.iter().filter(|(name, _)| !known.contains(name.as_str()));
+    let defined = job.parameters();
+    let requested = args.all_parameters();
+    let unknown = requested.iter().filter(|(name, _)| !defined.contains(name.as_str()));
     let unknown: Vec<_> = unknown.map(|(name, _)| format!("the job has no parameter {name}")).collect();
     if unknown.is_empty() {
         return Ok(());
     }
-    let hint = if known.is_empty() {
+    let hint = if defined.is_empty() {
         "it has none; a pipeline's own parameters exist after its first run".to_owned()
     } else {
-        format!("it has {}", known.into_iter().collect::<Vec<_>>().join(", "))
+        format!("it has {}", defined.into_iter().collect::<Vec<_>>().join(", "))
     };
-    Err(Error::invalid_all(doing, unknown).hint(hint))
+    Err(Error::invalid_all(context, unknown).hint(hint))
 }
 
-fn is_good(result: BuildResult, allow_unstable: bool) -> bool {
+fn is_success(result: BuildResult, allow_unstable: bool) -> bool {
     result == BuildResult::Success || result == BuildResult::Unstable && allow_unstable
 }
 
-/// Asks for a build, or finds the one that `--idempotency-param` stands for; and whether it was there before.
-/// The place is none if the server does not tell it.
-fn begin(
+/// Triggers a build, or finds the one that `--idempotency-param` identifies. Returns its reference, which is
+/// `None` if the server does not report it, and whether the build existed before.
+fn start_or_attach(
     jenkins: &Jenkins,
     args: &Args,
-    once: Option<&(String, String)>,
+    idempotency_key: Option<&(String, String)>,
     is_parameterized: bool,
-) -> Result<(Option<Place>, bool)> {
-    let doing = format!("starting {}", args.job);
+) -> Result<(Option<BuildRef>, bool)> {
+    let context = format!("starting {}", args.job);
     let parameters = args.all_parameters();
-    let (since, mut crumb, mut has_asked, mut is_taken) = (Instant::now(), Vec::new(), false, false);
+    let (started_at, mut crumb, mut has_triggered, mut is_accepted) =
+        (Instant::now(), Vec::new(), false, false);
     loop {
-        if let Some(once) = once
-            && let Some(known) = jenkins.known(once, |result| is_good(result, args.allow_unstable))?
+        if let Some(idempotency_key) = idempotency_key
+            && let Some(existing) =
+                jenkins.find_existing(idempotency_key, |result| is_success(result, args.allow_unstable))?
         {
-            if let Some(other) = known.differing(&parameters).filter(|_| !has_asked) {
-                let why = format!("a build with {}={} exists, but has another {other}", once.0, once.1);
-                return Err(Error::invalid(doing, why).hint(format!("give each run its own {}", once.0)));
+            if let Some(other) = existing.differing_parameter(&parameters).filter(|_| !has_triggered) {
+                let reason = format!(
+                    "a build with {}={} exists, but has another {other}",
+                    idempotency_key.0, idempotency_key.1
+                );
+                return Err(Error::invalid(context, reason)
+                    .hint(format!("give each run its own {}", idempotency_key.0)));
             }
-            return Ok((Some(known.place), !has_asked));
+            return Ok((Some(existing.build_ref), !has_triggered));
         }
-        if !is_taken {
-            let asked = jenkins.ask(&parameters, is_parameterized, &crumb);
-            has_asked = true;
-            match asked {
-                Ok(Asked::Queued(id)) => return Ok((Some(Place::Queue(id)), false)),
-                Ok(Asked::Taken) if once.is_some() => is_taken = true,
-                Ok(Asked::Taken) if !args.follow => return Ok((None, false)),
-                Ok(Asked::Taken) => {
+        if !is_accepted {
+            let response = jenkins.trigger(&parameters, is_parameterized, &crumb);
+            has_triggered = true;
+            match response {
+                Ok(TriggerResponse::Queued(id)) => return Ok((Some(BuildRef::Queued(id)), false)),
+                Ok(TriggerResponse::Accepted) if idempotency_key.is_some() => is_accepted = true,
+                Ok(TriggerResponse::Accepted) if !args.follow => return Ok((None, false)),
+                Ok(TriggerResponse::Accepted) => {
                     return Err(Error::invalid(
-                        doing,
+                        context,
                         "the server accepted it, but did not return its place in the queue",
                     )
                     .hint("use --idempotency-param with a parameter that identifies the build"));
                 }
-                Ok(Asked::Crumb) => {
-                    crumb = jenkins.crumb()?;
+                Ok(TriggerResponse::NeedsCrumb) => {
+                    crumb = jenkins.crumb_headers()?;
                     continue;
                 }
-                Ok(Asked::Busy) => cli::verbose("the server accepts no builds now"),
-                // It may have begun: whoever looks will see.
-                Err(error) if error.kind() == FaultKind::Unavailable && once.is_some() => {
+                Ok(TriggerResponse::Busy) => cli::verbose("the server accepts no builds now"),
+                // The build may have started; the next lookup by the idempotency parameter finds it.
+                Err(error) if error.kind() == FaultKind::Unavailable && idempotency_key.is_some() => {
                     cli::warn(error.to_string());
                 }
                 Err(error) if error.kind() == FaultKind::Unavailable => {
@@ -147,135 +160,139 @@ fn begin(
                 Err(error) => return Err(error),
             }
         }
-        if since.elapsed() > *args.retry_timeout {
-            return Err(Error::unavailable(doing, "the server accepts no builds"));
+        if started_at.elapsed() > *args.retry_timeout {
+            return Err(Error::unavailable(context, "the server accepts no builds"));
         }
-        pause(jenkins, args)?;
+        wait_for_next_poll(jenkins, args)?;
     }
 }
 
-/// Until the next look.
-fn pause(jenkins: &Jenkins, args: &Args) -> Result<()> {
+/// Sleeps for the poll interval; fails on a signal or at the deadline.
+fn wait_for_next_poll(jenkins: &Jenkins, args: &Args) -> Result<()> {
     if jenkins.stop.sleep(*args.every) {
         return Err(Error::unavailable(format!("following {}", args.job), jenkins.stop.reason()));
     }
     Ok(())
 }
 
-/// Follows a build to its end. What is found out stands in the record, whatever happens.
+/// Follows a build to its end. `build` is updated along the way, so it is usable after an error too.
 fn follow(
     jenkins: &Jenkins,
     args: &Args,
-    place: Place,
+    build_ref: BuildRef,
     build: &mut Build,
     out: &mut dyn Write,
 ) -> Result<()> {
-    let Some(number) = leave_queue(jenkins, args, place)? else {
+    let Some(number) = wait_for_start(jenkins, args, build_ref)? else {
         build.result = Some(BuildResult::Cancelled);
         return Ok(());
     };
     build.number = Some(number);
-    print(jenkins, args, number, out)?;
+    stream_log(jenkins, args, number, out)?;
     loop {
-        let now = jenkins.build(number)?;
-        build.url.clone_from(&now.url);
-        if let Some(result) = now.result() {
-            (build.result, build.duration_ms) = (Some(result), now.duration);
+        let state = jenkins.build(number)?;
+        build.url.clone_from(&state.url);
+        if let Some(result) = state.result() {
+            (build.result, build.duration_ms) = (Some(result), state.duration);
             return Ok(());
         }
-        pause(jenkins, args)?;
+        wait_for_next_poll(jenkins, args)?;
     }
 }
 
-/// The number of the build that begins; none if it was cancelled.
-fn leave_queue(jenkins: &Jenkins, args: &Args, place: Place) -> Result<Option<u64>> {
-    let id = match place {
-        Place::Build(number) => return Ok(Some(number)),
-        Place::Queue(id) => id,
+/// Waits until the build starts, and returns its number; `None` if it was cancelled.
+fn wait_for_start(jenkins: &Jenkins, args: &Args, build_ref: BuildRef) -> Result<Option<u64>> {
+    let id = match build_ref {
+        BuildRef::Started(number) => return Ok(Some(number)),
+        BuildRef::Queued(id) => id,
     };
-    let (mut why, mut lost) = (None, None::<Instant>);
+    let (mut wait_reason, mut missing_since) = (None, None::<Instant>);
     loop {
-        match jenkins.item(id)? {
+        match jenkins.queue_item(id)? {
             Some(item) if item.cancelled == Some(true) => return Ok(None),
             Some(item) => {
-                if let Some(begun) = item.executable {
-                    return Ok(Some(begun.number));
+                if let Some(executable) = item.executable {
+                    return Ok(Some(executable.number));
                 }
-                if item.why != why {
+                if item.why != wait_reason {
                     cli::verbose(format!(
                         "{} waits: {}",
                         args.job,
                         item.why.as_deref().unwrap_or("it is its turn")
                     ));
-                    why = item.why;
+                    wait_reason = item.why;
                 }
             }
-            // Forgotten, since it has begun.
-            None => match begun(jenkins, args, id)? {
+            // The server drops an item some time after its build has started.
+            None => match find_started_build(jenkins, args, id)? {
                 Some(number) => return Ok(Some(number)),
-                None if lost.get_or_insert_with(Instant::now).elapsed() > *args.retry_timeout => {
-                    let why =
+                None if missing_since.get_or_insert_with(Instant::now).elapsed() > *args.retry_timeout => {
+                    let reason =
                         format!("item {id} is no longer in the server's queue, and no build came from it");
-                    return Err(Error::unavailable(format!("following {}", args.job), why));
+                    return Err(Error::unavailable(format!("following {}", args.job), reason));
                 }
                 None => {}
             },
         }
-        pause(jenkins, args)?;
+        wait_for_next_poll(jenkins, args)?;
     }
 }
 
-/// The build that had this place in the queue. Where builds do not say so, the parameter of
-/// `--idempotency-param` does.
-fn begun(jenkins: &Jenkins, args: &Args, id: u64) -> Result<Option<u64>> {
-    if let Some(number) = jenkins.of_queue(id)? {
+/// Finds the build that came from a queue item: by its queue ID, or else by the parameter of
+/// `--idempotency-param`.
+fn find_started_build(jenkins: &Jenkins, args: &Args, id: u64) -> Result<Option<u64>> {
+    if let Some(number) = jenkins.build_for_queue_item(id)? {
         return Ok(Some(number));
     }
-    let Some(parameter) = once(args)? else { return Ok(None) };
-    let known = jenkins.known(parameter, |_| true)?;
-    Ok(known.and_then(|known| if let Place::Build(number) = known.place { Some(number) } else { None }))
+    let Some(parameter) = idempotency_parameter(args)? else { return Ok(None) };
+    let existing = jenkins.find_existing(parameter, |_| true)?;
+    Ok(existing.and_then(|existing| {
+        if let BuildRef::Started(number) = existing.build_ref { Some(number) } else { None }
+    }))
 }
 
-/// A build that has ended still writes its last lines; after so many looks without any there are none.
-const IDLE: u32 = 5;
+/// A finished build may still write its last lines; the log counts as complete after this many polls without
+/// output.
+const MAX_IDLE_POLLS: u32 = 5;
 
 /// Prints the log to its end.
-fn print(jenkins: &Jenkins, args: &Args, number: u64, out: &mut dyn Write) -> Result<()> {
-    let (mut log, place) = (Log::default(), format!("{}/{number}", jenkins.path));
-    let (mut has_ended, mut idle) = (false, 0);
+fn stream_log(jenkins: &Jenkins, args: &Args, number: u64, out: &mut dyn Write) -> Result<()> {
+    let (mut log, build_path) = (LogFollower::default(), format!("{}/{number}", jenkins.job_path));
+    let (mut has_ended, mut idle_polls) = (false, 0);
     loop {
-        let before = log.start();
-        let came =
-            jenkins.patiently(|| jenkins.site.stream(&log.path(&place), |answer| log.take(answer, out)))?;
-        let is_over = came.context("writing the log")? == Came::End;
-        idle = if log.start() == before { idle + 1 } else { 0 };
-        if is_over || has_ended && idle >= IDLE {
+        let before = log.offset();
+        let status = jenkins.with_retries(|| {
+            jenkins.client.stream(&log.next_path(&build_path), |response| log.consume(response, out))
+        })?;
+        let is_complete = status.context("writing the log")? == LogStatus::Complete;
+        idle_polls = if log.offset() == before { idle_polls + 1 } else { 0 };
+        if is_complete || has_ended && idle_polls >= MAX_IDLE_POLLS {
             return Ok(());
         }
         has_ended = has_ended || jenkins.build(number)?.result().is_some();
-        if !has_ended || idle > 0 {
-            pause(jenkins, args)?;
+        if !has_ended || idle_polls > 0 {
+            wait_for_next_poll(jenkins, args)?;
         }
     }
 }
 
-/// Ends the build, since a signal ended us, and tells how it ended.
-fn cancel(args: &Args, place: Place, build: &mut Build) -> Result<()> {
-    let look = RunContext::with_timeout(GRACE)?;
-    let jenkins = reach(args, &look)?;
-    let place = build.number.map_or(place, Place::Build);
-    jenkins.cancel(place)?;
-    let Place::Build(number) = place else {
+/// Cancels the build after a signal, and stores its result in `build`.
+fn cancel(args: &Args, build_ref: BuildRef, build: &mut Build) -> Result<()> {
+    let run_context = RunContext::with_timeout(CANCEL_TIMEOUT)?;
+    let jenkins = connect(args, &run_context)?;
+    let build_ref = build.number.map_or(build_ref, BuildRef::Started);
+    jenkins.cancel(build_ref)?;
+    let BuildRef::Started(number) = build_ref else {
         build.result = Some(BuildResult::Cancelled);
         return Ok(());
     };
     loop {
-        let now = jenkins.build(number)?;
-        if let Some(result) = now.result() {
-            (build.result, build.url, build.duration_ms) = (Some(result), now.url, now.duration);
+        let state = jenkins.build(number)?;
+        if let Some(result) = state.result() {
+            (build.result, build.url, build.duration_ms) = (Some(result), state.url, state.duration);
             return Ok(());
         }
-        if look.stop.sleep(Duration::from_millis(500)) || Instant::now() >= look.deadline {
+        if run_context.stop.sleep(Duration::from_millis(500)) || Instant::now() >= run_context.deadline {
             return Err(Error::unavailable(
                 format!("ending {}", args.job),
                 "it was asked to stop, but is still running",
@@ -289,8 +306,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unstable_build_is_good_enough_for_who_says_so() {
-        assert!(is_good(BuildResult::Success, false) && is_good(BuildResult::Unstable, true));
-        assert!(!is_good(BuildResult::Unstable, false) && !is_good(BuildResult::Aborted, true));
+    fn an_unstable_build_passes_only_with_allow_unstable() {
+        assert!(is_success(BuildResult::Success, false) && is_success(BuildResult::Unstable, true));
+        assert!(!is_success(BuildResult::Unstable, false) && !is_success(BuildResult::Aborted, true));
     }
 }
