@@ -1,4 +1,4 @@
-//! What the reports say together, held against the limits.
+//! Totals the test reports, and compares the totals with the limits.
 
 use std::collections::BTreeSet;
 
@@ -7,44 +7,44 @@ use gate_options::{Cause, Outcome, TestCase, UnreadReports};
 use junit::Report;
 
 /// Tests that failed before, by class and name.
-pub(crate) type Known = BTreeSet<(String, String)>;
+pub(crate) type KnownFailures = BTreeSet<(String, String)>;
 
-/// What may be.
+/// The limits that a passing build stays within.
 pub(crate) struct Limits {
-    pub(crate) failures: u64,
-    pub(crate) tests: u64,
-    pub(crate) skipped_pct: Option<u8>,
-    pub(crate) flaky_fail: bool,
+    pub(crate) max_failures: u64,
+    pub(crate) min_tests: u64,
+    pub(crate) max_skipped_pct: Option<u8>,
+    pub(crate) fail_on_flaky: bool,
 }
 
-/// What was read so far.
+/// The counts and failures of the reports read so far.
 #[derive(Default)]
-pub(crate) struct Seen {
+pub(crate) struct Tally {
     pub(crate) counts: TestCounts,
     failures: Vec<(TestFailure, TestCase)>,
 }
 
-impl Seen {
-    pub(crate) fn add(&mut self, file: &str, report: Report, is_stale: bool, known: &Known) {
+impl Tally {
+    pub(crate) fn add(&mut self, file: &str, report: Report, is_stale: bool, known_failures: &KnownFailures) {
         let counts = &mut self.counts;
         counts.reports += 1;
         if is_stale {
             counts.why.push(format!("{file} is from an earlier run"));
         }
-        for wrong in report.mismatches {
-            // A failure that only a counter tells of is one all the same.
-            if wrong.declared > wrong.counted && matches!(wrong.counter, "failures" | "errors") {
+        for mismatch in report.mismatches {
+            // A failure that appears only in a counter still fails the build.
+            if mismatch.declared > mismatch.counted && matches!(mismatch.counter, "failures" | "errors") {
                 counts.why.push(format!(
                     "{file} claims {} {}, but contains {}",
-                    wrong.declared, wrong.counter, wrong.counted
+                    mismatch.declared, mismatch.counter, mismatch.counted
                 ));
             }
             counts.mismatches.push(CounterMismatch {
                 file: file.to_owned(),
-                suite: wrong.suite,
-                counter: wrong.counter.to_owned(),
-                said: wrong.declared,
-                counted: wrong.counted,
+                suite: mismatch.suite,
+                counter: mismatch.counter.to_owned(),
+                said: mismatch.declared,
+                counted: mismatch.counted,
             });
         }
         for case in report.cases {
@@ -62,95 +62,106 @@ impl Seen {
             *count += 1;
             let Some((outcome, cause)) = outcome else { continue };
             let is_flaky = outcome == TestOutcome::Flaky;
-            let is_known = !is_flaky && known.contains(&(case.class.clone(), case.name.clone()));
+            let is_known = !is_flaky && known_failures.contains(&(case.class.clone(), case.name.clone()));
             counts.flaky += u64::from(is_flaky);
             counts.known += u64::from(is_known);
-            self.failures.push((failure(&case, outcome, cause, file, is_known), case));
+            self.failures.push((failure_record(&case, outcome, cause, file, is_known), case));
         }
     }
 
-    /// The judgement, and all that did not simply pass.
-    pub(crate) fn judged(
+    /// Returns the counts with the verdict, and every failed or flaky test.
+    pub(crate) fn evaluate(
         mut self,
         limits: &Limits,
         unread: &UnreadReports,
     ) -> (TestCounts, Vec<(TestFailure, TestCase)>) {
-        let TestCounts { tests, failed, errors, skipped, flaky, known, .. } = self.counts;
-        let why = &mut self.counts.why;
-        let bad = failed + errors - known;
-        if bad > limits.failures {
-            why.push(format!("{bad} failed, --max-failures is {}", limits.failures));
+        let TestCounts { tests, failed, errors, skipped, flaky, known: known_failures, .. } = self.counts;
+        let reasons = &mut self.counts.why;
+        let new_failures = failed + errors - known_failures;
+        if new_failures > limits.max_failures {
+            reasons.push(format!("{new_failures} failed, --max-failures is {}", limits.max_failures));
         }
-        if limits.flaky_fail && flaky > 0 {
-            why.push(format!("{flaky} passed only after a retry"));
+        if limits.fail_on_flaky && flaky > 0 {
+            reasons.push(format!("{flaky} passed only after a retry"));
         }
-        if let Some(most) = limits.skipped_pct.filter(|most| skipped * 100 > u64::from(*most) * tests) {
-            why.push(format!("{skipped} of {tests} skipped, --max-skipped-pct is {most}"));
+        if let Some(max_pct) =
+            limits.max_skipped_pct.filter(|max_pct| skipped * 100 > u64::from(*max_pct) * tests)
+        {
+            reasons.push(format!("{skipped} of {tests} skipped, --max-skipped-pct is {max_pct}"));
         }
-        if limits.tests > 0 {
-            why.extend(unread.unmatched.iter().map(|pattern| format!("{pattern} matches no test report")));
+        if limits.min_tests > 0 {
+            reasons
+                .extend(unread.unmatched.iter().map(|pattern| format!("{pattern} matches no test report")));
         }
-        // What could not be read may have them.
-        if tests < limits.tests && unread.is_complete() {
-            why.push(format!("{tests} tests, --min-tests is {}", limits.tests));
+        // The missing tests may be in the reports that could not be read.
+        if tests < limits.min_tests && unread.is_complete() {
+            reasons.push(format!("{tests} tests, --min-tests is {}", limits.min_tests));
         }
-        self.counts.pass = unread.verdict(why);
+        self.counts.pass = unread.verdict(reasons);
         self.counts.unread.clone_from(&unread.files);
-        // To the millisecond, as reports have it.
+        // Round to milliseconds, the precision of reports.
         self.counts.time_s = self.counts.time_s.map(|time| (time * 1000.0).round() / 1000.0);
         for (failure, case) in &mut self.failures {
-            tell(failure, case);
+            skip_if_known(failure, case);
         }
         (self.counts, self.failures)
     }
 }
 
-fn failure(case: &TestCase, outcome: TestOutcome, why: &Cause, file: &str, known: bool) -> TestFailure {
+fn failure_record(
+    case: &TestCase,
+    outcome: TestOutcome,
+    cause: &Cause,
+    file: &str,
+    is_known: bool,
+) -> TestFailure {
     TestFailure {
         class: case.class.clone(),
         name: case.name.clone(),
         outcome,
-        kind: Some(why.kind.clone()).filter(|kind| !kind.is_empty()),
-        why: why.message.clone(),
+        kind: Some(cause.kind.clone()).filter(|kind| !kind.is_empty()),
+        why: cause.message.clone(),
         file: file.to_owned(),
-        known,
+        known: is_known,
     }
 }
 
-/// What is known to fail is no failure of this build.
-fn tell(failure: &TestFailure, case: &mut TestCase) {
+/// Marks a known failure as skipped in the `JUnit` output, since it does not fail this build.
+fn skip_if_known(failure: &TestFailure, case: &mut TestCase) {
     if let (true, Outcome::Failed(cause) | Outcome::Error(cause)) = (failure.known, &mut case.outcome) {
         case.outcome = Outcome::Skipped(std::mem::take(cause));
     }
 }
 
-/// A wrong counter, in a sentence.
-pub(crate) fn told(wrong: &CounterMismatch) -> String {
-    let CounterMismatch { file, suite, counter, said, counted } = wrong;
-    format!("reading {file}: the suite {suite:?} says {counter}=\"{said}\", but has {counted}")
+/// Describes a counter that disagrees with the test cases.
+pub(crate) fn describe_mismatch(mismatch: &CounterMismatch) -> String {
+    let CounterMismatch { file, suite, counter, said: declared, counted } = mismatch;
+    format!("reading {file}: the suite {suite:?} says {counter}=\"{declared}\", but has {counted}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits { failures: 0, tests: 1, skipped_pct: None, flaky_fail: false };
+    const LIMITS: Limits =
+        Limits { max_failures: 0, min_tests: 1, max_skipped_pct: None, fail_on_flaky: false };
 
-    fn judged(inner: &str, known: &[(&str, &str)], limits: &Limits) -> TestCounts {
-        let mut seen = Seen::default();
-        let known = known.iter().map(|(class, name)| ((*class).to_owned(), (*name).to_owned())).collect();
-        seen.add(
+    fn evaluate(inner: &str, known_failures: &[(&str, &str)], limits: &Limits) -> TestCounts {
+        let mut tally = Tally::default();
+        let known_failures =
+            known_failures.iter().map(|(class, name)| ((*class).to_owned(), (*name).to_owned())).collect();
+        tally.add(
             "a.xml",
             junit::parse(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap(),
             false,
-            &known,
+            &known_failures,
         );
-        seen.judged(limits, &UnreadReports::default()).0
+        tally.evaluate(limits, &UnreadReports::default()).0
     }
 
     #[test]
     fn every_test_is_counted_once_and_flaky_ones_are_among_the_passed() {
-        let counts = judged(
+        let counts = evaluate(
             "<testcase name='a' time='1'/><testcase name='b' time='2'><flakyError/></testcase>\
              <testcase name='c'><failure/></testcase><testcase name='d'><error/></testcase>\
              <testcase name='e'><skipped/></testcase>",
@@ -163,33 +174,33 @@ mod tests {
     }
 
     #[test]
-    fn no_tests_are_no_pass_unless_somebody_says_so() {
-        assert_eq!(judged("", &[], &LIMITS).pass, Some(false));
-        assert_eq!(judged("", &[], &Limits { tests: 0, ..LIMITS }).pass, Some(true));
+    fn fails_without_tests_unless_min_tests_is_zero() {
+        assert_eq!(evaluate("", &[], &LIMITS).pass, Some(false));
+        assert_eq!(evaluate("", &[], &Limits { min_tests: 0, ..LIMITS }).pass, Some(true));
     }
 
     #[test]
-    fn what_failed_before_may_fail_again_and_nothing_else() {
+    fn ignores_only_failures_in_the_baseline() {
         let both = "<testcase name='a'><failure/></testcase><testcase name='b'><error/></testcase>";
-        assert_eq!(judged(both, &[("s", "a"), ("s", "b")], &LIMITS).pass, Some(true));
-        assert_eq!(judged(both, &[("s", "a"), ("t", "b")], &LIMITS).why, ["1 failed, --max-failures is 0"]);
+        assert_eq!(evaluate(both, &[("s", "a"), ("s", "b")], &LIMITS).pass, Some(true));
+        assert_eq!(evaluate(both, &[("s", "a"), ("t", "b")], &LIMITS).why, ["1 failed, --max-failures is 0"]);
     }
 
     #[test]
-    fn skipped_and_flaky_tests_count_where_they_are_limited() {
+    fn enforces_limits_on_skipped_and_flaky_tests() {
         let half = "<testcase name='a'><flakyFailure/></testcase><testcase name='b'><skipped/></testcase>";
-        assert_eq!(judged(half, &[], &Limits { skipped_pct: Some(50), ..LIMITS }).pass, Some(true));
-        assert_eq!(judged(half, &[], &Limits { skipped_pct: Some(49), ..LIMITS }).pass, Some(false));
-        assert_eq!(judged(half, &[], &Limits { flaky_fail: true, ..LIMITS }).pass, Some(false));
+        assert_eq!(evaluate(half, &[], &Limits { max_skipped_pct: Some(50), ..LIMITS }).pass, Some(true));
+        assert_eq!(evaluate(half, &[], &Limits { max_skipped_pct: Some(49), ..LIMITS }).pass, Some(false));
+        assert_eq!(evaluate(half, &[], &Limits { fail_on_flaky: true, ..LIMITS }).pass, Some(false));
     }
 
     #[test]
-    fn a_failure_that_only_a_counter_tells_of_is_no_pass() {
-        let mut seen = Seen::default();
+    fn fails_on_an_error_that_appears_only_in_a_counter() {
+        let mut tally = Tally::default();
         let report = junit::parse("<testsuite errors='1'><testcase name='a'/></testsuite>").unwrap();
-        seen.add("a.xml", report, false, &Known::new());
+        tally.add("a.xml", report, false, &KnownFailures::new());
         assert_eq!(
-            seen.judged(&LIMITS, &UnreadReports::default()).0.why,
+            tally.evaluate(&LIMITS, &UnreadReports::default()).0.why,
             ["a.xml claims 1 errors, but contains 0"]
         );
     }

@@ -40,6 +40,8 @@
 //!
 //! 0 passed; 1 failed: the last record says why; 2 passed so far, but a report could not be read.
 
+// Each report is parsed by the `junit` crate and added to a `Tally`, which compares the totals with the
+// `Limits` and the baseline, and yields the records to print.
 mod counts;
 
 use std::fs;
@@ -52,7 +54,7 @@ use cli::{Context, Error, Input, Out};
 use gate_options::{JunitArgs, ReportArgs, TestCase};
 use serde_json::Value;
 
-use counts::{Known, Limits, Seen};
+use counts::{KnownFailures, Limits, Tally};
 
 #[derive(Parser)]
 struct Args {
@@ -97,25 +99,25 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
-    let since = args.newer_than.as_deref().map(written).transpose()?;
-    let known = args.baseline.as_ref().map(baseline).transpose()?.unwrap_or_default();
-    let mut seen = Seen::default();
+    let since = args.newer_than.as_deref().map(modified_at).transpose()?;
+    let known_failures = args.baseline.as_ref().map(read_baseline).transpose()?.unwrap_or_default();
+    let mut tally = Tally::default();
     let is_foreign = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
-    let unread = args.reports.read(&["xml"], junit::parse, is_foreign, |read| {
-        let then = read.file.as_deref().and_then(|file| written(file).ok());
-        let is_stale = since.zip(then).is_some_and(|(since, then)| then < since);
-        seen.add(&read.name, read.report, is_stale, &known);
+    let unread = args.reports.read(&["xml"], junit::parse, is_foreign, |parsed| {
+        let report_time = parsed.file.as_deref().and_then(|file| modified_at(file).ok());
+        let is_stale = since.zip(report_time).is_some_and(|(since, report_time)| report_time < since);
+        tally.add(&parsed.name, parsed.report, is_stale, &known_failures);
     })?;
     let limits = Limits {
-        failures: args.max_failures,
-        tests: args.min_tests,
-        skipped_pct: args.max_skipped_pct,
-        flaky_fail: args.flaky == Flaky::Fail,
+        max_failures: args.max_failures,
+        min_tests: args.min_tests,
+        max_skipped_pct: args.max_skipped_pct,
+        fail_on_flaky: args.flaky == Flaky::Fail,
     };
-    let (counts, failures) = seen.judged(&limits, &unread);
-    // One that says less hides nothing: Surefire's counters are those of the last try alone.
-    let hiding = counts.mismatches.iter().filter(|wrong| wrong.said > wrong.counted);
-    hiding.for_each(|wrong| cli::warn(counts::told(wrong)));
+    let (counts, failures) = tally.evaluate(&limits, &unread);
+    // Counters that are too low hide nothing: Surefire's cover only the last attempt.
+    let excessive = counts.mismatches.iter().filter(|mismatch| mismatch.said > mismatch.counted);
+    excessive.for_each(|mismatch| cli::warn(counts::describe_mismatch(mismatch)));
     failures.iter().try_for_each(|(failure, _)| out.emit(failure))?;
     out.emit(&counts)?;
     cases.extend(gate_options::failed_verdict("junit-gate", &counts.why));
@@ -123,20 +125,20 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     unread.answer(counts.pass)
 }
 
-/// When a file was written last.
-fn written(file: &Path) -> cli::Result<SystemTime> {
-    fs::metadata(file).and_then(|about| about.modified()).context(format!("reading {}", file.display()))
+/// Returns the modification time of a file.
+fn modified_at(file: &Path) -> cli::Result<SystemTime> {
+    fs::metadata(file).and_then(|metadata| metadata.modified()).context(format!("reading {}", file.display()))
 }
 
-/// The tests that failed in an earlier run.
-fn baseline(input: &Input) -> cli::Result<Known> {
-    let mut known = Known::new();
+/// Reads the tests that failed in an earlier run.
+fn read_baseline(input: &Input) -> cli::Result<KnownFailures> {
+    let mut known_failures = KnownFailures::new();
     for record in input.records::<Value>()? {
         let record = record?;
         match (record["record"].as_str(), record["class"].as_str(), record["name"].as_str()) {
             (Some("test-failure"), Some(class), Some(name)) => {
                 if record["outcome"] != "flaky" {
-                    known.insert((class.to_owned(), name.to_owned()));
+                    known_failures.insert((class.to_owned(), name.to_owned()));
                 }
             }
             (Some("tests"), ..) => {}
@@ -148,5 +150,5 @@ fn baseline(input: &Input) -> cli::Result<Known> {
             }
         }
     }
-    Ok(known)
+    Ok(known_failures)
 }
