@@ -49,9 +49,12 @@
 //!
 //! 0 passed; 1 failed: the last record says why; 2 passed so far, but a report could not be read.
 
-mod judge;
+// Each report is parsed by the `lint` crate and added to a `Collector`, which fingerprints the findings with
+// their source lines (`Sources`) and compares them with the `Baseline`. `export` converts the result to SARIF
+// or GitLab Code Quality.
+mod export;
+mod findings;
 mod source;
-mod written;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -61,7 +64,7 @@ use cli::{Input, Out};
 use delivery_records::LintLevel;
 use gate_options::{JunitArgs, ReportArgs, TestCase};
 
-use judge::{Baseline, Seen};
+use findings::{Baseline, Collector};
 use source::Sources;
 
 #[derive(Parser)]
@@ -82,7 +85,7 @@ struct Args {
     source: PathBuf,
     /// Print a report in this format instead of records
     #[arg(long, value_name = "FORM")]
-    to: Option<Form>,
+    to: Option<OutputFormat>,
     #[command(flatten)]
     junit: JunitArgs,
 }
@@ -95,7 +98,7 @@ enum Level {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Form {
+enum OutputFormat {
     /// SARIF 2.1.0
     Sarif,
     /// GitLab Code Quality
@@ -112,32 +115,34 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let baseline = args.new_only.as_ref().map(Baseline::read).transpose()?;
-    let mut seen = Seen::new(Sources::new(&args.source), baseline);
+    let mut collector = Collector::new(Sources::new(&args.source), baseline);
     let is_foreign = |error: &lint::Error| matches!(error, lint::Error::UnknownFormat(_));
-    let unread = args.reports.read(&["xml", "sarif", "json"], lint::parse, is_foreign, |read| {
-        seen.add(&read.name, read.report);
+    let unread = args.reports.read(&["xml", "sarif", "json"], lint::parse, is_foreign, |parsed| {
+        collector.add(&parsed.name, parsed.report);
     })?;
-    if let [first, ..] = seen.lineless() {
-        let all = seen.lineless().len();
-        let what =
-            format!("looking up lines: {all} files are not below {}, such as {first}", args.source.display());
-        cli::warn_with_hint(what, "give the folder of the sources with --source");
+    if let [first, ..] = collector.missing_lines() {
+        let count = collector.missing_lines().len();
+        let message = format!(
+            "looking up lines: {count} files are not below {}, such as {first}",
+            args.source.display()
+        );
+        cli::warn_with_hint(message, "give the folder of the sources with --source");
     }
-    let least = match args.fail_on {
+    let min_level = match args.fail_on {
         Level::Note => LintLevel::Note,
         Level::Warning => LintLevel::Warning,
         Level::Error => LintLevel::Error,
     };
-    let (counts, findings) = seen.judged(least, args.max, &unread);
+    let (counts, findings) = collector.evaluate(min_level, args.max, &unread);
     match args.to {
         None => {
             findings.iter().try_for_each(|finding| out.emit(finding))?;
             out.emit(&counts)?;
         }
-        Some(form) => {
-            let text = match form {
-                Form::Sarif => written::sarif(&findings),
-                Form::Codequality => written::codequality(&findings),
+        Some(format) => {
+            let text = match format {
+                OutputFormat::Sarif => export::sarif(&findings),
+                OutputFormat::Codequality => export::codequality(&findings),
             };
             out.write(format!("{text:#}\n").as_bytes())?;
             counts.why.iter().for_each(cli::info);

@@ -1,21 +1,21 @@
-//! Findings in the forms of others.
+//! Converts findings to SARIF and GitLab Code Quality reports.
 
 use delivery_records::{LintFinding, LintLevel};
 use records::Status;
 use serde_json::{Value, json};
 
-use crate::judge::by_tool;
+use crate::findings::by_tool;
 
-/// By which name SARIF keeps our fingerprint.
-pub(crate) const FINGERPRINT: &str = "bareplane/v1";
+/// The key of lint-gate's fingerprint in SARIF's `partialFingerprints`.
+pub(crate) const FINGERPRINT_KEY: &str = "bareplane/v1";
 
-/// GitLab's Code Quality: <https://docs.gitlab.com/ci/testing/code_quality/>. It compares with the
-/// target branch by itself, so all that is not suppressed is in it.
+/// Builds a GitLab Code Quality report: <https://docs.gitlab.com/ci/testing/code_quality/>. GitLab itself
+/// compares it with the target branch, so it includes every finding that is not suppressed.
 pub(crate) fn codequality(findings: &[LintFinding]) -> Value {
-    let shown = findings.iter().filter(|one| one.finding.status != Status::NotApplicable);
-    let issue = |one: &LintFinding| {
-        let finding = &one.finding;
-        let severity = match one.level {
+    let unsuppressed = findings.iter().filter(|entry| entry.finding.status != Status::NotApplicable);
+    let issue = |entry: &LintFinding| {
+        let finding = &entry.finding;
+        let severity = match entry.level {
             LintLevel::Error => "critical",
             LintLevel::Warning => "major",
             LintLevel::Note => "info",
@@ -23,18 +23,18 @@ pub(crate) fn codequality(findings: &[LintFinding]) -> Value {
         json!({
             "description": finding.why,
             "check_name": finding.check,
-            "fingerprint": one.fingerprint,
+            "fingerprint": entry.fingerprint,
             "severity": severity,
             "location": {"path": finding.file.as_deref().unwrap_or("."), "lines": {"begin": finding.line.unwrap_or(1)}},
         })
     };
-    shown.map(issue).collect()
+    unsuppressed.map(issue).collect()
 }
 
-/// SARIF 2.1.0, a run for each linter.
+/// Builds a SARIF 2.1.0 log with one run for each linter.
 pub(crate) fn sarif(findings: &[LintFinding]) -> Value {
     let runs = by_tool(findings).into_iter().map(|(tool, findings)| {
-        let results: Vec<_> = findings.into_iter().map(result).collect();
+        let results: Vec<_> = findings.into_iter().map(sarif_result).collect();
         json!({"tool": {"driver": {"name": tool}}, "results": results})
     });
     json!({
@@ -44,9 +44,9 @@ pub(crate) fn sarif(findings: &[LintFinding]) -> Value {
     })
 }
 
-fn result(one: &LintFinding) -> Value {
-    let finding = &one.finding;
-    let level = match one.level {
+fn sarif_result(entry: &LintFinding) -> Value {
+    let finding = &entry.finding;
+    let level = match entry.level {
         LintLevel::Error => "error",
         LintLevel::Warning => "warning",
         LintLevel::Note => "note",
@@ -55,20 +55,20 @@ fn result(one: &LintFinding) -> Value {
         "ruleId": finding.check,
         "level": level,
         "message": {"text": finding.why},
-        "partialFingerprints": {FINGERPRINT: one.fingerprint},
+        "partialFingerprints": {FINGERPRINT_KEY: entry.fingerprint},
     });
     if let Some(file) = &finding.file {
-        let mut place = json!({"artifactLocation": {"uri": quoting::percent_encode(file, "/")}});
+        let mut location = json!({"artifactLocation": {"uri": quoting::percent_encode(file, "/")}});
         if let Some(line) = finding.line {
-            place["region"] = json!({"startLine": line});
+            location["region"] = json!({"startLine": line});
         }
-        result["locations"] = json!([{"physicalLocation": place}]);
+        result["locations"] = json!([{"physicalLocation": location}]);
     }
     if finding.status == Status::NotApplicable {
         result["suppressions"] = json!([{"kind": "external"}]);
     }
-    if let Some(known) = one.known {
-        result["baselineState"] = json!(if known { "unchanged" } else { "new" });
+    if let Some(is_known) = entry.known {
+        result["baselineState"] = json!(if is_known { "unchanged" } else { "new" });
     }
     result
 }
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_as_sarif_is_read_again() {
+    fn sarif_output_round_trips() {
         let finding = records::Finding {
             check: "r".into(),
             target: "t".into(),
@@ -87,11 +87,11 @@ mod tests {
             why: "m".into(),
             ..records::Finding::default()
         };
-        let one = LintFinding { finding, level: LintLevel::Error, fingerprint: "f".into(), known: None };
-        let found = lint::parse(&sarif(&[one]).to_string()).unwrap().findings.remove(0);
-        assert_eq!((found.tool.as_str(), found.rule.as_str(), found.message.as_str()), ("t", "r", "m"));
+        let entry = LintFinding { finding, level: LintLevel::Error, fingerprint: "f".into(), known: None };
+        let parsed = lint::parse(&sarif(&[entry]).to_string()).unwrap().findings.remove(0);
+        assert_eq!((parsed.tool.as_str(), parsed.rule.as_str(), parsed.message.as_str()), ("t", "r", "m"));
         assert_eq!(
-            (found.location.path.as_str(), found.line, found.level),
+            (parsed.location.path.as_str(), parsed.line, parsed.level),
             ("a b/ü.c", Some(3), LintLevel::Error)
         );
     }

@@ -1,0 +1,208 @@
+//! Normalizes findings, and compares them with the baseline and the limit.
+
+use std::collections::{BTreeMap, HashMap};
+
+use cli::{Error, Input};
+use delivery_records::{LintCounts, LintFinding, LintLevel};
+use gate_options::UnreadReports;
+use lint::{Diagnostic, Report};
+use records::{Finding, Severity, Status};
+use serde_json::Value;
+
+use crate::source::Sources;
+
+/// Fingerprints of an earlier run.
+#[derive(Debug, Default)]
+pub(crate) struct Baseline(std::collections::BTreeSet<String>);
+
+impl Baseline {
+    /// Reads earlier output of lint-gate, in any of its formats.
+    pub(crate) fn read(input: &Input) -> cli::Result<Self> {
+        let mut baseline = Self::default();
+        for record in input.records::<Value>()? {
+            if !baseline.add_record(&record?) {
+                let hint = "create it with: lint-gate REPORT… >FILE";
+                return Err(
+                    Error::invalid(format!("reading {input}"), "this is not output of lint-gate").hint(hint)
+                );
+            }
+        }
+        Ok(baseline)
+    }
+
+    /// Adds the fingerprints in a record; returns false if lint-gate did not print the record.
+    fn add_record(&mut self, record: &Value) -> bool {
+        if let Some(fingerprint) = record["fingerprint"].as_str() {
+            self.0.insert(fingerprint.to_owned());
+            return true;
+        }
+        let runs = record["runs"].as_array();
+        let results = runs.into_iter().flatten().filter_map(|run| run["results"].as_array()).flatten();
+        let fingerprints = results
+            .filter_map(|result| result["partialFingerprints"][crate::export::FINGERPRINT_KEY].as_str());
+        self.0.extend(fingerprints.map(str::to_owned));
+        runs.is_some() || record["record"] == "lint"
+    }
+}
+
+/// The findings of the reports read so far.
+pub(crate) struct Collector {
+    pub(crate) counts: LintCounts,
+    sources: Sources,
+    baseline: Option<Baseline>,
+    findings: Vec<LintFinding>,
+    /// The number of findings with the same rule, file and line text, by their hash.
+    occurrences: HashMap<String, u32>,
+    /// The locations of findings whose source line was not found.
+    missing_lines: Vec<String>,
+}
+
+impl Collector {
+    pub(crate) fn new(sources: Sources, baseline: Option<Baseline>) -> Self {
+        let (counts, findings, occurrences) = (LintCounts::default(), Vec::new(), HashMap::new());
+        Self { counts, sources, baseline, findings, occurrences, missing_lines: Vec::new() }
+    }
+
+    pub(crate) fn add(&mut self, name: &str, report: Report) {
+        self.counts.reports += 1;
+        self.counts
+            .why
+            .extend(report.analysis_errors.iter().map(|missed| format!("{name} is incomplete: {missed}")));
+        for reported in report.findings {
+            let finding = self.normalize(reported);
+            self.findings.push(finding);
+        }
+    }
+
+    fn normalize(&mut self, reported: Diagnostic) -> LintFinding {
+        let path = self.sources.resolve_path(&reported.location);
+        let text = reported.line.and_then(|line| self.sources.line(&path, line));
+        if let (Some(line), None) = (reported.line, &text) {
+            self.missing_lines.push(format!("{path} line {line}"));
+        }
+        // Without the source line, use the message, minus its digits, which may be line numbers.
+        let identity =
+            text.clone().unwrap_or_else(|| reported.message.replace(|c: char| c.is_ascii_digit(), ""));
+        let hash = files::sha256_hex(format!("{}\0{path}\0{identity}", reported.rule).as_bytes());
+        let nth = self.occurrences.entry(hash.clone()).or_default();
+        *nth += 1;
+        let fingerprint =
+            if *nth == 1 { hash } else { files::sha256_hex(format!("{hash}\0{nth}").as_bytes()) };
+        let is_known = self.baseline.as_ref().map(|baseline| baseline.0.contains(&fingerprint));
+        let finding = Finding {
+            tool: "lint-gate".to_owned(),
+            target: reported.tool,
+            check: reported.rule,
+            status: if reported.suppressed.is_some() { Status::NotApplicable } else { Status::Warn },
+            severity: match reported.level {
+                LintLevel::Error => Severity::High,
+                LintLevel::Warning => Severity::Medium,
+                LintLevel::Note => Severity::Low,
+            },
+            file: Some(path).filter(|path| !path.is_empty()),
+            line: reported.line,
+            current: text,
+            want: None,
+            why: reported.message,
+            fix: None,
+            reference: reported.help_url,
+        };
+        let is_known = if is_known == Some(true) { is_known } else { reported.is_in_baseline.or(is_known) };
+        LintFinding { finding, level: reported.level, fingerprint, known: is_known }
+    }
+
+    /// Returns the locations of findings whose source line was not found.
+    pub(crate) fn missing_lines(&self) -> &[String] {
+        &self.missing_lines
+    }
+
+    /// Returns the counts with the verdict, and all findings sorted by file and line.
+    pub(crate) fn evaluate(
+        mut self,
+        min_level: LintLevel,
+        max: u64,
+        unread: &UnreadReports,
+    ) -> (LintCounts, Vec<LintFinding>) {
+        let counts = &mut self.counts;
+        for entry in &mut self.findings {
+            counts.findings += 1;
+            if entry.finding.status == Status::NotApplicable {
+                counts.suppressed += 1;
+            } else if entry.known == Some(true) {
+                counts.known += 1;
+            } else if entry.level >= min_level {
+                counts.counted += 1;
+                entry.finding.status = Status::Fail;
+            }
+        }
+        if counts.counted > max {
+            let level_name = match min_level {
+                LintLevel::Note => "note",
+                LintLevel::Warning => "warning",
+                LintLevel::Error => "error",
+            };
+            let new = if self.baseline.is_some() { "new " } else { "" };
+            counts
+                .why
+                .push(format!("{} {new}findings of {level_name} or worse, --max is {max}", counts.counted));
+        }
+        counts.why.extend(unread.unmatched.iter().map(|pattern| format!("{pattern} matches no report")));
+        counts.pass = unread.verdict(&counts.why);
+        counts.unread.clone_from(&unread.files);
+        let key = |entry: &LintFinding| (entry.finding.file.clone(), entry.finding.line);
+        self.findings.sort_by_cached_key(key);
+        (self.counts, self.findings)
+    }
+}
+
+/// Groups findings by linter, for formats that list each linter separately.
+pub(crate) fn by_tool(findings: &[LintFinding]) -> BTreeMap<&str, Vec<&LintFinding>> {
+    let mut tools: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for finding in findings {
+        tools.entry(finding.finding.target.as_str()).or_default().push(finding);
+    }
+    tools
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn evaluate(
+        lines: &[(u32, &str)],
+        text: &str,
+        before: Option<&[LintFinding]>,
+        max: u64,
+    ) -> (LintCounts, Vec<LintFinding>) {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("a.c"), text).unwrap();
+        let errors: String = lines
+            .iter()
+            .map(|(line, level)| format!("<error line='{line}' severity='{level}' source='r'/>"))
+            .collect();
+        let baseline = before
+            .map(|findings| Baseline(findings.iter().map(|finding| finding.fingerprint.clone()).collect()));
+        let mut collector = Collector::new(Sources::new(dir.path()), baseline);
+        let report = format!("<checkstyle><file name='/w/a.c'>{errors}</file></checkstyle>");
+        collector.add("r.xml", lint::parse(&report).unwrap());
+        collector.evaluate(LintLevel::Warning, max, &UnreadReports::default())
+    }
+
+    #[test]
+    fn a_moved_line_is_known_but_a_second_occurrence_is_new() {
+        let (_, before) = evaluate(&[(1, "error")], "goto a;\n", None, 0);
+        let (moved, _) = evaluate(&[(3, "error")], "\n\n  goto  a;\n", Some(&before), 0);
+        assert_eq!((moved.pass, moved.known), (Some(true), 1));
+        let (more, _) = evaluate(&[(1, "error"), (2, "error")], "goto a;\ngoto a;\n", Some(&before), 0);
+        assert_eq!((more.pass, more.known, more.counted), (Some(false), 1, 1));
+        let (changed, _) = evaluate(&[(1, "error")], "goto b;\n", Some(&before), 0);
+        assert_eq!(changed.why, ["1 new findings of warning or worse, --max is 0"]);
+    }
+
+    #[test]
+    fn ignores_lower_levels_and_treats_the_limit_as_inclusive() {
+        let lines = [(1, "info"), (1, "warning"), (1, "error")];
+        assert_eq!(evaluate(&lines, "x\n", None, 2).0.pass, Some(true));
+        assert_eq!(evaluate(&lines, "x\n", None, 1).0.pass, Some(false));
+    }
+}
