@@ -51,8 +51,11 @@
 //! 0 all pods run the image, and the records confirm it; 1 they do not; 2 invalid argument or record, or
 //! refused by the cluster or registry; 3 the rollout did not finish in time, or unavailable: try again.
 
-mod family;
-mod links;
+// `Evidence` first checks the records of the earlier pipeline steps. Then `Snapshot` polls the `Workload` and
+// its pods until the rollout settles, and `ImageDigests` decides whether each container's digest belongs to
+// the pushed image.
+mod digests;
+mod evidence;
 mod pods;
 mod workload;
 
@@ -70,10 +73,10 @@ use oci::{Digest, Reference};
 use process::StopSignal;
 use registry_options::RegistryArgs;
 
-use crate::family::Family;
-use crate::links::Links;
-use crate::pods::{Seen, Standing};
-use crate::workload::{Maker, Workload};
+use crate::digests::ImageDigests;
+use crate::evidence::Evidence;
+use crate::pods::{Progress, Snapshot};
+use crate::workload::{Workload, WorkloadKind};
 
 #[derive(Parser)]
 struct Args {
@@ -86,7 +89,7 @@ struct Args {
     #[arg(long, value_name = "NAME", default_value = "default")]
     namespace: String,
     #[command(flatten)]
-    what: What,
+    workload: WorkloadArgs,
     /// Container to check [default: those with an image from the same repository]
     #[arg(long, value_name = "NAME")]
     container: Option<String>,
@@ -100,10 +103,10 @@ struct Args {
     registries: RegistryArgs,
 }
 
-/// What should run the image.
+/// The workload that should run the image.
 #[derive(clap::Args)]
 #[group(required = true, multiple = false)]
-struct What {
+struct WorkloadArgs {
     /// A deployment
     #[arg(long, value_name = "NAME")]
     deployment: Option<String>,
@@ -118,30 +121,30 @@ struct What {
     rollout: Option<String>,
 }
 
-impl What {
-    fn named(&self) -> (Maker, &str) {
-        let all = [
-            (Maker::Deployment, &self.deployment),
-            (Maker::StatefulSet, &self.statefulset),
-            (Maker::DaemonSet, &self.daemonset),
-            (Maker::Rollout, &self.rollout),
+impl WorkloadArgs {
+    fn kind_and_name(&self) -> (WorkloadKind, &str) {
+        let options = [
+            (WorkloadKind::Deployment, &self.deployment),
+            (WorkloadKind::StatefulSet, &self.statefulset),
+            (WorkloadKind::DaemonSet, &self.daemonset),
+            (WorkloadKind::Rollout, &self.rollout),
         ];
-        all.into_iter().find_map(|(maker, name)| Some((maker, name.as_deref()?))).unwrap_or_default()
+        options.into_iter().find_map(|(kind, name)| Some((kind, name.as_deref()?))).unwrap_or_default()
     }
 }
 
-/// So long after an answer the cluster is asked again.
-const PAUSE: std::time::Duration = std::time::Duration::from_secs(1);
-/// An answer of the cluster may take so long.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
+/// The delay between polls of the cluster.
+const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+/// The timeout of one poll of the cluster.
+const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// What runs, and a word and a sentence for why that is not what should.
-struct Judged {
+/// The images that run and, if the check failed, an error code and a message.
+struct CheckResult {
     images: Vec<RunningImage>,
     /// Containers that run other images.
     unjudged: Vec<String>,
     error: Option<&'static str>,
-    why: String,
+    reason: String,
 }
 
 fn main() -> ExitCode {
@@ -152,10 +155,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let digest = args.digest()?;
     let access = args.registries.access()?;
     let deadline = access.deadline;
-    let mut family = Family::new(&args.image, digest, access);
-    let links = Links::read(&args.records)?;
+    let mut digests = ImageDigests::new(&args.image, digest, access);
+    let evidence = Evidence::read(&args.records)?;
     let mut rollout = Rollout {
-        target: format!("{}/{}", args.namespace, args.what.named().1),
+        target: format!("{}/{}", args.namespace, args.workload.kind_and_name().1),
         image: args.image.with_digest(digest.clone()).to_string(),
         pushed: None,
         scanned: None,
@@ -165,13 +168,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         pass: false,
         error: None,
     };
-    if let Some(links) = links {
-        links.judge(&mut family, &mut rollout)?;
+    if let Some(evidence) = evidence {
+        evidence.verify(&mut digests, &mut rollout)?;
     }
     if rollout.error.is_none() {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let client = args.cluster.client()?.stopped_by(&stop);
-        let Judged { images, unjudged, error, why } = args.judged(&client, deadline, &stop, &mut family)?;
+        let CheckResult { images, unjudged, error, reason } =
+            args.check_rollout(&client, deadline, &stop, &mut digests)?;
         images.iter().try_for_each(|image| out.emit(image))?;
         rollout.running = Some(error.is_none());
         rollout.unjudged = Some(unjudged);
@@ -180,16 +184,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.emit(&rollout)?;
             return Err(Error::unavailable(
                 format!("waiting for {}", rollout.target),
-                format!("time limit reached: {why}"),
+                format!("time limit reached: {reason}"),
             ));
         }
         if error == Some("not_found") {
-            args.tell_missing(&client, &rollout.target, deadline);
+            args.warn_not_found(&client, &rollout.target, deadline);
         } else if error.is_some() {
-            cli::warn(format!("{}: {why}", rollout.target));
+            cli::warn(format!("{}: {reason}", rollout.target));
         }
     } else {
-        cli::warn(format!("{}: {}", rollout.image, links::told(&rollout)));
+        cli::warn(format!("{}: {}", rollout.image, evidence::describe_missing(&rollout)));
     }
     rollout.pass = rollout.error.is_none();
     out.emit(&rollout)?;
@@ -199,85 +203,89 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 impl Args {
     fn digest(&self) -> cli::Result<&Digest> {
         self.image.digest.as_ref().ok_or_else(|| {
-            let why = format!("{}: a tag can move to another image", self.image);
-            Error::invalid("reading arguments", why)
+            let reason = format!("{}: a tag can move to another image", self.image);
+            Error::invalid("reading arguments", reason)
                 .hint("name the image by its digest, REPOSITORY@sha256:…, as img-push prints it")
         })
     }
 
-    /// Says that there is no such thing, and what else has this name.
-    fn tell_missing(&self, client: &Client, target: &str, deadline: Instant) {
-        let (maker, name) = self.what.named();
-        let soon = deadline.min(Instant::now() + PATIENCE);
-        let others = Workload::namesakes(client, maker, &self.namespace, name, soon);
-        let others: Vec<_> = others.iter().map(|other| format!("--{} {name}", other.word())).collect();
-        let why = format!("{target}: there is no such {}", maker.word());
-        if others.is_empty() {
-            cli::warn(why);
+    /// Warns that the workload does not exist, and suggests workloads of other kinds with the same name.
+    fn warn_not_found(&self, client: &Client, target: &str, deadline: Instant) {
+        let (kind, name) = self.workload.kind_and_name();
+        let request_deadline = deadline.min(Instant::now() + REQUEST_TIMEOUT);
+        let other_kinds = Workload::kinds_with_name(client, kind, &self.namespace, name, request_deadline);
+        let suggestions: Vec<_> =
+            other_kinds.iter().map(|other_kind| format!("--{} {name}", other_kind.name())).collect();
+        let message = format!("{target}: there is no such {}", kind.name());
+        if suggestions.is_empty() {
+            cli::warn(message);
         } else {
             cli::warn_with_hint(
-                why,
-                format!("there is something else of this name: {}", others.join(" or ")),
+                message,
+                format!("there is something else of this name: {}", suggestions.join(" or ")),
             );
         }
     }
 
-    /// What runs once the rollout is finished.
-    fn judged(
+    /// Waits for the rollout to finish, and checks the images that run.
+    fn check_rollout(
         &self,
         client: &Client,
         deadline: Instant,
         stop: &StopSignal,
-        family: &mut Family,
-    ) -> cli::Result<Judged> {
-        let patient = deadline.min(Instant::now() + *self.wait);
+        digests: &mut ImageDigests,
+    ) -> cli::Result<CheckResult> {
+        let wait_deadline = deadline.min(Instant::now() + *self.wait);
         loop {
-            let (seen, standing) = self.settled(client, deadline, stop)?;
-            let images = seen.images(&self.image, self.container.as_deref(), family)?;
-            let (error, why) = match standing {
-                Standing::Done if images.is_empty() => (Some("other_image"), seen.others()),
-                Standing::Done if images.iter().any(|it| !it.pass) => {
+            let (snapshot, progress) = self.wait_until_settled(client, deadline, stop)?;
+            let images = snapshot.images(&self.image, self.container.as_deref(), digests)?;
+            let (error, reason) = match progress {
+                Progress::Done if images.is_empty() => {
+                    (Some("other_image"), snapshot.describe_other_images())
+                }
+                Progress::Done if images.iter().any(|image| !image.pass) => {
                     (Some("other_image"), "it runs another image".to_owned())
                 }
-                Standing::Done => (None, String::new()),
-                Standing::No(error, why) => (Some(error), why),
-                Standing::Coming(why) => (Some("timeout"), why),
+                Progress::Done => (None, String::new()),
+                Progress::Failed(error, reason) => (Some(error), reason),
+                Progress::Pending(reason) => (Some("timeout"), reason),
             };
-            let may_come = matches!(error, Some("other_image" | "not_found")) && Instant::now() < patient;
-            if !may_come || stop.sleep(PAUSE) {
-                let unjudged = seen.unjudged(&self.image, self.container.as_deref());
-                return Ok(Judged { images, unjudged, error, why });
+            let should_keep_waiting =
+                matches!(error, Some("other_image" | "not_found")) && Instant::now() < wait_deadline;
+            if !should_keep_waiting || stop.sleep(POLL_INTERVAL) {
+                let unjudged = snapshot.unchecked_containers(&self.image, self.container.as_deref());
+                return Ok(CheckResult { images, unjudged, error, reason });
             }
         }
     }
 
-    /// Looks until the rollout is finished, will not be, or the time is up.
-    fn settled(
+    /// Polls until the rollout has finished or failed, or the deadline is reached.
+    fn wait_until_settled(
         &self,
         client: &Client,
         deadline: Instant,
         stop: &StopSignal,
-    ) -> cli::Result<(Seen, Standing)> {
-        let look = || {
-            let soon = deadline.min(Instant::now() + PATIENCE);
-            Seen::of(client, self.what.named(), &self.namespace, soon)
+    ) -> cli::Result<(Snapshot, Progress)> {
+        let poll = || {
+            let request_deadline = deadline.min(Instant::now() + REQUEST_TIMEOUT);
+            Snapshot::fetch(client, self.workload.kind_and_name(), &self.namespace, request_deadline)
                 .context(format!("asking {}", client.server()))
         };
-        let mut seen = look()?;
+        let mut snapshot = poll()?;
         loop {
-            let standing = seen.judge();
-            if !matches!(standing, Standing::Coming(_)) || Instant::now() + PAUSE >= deadline {
-                return Ok((seen, standing));
+            let progress = snapshot.progress();
+            if !matches!(progress, Progress::Pending(_)) || Instant::now() + POLL_INTERVAL >= deadline {
+                return Ok((snapshot, progress));
             }
-            if stop.sleep(PAUSE) {
+            if stop.sleep(POLL_INTERVAL) {
                 return Err(Error::unavailable(
-                    format!("waiting for {}", self.what.named().1),
+                    format!("waiting for {}", self.workload.kind_and_name().1),
                     stop.reason(),
                 ));
             }
-            match look() {
-                Ok(now) => seen = now,
-                // Who has answered once may be starting anew.
+            match poll() {
+                Ok(latest) => snapshot = latest,
+                // A server that has responded before may be restarting.
                 Err(error) if error.kind() == FaultKind::Unavailable => {}
                 Err(error) => return Err(error),
             }

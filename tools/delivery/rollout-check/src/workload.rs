@@ -1,4 +1,4 @@
-//! Who makes pods: four kinds of objects that say the same in words of their own.
+//! Reads Deployments, `StatefulSets`, `DaemonSets` and Argo Rollouts into one common rollout status.
 
 use std::time::Instant;
 
@@ -9,29 +9,29 @@ use kubernetes::{
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Which state of the template this is, counted by the cluster.
-const REVISION: &str = "deployment.kubernetes.io/revision";
-/// Of which state of a set's template a pod is.
-const OF_SET: &str = "controller-revision-hash";
-/// Of which state of a rollout's template a pod is.
-const OF_ROLLOUT: &str = "rollouts-pod-template-hash";
+/// The annotation that numbers the revisions of a Deployment and its replica sets.
+const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
+/// The pod label that names the template revision of a stateful set or daemon set.
+const REVISION_HASH_LABEL: &str = "controller-revision-hash";
+/// The pod label that names the template revision of an Argo Rollout.
+const ROLLOUT_HASH_LABEL: &str = "rollouts-pod-template-hash";
 
-/// What makes pods, and makes them anew when their template changes.
+/// A kind of object that creates pods, and replaces them when its template changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Maker {
+pub(crate) enum WorkloadKind {
     #[default]
     Deployment,
     StatefulSet,
     DaemonSet,
-    /// Of Argo Rollouts.
+    /// A Rollout of Argo Rollouts.
     Rollout,
 }
 
-impl Maker {
+impl WorkloadKind {
     const ALL: [Self; 4] = [Self::Deployment, Self::StatefulSet, Self::DaemonSet, Self::Rollout];
 
-    /// The option that names it.
-    pub(crate) fn word(self) -> &'static str {
+    /// Returns the kind in lower case, which is also the name of its option.
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Deployment => "deployment",
             Self::StatefulSet => "statefulset",
@@ -43,11 +43,11 @@ impl Maker {
     fn path(self, namespace: &str, name: &str) -> String {
         let api = if self == Self::Rollout { "argoproj.io/v1alpha1" } else { "apps/v1" };
         let (namespace, name) = (percent_encode(namespace, ""), percent_encode(name, ""));
-        format!("/apis/{api}/namespaces/{namespace}/{}s/{name}", self.word())
+        format!("/apis/{api}/namespaces/{namespace}/{}s/{name}", self.name())
     }
 }
 
-/// An object of any of these kinds, with what is read of it.
+/// The fields that are read from a workload of any kind.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct Object {
@@ -64,29 +64,29 @@ struct Spec {
     paused: bool,
     template: PodTemplate,
     pod_management_policy: String,
-    update_strategy: Strategy,
+    update_strategy: UpdateStrategy,
 }
 
-/// How a set replaces its pods.
+/// The `updateStrategy` of a stateful set or daemon set.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Strategy {
+struct UpdateStrategy {
     #[serde(rename = "type")]
     kind: String,
-    rolling_update: Option<Rolling>,
+    rolling_update: Option<RollingUpdate>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct Rolling {
-    /// Pods with lower numbers stay as they are.
+struct RollingUpdate {
+    /// Pods with a lower ordinal are not updated.
     partition: Option<u32>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Status {
-    /// Text for a rollout, a number for all others.
+    /// A string in an Argo Rollout, and a number in all other kinds.
     observed_generation: Value,
     replicas: u32,
     updated_replicas: u32,
@@ -102,7 +102,7 @@ struct Status {
     conditions: Option<Vec<Condition>>,
 }
 
-/// A state of a daemon set's template.
+/// A revision of a daemon set's template.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct ControllerRevision {
@@ -110,148 +110,166 @@ struct ControllerRevision {
     revision: u64,
 }
 
-/// How far it is, by its controller.
+/// The rollout status of a workload, as its controller reports it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Workload {
-    /// Whether the controller has seen the newest change: until then, all else is of the rollout before.
-    pub(crate) is_seen: bool,
-    /// So many pods there should be.
-    pub(crate) wanted: u32,
-    /// Whether all pods are new, and serve.
-    pub(crate) is_through: bool,
-    /// So many pods of older templates are left.
-    pub(crate) old: u32,
-    /// Why they stay until somebody does something.
-    pub(crate) held: Option<String>,
-    /// Why it goes no further.
-    pub(crate) given_up: Option<String>,
-    /// Why it may not have the pods it wants.
-    pub(crate) refused: Option<String>,
+    /// Whether the controller has observed the newest generation. Until then, the other fields describe the
+    /// previous rollout.
+    pub(crate) is_observed: bool,
+    pub(crate) desired_pods: u32,
+    /// Whether all pods are updated and available.
+    pub(crate) is_complete: bool,
+    /// The number of pods of older templates that are left.
+    pub(crate) old_pods: u32,
+    /// The reason why old pods stay until a user acts.
+    pub(crate) hold_reason: Option<String>,
+    /// The reason why the controller has given up the rollout.
+    pub(crate) failure_reason: Option<String>,
+    /// The message of the `ReplicaFailure` condition, which means that pods cannot be created.
+    pub(crate) replica_failure: Option<String>,
     /// Whether a pod that is not ready, of any template, keeps all others waiting.
     pub(crate) is_ordered: bool,
-    /// What runs in each pod; nothing if another object has the template.
+    /// The containers of the pod template; empty if another object holds the template.
     pub(crate) containers: Vec<Container>,
 }
 
 impl Workload {
-    fn new(maker: Maker, object: &Object) -> Self {
+    fn new(kind: WorkloadKind, object: &Object) -> Self {
         let Object { metadata, spec, status } = object;
-        let seen = status.observed_generation.as_u64();
-        let seen = seen.or_else(|| status.observed_generation.as_str()?.parse().ok());
-        let (wanted, there, updated, available) = if maker == Maker::DaemonSet {
-            let there = status.current_number_scheduled;
-            (status.desired_number_scheduled, there, status.updated_number_scheduled, status.number_available)
+        let observed = status.observed_generation.as_u64();
+        let observed = observed.or_else(|| status.observed_generation.as_str()?.parse().ok());
+        let (desired_pods, current, updated, available) = if kind == WorkloadKind::DaemonSet {
+            let current = status.current_number_scheduled;
+            (
+                status.desired_number_scheduled,
+                current,
+                status.updated_number_scheduled,
+                status.number_available,
+            )
         } else {
-            let wanted = spec.replicas.unwrap_or(1);
-            (wanted, status.replicas, status.updated_replicas, status.available_replicas)
+            let desired_pods = spec.replicas.unwrap_or(1);
+            (desired_pods, status.replicas, status.updated_replicas, status.available_replicas)
         };
         let conditions = || status.conditions.iter().flatten();
-        let late = conditions().find(|it| it.reason == "ProgressDeadlineExceeded");
-        let refused = conditions().find(|it| it.kind == "ReplicaFailure" && it.status == "True");
-        let is_rollout = maker == Maker::Rollout;
+        let deadline_exceeded = conditions().find(|condition| condition.reason == "ProgressDeadlineExceeded");
+        let replica_failure =
+            conditions().find(|condition| condition.kind == "ReplicaFailure" && condition.status == "True");
+        let is_rollout = kind == WorkloadKind::Rollout;
         Self {
-            is_seen: seen.unwrap_or_default() >= metadata.generation,
-            wanted,
-            // A rollout may leave its old pods for a while, without traffic.
-            is_through: if is_rollout {
+            is_observed: observed.unwrap_or_default() >= metadata.generation,
+            desired_pods,
+            // An Argo Rollout may keep its old pods for a while, without traffic.
+            is_complete: if is_rollout {
                 status.phase == "Healthy"
             } else {
-                [there, updated, available] == [wanted; 3]
+                [current, updated, available] == [desired_pods; 3]
             },
-            old: there.saturating_sub(updated),
-            held: held(maker, spec, status),
-            given_up: match status.phase.as_str() {
+            old_pods: current.saturating_sub(updated),
+            hold_reason: hold_reason(kind, spec, status),
+            failure_reason: match status.phase.as_str() {
                 "Degraded" => Some(status.message.clone()),
-                _ => late.filter(|_| !is_rollout).map(|it| it.message.clone()),
+                _ => deadline_exceeded.filter(|_| !is_rollout).map(|condition| condition.message.clone()),
             },
-            refused: refused.map(|it| it.message.clone()),
-            is_ordered: maker == Maker::StatefulSet && spec.pod_management_policy != "Parallel",
+            replica_failure: replica_failure.map(|condition| condition.message.clone()),
+            is_ordered: kind == WorkloadKind::StatefulSet && spec.pod_management_policy != "Parallel",
             containers: containers(&spec.template.spec),
         }
     }
 
-    /// It, and its pods: those of its newest template first, then those of older ones. `None` if there is
-    /// no such thing.
+    /// Fetches a workload with its pods: those of the newest template, then those of older ones. Returns
+    /// `None` if it does not exist.
     pub(crate) fn find(
         client: &Client,
-        maker: Maker,
+        kind: WorkloadKind,
         namespace: &str,
         name: &str,
         deadline: Instant,
     ) -> kubernetes::Result<Option<(Self, [Vec<Pod>; 2])>> {
-        let object: Object = match client.get(&maker.path(namespace, name), deadline) {
+        let object: Object = match client.get(&kind.path(namespace, name), deadline) {
             Err(error) if error.is_not_found() => return Ok(None),
-            found => found?,
+            result => result?,
         };
         let labels = object.spec.selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
         let query = format!("labelSelector={}", percent_encode(&labels.collect::<Vec<_>>().join(","), ""));
-        let part = percent_encode(namespace, "");
-        let is_own = |of: &ObjectMeta| {
-            let owner = of.controller();
-            owner.is_some_and(|owner| owner.name == name && owner.kind.eq_ignore_ascii_case(maker.word()))
+        let encoded_namespace = percent_encode(namespace, "");
+        let is_owned = |metadata: &ObjectMeta| {
+            let owner = metadata.controller();
+            owner.is_some_and(|owner| owner.name == name && owner.kind.eq_ignore_ascii_case(kind.name()))
         };
-        // The replica set of its newest pods, or what is written on them.
-        let (mut set, mut mark) = (None, None);
-        match maker {
-            Maker::Deployment => {
-                let revision = object.metadata.annotations.get(REVISION);
-                let sets = format!("/apis/apps/v1/namespaces/{part}/replicasets");
-                let sets: Vec<ReplicaSet> = client.list(&sets, &query, deadline)?;
+        // New pods are identified by their replica set, or by a revision label.
+        let (mut newest_set, mut revision_label) = (None, None);
+        match kind {
+            WorkloadKind::Deployment => {
+                let revision = object.metadata.annotations.get(REVISION_ANNOTATION);
+                let path = format!("/apis/apps/v1/namespaces/{encoded_namespace}/replicasets");
+                let sets: Vec<ReplicaSet> = client.list(&path, &query, deadline)?;
                 let is_newest = |set: &ReplicaSet| {
-                    revision.is_some() && set.metadata.annotations.get(REVISION) == revision
+                    revision.is_some() && set.metadata.annotations.get(REVISION_ANNOTATION) == revision
                 };
-                let newest = sets.into_iter().find(|set| is_own(&set.metadata) && is_newest(set));
-                set = newest.map(|set| set.metadata.name);
+                let newest = sets.into_iter().find(|set| is_owned(&set.metadata) && is_newest(set));
+                newest_set = newest.map(|set| set.metadata.name);
             }
-            Maker::StatefulSet => mark = Some((OF_SET, object.status.update_revision.clone())),
-            Maker::DaemonSet => {
-                let states = format!("/apis/apps/v1/namespaces/{part}/controllerrevisions");
-                let states: Vec<ControllerRevision> = client.list(&states, &query, deadline)?;
-                let own = states.into_iter().filter(|state| is_own(&state.metadata));
-                let newest = own.max_by_key(|state| state.revision);
-                mark = newest.and_then(|state| Some((OF_SET, state.metadata.labels.get(OF_SET)?.clone())));
+            WorkloadKind::StatefulSet => {
+                revision_label = Some((REVISION_HASH_LABEL, object.status.update_revision.clone()));
             }
-            Maker::Rollout => mark = Some((OF_ROLLOUT, object.status.current_pod_hash.clone())),
+            WorkloadKind::DaemonSet => {
+                let path = format!("/apis/apps/v1/namespaces/{encoded_namespace}/controllerrevisions");
+                let revisions: Vec<ControllerRevision> = client.list(&path, &query, deadline)?;
+                let owned = revisions.into_iter().filter(|entry| is_owned(&entry.metadata));
+                let newest = owned.max_by_key(|entry| entry.revision);
+                revision_label = newest.and_then(|entry| {
+                    Some((REVISION_HASH_LABEL, entry.metadata.labels.get(REVISION_HASH_LABEL)?.clone()))
+                });
+            }
+            WorkloadKind::Rollout => {
+                revision_label = Some((ROLLOUT_HASH_LABEL, object.status.current_pod_hash.clone()));
+            }
         }
-        let is_new = |pod: &Pod| match (&set, &mark) {
+        let is_new = |pod: &Pod| match (&newest_set, &revision_label) {
             (Some(set), _) => pod.metadata.controller().is_some_and(|owner| owner.name == *set),
             (None, Some((label, value))) => pod.metadata.labels.get(*label) == Some(value),
             (None, None) => false,
         };
-        let pods: Vec<Pod> = client.list(&format!("/api/v1/namespaces/{part}/pods"), &query, deadline)?;
-        let stays = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !pod.is_finished();
-        let is_ours =
-            |pod: &Pod| !matches!(maker, Maker::StatefulSet | Maker::DaemonSet) || is_own(&pod.metadata);
-        let (new, old) = pods.into_iter().filter(|pod| stays(pod) && is_ours(pod)).partition(is_new);
-        Ok(Some((Self::new(maker, &object), [new, old])))
+        let pods: Vec<Pod> =
+            client.list(&format!("/api/v1/namespaces/{encoded_namespace}/pods"), &query, deadline)?;
+        let is_active = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !pod.is_finished();
+        let belongs_to_workload = |pod: &Pod| {
+            !matches!(kind, WorkloadKind::StatefulSet | WorkloadKind::DaemonSet) || is_owned(&pod.metadata)
+        };
+        let (new, old) =
+            pods.into_iter().filter(|pod| is_active(pod) && belongs_to_workload(pod)).partition(is_new);
+        Ok(Some((Self::new(kind, &object), [new, old])))
     }
 
-    /// Which other kinds have something of this name.
-    pub(crate) fn namesakes(
+    /// Returns the other kinds that have an object of this name.
+    pub(crate) fn kinds_with_name(
         client: &Client,
-        maker: Maker,
+        kind: WorkloadKind,
         namespace: &str,
         name: &str,
         deadline: Instant,
-    ) -> Vec<Maker> {
-        let is_there = |other: &Maker| client.get::<Value>(&other.path(namespace, name), deadline).is_ok();
-        Maker::ALL.into_iter().filter(|other| *other != maker).filter(is_there).collect()
+    ) -> Vec<WorkloadKind> {
+        let exists = |candidate: &WorkloadKind| {
+            client.get::<Value>(&candidate.path(namespace, name), deadline).is_ok()
+        };
+        WorkloadKind::ALL.into_iter().filter(|candidate| *candidate != kind).filter(exists).collect()
     }
 }
 
-/// All that a pod runs, in the order in which it starts.
+/// Returns the init containers and then the regular containers of a pod.
 pub(crate) fn containers(pod: &PodSpec) -> Vec<Container> {
     pod.init_containers.iter().chain(&pod.containers).cloned().collect()
 }
 
-/// Why old pods stay until somebody does something.
-fn held(maker: Maker, spec: &Spec, status: &Status) -> Option<String> {
-    let partition = spec.update_strategy.rolling_update.as_ref().and_then(|it| it.partition).unwrap_or(0);
+/// Returns the reason why old pods stay until a user acts.
+fn hold_reason(kind: WorkloadKind, spec: &Spec, status: &Status) -> Option<String> {
+    let partition =
+        spec.update_strategy.rolling_update.as_ref().and_then(|rolling| rolling.partition).unwrap_or(0);
     if spec.paused {
         Some("it is paused".to_owned())
-    } else if maker == Maker::Rollout && !matches!(status.phase.as_str(), "" | "Healthy") {
-        let why = if status.message.is_empty() { String::new() } else { format!(": {}", status.message) };
-        Some(format!("it is {}{why}", status.phase.to_lowercase()))
+    } else if kind == WorkloadKind::Rollout && !matches!(status.phase.as_str(), "" | "Healthy") {
+        let detail = if status.message.is_empty() { String::new() } else { format!(": {}", status.message) };
+        Some(format!("it is {}{detail}", status.phase.to_lowercase()))
     } else if spec.update_strategy.kind == "OnDelete" {
         Some("they stay until you delete them (OnDelete)".to_owned())
     } else if partition > 0 {
@@ -267,13 +285,13 @@ mod tests {
     use serde_json::json;
 
     impl Workload {
-        pub(crate) fn read(maker: Maker, object: Value) -> Self {
-            Self::new(maker, &serde_json::from_value(object).unwrap())
+        pub(crate) fn from_json(kind: WorkloadKind, object: Value) -> Self {
+            Self::new(kind, &serde_json::from_value(object).unwrap())
         }
     }
 
-    fn read(maker: Maker, spec: &Value, status: &Value) -> Workload {
-        Workload::read(maker, json!({"metadata": {"generation": 2}, "spec": spec, "status": status}))
+    fn workload(kind: WorkloadKind, spec: &Value, status: &Value) -> Workload {
+        Workload::from_json(kind, json!({"metadata": {"generation": 2}, "spec": spec, "status": status}))
     }
 
     #[test]
@@ -283,33 +301,50 @@ mod tests {
                 "updatedNumberScheduled": updated, "numberAvailable": 3, "numberReady": 3, "numberMisscheduled": 0})
         };
         let spec = json!({"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}});
-        let now = read(Maker::DaemonSet, &spec, &status(3));
-        assert!(now.is_seen && now.is_through && now.wanted == 3 && now.held.is_none());
-        let now = read(Maker::DaemonSet, &json!({"updateStrategy": {"type": "OnDelete"}}), &status(1));
-        assert!(!now.is_through && now.old == 2 && now.held.unwrap().contains("OnDelete"));
+        let daemon_set = workload(WorkloadKind::DaemonSet, &spec, &status(3));
+        assert!(
+            daemon_set.is_observed
+                && daemon_set.is_complete
+                && daemon_set.desired_pods == 3
+                && daemon_set.hold_reason.is_none()
+        );
+        let daemon_set =
+            workload(WorkloadKind::DaemonSet, &json!({"updateStrategy": {"type": "OnDelete"}}), &status(1));
+        assert!(
+            !daemon_set.is_complete
+                && daemon_set.old_pods == 2
+                && daemon_set.hold_reason.unwrap().contains("OnDelete")
+        );
     }
 
     #[test]
-    fn a_stateful_set_may_keep_some_pods_back() {
+    fn a_partition_holds_back_pods_of_a_stateful_set() {
         let status =
             json!({"observedGeneration": 2, "replicas": 3, "updatedReplicas": 1, "availableReplicas": 3});
         let spec = json!({"replicas": 3, "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 2}}});
-        let now = read(Maker::StatefulSet, &spec, &status);
-        assert!(!now.is_through && now.is_ordered && now.held.unwrap().contains("below number 2"));
-        assert!(!read(Maker::StatefulSet, &json!({"podManagementPolicy": "Parallel"}), &status).is_ordered);
+        let stateful_set = workload(WorkloadKind::StatefulSet, &spec, &status);
+        assert!(
+            !stateful_set.is_complete
+                && stateful_set.is_ordered
+                && stateful_set.hold_reason.unwrap().contains("below number 2")
+        );
+        assert!(
+            !workload(WorkloadKind::StatefulSet, &json!({"podManagementPolicy": "Parallel"}), &status)
+                .is_ordered
+        );
     }
 
-    /// Argo Rollouts tells a phase, and its generation as text.
+    /// Argo Rollouts reports a phase, and its generation as a string.
     #[test]
-    fn a_rollout_is_where_its_controller_says_it_is() {
-        let rollout = |phase: &str, seen: &str| {
-            let status = json!({"observedGeneration": seen, "phase": phase, "message": "CanaryPauseStep", "replicas": 5, "updatedReplicas": 1, "availableReplicas": 5,
+    fn an_argo_rollout_is_evaluated_by_its_phase() {
+        let rollout = |phase: &str, generation: &str| {
+            let status = json!({"observedGeneration": generation, "phase": phase, "message": "CanaryPauseStep", "replicas": 5, "updatedReplicas": 1, "availableReplicas": 5,
                 "conditions": [{"type": "Progressing", "status": "True", "reason": "ReplicaSetUpdated", "message": ""}]});
-            read(Maker::Rollout, &json!({"replicas": 5, "strategy": {"canary": {}}}), &status)
+            workload(WorkloadKind::Rollout, &json!({"replicas": 5, "strategy": {"canary": {}}}), &status)
         };
-        assert!(rollout("Healthy", "2").is_through && rollout("Healthy", "2").is_seen);
-        assert!(!rollout("Healthy", "1").is_seen);
-        assert_eq!(rollout("Paused", "2").held.as_deref(), Some("it is paused: CanaryPauseStep"));
-        assert_eq!(rollout("Degraded", "2").given_up.as_deref(), Some("CanaryPauseStep"));
+        assert!(rollout("Healthy", "2").is_complete && rollout("Healthy", "2").is_observed);
+        assert!(!rollout("Healthy", "1").is_observed);
+        assert_eq!(rollout("Paused", "2").hold_reason.as_deref(), Some("it is paused: CanaryPauseStep"));
+        assert_eq!(rollout("Degraded", "2").failure_reason.as_deref(), Some("CanaryPauseStep"));
     }
 }

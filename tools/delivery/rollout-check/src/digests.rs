@@ -1,0 +1,166 @@
+//! Determines which digests identify the same image.
+
+use std::collections::BTreeSet;
+
+use fault::{Fault, FaultKind};
+use oci::{Digest, Index, Manifest, Reference};
+use registry::login::RegistryConfig;
+use registry::{Error, Registries};
+
+/// The pushed digest, with the manifest and config digests of its platforms. The registry is queried only if
+/// the pushed digest does not match.
+pub(crate) struct ImageDigests {
+    image: Reference,
+    pushed: Digest,
+    access: RegistryConfig,
+    registries: Option<Registries>,
+    platforms: Option<Vec<PlatformDigests>>,
+}
+
+/// The digests of one platform of an index, or of a single-platform image.
+#[derive(Clone, Debug)]
+struct PlatformDigests {
+    manifest: Digest,
+    config: Digest,
+}
+
+impl ImageDigests {
+    pub(crate) fn new(image: &Reference, pushed: &Digest, access: RegistryConfig) -> Self {
+        let (image, pushed) = (image.clone(), pushed.clone());
+        Self { image, pushed, access, registries: None, platforms: None }
+    }
+
+    /// Whether a container runs the image, or one of its platforms.
+    pub(crate) fn matches(&mut self, running: &ImageId) -> cli::Result<bool> {
+        if running.digest == self.pushed {
+            return Ok(true);
+        }
+        let pushed_platforms = self.platforms()?;
+        if pushed_platforms
+            .iter()
+            .any(|platform| platform.manifest == running.digest || platform.config == running.digest)
+        {
+            return Ok(true);
+        }
+        // containerd identifies images by their config. If two images share one, it may report the name and
+        // digest of either (tests/fixtures/image-ids.json: twin).
+        let Some(reported) = &running.image else { return Ok(false) };
+        let running_platforms = match self.fetch_platforms(reported) {
+            // The other image may be inaccessible, or deleted.
+            Err(error) if error.kind() == FaultKind::Invalid => {
+                cli::warn(format!("comparing with {reported}: {error}"));
+                return Ok(false);
+            }
+            running_platforms => running_platforms.map_err(|error| registry_error(reported, error))?,
+        };
+        Ok(running_platforms
+            .iter()
+            .any(|platform| pushed_platforms.iter().any(|pushed| pushed.config == platform.config)))
+    }
+
+    /// Whether `digests` contains the pushed digest, or the manifest digests of all its platforms.
+    pub(crate) fn is_covered_by(&mut self, digests: &BTreeSet<Digest>) -> cli::Result<bool> {
+        if digests.contains(&self.pushed) || digests.is_empty() {
+            return Ok(!digests.is_empty());
+        }
+        let platforms = self.platforms()?;
+        Ok(!platforms.is_empty() && platforms.iter().all(|platform| digests.contains(&platform.manifest)))
+    }
+
+    fn platforms(&mut self) -> cli::Result<Vec<PlatformDigests>> {
+        if let Some(cached) = &self.platforms {
+            return Ok(cached.clone());
+        }
+        let image = self.image.clone();
+        let platforms = self.fetch_platforms(&image).map_err(|error| registry_error(&image, error))?;
+        self.platforms = Some(platforms.clone());
+        Ok(platforms)
+    }
+
+    fn fetch_platforms(&mut self, image: &Reference) -> Result<Vec<PlatformDigests>, Error> {
+        let registries = match &self.registries {
+            Some(registries) => registries.clone(),
+            None => self.registries.insert(Registries::new(self.access.clone())?).clone(),
+        };
+        let source = registries.source(&oci::ImageLocation::Registry(image.clone()))?;
+        let manifests = if source.root.is_index() {
+            let index = Index::parse(&source.read_document(&source.root)?)?;
+            // Attestation manifests have no real platform (BuildKit writes `unknown`).
+            let is_image =
+                |entry: &oci::Descriptor| entry.platform.as_ref().is_none_or(|entry| entry.os != "unknown");
+            index.manifests.into_iter().filter(is_image).collect()
+        } else {
+            vec![source.root.clone()]
+        };
+        let mut platforms = Vec::new();
+        for manifest in manifests.iter().filter(|entry| entry.is_manifest()) {
+            let config = Manifest::parse(&source.read_document(manifest)?)?.config.digest;
+            platforms.push(PlatformDigests { manifest: manifest.digest.clone(), config });
+        }
+        Ok(platforms)
+    }
+}
+
+fn registry_error(image: &Reference, error: Error) -> cli::Error {
+    registry_options::registry_error(format!("asking for {image}"), error.code(), error)
+}
+
+/// An image ID as a container runtime reports it: `registry.lan/app@sha256:…`, `sha256:…`,
+/// `docker-pullable://…`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ImageId {
+    pub(crate) digest: Digest,
+    /// `None` if the ID has no repository name.
+    image: Option<Reference>,
+}
+
+impl ImageId {
+    pub(crate) fn parse(id: &str) -> Option<Self> {
+        let id = id.rsplit("://").next()?;
+        let digest = id.rsplit('@').next()?.parse().ok()?;
+        Some(Self { digest, image: id.parse().ok().filter(|_| id.contains('@')) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_the_image_id_formats_of_all_runtimes() {
+        let hash = format!("sha256:{}", "a".repeat(64));
+        for (id, has_name) in [
+            (hash.clone(), false),
+            (format!("registry.lan:5000/shop/api@{hash}"), true),
+            (format!("docker-pullable://registry.lan/shop/api@{hash}"), true),
+            (format!("docker://{hash}"), false),
+        ] {
+            let running = ImageId::parse(&id).unwrap();
+            assert_eq!(
+                (running.digest.to_string(), running.image.is_some()),
+                (hash.clone(), has_name),
+                "{id}"
+            );
+        }
+        assert!(ImageId::parse("").is_none());
+    }
+
+    /// Uses image IDs recorded from a real kubelet (tests/slow-oracles/image-id).
+    #[test]
+    fn parses_kubelet_ids_of_an_index_a_manifest_a_config_and_a_twin() {
+        let recorded = include_str!("../../../../tests/fixtures/image-ids.json");
+        let recorded: serde_json::Value = serde_json::from_str(recorded).unwrap();
+        for (pod, image, digest) in [
+            ("several", "several", "itself"),
+            ("single", "single", "manifest"),
+            ("imported", "imported", "config"),
+            ("twin", "several", "itself"),
+        ] {
+            let running = ImageId::parse(recorded["told"][pod]["imageID"].as_str().unwrap()).unwrap();
+            assert_eq!(running.digest.as_str(), recorded["images"][image][digest], "{pod}");
+            assert_eq!(running.image.is_some(), pod != "imported");
+        }
+        let config = |image: &str| recorded["images"][image]["config"].clone();
+        assert_eq!(config("twin"), config("several"), "only the config identifies the twin");
+    }
+}
