@@ -34,6 +34,8 @@
 //! 0 the gate passed; 1 the gate failed, or the server could not complete the analysis; 2 invalid token, task
 //! or project; 3 the server is unavailable, or the analysis did not finish within `--timeout`.
 
+// `fetch_gate` waits for the scanner's background task if there is one, and then reads the project's quality
+// gate. `server` holds the types of `report-task.txt` and of the API responses.
 mod server;
 
 use std::process::ExitCode;
@@ -45,7 +47,7 @@ use delivery_records::{GateCondition, QualityGate};
 use gate_options::{Cause, JunitArgs, Outcome, TestCase};
 use http_options::{Server, Site, percent_encode};
 
-use server::{ProjectStatus, Status, Submitted, Task, TaskAnswer};
+use server::{ProjectStatus, ProjectStatusResponse, ReportTask, Task, TaskResponse};
 
 #[derive(Parser)]
 #[command(group = clap::ArgGroup::new("what").required(true))]
@@ -82,12 +84,12 @@ enum Verdict {
     Fail,
 }
 
-/// Where scanners leave their file.
-const PLACES: &str =
+/// The hint for a missing `report-task.txt`.
+const REPORT_TASK_HINT: &str =
     "it is in target/sonar (Maven), build/sonar (Gradle) or .scannerwork, where the scanner ran";
 
-/// The first pause between two looks at a task, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+/// The initial and the maximum delay between polls of a task.
+const POLL_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
@@ -95,21 +97,21 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("sonar-gate", |cases| {
-        let look = RunContext::with_timeout(*args.timeout)?;
-        let gate = ask(args, &args.server.site(&look)?, &look).map_err(hinted)?;
-        cases.extend(gate.conditions.iter().map(case));
+        let run_context = RunContext::with_timeout(*args.timeout)?;
+        let gate = fetch_gate(args, &args.server.site(&run_context)?, &run_context).map_err(add_hint)?;
+        cases.extend(gate.conditions.iter().map(test_case));
         out.emit(&gate)?;
         if gate.status == "none" && args.if_no_gate == Verdict::Fail {
             let project = gate.project.as_deref().unwrap_or("the project");
-            let why = "nothing was analysed yet, or all conditions are about new code and there is no earlier analysis";
-            cli::warn_with_hint(format!("{project} has no gate: {why}"), "--if-no-gate pass lets it pass");
+            let reason = "nothing was analysed yet, or all conditions are about new code and there is no earlier analysis";
+            cli::warn_with_hint(format!("{project} has no gate: {reason}"), "--if-no-gate pass lets it pass");
         }
         Ok(Answer::from(passes(&gate.status, args.if_no_gate)))
     })
 }
 
-/// What helps with refusals that are SonarQube's own.
-fn hinted(error: Error) -> Error {
+/// Adds a hint to errors that are specific to `SonarQube`.
+fn add_hint(error: Error) -> Error {
     let text = error.to_string();
     if text.contains("answered 403") {
         error.hint("the token's user needs the permission Browse or Execute Analysis on this project")
@@ -120,85 +122,91 @@ fn hinted(error: Error) -> Error {
     }
 }
 
-/// Older servers had a gate that warns: it lets pass.
-fn passes(status: &str, none: Verdict) -> bool {
-    matches!(status, "ok" | "warn") || status == "none" && none == Verdict::Pass
+/// Whether a gate status passes. The `warn` status of older servers does.
+fn passes(status: &str, if_no_gate: Verdict) -> bool {
+    matches!(status, "ok" | "warn") || status == "none" && if_no_gate == Verdict::Pass
 }
 
-fn ask(args: &Args, site: &Site, look: &RunContext) -> cli::Result<QualityGate> {
+fn fetch_gate(args: &Args, client: &Site, run_context: &RunContext) -> cli::Result<QualityGate> {
     let Some(file) = &args.report_task else {
         let project = args.project.as_deref().unwrap_or_default();
-        let mut which = format!("={}", percent_encode(project, ""));
+        let mut query_suffix = format!("={}", percent_encode(project, ""));
         for (name, value) in [("branch", &args.branch), ("pullRequest", &args.pull_request)] {
-            which.extend(value.iter().map(|value| format!("&{name}={}", percent_encode(value, ""))));
+            query_suffix.extend(value.iter().map(|value| format!("&{name}={}", percent_encode(value, ""))));
         }
-        let status: Status = site.get(&format!("/api/qualitygates/project_status?projectKey{which}"))?;
-        let url = site.at(&format!("/dashboard?id{which}"));
-        return Ok(status.project_status.gate(Some(project.to_owned()), None, url));
+        let status: ProjectStatusResponse =
+            client.get(&format!("/api/qualitygates/project_status?projectKey{query_suffix}"))?;
+        let url = client.at(&format!("/dashboard?id{query_suffix}"));
+        return Ok(status.project_status.into_record(Some(project.to_owned()), None, url));
     };
-    let submitted = file.parse_document(|text| Submitted::parse(text).map_err(|why| vec![why]));
-    let submitted = submitted.map_err(|error| match file {
-        Input::File(path) if !path.exists() => error.hint(PLACES),
+    let report_task = file.parse_document(|text| ReportTask::parse(text).map_err(|reason| vec![reason]));
+    let report_task = report_task.map_err(|error| match file {
+        Input::File(path) if !path.exists() => error.hint(REPORT_TASK_HINT),
         _ => error,
     })?;
-    let task = ended(site, &submitted.task, look)?;
-    let project = task.component_key.clone().or(submitted.project);
-    let dashboard =
-        || site.at(&format!("/dashboard?id={}", percent_encode(project.as_deref().unwrap_or_default(), "")));
-    let url = submitted.dashboard.unwrap_or_else(dashboard);
+    let task = wait_for_task(client, &report_task.task_id, run_context)?;
+    let project = task.component_key.clone().or(report_task.project);
+    let dashboard = || {
+        client.at(&format!("/dashboard?id={}", percent_encode(project.as_deref().unwrap_or_default(), "")))
+    };
+    let url = report_task.dashboard_url.unwrap_or_else(dashboard);
     if task.status != "SUCCESS" {
-        let why = task.error_message.unwrap_or_else(|| "the server gives no reason".to_owned());
+        let reason = task.error_message.unwrap_or_else(|| "the server gives no reason".to_owned());
         cli::warn(format!(
-            "analysing {}: {}: {why}",
+            "analysing {}: {}: {reason}",
             project.as_deref().unwrap_or("the project"),
             task.status
         ));
         let gate = ProjectStatus { status: task.status, conditions: Vec::new() };
-        return Ok(QualityGate { why: Some(why), ..gate.gate(project, None, url) });
+        return Ok(QualityGate { why: Some(reason), ..gate.into_record(project, None, url) });
     }
     let Some(analysis) = task.analysis_id else {
-        let doing = format!("asking for the task {}", submitted.task);
-        return Err(Error::invalid(doing, "it ended without an analysis"));
+        let context = format!("asking for the task {}", report_task.task_id);
+        return Err(Error::invalid(context, "it ended without an analysis"));
     };
     let path = format!("/api/qualitygates/project_status?analysisId={}", percent_encode(&analysis, ""));
-    let status: Status = site.get(&path)?;
-    Ok(status.project_status.gate(project, Some(analysis), url))
+    let status: ProjectStatusResponse = client.get(&path)?;
+    Ok(status.project_status.into_record(project, Some(analysis), url))
 }
 
-/// Waits until the server is done with a task.
-fn ended(site: &Site, id: &str, look: &RunContext) -> cli::Result<Task> {
+/// Polls a background task until the server has finished it.
+fn wait_for_task(client: &Site, id: &str, run_context: &RunContext) -> cli::Result<Task> {
     let path = format!("/api/ce/task?id={}", percent_encode(id, ""));
-    let mut looked = 0;
+    let mut polls = 0;
     loop {
-        let TaskAnswer { task } = site.get(&path)?;
+        let TaskResponse { task } = client.get(&path)?;
         if !matches!(task.status.as_str(), "PENDING" | "IN_PROGRESS") {
             return Ok(task);
         }
-        looked += 1;
-        let pause = process::backoff_delay(PAUSES.0, PAUSES.1, looked);
-        let left = look.deadline.saturating_duration_since(Instant::now());
-        if look.stop.sleep(pause.min(left)) || pause >= left {
-            let why = if look.stop.is_requested() {
-                look.stop.reason().to_owned()
+        polls += 1;
+        let pause = process::backoff_delay(POLL_BACKOFF.0, POLL_BACKOFF.1, polls);
+        let remaining = run_context.deadline.saturating_duration_since(Instant::now());
+        if run_context.stop.sleep(pause.min(remaining)) || pause >= remaining {
+            let reason = if run_context.stop.is_requested() {
+                run_context.stop.reason().to_owned()
             } else {
                 format!("it is still {}", task.status)
             };
-            return Err(Error::unavailable(format!("waiting for the task {id}"), why).hint(
+            return Err(Error::unavailable(format!("waiting for the task {id}"), reason).hint(
                 "the server analyses one report at a time: check its background tasks, or raise --timeout",
             ));
         }
     }
 }
 
-fn case(condition: &GateCondition) -> TestCase {
-    let word = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
-    let than = match condition.comparator.as_deref() {
+fn test_case(condition: &GateCondition) -> TestCase {
+    let or_unknown = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
+    let comparison = match condition.comparator.as_deref() {
         Some("LT") => "less than ",
         Some("GT") => "more than ",
         _ => "not ",
     };
-    let message =
-        format!("{} is {}, {than}{}", condition.metric, word(&condition.current), word(&condition.threshold));
+    let message = format!(
+        "{} is {}, {comparison}{}",
+        condition.metric,
+        or_unknown(&condition.current),
+        or_unknown(&condition.threshold)
+    );
     let outcome = match condition.status.as_str() {
         "error" => Outcome::Failed(Cause::new("error", message, "")),
         _ => Outcome::Passed(String::new()),
@@ -211,10 +219,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_gate_that_was_passed_passes() {
-        let all = ["ok", "warn", "error", "none", "failed", "canceled", "anything new"];
+    fn only_ok_and_warn_pass_by_default() {
+        let statuses = ["ok", "warn", "error", "none", "failed", "canceled", "anything new"];
         assert_eq!(
-            all.map(|status| passes(status, Verdict::Fail)),
+            statuses.map(|status| passes(status, Verdict::Fail)),
             [true, true, false, false, false, false, false]
         );
         assert!(passes("none", Verdict::Pass) && !passes("error", Verdict::Pass));

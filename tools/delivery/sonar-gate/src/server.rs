@@ -1,18 +1,18 @@
-//! What the scanner leaves, and what the server answers.
+//! The scanner's `report-task.txt`, and the responses of the `SonarQube` API.
 
 use delivery_records::{GateCondition, QualityGate};
 use serde::Deserialize;
 
-/// What `report-task.txt` says.
+/// The content of `report-task.txt`.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Submitted {
-    pub(crate) task: String,
+pub(crate) struct ReportTask {
+    pub(crate) task_id: String,
     pub(crate) project: Option<String>,
-    pub(crate) dashboard: Option<String>,
+    pub(crate) dashboard_url: Option<String>,
 }
 
-impl Submitted {
-    /// Lines of `NAME=VALUE`.
+impl ReportTask {
+    /// Parses lines of `NAME=VALUE`; the last value of a name wins.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let value = |name: &str| {
             let lines = text.lines().filter_map(|line| line.split_once('='));
@@ -22,22 +22,22 @@ impl Submitted {
         };
         let from_url = || value("ceTaskUrl")?.split_once("id=").map(|(_, id)| id.to_owned());
         Ok(Self {
-            task: value("ceTaskId")
+            task_id: value("ceTaskId")
                 .or_else(from_url)
                 .ok_or("it names no task (ceTaskId): is it a scanner's report-task.txt?")?,
             project: value("projectKey"),
-            dashboard: value("dashboardUrl"),
+            dashboard_url: value("dashboardUrl"),
         })
     }
 }
 
-/// The answer of `api/ce/task`.
+/// The response of `api/ce/task`.
 #[derive(Deserialize)]
-pub(crate) struct TaskAnswer {
+pub(crate) struct TaskResponse {
     pub(crate) task: Task,
 }
 
-/// A report on its way through the server.
+/// A background task that processes a scanner's report.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Task {
@@ -47,10 +47,10 @@ pub(crate) struct Task {
     pub(crate) error_message: Option<String>,
 }
 
-/// The answer of `api/qualitygates/project_status`.
+/// The response of `api/qualitygates/project_status`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Status {
+pub(crate) struct ProjectStatusResponse {
     pub(crate) project_status: ProjectStatus,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct ProjectStatus {
     pub(crate) conditions: Vec<Condition>,
 }
 
-/// What has no threshold or value comes without it.
+/// A condition of a quality gate. The server omits a threshold or value that does not exist.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Condition {
@@ -73,7 +73,7 @@ pub(crate) struct Condition {
 }
 
 impl ProjectStatus {
-    pub(crate) fn gate(
+    pub(crate) fn into_record(
         self,
         project: Option<String>,
         analysis_id: Option<String>,
@@ -103,21 +103,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_task_is_read_from_what_the_scanner_left() {
+    fn parses_report_task_files() {
         let text = "projectKey=shop\nserverUrl=http://sonar.lan\ndashboardUrl=http://sonar.lan/dashboard?id=shop\n\
                     ceTaskId=AX1\r\nceTaskUrl=http://sonar.lan/api/ce/task?id=AX1\n";
-        let submitted = Submitted::parse(text).unwrap();
-        assert_eq!((submitted.task.as_str(), submitted.project.as_deref()), ("AX1", Some("shop")));
-        assert_eq!(submitted.dashboard.as_deref(), Some("http://sonar.lan/dashboard?id=shop"));
-        assert_eq!(Submitted::parse("ceTaskUrl=http://s/api/ce/task?id=AX2").unwrap().task, "AX2");
-        assert!(Submitted::parse("sonar.projectKey=shop\n").is_err());
+        let report_task = ReportTask::parse(text).unwrap();
+        assert_eq!((report_task.task_id.as_str(), report_task.project.as_deref()), ("AX1", Some("shop")));
+        assert_eq!(report_task.dashboard_url.as_deref(), Some("http://sonar.lan/dashboard?id=shop"));
+        assert_eq!(ReportTask::parse("ceTaskUrl=http://s/api/ce/task?id=AX2").unwrap().task_id, "AX2");
+        assert!(ReportTask::parse("sonar.projectKey=shop\n").is_err());
     }
 
     #[test]
     fn a_condition_may_lack_its_threshold() {
         let text = r#"{"projectStatus": {"status": "ERROR", "conditions": [{"status": "ERROR", "metricKey": "new_coverage"}]}}"#;
-        let status: Status = serde_json::from_str(text).unwrap();
-        let gate = status.project_status.gate(None, None, String::new());
+        let status: ProjectStatusResponse = serde_json::from_str(text).unwrap();
+        let gate = status.project_status.into_record(None, None, String::new());
         assert_eq!((gate.status.as_str(), gate.conditions[0].threshold.as_ref()), ("error", None));
     }
 }
