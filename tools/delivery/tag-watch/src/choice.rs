@@ -1,4 +1,4 @@
-//! One image: its tags, and the one that should run.
+//! Selects the tag that should run for one image.
 
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -7,11 +7,11 @@ use delivery_records::TagChoice;
 use oci::{Config, Index, Manifest, Platform, Reference};
 use registry::{Permission, Registries, Repository};
 
-use crate::known::{Kept, Look};
-use crate::rules::{Candidate, Rules, Strategy, Weight, passed_over};
+use crate::rules::{Candidate, Rank, Rules, Strategy, misordered_prerelease};
+use crate::state::{ImageInfo, ImageState};
 
-/// What is wanted of every image.
-pub(crate) struct Wishes<'a> {
+/// The selection options that apply to every image.
+pub(crate) struct SelectOptions<'a> {
     pub(crate) registries: &'a Registries,
     pub(crate) rules: &'a Rules,
     pub(crate) platform: Option<&'a Platform>,
@@ -19,87 +19,89 @@ pub(crate) struct Wishes<'a> {
     pub(crate) max_inspect: usize,
 }
 
-/// Why no tag is chosen.
+/// The reason why no tag was selected.
 #[derive(Debug)]
-pub(crate) enum Trouble {
-    /// There is none, or a guard holds it back.
-    No { word: &'static str, why: String, hint: &'static str },
-    /// The registry does not tell.
-    Unknown(registry::Error),
-    /// It was in trouble with another image, and is not asked again.
-    Silent,
+pub(crate) enum SelectError {
+    /// No tag matches, or a safety check rejects the best one.
+    NoTag { code: &'static str, reason: String, hint: &'static str },
+    /// The request to the registry failed.
+    Registry(registry::Error),
+    /// The registry was unavailable for another image, and is not queried again.
+    Skipped,
 }
 
-impl From<registry::Error> for Trouble {
+impl From<registry::Error> for SelectError {
     fn from(error: registry::Error) -> Self {
-        Self::Unknown(error)
+        Self::Registry(error)
     }
 }
 
-impl From<oci::Error> for Trouble {
+impl From<oci::Error> for SelectError {
     fn from(error: oci::Error) -> Self {
-        Self::Unknown(error.into())
+        Self::Registry(error.into())
     }
 }
 
-impl Trouble {
-    /// The word for it in the record.
-    pub(crate) fn word(&self) -> &'static str {
+impl SelectError {
+    /// Returns the error code for the record.
+    pub(crate) fn code(&self) -> &'static str {
         match self {
-            Self::No { word, .. } => word,
-            Self::Unknown(error) => error.code(),
-            Self::Silent => "remote",
+            Self::NoTag { code, .. } => code,
+            Self::Registry(error) => error.code(),
+            Self::Skipped => "remote",
         }
     }
 
-    /// As people are told.
-    pub(crate) fn told(self, image: &str) -> Error {
-        let doing = format!("asking for {image}");
+    /// Converts to the error that is shown to the user.
+    pub(crate) fn into_cli_error(self, image: &str) -> Error {
+        let context = format!("asking for {image}");
         match self {
-            Self::No { why, hint, .. } => Error::invalid(doing, why).hint(hint),
-            Self::Unknown(error) => registry_options::registry_error(doing, error.code(), error),
-            Self::Silent => Error::unavailable(doing, "its registry failed before and was not asked again"),
+            Self::NoTag { reason, hint, .. } => Error::invalid(context, reason).hint(hint),
+            Self::Registry(error) => registry_options::registry_error(context, error.code(), error),
+            Self::Skipped => {
+                Error::unavailable(context, "its registry failed before and was not asked again")
+            }
         }
     }
 }
 
-/// One image being looked at.
-pub(crate) struct Job<'a> {
-    pub(crate) wishes: &'a Wishes<'a>,
+/// The tag selection for one image.
+pub(crate) struct Selector<'a> {
+    pub(crate) options: &'a SelectOptions<'a>,
     pub(crate) image: &'a Reference,
     pub(crate) choice: &'a mut TagChoice,
-    /// What is kept for the next run.
-    pub(crate) kept: &'a mut Kept,
-    /// What earlier runs have looked into.
-    pub(crate) before: BTreeMap<String, Look>,
+    /// The state to save for the next run.
+    pub(crate) state: &'a mut ImageState,
+    /// The image metadata that earlier runs have cached.
+    pub(crate) previous_info: BTreeMap<String, ImageInfo>,
 }
 
-impl Job<'_> {
-    /// Finds the tag that should run, and keeps it.
-    pub(crate) fn run(mut self) -> Result<(), Trouble> {
-        let found = self.find();
-        if found.is_ok() {
-            self.kept.selected.clone_from(&self.choice.selected);
-            self.kept.digest.clone_from(&self.choice.digest);
+impl Selector<'_> {
+    /// Selects the tag that should run, and stores it in the state.
+    pub(crate) fn run(mut self) -> Result<(), SelectError> {
+        let result = self.select();
+        if result.is_ok() {
+            self.state.selected.clone_from(&self.choice.selected);
+            self.state.digest.clone_from(&self.choice.digest);
         } else {
-            self.kept.looks.append(&mut self.before);
+            self.state.inspected.append(&mut self.previous_info);
         }
-        found
+        result
     }
 
-    fn find(&mut self) -> Result<(), Trouble> {
-        let repository = self.wishes.registries.repository(self.image, Permission::Pull)?;
-        match self.wishes.rules.strategy {
-            Strategy::Digest => self.watch(&repository),
-            _ => self.choose(&repository),
+    fn select(&mut self) -> Result<(), SelectError> {
+        let repository = self.options.registries.repository(self.image, Permission::Pull)?;
+        match self.options.rules.strategy {
+            Strategy::Digest => self.resolve_watched_tag(&repository),
+            _ => self.select_best_tag(&repository),
         }
     }
 
-    /// The image behind the one tag that is watched.
-    fn watch(&mut self, repository: &Repository) -> Result<(), Trouble> {
+    /// Resolves the digest of the one tag that `--strategy digest` watches.
+    fn resolve_watched_tag(&mut self, repository: &Repository) -> Result<(), SelectError> {
         let tag = self.image.tag.clone().unwrap_or_else(|| "latest".to_owned());
         self.choice.candidates = 1;
-        let Some(digest) = self.fitting(repository, &tag)? else {
+        let Some(digest) = self.usable_digest(repository, &tag)? else {
             return Err(self.no_match());
         };
         self.choice.changed = self.choice.current.as_ref() != Some(&digest);
@@ -108,67 +110,76 @@ impl Job<'_> {
         Ok(())
     }
 
-    fn choose(&mut self, repository: &Repository) -> Result<(), Trouble> {
+    fn select_best_tag(&mut self, repository: &Repository) -> Result<(), SelectError> {
         let Some(tags) = repository.tags()? else {
-            let (word, hint) = ("not_found", "some registries answer this without permission: try --login");
-            return Err(Trouble::No { word, why: "there is no such repository".into(), hint });
+            let (code, hint) = ("not_found", "some registries answer this without permission: try --login");
+            return Err(SelectError::NoTag { code, reason: "there is no such repository".into(), hint });
         };
         let current = self.choice.current.clone();
-        let line = current.as_deref().and_then(|current| self.wishes.rules.line(current, &tags));
+        let variant =
+            current.as_deref().and_then(|current| self.options.rules.variant_suffix(current, &tags));
         let mut candidates = self.candidates(tags);
-        let running = if self.wishes.rules.strategy == Strategy::Newest {
-            candidates = self.dated(repository, candidates)?;
-            current.as_deref().map(|tag| self.made(repository, tag)).transpose()?.and_then(Result::ok)
+        let running = if self.options.rules.strategy == Strategy::Newest {
+            candidates = self.with_creation_times(repository, candidates)?;
+            current
+                .as_deref()
+                .map(|tag| self.creation_time(repository, tag))
+                .transpose()?
+                .and_then(Result::ok)
         } else {
-            current.as_deref().and_then(|tag| self.wishes.rules.weigh_current(tag))
+            current.as_deref().and_then(|tag| self.options.rules.rank_current(tag))
         };
-        // Mostly the first is the one: the others need no order.
+        // The best candidate is usually accepted, so a heap avoids sorting the others.
         let mut candidates = BinaryHeap::from(candidates);
-        for looked in 0.. {
+        for inspected in 0.. {
             let Some(best) = candidates.pop() else { break };
-            let is_older = running.as_ref().is_some_and(|running| *running > best.weight);
-            if is_older && !self.wishes.allow_downgrade {
+            let is_older = running.as_ref().is_some_and(|running| *running > best.rank);
+            if is_older && !self.options.allow_downgrade {
                 let (running, best) = (current.unwrap_or_default(), best.tag);
-                let why = format!("{running} is running, and the best match is older: {best}");
-                return Err(Trouble::No { word: "older", why, hint: "accept it with --allow-downgrade" });
+                let reason = format!("{running} is running, and the best match is older: {best}");
+                return Err(SelectError::NoTag {
+                    code: "older",
+                    reason,
+                    hint: "accept it with --allow-downgrade",
+                });
             }
-            if self.wishes.platform.is_some() && looked == self.wishes.max_inspect {
-                return Err(self.too_many(&format!("none of the best {looked} is for the platform")));
+            if self.options.platform.is_some() && inspected == self.options.max_inspect {
+                return Err(self.too_many_error(&format!("none of the best {inspected} is for the platform")));
             }
-            let Some(digest) = self.fitting(repository, &best.tag)? else { continue };
-            if let Some(later) = passed_over(&best.weight, candidates.as_slice()) {
+            let Some(digest) = self.usable_digest(repository, &best.tag)? else { continue };
+            if let Some(later) = misordered_prerelease(&best.rank, candidates.as_slice()) {
                 let message =
                     format!("{}: SemVer considers {} newer than {later}", self.choice.image, best.tag);
                 cli::warn_with_hint(message, "numbers only count between dots: rc.10");
             }
-            if let (Weight::Made(_), Some(next)) = (&best.weight, candidates.peek())
-                && next.weight == best.weight
+            if let (Rank::CreatedAt(_), Some(next)) = (&best.rank, candidates.peek())
+                && next.rank == best.rank
                 && repository.digest(&next.tag)?.is_some_and(|other| other.as_str() != digest)
             {
-                let both = format!("{} and {}", best.tag, next.tag);
-                let message = format!("{}: {both} have the same creation time", self.choice.image);
+                let tied_tags = format!("{} and {}", best.tag, next.tag);
+                let message = format!("{}: {tied_tags} have the same creation time", self.choice.image);
                 cli::warn_with_hint(
                     message,
                     "reproducible builds have fixed times: use --strategy semver or numeric",
                 );
             }
             self.choice.changed = current.as_ref() != Some(&best.tag);
-            let is_unclear =
+            let is_incomparable =
                 |current: &&String| running.is_none() && current.contains(|c: char| c.is_ascii_digit());
-            let by_version = matches!(self.wishes.rules.strategy, Strategy::Semver | Strategy::Numeric);
+            let by_version = matches!(self.options.rules.strategy, Strategy::Semver | Strategy::Numeric);
             if let Some(current) =
-                current.as_ref().filter(|_| by_version && self.choice.changed).filter(is_unclear)
+                current.as_ref().filter(|_| by_version && self.choice.changed).filter(is_incomparable)
             {
                 let message =
                     format!("{}: {current} cannot be compared: {} may be older", self.choice.image, best.tag);
                 cli::warn_with_hint(message, "select the part to compare with --extract");
             }
-            if let Some(line) = line.filter(|line| !best.tag.ends_with(line)) {
+            if let Some(variant) = variant.filter(|variant| !best.tag.ends_with(variant)) {
                 let message = format!(
-                    "{}: {} is not one of the images that end in {line}",
+                    "{}: {} is not one of the images that end in {variant}",
                     self.choice.image, best.tag
                 );
-                cli::warn_with_hint(message, format!("to keep that ending, use --extract '^(.+){line}$'"));
+                cli::warn_with_hint(message, format!("to keep that ending, use --extract '^(.+){variant}$'"));
             }
             self.choice.selected = Some(best.tag);
             self.choice.digest = Some(digest);
@@ -177,129 +188,136 @@ impl Job<'_> {
         Err(self.no_match())
     }
 
-    /// The digest of a tag whose image is there, and for the platform.
-    fn fitting(&mut self, repository: &Repository, tag: &str) -> Result<Option<String>, Trouble> {
+    /// Returns the digest of a tag, if its image exists and supports the required platform.
+    fn usable_digest(&mut self, repository: &Repository, tag: &str) -> Result<Option<String>, SelectError> {
         // Registries also list tags whose image is gone.
         let Some(digest) = repository.digest(tag)?.map(|digest| digest.to_string()) else {
             self.skip("gone");
             return Ok(None);
         };
-        if self.wishes.platform.is_some() && !self.look(repository, &digest)?.fits {
+        if self.options.platform.is_some() && !self.image_info(repository, &digest)?.supports_platform {
             self.skip("platform");
             return Ok(None);
         }
         Ok(Some(digest))
     }
 
-    fn no_match(&self) -> Trouble {
-        let skipped = self.choice.skipped.iter().map(|(word, count)| format!("{count} {word}"));
+    fn no_match(&self) -> SelectError {
+        let skipped = self.choice.skipped.iter().map(|(code, count)| format!("{count} {code}"));
         let skipped = skipped.collect::<Vec<_>>().join(", ");
-        let why =
+        let reason =
             if skipped.is_empty() { "it has no tags".into() } else { format!("no tag matches: {skipped}") };
-        let has = |word: &str| self.choice.skipped.contains_key(word);
-        let hint = if has("prerelease") {
+        let has_skipped = |code: &str| self.choice.skipped.contains_key(code);
+        let hint = if has_skipped("prerelease") {
             "include pre-releases such as 1.5.0-rc.1 with --prereleases"
-        } else if has("no_version") {
+        } else if has_skipped("no_version") {
             "use --strategy numeric for dates, builds and 1.2.3.10; select the part to compare with --extract"
         } else {
             "check --strategy, --constraint, --allow, --ignore and --extract"
         };
-        Trouble::No { word: "no_match", why, hint }
+        SelectError::NoTag { code: "no_match", reason, hint }
     }
 
-    /// The tags that come into question.
+    /// Returns the tags that the rules allow, and counts the others as skipped.
     fn candidates(&mut self, tags: Vec<String>) -> Vec<Candidate> {
-        let mut found = Vec::with_capacity(tags.len());
+        let mut candidates = Vec::with_capacity(tags.len());
         for tag in tags {
-            match self.wishes.rules.weigh(&tag) {
-                Ok(weight) => {
-                    let numbers = if let Weight::Version(version) = &weight { version.precision } else { 0 };
-                    let runs = self.choice.current.as_ref() == Some(&tag);
-                    found.push(Candidate { weight, runs, numbers, tag });
+            match self.options.rules.rank(&tag) {
+                Ok(rank) => {
+                    let precision = if let Rank::Version(version) = &rank { version.precision } else { 0 };
+                    let is_running = self.choice.current.as_ref() == Some(&tag);
+                    candidates.push(Candidate { rank, is_running, precision, tag });
                 }
-                Err(word) => *self.choice.skipped.entry(word.to_owned()).or_default() += 1,
+                Err(code) => *self.choice.skipped.entry(code.to_owned()).or_default() += 1,
             }
         }
-        self.choice.candidates = found.len() as u64;
-        found
+        self.choice.candidates = candidates.len() as u64;
+        candidates
     }
 
-    /// One of the candidates is none after all.
-    fn skip(&mut self, word: &str) {
+    /// Counts a candidate as skipped for this reason.
+    fn skip(&mut self, code: &str) {
         self.choice.candidates -= 1;
-        *self.choice.skipped.entry(word.to_owned()).or_default() += 1;
+        *self.choice.skipped.entry(code.to_owned()).or_default() += 1;
     }
 
-    /// The candidates with the time each was made.
-    fn dated(
+    /// Returns the candidates ranked by the creation time of their images.
+    fn with_creation_times(
         &mut self,
         repository: &Repository,
         candidates: Vec<Candidate>,
-    ) -> Result<Vec<Candidate>, Trouble> {
-        if candidates.len() > self.wishes.max_inspect {
-            return Err(self.too_many(&format!("{} tags match", candidates.len())));
+    ) -> Result<Vec<Candidate>, SelectError> {
+        if candidates.len() > self.options.max_inspect {
+            return Err(self.too_many_error(&format!("{} tags match", candidates.len())));
         }
         let mut dated = Vec::new();
         for candidate in candidates {
-            match self.made(repository, &candidate.tag)? {
-                Ok(weight) => dated.push(Candidate { weight, ..candidate }),
-                Err(word) => self.skip(word),
+            match self.creation_time(repository, &candidate.tag)? {
+                Ok(rank) => dated.push(Candidate { rank, ..candidate }),
+                Err(code) => self.skip(code),
             }
         }
         Ok(dated)
     }
 
-    fn too_many(&self, why: &str) -> Trouble {
-        let why = format!("{why}, and at most {} are inspected", self.wishes.max_inspect);
+    fn too_many_error(&self, reason: &str) -> SelectError {
+        let reason = format!("{reason}, and at most {} are inspected", self.options.max_inspect);
         let hint = "narrow them with --allow and --ignore, or raise --max-inspect";
-        Trouble::No { word: "too_many", why, hint }
+        SelectError::NoTag { code: "too_many", reason, hint }
     }
 
-    /// When the image of a tag was made, or the word for why that is not known.
-    fn made(&mut self, repository: &Repository, tag: &str) -> Result<Result<Weight, &'static str>, Trouble> {
+    /// Returns the creation time of a tag's image, or the code of the reason to skip the tag.
+    fn creation_time(
+        &mut self,
+        repository: &Repository,
+        tag: &str,
+    ) -> Result<Result<Rank, &'static str>, SelectError> {
         let Some(digest) = repository.digest(tag)? else { return Ok(Err("gone")) };
-        let look = self.look(repository, digest.as_str())?;
-        if !look.fits {
+        let info = self.image_info(repository, digest.as_str())?;
+        if !info.supports_platform {
             return Ok(Err("platform"));
         }
-        Ok(look
+        Ok(info
             .created
             .as_deref()
             .and_then(values::time::parse_system_time)
-            .map(Weight::Made)
+            .map(Rank::CreatedAt)
             .ok_or("no_date"))
     }
 
-    /// What an image says of itself. What a digest stands for never changes: it is asked for once.
-    fn look(&mut self, repository: &Repository, digest: &str) -> Result<Look, Trouble> {
-        let platform = self.wishes.platform;
+    /// Returns an image's metadata. A digest's content never changes, so the result is cached.
+    fn image_info(&mut self, repository: &Repository, digest: &str) -> Result<ImageInfo, SelectError> {
+        let platform = self.options.platform;
         let key = platform.map_or(digest.to_owned(), |platform| format!("{digest} {platform}"));
-        let known = self.kept.looks.get(&key).or_else(|| self.before.get(&key)).cloned();
-        let look = known.map_or_else(|| inspect(repository, digest, platform), Ok)?;
-        self.kept.looks.insert(key, look.clone());
-        Ok(look)
+        let cached = self.state.inspected.get(&key).or_else(|| self.previous_info.get(&key)).cloned();
+        let info = cached.map_or_else(|| inspect(repository, digest, platform), Ok)?;
+        self.state.inspected.insert(key, info.clone());
+        Ok(info)
     }
 }
 
-/// Reads what an image says of itself; of one for several platforms that for the one asked for,
-/// or the first.
-fn inspect(repository: &Repository, digest: &str, platform: Option<&Platform>) -> Result<Look, Trouble> {
+/// Fetches an image's metadata. For a multi-platform image, uses the requested platform or else the first.
+fn inspect(
+    repository: &Repository,
+    digest: &str,
+    platform: Option<&Platform>,
+) -> Result<ImageInfo, SelectError> {
     // Charts and other artifacts have neither a platform nor a time.
-    let nothing = Look { fits: platform.is_none(), created: None };
-    let Some(source) = repository.source(digest)? else { return Ok(nothing) };
-    let suits = |its: &Platform| platform.is_none_or(|wanted| its.satisfies(wanted));
-    let mut found = source.root.clone();
-    if found.is_index() {
-        let index = Index::parse(&source.read_document(&found)?)?;
-        // What vouches for an image stands beside it, for an unknown platform.
-        let is_image = |its: &Platform| its.os != "unknown" && suits(its);
+    let no_info = ImageInfo { supports_platform: platform.is_none(), created: None };
+    let Some(source) = repository.source(digest)? else { return Ok(no_info) };
+    let is_suitable = |actual: &Platform| platform.is_none_or(|required| actual.satisfies(required));
+    let mut descriptor = source.root.clone();
+    if descriptor.is_index() {
+        let index = Index::parse(&source.read_document(&descriptor)?)?;
+        // Attestation manifests are listed with the platform `unknown`.
+        let is_image = |actual: &Platform| actual.os != "unknown" && is_suitable(actual);
         let mut images = index.manifests.into_iter();
         match images.find(|image| image.platform.as_ref().is_none_or(is_image)) {
-            Some(image) => found = image,
-            None => return Ok(nothing),
+            Some(image) => descriptor = image,
+            None => return Ok(no_info),
         }
     }
-    let Ok(manifest) = Manifest::parse(&source.read_document(&found)?) else { return Ok(nothing) };
-    let Ok(config) = Config::parse(&source.read_document(&manifest.config)?) else { return Ok(nothing) };
-    Ok(Look { fits: suits(&config.platform), created: config.created })
+    let Ok(manifest) = Manifest::parse(&source.read_document(&descriptor)?) else { return Ok(no_info) };
+    let Ok(config) = Config::parse(&source.read_document(&manifest.config)?) else { return Ok(no_info) };
+    Ok(ImageInfo { supports_platform: is_suitable(&config.platform), created: config.created })
 }

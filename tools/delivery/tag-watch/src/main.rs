@@ -49,9 +49,11 @@
 //! several images failed (see the records), or with `--check`, another tag should run; 2 invalid argument, or
 //! access denied; 3 the registry is unavailable, or asks to wait longer than `--timeout`.
 
+// For each image, a `Selector` lists the registry's tags, ranks them by the `Rules`, and fills in a
+// `TagChoice` record. `WatchState` stores the selected tags and the inspected image metadata between runs.
 mod choice;
-mod known;
 mod rules;
+mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -66,15 +68,15 @@ use regex::Regex;
 use registry::login::RegistryConfig;
 use version::Constraint;
 
-use crate::choice::{Job, Trouble, Wishes};
-use crate::known::{Kept, Known, VERSION};
-use crate::rules::{Rules, Strategy, glob};
+use crate::choice::{SelectError, SelectOptions, Selector};
+use crate::rules::{Rules, Strategy, parse_glob};
+use crate::state::{ImageState, STATE_VERSION, WatchState};
 
 #[derive(Parser)]
 struct Args {
     /// Images to check, with the running tag if there is one
     #[arg(required = true, value_name = "NAME[:TAG]")]
-    images: Vec<Named>,
+    images: Vec<ImageArg>,
     /// How to compare tags
     #[arg(long, value_enum, default_value = "semver")]
     strategy: Strategy,
@@ -88,7 +90,7 @@ struct Args {
     #[arg(long, value_name = "REGEX")]
     allow: Vec<Regex>,
     /// Ignore tags that match this pattern, such as *-debug; may be repeated
-    #[arg(long, value_name = "PATTERN", value_parser = glob)]
+    #[arg(long, value_name = "PATTERN", value_parser = parse_glob)]
     ignore: Vec<Regex>,
     /// Compare only the groups of this regular expression
     #[arg(long, value_name = "REGEX")]
@@ -97,7 +99,7 @@ struct Args {
     #[arg(long, value_name = "PLATFORM")]
     require_platform: Option<Platform>,
     /// Running tag of images that are given without one
-    #[arg(long, value_name = "TAG", value_parser = version_of)]
+    #[arg(long, value_name = "TAG", value_parser = parse_current)]
     current: Option<String>,
     /// Allow a tag older than the running one if nothing else fits
     #[arg(long)]
@@ -117,17 +119,17 @@ struct Args {
     registries: registry_options::RegistryArgs,
 }
 
-/// Such a tag cannot be compared, so any other would pass for newer.
+/// The error for an incomplete tag, which cannot be compared, so that any other tag would count as newer.
 const INCOMPLETE: &str = "the tag is incomplete: is a variable unset?";
 
-/// An image, and whether somebody said which tag.
+/// An image from the command line, and whether the user gave a tag.
 #[derive(Clone, Debug)]
-struct Named {
+struct ImageArg {
     reference: Reference,
     has_tag: bool,
 }
 
-impl FromStr for Named {
+impl FromStr for ImageArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -140,25 +142,25 @@ impl FromStr for Named {
     }
 }
 
-impl Named {
-    /// What runs, by all that is said of it.
-    fn current(&self, args: &Args, kept: &Kept) -> Option<String> {
-        let given = args.current.clone();
+impl ImageArg {
+    /// Returns the running tag or digest: from the image argument, else `--current`, else the saved state.
+    fn current(&self, args: &Args, saved: &ImageState) -> Option<String> {
+        let from_option = args.current.clone();
         if args.strategy == Strategy::Digest {
             let digest = self.reference.digest.as_ref().map(ToString::to_string);
-            return digest.or(given).or_else(|| kept.digest.clone());
+            return digest.or(from_option).or_else(|| saved.digest.clone());
         }
-        self.reference.tag.clone().filter(|_| self.has_tag).or(given).or_else(|| kept.selected.clone())
+        self.reference.tag.clone().filter(|_| self.has_tag).or(from_option).or_else(|| saved.selected.clone())
     }
 
-    /// The name alone.
+    /// Returns the image's name without tag and digest.
     fn name(&self) -> String {
         format!("{}/{}", self.reference.registry, self.reference.repository)
     }
 
-    /// The record before anybody was asked: what runs goes on.
-    fn undecided(&self, args: &Args, kept: &Kept) -> TagChoice {
-        let current = self.current(args, kept);
+    /// Returns the record before the registry is queried, in which the running version stays selected.
+    fn initial_choice(&self, args: &Args, saved: &ImageState) -> TagChoice {
+        let current = self.current(args, saved);
         let is_digest = args.strategy == Strategy::Digest;
         TagChoice {
             image: self.name(),
@@ -178,63 +180,70 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    args.judge()?;
+    args.validate()?;
     let rules = args.rules();
     let access = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
     let registries = registry::Registries::new(access).context("reading arguments")?;
-    let wishes = Wishes {
+    let options = SelectOptions {
         registries: &registries,
         rules: &rules,
         platform: args.require_platform.as_ref(),
         allow_downgrade: args.allow_downgrade,
         max_inspect: args.max_inspect,
     };
-    let mut known: Known = args.state.load(VERSION)?.unwrap_or_default();
-    let (mut answer, mut failed, mut silent) = (Answer::Yes, Vec::new(), BTreeSet::new());
+    let mut state: WatchState = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let (mut verdict, mut failed, mut unavailable_registries) = (Answer::Yes, Vec::new(), BTreeSet::new());
     for image in &args.images {
         let (name, registry) = (image.name(), &image.reference.registry);
         let is_digest = args.strategy == Strategy::Digest;
-        let kept = known.entry(&name, is_digest.then(|| image.reference.tag.as_deref().unwrap_or("latest")));
-        let mut choice = image.undecided(args, kept);
-        let found = if silent.contains(registry) {
-            Err(Trouble::Silent)
+        let saved = state.entry(&name, is_digest.then(|| image.reference.tag.as_deref().unwrap_or("latest")));
+        let mut choice = image.initial_choice(args, saved);
+        let result = if unavailable_registries.contains(registry) {
+            Err(SelectError::Skipped)
         } else {
-            let before = std::mem::take(&mut kept.looks);
-            Job { wishes: &wishes, image: &image.reference, choice: &mut choice, kept, before }.run()
+            let previous_info = std::mem::take(&mut saved.inspected);
+            Selector {
+                options: &options,
+                image: &image.reference,
+                choice: &mut choice,
+                state: saved,
+                previous_info,
+            }
+            .run()
         };
-        choice.error = found.as_ref().err().map(|trouble| trouble.word().to_owned());
+        choice.error = result.as_ref().err().map(|error| error.code().to_owned());
         out.emit(&choice)?;
         out.flush()?;
-        let Err(trouble) = found else {
-            answer = if args.check && choice.changed { Answer::No } else { answer };
+        let Err(failure) = result else {
+            verdict = if args.check && choice.changed { Answer::No } else { verdict };
             continue;
         };
-        let is_answer = matches!(trouble, Trouble::No { .. });
-        let error = trouble.told(&name);
-        if is_answer {
-            answer = Answer::No;
-            tell(&error);
+        let is_negative = matches!(failure, SelectError::NoTag { .. });
+        let error = failure.into_cli_error(&name);
+        if is_negative {
+            verdict = Answer::No;
+            warn(&error);
         } else {
             if error.kind() == FaultKind::Unavailable {
-                silent.insert(registry.clone());
+                unavailable_registries.insert(registry.clone());
             }
             failed.push(error);
         }
     }
-    args.state.commit(out, VERSION, &known)?;
+    args.state.commit(out, STATE_VERSION, &state)?;
     if failed.len() == args.images.len() {
-        // Where another try may help for one, it makes sense.
+        // Prefer a retryable error, since a retry may help for at least one image.
         let first = failed.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
         let error = failed.remove(first);
-        failed.iter().for_each(tell);
+        failed.iter().for_each(warn);
         return Err(error);
     }
-    failed.iter().for_each(tell);
-    Ok(if failed.is_empty() { answer } else { Answer::No })
+    failed.iter().for_each(warn);
+    Ok(if failed.is_empty() { verdict } else { Answer::No })
 }
 
-/// Says what went wrong with one image; the others go on.
-fn tell(error: &Error) {
+/// Prints the error of one image as a warning, so that the others are still checked.
+fn warn(error: &Error) {
     match error.hint_text() {
         Some(hint) => cli::warn_with_hint(error.to_string(), hint),
         None => cli::warn(error.to_string()),
@@ -243,10 +252,10 @@ fn tell(error: &Error) {
 
 impl Args {
     fn rules(&self) -> Rules {
-        let any = || (self.strategy == Strategy::Semver).then(Constraint::default);
+        let any_release = || (self.strategy == Strategy::Semver).then(Constraint::default);
         Rules {
             strategy: self.strategy,
-            constraint: self.constraint.clone().or_else(any),
+            constraint: self.constraint.clone().or_else(any_release),
             prereleases: self.prereleases,
             allow: self.allow.clone(),
             ignore: self.ignore.clone(),
@@ -254,29 +263,29 @@ impl Args {
         }
     }
 
-    /// Refuses what would have no say, or no sense.
-    fn judge(&self) -> cli::Result<()> {
-        let wrong = |why: String| Err(Error::invalid("reading arguments", why));
+    /// Rejects options that would have no effect, or that lack a required input.
+    fn validate(&self) -> cli::Result<()> {
+        let invalid = |reason: String| Err(Error::invalid("reading arguments", reason));
         let has_rules = self.constraint.is_some()
             || self.extract.is_some()
             || !(self.allow.is_empty() && self.ignore.is_empty());
         if self.strategy == Strategy::Digest && has_rules {
-            return wrong(
+            return invalid(
                 "--strategy digest watches one tag: options that choose among tags do not apply".into(),
             );
         }
-        let nobody_knows = |image: &&Named| image.current(self, &Kept::default()).is_none();
-        match self.images.iter().find(nobody_knows) {
+        let lacks_current = |image: &&ImageArg| image.current(self, &ImageState::default()).is_none();
+        match self.images.iter().find(lacks_current) {
             Some(image) if self.check && self.state.path().is_none() => {
-                wrong(format!("--check needs the running version: use --current, or {}:TAG", image.name()))
+                invalid(format!("--check needs the running version: use --current, or {}:TAG", image.name()))
             }
             _ => Ok(()),
         }
     }
 }
 
-/// A tag, or a digest.
-fn version_of(text: &str) -> Result<String, String> {
+/// Parses a tag or a digest.
+fn parse_current(text: &str) -> Result<String, String> {
     let is_digest = text.parse::<Digest>().is_ok();
     let is_tag = !text.contains(['/', '@']) && format!("x:{text}").parse::<Reference>().is_ok();
     if is_tag && version::is_incomplete(text) {
@@ -290,19 +299,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_is_a_tag_or_a_digest_and_never_nothing() {
+    fn current_must_be_a_complete_tag_or_a_digest() {
         let digest = Digest::sha256(b"").to_string();
-        assert!(["1.4", "latest", &digest].iter().all(|text| version_of(text).is_ok()));
+        assert!(["1.4", "latest", &digest].iter().all(|text| parse_current(text).is_ok()));
         assert!(
             ["", "a:1", "5000/app:1", "1@sha256:0", "-", "v", "main-", "null"]
                 .iter()
-                .all(|text| version_of(text).is_err())
+                .all(|text| parse_current(text).is_err())
         );
     }
 
     #[test]
     fn a_port_is_no_tag() {
-        let has_tag = |text: &str| text.parse::<Named>().unwrap().has_tag;
+        let has_tag = |text: &str| text.parse::<ImageArg>().unwrap().has_tag;
         assert!(has_tag("r.lan:5000/app:1") && has_tag("redis:7") && !has_tag("r.lan:5000/app"));
     }
 }
