@@ -36,8 +36,8 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Out};
 use logging_records::WaitingBatch;
 
-/// So much is printed at a time.
-const PIECE_BYTES: usize = 256 << 10;
+/// Buffer size for copying rows to standard output.
+const CHUNK_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Parser)]
 struct Args {
@@ -54,42 +54,42 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (mut waits, mut damaged) = (false, None);
+    let (mut has_pending, mut corruption_error) = (false, None);
     for state in &args.states {
-        let doing = format!("reading {}", state.display());
+        let context = format!("reading {}", state.display());
         if !state.exists() {
-            return Err(Error::invalid(doing, "no such file"));
+            return Err(Error::invalid(context, "no such file"));
         }
-        for batch in batch_spool::pending_batches(state).context(&doing)? {
-            // What is gone was taken meanwhile.
+        for batch in batch_spool::pending_batches(state).context(&context)? {
+            // A missing batch was delivered after it was listed.
             let mut rows = match batch.read_rows(state) {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                rows => rows.context(&doing)?,
+                rows => rows.context(&context)?,
             };
-            waits = true;
-            let whole = batch.is_intact(&mut rows).context(&doing)?;
-            if !whole {
-                let why = format!("batch {} differs from what was written", batch.number);
-                damaged.get_or_insert(Error::invalid(&doing, why));
+            has_pending = true;
+            let is_intact = batch.is_intact(&mut rows).context(&context)?;
+            if !is_intact {
+                let reason = format!("batch {} differs from what was written", batch.number);
+                corruption_error.get_or_insert(Error::invalid(&context, reason));
             }
             if !args.rows {
                 let Batch { number, rows, bytes, .. } = batch;
                 let state = state.display().to_string();
-                out.emit(&WaitingBatch { state, batch: number, rows, bytes, whole })?;
-            } else if whole {
-                print(batch.read_rows(state).context(&doing)?, &doing, out)?;
+                out.emit(&WaitingBatch { state, batch: number, rows, bytes, whole: is_intact })?;
+            } else if is_intact {
+                print_rows(batch.read_rows(state).context(&context)?, &context, out)?;
             }
         }
     }
-    damaged.map_or(Ok(Answer::from(!waits)), Err)
+    corruption_error.map_or(Ok(Answer::from(!has_pending)), Err)
 }
 
-fn print(mut rows: impl Read, doing: &str, out: &mut Out) -> cli::Result<()> {
-    let mut room = vec![0; PIECE_BYTES];
+fn print_rows(mut rows: impl Read, context: &str, out: &mut Out) -> cli::Result<()> {
+    let mut buffer = vec![0; CHUNK_BYTES];
     while !out.is_closed() {
-        match rows.read(&mut room).context(doing)? {
+        match rows.read(&mut buffer).context(context)? {
             0 => break,
-            read => out.write(&room[..read])?,
+            length => out.write(&buffer[..length])?,
         }
     }
     Ok(())
