@@ -34,9 +34,11 @@
 //! 0 the page is written; 1 there were no records, and the page is empty; 2 invalid arguments or
 //! records, or a chart does not fit its rows; 3 the file could not be written.
 
+// `part` groups the input records into `Part`s with typed columns, `page` renders each as a chart and a
+// table, and `cell_format` colours status words and formats times.
+mod cell_format;
 mod page;
 mod part;
-mod words;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -58,22 +60,22 @@ struct Args {
     out: Option<PathBuf>,
 }
 
-/// Nobody reads more.
-const LIMIT_BYTES: u64 = 64 << 20;
+/// Size limit of the input.
+const MAX_INPUT_BYTES: u64 = 64 << 20;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let doing = format!("reading {}", args.records);
-    let parts =
-        part::read(&args.records.read_rows(LIMIT_BYTES)?).map_err(|why| cli::Error::invalid(&doing, why))?;
-    let page = page::of(&args.title, &parts).map_err(|why| cli::Error::invalid("drawing", why))?;
+    let context = format!("reading {}", args.records);
+    let parts = part::read(&args.records.read_rows(MAX_INPUT_BYTES)?)
+        .map_err(|error| cli::Error::invalid(&context, error))?;
+    let page = page::render(&args.title, &parts).map_err(|error| cli::Error::invalid("drawing", error))?;
     match &args.out {
         Some(path) => {
-            let doing = format!("writing {}", path.display());
-            files::replace(path, page.as_bytes(), &Attributes::mode(0o644)).context(doing)?;
+            let context = format!("writing {}", path.display());
+            files::replace(path, page.as_bytes(), &Attributes::mode(0o644)).context(context)?;
         }
         None => out.write(page.as_bytes())?,
     }

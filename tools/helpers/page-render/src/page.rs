@@ -1,4 +1,4 @@
-//! The page: parts one below the other, drawings above their rows.
+//! Renders parts as HTML sections, each with an optional chart above its table.
 
 use std::fmt::Write;
 
@@ -6,16 +6,16 @@ use page_records::ChartKind;
 use plot::{ChartData, ChartType, ColumnKind, Value, escape_xml, group_thousands};
 use records::Status;
 
+use crate::cell_format;
 use crate::part::{Cell, Column, Part};
-use crate::words;
 
-/// More rows than this are left out of a table, and it says so.
-const MOST: usize = 500;
+/// Row limit of a table. A note below the table reports omitted rows.
+const MAX_TABLE_ROWS: usize = 500;
 
 const STYLE: &str = include_str!("../templates/page.css");
 
-/// The whole page.
-pub(crate) fn of(title: &str, parts: &[Part]) -> Result<String, String> {
+/// Renders the complete HTML page.
+pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
     let mut body = String::new();
     for part in parts {
         let head = &part.head;
@@ -23,7 +23,7 @@ pub(crate) fn of(title: &str, parts: &[Part]) -> Result<String, String> {
         let _ = write!(
             body,
             "<section{}>\n<h2>{}</h2>\n",
-            class(head.status.map_or("", shade)),
+            class_attribute(head.status.map_or("", status_class)),
             escape_xml(title)
         );
         if let Some(text) = &head.text {
@@ -31,29 +31,29 @@ pub(crate) fn of(title: &str, parts: &[Part]) -> Result<String, String> {
         }
         match head.draw {
             Some(drawing) if !part.rows.is_empty() => {
-                body += &drawn(part, drawing).map_err(|why| format!("{title}: {why}"))?;
+                body += &render_chart(part, drawing).map_err(|error| format!("{title}: {error}"))?;
                 let _ = write!(
                     body,
                     "<details><summary>{}</summary>\n{}</details>\n",
-                    counted(part.rows.len()),
-                    table(part)
+                    row_count_label(part.rows.len()),
+                    render_table(part)
                 );
             }
             _ if part.rows.is_empty() && (head.draw.is_some() || head.text.is_none()) => {
                 body += "<p>Nothing.</p>\n";
             }
-            _ => body += &table(part),
+            _ => body += &render_table(part),
         }
         body += "</section>\n";
     }
     Ok(plot::html_page(title, STYLE, &format!("<h1>{}</h1>\n{body}", escape_xml(title))))
 }
 
-fn class(name: &str) -> String {
+fn class_attribute(name: &str) -> String {
     if name.is_empty() { String::new() } else { format!(" class=\"{name}\"") }
 }
 
-fn shade(status: Status) -> &'static str {
+fn status_class(status: Status) -> &'static str {
     match status {
         Status::Pass => "pass",
         Status::Warn | Status::Unknown => "warn",
@@ -62,17 +62,17 @@ fn shade(status: Status) -> &'static str {
     }
 }
 
-fn counted(rows: usize) -> String {
+fn row_count_label(rows: usize) -> String {
     if rows == 1 { "1 row".to_owned() } else { format!("{} rows", group_thousands(&rows.to_string())) }
 }
 
-fn drawn(part: &Part, drawing: ChartKind) -> plot::Result<String> {
+fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
     let columns = part.columns.iter().map(|column| plot::Column::new(&column.name, column.kind)).collect();
     let mut rows = ChartData::new("", columns);
     let value = |(cell, column): (&Cell, &Column)| match cell {
-        Cell::Nothing => Value::Null,
+        Cell::Empty => Value::Null,
         Cell::Time(time_us) if column.kind == ColumnKind::Time => Value::Time(*time_us),
-        Cell::Time(time_us) => Value::Text(words::time(*time_us, true)),
+        Cell::Time(time_us) => Value::Text(cell_format::format_time(*time_us, true)),
         Cell::Number(text) if column.kind == ColumnKind::Number => {
             text.parse().map_or(Value::Null, Value::Number)
         }
@@ -89,70 +89,80 @@ fn drawn(part: &Part, drawing: ChartKind) -> plot::Result<String> {
     })
 }
 
-fn table(part: &Part) -> String {
+fn render_table(part: &Part) -> String {
     let Some(first) = part.rows.first() else { return String::new() };
-    let days: Vec<_> = (0..part.columns.len()).map(|at| only_day(part, at)).collect();
-    let has_lines = |at: &usize| {
-        part.rows.iter().any(|row| matches!(&row[*at], Cell::Text(text) if text.trim_end().contains('\n')))
+    let days: Vec<_> = (0..part.columns.len()).map(|col| common_day(part, col)).collect();
+    let is_multiline = |col: &usize| {
+        part.rows.iter().any(|row| matches!(&row[*col], Cell::Text(text) if text.trim_end().contains('\n')))
     };
-    // Texts of several lines, such as a diff, stand below their row.
-    let (below, columns): (Vec<_>, Vec<_>) = (0..part.columns.len()).partition(has_lines);
-    let is_same = |at: &usize| part.rows.len() > 2 && part.rows.iter().all(|row| row[*at] == first[*at]);
-    let (same, columns): (Vec<_>, Vec<_>) = columns.into_iter().partition(is_same);
-    let (same, columns) = if columns.is_empty() { (columns, same) } else { (same, columns) };
-    // Whoever sees what differs has no use for checksums.
-    let is_checksum = |at: &usize| !below.is_empty() && part.columns[*at].name.ends_with("_sha256");
-    let columns: Vec<_> = columns.into_iter().filter(|at| !is_checksum(at)).collect();
-    let shown = |row: &[Cell], at: usize| match &row[at] {
-        Cell::Nothing => String::new(),
+    // Multi-line texts, such as a diff, are shown below their row.
+    let (multiline, columns): (Vec<_>, Vec<_>) = (0..part.columns.len()).partition(is_multiline);
+    let is_constant =
+        |col: &usize| part.rows.len() > 2 && part.rows.iter().all(|row| row[*col] == first[*col]);
+    let (constant, columns): (Vec<_>, Vec<_>) = columns.into_iter().partition(is_constant);
+    let (constant, columns) = if columns.is_empty() { (columns, constant) } else { (constant, columns) };
+    // Hide checksums when a diff is shown.
+    let is_checksum = |col: &usize| !multiline.is_empty() && part.columns[*col].name.ends_with("_sha256");
+    let columns: Vec<_> = columns.into_iter().filter(|col| !is_checksum(col)).collect();
+    let format_cell = |row: &[Cell], col: usize| match &row[col] {
+        Cell::Empty => String::new(),
         Cell::Number(text) => group_thousands(text),
-        Cell::Time(time_us) => words::time(*time_us, days[at].is_none()),
+        Cell::Time(time_us) => cell_format::format_time(*time_us, days[col].is_none()),
         Cell::Text(text) => text.lines().map(escape_xml).collect::<Vec<_>>().join("\n"),
     };
     let mut table = String::new();
-    if !same.is_empty() {
-        let said = |at: &usize| format!("{} {}", escape_xml(&part.columns[*at].name), shown(first, *at));
-        let _ = writeln!(table, "<p>All: {}</p>", same.iter().map(said).collect::<Vec<_>>().join(", "));
+    if !constant.is_empty() {
+        let describe =
+            |col: &usize| format!("{} {}", escape_xml(&part.columns[*col].name), format_cell(first, *col));
+        let _ =
+            writeln!(table, "<p>All: {}</p>", constant.iter().map(describe).collect::<Vec<_>>().join(", "));
     }
     table += "<div><table>\n<tr>";
-    for &at in &columns {
-        let (column, day) = (&part.columns[at], &days[at]);
+    for &col in &columns {
+        let (column, day) = (&part.columns[col], &days[col]);
         let day = day.as_ref().map_or_else(String::new, |day| format!(" <small>{day} UTC</small>"));
-        let _ = write!(table, "<th{}>{}{day}", class(side(column)), escape_xml(&column.name));
+        let _ = write!(
+            table,
+            "<th{}>{}{day}",
+            class_attribute(alignment_class(column)),
+            escape_xml(&column.name)
+        );
     }
-    for row in part.rows.iter().take(MOST) {
+    for row in part.rows.iter().take(MAX_TABLE_ROWS) {
         table += "\n<tr>";
-        for &at in &columns {
-            let column = &part.columns[at];
-            let shade = words::colour(column, &row[at]);
-            let class = class(if shade.is_empty() { side(column) } else { shade });
-            let _ = write!(table, "<td{class}>{}", shown(row, at));
+        for &col in &columns {
+            let column = &part.columns[col];
+            let colour = cell_format::colour_class(column, &row[col]);
+            let class = class_attribute(if colour.is_empty() { alignment_class(column) } else { colour });
+            let _ = write!(table, "<td{class}>{}", format_cell(row, col));
         }
-        for &at in below.iter().filter(|&&at| row[at] != Cell::Nothing) {
-            let _ = write!(table, "\n<tr><td colspan=\"{}\"><pre>{}</pre>", columns.len(), shown(row, at));
+        for &col in multiline.iter().filter(|&&col| row[col] != Cell::Empty) {
+            let _ =
+                write!(table, "\n<tr><td colspan=\"{}\"><pre>{}</pre>", columns.len(), format_cell(row, col));
         }
     }
     table += "\n</table></div>\n";
-    if part.rows.len() > MOST {
-        let _ = writeln!(table, "<p>The first {MOST} of {}.</p>", counted(part.rows.len()));
+    if part.rows.len() > MAX_TABLE_ROWS {
+        let _ = writeln!(table, "<p>The first {MAX_TABLE_ROWS} of {}.</p>", row_count_label(part.rows.len()));
     }
     table
 }
 
-fn side(column: &Column) -> &'static str {
+fn alignment_class(column: &Column) -> &'static str {
     if column.kind == ColumnKind::Number { "n" } else { "" }
 }
 
-/// The day all times of a column are of, if there is one.
-fn only_day(part: &Part, at: usize) -> Option<String> {
-    let days = part.rows.iter().filter_map(|row| match &row[at] {
+/// Returns the date of a time column if all its times fall on the same day.
+fn common_day(part: &Part, col: usize) -> Option<String> {
+    let days = part.rows.iter().filter_map(|row| match &row[col] {
         Cell::Time(time_us) => Some(time_us.div_euclid(values::time::MICROS_PER_DAY)),
         _ => None,
     });
     let mut days = days.peekable();
     let first = *days.peek()?;
-    let one = part.columns[at].kind == ColumnKind::Time && days.all(|day| day == first);
-    one.then(|| words::time(first * values::time::MICROS_PER_DAY, true)[..10].to_owned())
+    let is_single_day = part.columns[col].kind == ColumnKind::Time && days.all(|day| day == first);
+    is_single_day
+        .then(|| cell_format::format_time(first * values::time::MICROS_PER_DAY, true)[..10].to_owned())
 }
 
 #[cfg(test)]
@@ -160,18 +170,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_text_is_markup() {
-        let evil = "</td><script>alert(1)</script>";
-        let line = serde_json::json!({"record": evil, evil: evil}).to_string();
-        let page = of(evil, &crate::part::read(line.as_bytes()).unwrap()).unwrap();
+    fn escapes_all_text() {
+        let markup = "</td><script>alert(1)</script>";
+        let line = serde_json::json!({"record": markup, markup: markup}).to_string();
+        let page = render(markup, &crate::part::read(line.as_bytes()).unwrap()).unwrap();
         assert!(!page.contains("<script") && page.matches("&lt;script&gt;").count() == 5, "{page}");
     }
 
     #[test]
-    fn what_differs_stands_below_its_row_line_by_line() {
+    fn shows_a_diff_below_its_row() {
         let line =
             serde_json::json!({"record": "change", "path": "/a", "after_sha256": "0", "diff": "-b\n+<c>\n"});
-        let page = of("P", &crate::part::read(line.to_string().as_bytes()).unwrap()).unwrap();
+        let page = render("P", &crate::part::read(line.to_string().as_bytes()).unwrap()).unwrap();
         assert!(
             page.contains("<tr><td>/a\n<tr><td colspan=\"1\"><pre>-b\n+&lt;c&gt;</pre>\n</table>"),
             "{page}"
@@ -179,9 +189,9 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_drawn_is_told_by_its_title_and_nothing_is_nothing() {
+    fn chart_errors_name_the_part_and_an_empty_part_has_a_placeholder() {
         let head = "{\"record\":\"page-part\",\"title\":\"T\",\"draw\":\"line\"}\n";
-        let page = |rows: &str| of("P", &crate::part::read(format!("{head}{rows}").as_bytes()).unwrap());
+        let page = |rows: &str| render("P", &crate::part::read(format!("{head}{rows}").as_bytes()).unwrap());
         assert!(page("").unwrap().contains("Nothing."));
         assert!(page("{\"a\":\"x\"}").unwrap_err().starts_with("T: "));
     }

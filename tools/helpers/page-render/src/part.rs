@@ -1,15 +1,15 @@
-//! Lines of JSON, as parts with columns.
+//! Groups NDJSON records into page parts with typed columns.
 
 use ndjson::Value;
 use page_records::PagePart;
 use values::time;
 
-/// A part of the page.
+/// A section of the page: a heading and a table.
 #[derive(Debug, Default)]
 pub(crate) struct Part {
     pub(crate) head: PagePart,
     pub(crate) columns: Vec<Column>,
-    /// A value for each column; rows that came before a column are shorter.
+    /// One cell per column. Until `finish` pads them, rows added before a column are shorter.
     pub(crate) rows: Vec<Vec<Cell>>,
 }
 
@@ -20,88 +20,89 @@ pub(crate) struct Column {
     pub(crate) kind: plot::ColumnKind,
 }
 
-/// What a field holds.
+/// The value of one field in a row.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) enum Cell {
     #[default]
-    Nothing,
-    /// As it was written.
+    Empty,
+    /// A number in its original notation.
     Number(String),
     /// Microseconds since 1970.
     Time(i64),
-    /// Text, or any other JSON as it was written.
+    /// A string, or the JSON text of an array or object.
     Text(String),
 }
 
-/// So many values and gaps a table has room for: rows that share no field are no table.
-const CELLS: usize = 1 << 24;
+/// Limit for rows times columns, which rows without common fields would make grow quadratically.
+const MAX_CELLS: usize = 1 << 24;
 
-/// What a part says of itself.
-const FIELDS: [&str; 4] = ["title", "text", "status", "draw"];
+/// The fields of a `page-part` record.
+const PART_FIELDS: [&str; 4] = ["title", "text", "status", "draw"];
 
-/// What a person reviews of a finding. Those of a scan have a dozen fields more.
-const REVIEWED: &str =
+/// The fields shown for scan findings, which have a dozen more.
+const SHOWN_FINDING_FIELDS: &str =
     "tool target check status severity file line current want why fix ref package exploited";
 
-/// The parts of a stream of records: those it says, and one for each kind of record where it says none.
+/// Splits records into parts. Each `page-part` record starts one; before the first, each change of record
+/// type does.
 pub(crate) fn read(lines: &[u8]) -> Result<Vec<Part>, String> {
     let mut parts: Vec<Part> = Vec::new();
-    let mut said = false;
+    let mut has_explicit_parts = false;
     for (number, line) in (1..).zip(lines.split(|byte| *byte == b'\n')) {
         if line.trim_ascii().is_empty() {
             continue;
         }
-        let (record, fields) = fields(line).map_err(|why| format!("line {number}: {why}"))?;
+        let (record, fields) = parse_record(line).map_err(|error| format!("line {number}: {error}"))?;
         if record == "page-part" {
-            if let Some((name, _)) = fields.iter().find(|(name, _)| !FIELDS.contains(&name.as_str())) {
+            if let Some((name, _)) = fields.iter().find(|(name, _)| !PART_FIELDS.contains(&name.as_str())) {
                 return Err(format!(
                     "line {number}: a part has no field `{name}`; there are: {}",
-                    FIELDS.join(", ")
+                    PART_FIELDS.join(", ")
                 ));
             }
-            let head = serde_json::from_slice(line).map_err(|why| format!("line {number}: {why}"))?;
+            let head = serde_json::from_slice(line).map_err(|error| format!("line {number}: {error}"))?;
             parts.push(Part { head, ..Part::default() });
-            said = true;
+            has_explicit_parts = true;
             continue;
         }
-        if !said && parts.last().is_none_or(|part| part.head.title != record) {
+        if !has_explicit_parts && parts.last().is_none_or(|part| part.head.title != record) {
             parts.push(Part { head: PagePart { title: record, ..PagePart::default() }, ..Part::default() });
         }
         if let Some(part) = parts.last_mut() {
-            part.add(fields);
-            if part.rows.len().saturating_mul(part.columns.len()) > CELLS {
+            part.add_row(fields);
+            if part.rows.len().saturating_mul(part.columns.len()) > MAX_CELLS {
                 return Err(format!("line {number}: the fields of these rows differ too much for a table"));
             }
         }
     }
-    parts.iter_mut().for_each(Part::settle);
-    if !said {
+    parts.iter_mut().for_each(Part::finish);
+    if !has_explicit_parts {
         for part in parts.iter_mut().filter(|part| part.head.title == "finding") {
-            part.worst_first();
-            part.without_details();
+            part.sort_findings();
+            part.drop_detail_columns();
         }
     }
     Ok(parts)
 }
 
-/// The kind of a record, and its other fields.
-fn fields(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::ScanError> {
+/// Parses a line into its record type and its other fields.
+fn parse_record(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::ScanError> {
     let (mut record, mut fields) = (String::new(), Vec::new());
     ndjson::for_each_field(line, |name, value| match (&*name.decode(), value.text()) {
         ("record", Some(kind)) => record = kind.into_owned(),
-        (name, _) => fields.push((name.to_owned(), cell(&value))),
+        (name, _) => fields.push((name.to_owned(), parse_cell(&value))),
     })?;
     Ok((record, fields))
 }
 
-fn cell(value: &Value) -> Cell {
+fn parse_cell(value: &Value) -> Cell {
     match value {
-        Value::Missing | Value::Null => Cell::Nothing,
-        Value::Bool(yes) => Cell::Text(if *yes { "yes" } else { "no" }.to_owned()),
+        Value::Missing | Value::Null => Cell::Empty,
+        Value::Bool(flag) => Cell::Text(if *flag { "yes" } else { "no" }.to_owned()),
         Value::Number(text) => Cell::Number((*text).to_owned()),
         Value::Text(text) => {
             let text = text.decode();
-            // A day is no moment to whoever reads a table.
+            // Keep a plain date as text instead of showing it as midnight.
             let time = time::parse_micros(&text).filter(|_| time::parse_days(&text).is_none());
             time.map_or_else(|| Cell::Text(text.into_owned()), Cell::Time)
         }
@@ -110,26 +111,28 @@ fn cell(value: &Value) -> Cell {
 }
 
 impl Part {
-    fn add(&mut self, fields: Vec<(String, Cell)>) {
-        let mut row = vec![Cell::Nothing; self.columns.len()];
+    fn add_row(&mut self, fields: Vec<(String, Cell)>) {
+        let mut row = vec![Cell::Empty; self.columns.len()];
         for (name, cell) in fields {
-            let at = self.columns.iter().position(|column| column.name == name).unwrap_or_else(|| {
+            let col = self.columns.iter().position(|column| column.name == name).unwrap_or_else(|| {
                 self.columns.push(Column { name, kind: plot::ColumnKind::Text });
-                row.push(Cell::Nothing);
+                row.push(Cell::Empty);
                 row.len() - 1
             });
-            row[at] = cell;
+            row[col] = cell;
         }
         self.rows.push(row);
     }
 
-    /// Puts the findings first that ask for something.
-    fn worst_first(&mut self) {
-        let at = |name: &str| self.columns.iter().position(|column| column.name == name);
-        let (Some(status), Some(severity)) = (at("status"), at("severity")) else { return };
-        let rank = |cell: &Cell, words: &[&str]| match cell {
-            Cell::Text(word) => words.iter().position(|known| known == word).unwrap_or(words.len()),
-            _ => words.len(),
+    /// Sorts findings by status and severity, the worst first.
+    fn sort_findings(&mut self) {
+        let column_index = |name: &str| self.columns.iter().position(|column| column.name == name);
+        let (Some(status), Some(severity)) = (column_index("status"), column_index("severity")) else {
+            return;
+        };
+        let rank = |cell: &Cell, order: &[&str]| match cell {
+            Cell::Text(word) => order.iter().position(|candidate| candidate == word).unwrap_or(order.len()),
+            _ => order.len(),
         };
         self.rows.sort_by_key(|row| {
             (
@@ -139,25 +142,25 @@ impl Part {
         });
     }
 
-    /// Leaves room for reason and fix in the findings of a scan: of a package its name, and nothing that
-    /// only programs read.
-    fn without_details(&mut self) {
+    /// Narrows a table of scan findings to make space for the reason and the fix: drops machine-oriented
+    /// columns and reduces each package to its name.
+    fn drop_detail_columns(&mut self) {
         if !self.columns.iter().any(|column| column.name == "package") {
             return;
         }
-        let mut left_out = Vec::new();
-        for at in (0..self.columns.len()).rev() {
-            if !REVIEWED.split(' ').any(|name| name == self.columns[at].name) {
-                left_out.insert(0, self.columns.remove(at).name);
-                self.rows.iter_mut().for_each(|row| drop(row.remove(at)));
+        let mut hidden = Vec::new();
+        for col in (0..self.columns.len()).rev() {
+            if !SHOWN_FINDING_FIELDS.split(' ').any(|name| name == self.columns[col].name) {
+                hidden.insert(0, self.columns.remove(col).name);
+                self.rows.iter_mut().for_each(|row| drop(row.remove(col)));
             }
         }
-        if !left_out.is_empty() {
-            self.head.text = Some(format!("Not shown: {}.", left_out.join(", ")));
+        if !hidden.is_empty() {
+            self.head.text = Some(format!("Not shown: {}.", hidden.join(", ")));
         }
-        let Some(at) = self.columns.iter().position(|column| column.name == "package") else { return };
+        let Some(col) = self.columns.iter().position(|column| column.name == "package") else { return };
         for row in &mut self.rows {
-            if let Cell::Text(text) = &mut row[at]
+            if let Cell::Text(text) = &mut row[col]
                 && let Ok(package) = serde_json::from_str::<serde_json::Value>(text)
                 && let Some(name) = package["name"].as_str()
             {
@@ -166,23 +169,23 @@ impl Part {
         }
     }
 
-    /// Says what columns hold, once all rows are there, and leaves out those that hold nothing.
-    fn settle(&mut self) {
+    /// Pads the rows, infers the column types and removes empty columns. Call it after the last row.
+    fn finish(&mut self) {
         for row in &mut self.rows {
-            row.resize(self.columns.len(), Cell::Nothing);
+            row.resize(self.columns.len(), Cell::Empty);
         }
-        for at in (0..self.columns.len()).rev() {
+        for col in (0..self.columns.len()).rev() {
             let mut cells =
-                self.rows.iter().map(|row| &row[at]).filter(|cell| **cell != Cell::Nothing).peekable();
+                self.rows.iter().map(|row| &row[col]).filter(|cell| **cell != Cell::Empty).peekable();
             if cells.peek().is_none() {
-                self.columns.remove(at);
-                self.rows.iter_mut().for_each(|row| drop(row.remove(at)));
+                self.columns.remove(col);
+                self.rows.iter_mut().for_each(|row| drop(row.remove(col)));
                 continue;
             }
-            let all = |is: fn(&Cell) -> bool| cells.clone().all(is);
-            self.columns[at].kind = match () {
-                () if all(|cell| matches!(cell, Cell::Number(_))) => plot::ColumnKind::Number,
-                () if all(|cell| matches!(cell, Cell::Time(_))) => plot::ColumnKind::Time,
+            let all_cells = |predicate: fn(&Cell) -> bool| cells.clone().all(predicate);
+            self.columns[col].kind = match () {
+                () if all_cells(|cell| matches!(cell, Cell::Number(_))) => plot::ColumnKind::Number,
+                () if all_cells(|cell| matches!(cell, Cell::Time(_))) => plot::ColumnKind::Time,
                 () => plot::ColumnKind::Text,
             };
         }
@@ -198,12 +201,12 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_record_is_a_part_and_fields_are_columns_as_they_come() {
+    fn groups_by_record_type_with_columns_in_input_order() {
         let lines = b"{\"record\":\"a\",\"x\":1}\n{\"record\":\"a\",\"y\":[1],\"x\":2.50,\"z\":null}\n\n{\"record\":\"b\",\"at\":\"2026-01-01T00:00:00Z\"}\n";
         let parts = read(lines).unwrap();
         assert_eq!(parts.iter().map(|part| &*part.head.title).collect::<Vec<_>>(), ["a", "b"]);
         assert_eq!((names(&parts[0]), names(&parts[1])), (vec!["x", "y"], vec!["at"]));
-        assert_eq!(parts[0].rows[0], [Cell::Number("1".into()), Cell::Nothing]);
+        assert_eq!(parts[0].rows[0], [Cell::Number("1".into()), Cell::Empty]);
         assert_eq!(parts[0].rows[1], [Cell::Number("2.50".into()), Cell::Text("[1]".into())]);
         assert_eq!(
             (parts[0].columns[0].kind, parts[1].columns[0].kind),
@@ -212,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_of_a_scan_names_its_package_and_what_is_not_shown() {
+    fn scan_findings_show_the_package_name_and_list_hidden_columns() {
         let line = br#"{"record":"finding","aliases":["a"],"why":"w","package":{"name":"zlib","type":"deb"},"cvss":"c"}"#;
         let part = read(line).unwrap().remove(0);
         assert_eq!(names(&part), ["why", "package"]);
@@ -221,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_to_be_a_part_holds_all_up_to_the_next() {
+    fn explicit_part_holds_all_rows_until_the_next_one() {
         let lines = b"{\"record\":\"page-part\",\"title\":\"One\"}\n{\"x\":1}\n{\"record\":\"b\",\"x\":\"n\"}\n{\"record\":\"page-part\",\"title\":\"None\"}\n";
         let parts = read(lines).unwrap();
         assert_eq!(

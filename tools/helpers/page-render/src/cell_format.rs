@@ -1,14 +1,14 @@
-//! Words that are good or bad, and times as people read them.
+//! Formats table cells: colours for status words, and times.
 
 use crate::part::{Cell, Column};
 
-/// Fields whose words say how something is.
-const TELLING: [&str; 5] = ["status", "state", "severity", "ok", "result"];
+/// Fields whose values are coloured.
+const STATUS_FIELDS: [&str; 5] = ["status", "state", "severity", "ok", "result"];
 
-/// The class of a cell: what colour its word has.
-pub(crate) fn colour(column: &Column, cell: &Cell) -> &'static str {
+/// Returns the CSS class that colours a cell, or `""` for none.
+pub(crate) fn colour_class(column: &Column, cell: &Cell) -> &'static str {
     let Cell::Text(word) = cell else { return "" };
-    if !TELLING.contains(&column.name.as_str()) {
+    if !STATUS_FIELDS.contains(&column.name.as_str()) {
         return "";
     }
     match word.as_str() {
@@ -22,8 +22,8 @@ pub(crate) fn colour(column: &Column, cell: &Cell) -> &'static str {
     }
 }
 
-/// A time to the second, without the day if the reader knows it.
-pub(crate) fn time(time_us: i64, with_day: bool) -> String {
+/// Formats a time to the second, with or without its date.
+pub(crate) fn format_time(time_us: i64, with_day: bool) -> String {
     let mut text = String::new();
     values::time::write_rfc3339(time_us - time_us.rem_euclid(1_000_000), &mut text);
     let text = text.trim_end_matches('Z').replace('T', " ");
@@ -35,17 +35,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_has_no_more_than_is_read() {
+    fn truncates_times_to_seconds() {
         assert_eq!(
-            (time(1_999_999, true), time(1_999_999, false)),
+            (format_time(1_999_999, true), format_time(1_999_999, false)),
             ("1970-01-01 00:00:01".into(), "00:00:01".into())
         );
     }
 
     #[test]
-    fn only_a_word_about_how_things_are_has_a_colour() {
+    fn colours_only_status_fields() {
         let column = |name: &str| Column { name: name.into(), kind: plot::ColumnKind::Text };
         let word = Cell::Text("failed".into());
-        assert_eq!((colour(&column("state"), &word), colour(&column("task"), &word)), ("fail", ""));
+        assert_eq!(
+            (colour_class(&column("state"), &word), colour_class(&column("task"), &word)),
+            ("fail", "")
+        );
     }
 }
