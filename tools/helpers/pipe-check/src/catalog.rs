@@ -1,4 +1,4 @@
-//! What every command reads, writes and takes, as it was when this one was built.
+//! The records and options of every command, as collected by `build.rs`.
 
 use std::collections::HashMap;
 
@@ -9,13 +9,13 @@ pub(crate) struct Catalog(HashMap<&'static str, Tool>);
 pub(crate) struct Tool {
     pub(crate) reads: Vec<&'static str>,
     pub(crate) writes: Vec<&'static str>,
-    verbs: Vec<&'static str>,
-    options: Vec<Choice>,
+    subcommands: Vec<&'static str>,
+    options: Vec<OptionSpec>,
 }
 
-struct Choice {
-    /// None if it is for all.
-    verbs: Vec<&'static str>,
+struct OptionSpec {
+    /// The subcommands that accept the option. Empty if all do.
+    subcommands: Vec<&'static str>,
     names: Vec<&'static str>,
     takes_value: bool,
 }
@@ -34,11 +34,17 @@ impl Catalog {
                 _ => tools.entry(name).or_default(),
             };
             match fields[..] {
-                ["command", _, reads, writes] => (tool.reads, tool.writes) = (names(reads), names(writes)),
-                ["verb", verb] => tool.verbs.push(verb),
-                ["option", verbs, options, takes] => {
-                    let takes_value = !takes.is_empty();
-                    tool.options.push(Choice { verbs: names(verbs), names: names(options), takes_value });
+                ["command", _, reads, writes] => {
+                    (tool.reads, tool.writes) = (split_names(reads), split_names(writes));
+                }
+                ["verb", subcommand] => tool.subcommands.push(subcommand),
+                ["option", subcommands, options, value_marker] => {
+                    let takes_value = !value_marker.is_empty();
+                    tool.options.push(OptionSpec {
+                        subcommands: split_names(subcommands),
+                        names: split_names(options),
+                        takes_value,
+                    });
                 }
                 _ => {}
             }
@@ -46,32 +52,34 @@ impl Catalog {
         Self(tools)
     }
 
-    /// The command of this name, wherever it is.
+    /// Looks up a command by the last component of its path.
     pub(crate) fn tool(&self, path: &str) -> Option<&Tool> {
         self.0.get(path.rsplit('/').next()?)
     }
 }
 
-fn names(list: &'static str) -> Vec<&'static str> {
+fn split_names(list: &'static str) -> Vec<&'static str> {
     list.split(',').filter(|name| !name.is_empty()).collect()
 }
 
 impl Tool {
-    /// The verb among a command's words; none if it has none, or a variable may hold it.
-    pub(crate) fn verb(&self, words: &[String]) -> Option<&'static str> {
-        self.verbs.iter().find(|verb| words.first().is_some_and(|word| word == *verb)).copied()
+    /// Returns the subcommand that the first argument names. `None` if it names none, for example because it
+    /// is a variable.
+    pub(crate) fn subcommand(&self, args: &[String]) -> Option<&'static str> {
+        self.subcommands.iter().find(|name| args.first().is_some_and(|arg| arg == *name)).copied()
     }
 
-    /// Whether a value follows this option; none if there is no such option.
-    pub(crate) fn takes_value(&self, verb: Option<&str>, option: &str) -> Option<bool> {
-        let is_for = |choice: &&Choice| {
-            verb.is_none_or(|verb| choice.verbs.is_empty() || choice.verbs.contains(&verb))
-                && choice.names.contains(&option)
+    /// Returns whether an option takes a value, or `None` if the option does not exist.
+    pub(crate) fn takes_value(&self, subcommand: Option<&str>, option: &str) -> Option<bool> {
+        let applies = |spec: &&OptionSpec| {
+            subcommand.is_none_or(|subcommand| {
+                spec.subcommands.is_empty() || spec.subcommands.contains(&subcommand)
+            }) && spec.names.contains(&option)
         };
-        self.options.iter().find(is_for).map(|choice| choice.takes_value)
+        self.options.iter().find(applies).map(|spec| spec.takes_value)
     }
 
-    /// Without any the man page was not there yet.
+    /// Returns false if the command had no man page at build time, so that its options are unknown.
     pub(crate) fn has_options(&self) -> bool {
         !self.options.is_empty()
     }

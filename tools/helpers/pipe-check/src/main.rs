@@ -1,7 +1,8 @@
-//! Tells whether what a shell script pipes from command to command fits.
+//! Checks that the commands in the pipelines of a shell script are compatible.
 //!
-//! Each command says which records it reads and writes (`--schema`). This looks at pipelines and scripts
-//! before they run: what one command writes must be something the next one reads, and every option must exist.
+//! Each command declares which records it reads and writes (`--schema`). pipe-check examines pipelines and
+//! scripts before they run: the next command must read the records that a command writes, and every option
+//! must exist.
 //!
 //! ```console
 //! $ echo 'inventory nodes platform.yaml | lb-apply plan' | pipe-check | jq -r 'select(.status == "fail") | .current, .want'
@@ -17,27 +18,30 @@
 //! ```
 //!
 //! # Checks
-//! `records`: the next command does not read what this one writes. What `--into` runs, and what stands behind
-//! `retry --`, is judged as well.
+//! `records`: the next command does not read what this one writes. This also applies to the commands that
+//! `--into` and `retry --` run.
 //!
-//! `option`: the command, or this verb of it, has no such option.
+//! `option`: the command, or this subcommand, has no such option.
 //!
 //! `pipefail`: where `set -o pipefail` is missing, a pipeline has the status of its last command, and the
 //! failure of an earlier one is lost. This is a warning.
 //!
 //! `syntax`: from this line on the script could not be read. This never passes.
 //!
-//! `not-judged`: a command that is not Bareplane's stands beside one that is. What it reads and writes is not
-//! known; only `cat`, `grep`, `head`, `sort`, `tail`, `tee` and `uniq` are known to pass records on as they are.
+//! `not-judged`: a command that is not Bareplane's is next to one that is. Its input and output are unknown;
+//! only `cat`, `grep`, `head`, `sort`, `tail`, `tee` and `uniq` are known to pass records on unchanged.
 //!
 //! # Notes
-//! Nothing is run. A word that hangs on a variable may be anything. Rows of a user's own fit every command.
+//! Nothing is run. An argument that depends on a variable may have any value. User-defined rows are accepted
+//! by every command.
 //!
 //! # Exit status
-//! 0 all that was judged fits; 1 something does not, or could not be read; 2 a file is no text.
+//! 0 no problems found; 1 a check failed, or a script could not be parsed; 2 a file is not text.
 
+// `build.rs` embeds the records and options of every command, which `Catalog` loads. `check` walks the parsed
+// script and tracks the records that flow through each pipe.
 mod catalog;
-mod judge;
+mod check;
 
 use std::process::ExitCode;
 
@@ -46,10 +50,10 @@ use cli::{Input, Out};
 
 use catalog::Catalog;
 
-/// No script is longer.
-const LIMIT_BYTES: u64 = 1 << 20;
+/// Size limit of a script.
+const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
-/// Tell whether what a script pipes between commands fits
+/// Check that the commands in a script's pipelines are compatible
 #[derive(Parser)]
 struct Args {
     /// Shell scripts; standard input if `-`
@@ -65,14 +69,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let catalog = Catalog::new();
     let mut findings = Vec::new();
     for file in &args.files {
-        let text = file.read_text(LIMIT_BYTES)?;
-        let mut found = judge::script(&catalog, &file.to_string(), &text);
+        let text = file.read_text(MAX_SCRIPT_BYTES)?;
+        let mut file_findings = check::script(&catalog, &file.to_string(), &text);
         if let Input::File(path) = file {
-            for finding in &mut found {
+            for finding in &mut file_findings {
                 finding.file(path.display().to_string());
             }
         }
-        findings.append(&mut found);
+        findings.append(&mut file_findings);
     }
     out.emit_findings(&findings)
 }

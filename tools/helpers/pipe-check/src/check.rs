@@ -1,0 +1,300 @@
+//! Checks the records, options and `pipefail` setting of a script's pipelines.
+
+use std::collections::BTreeSet;
+
+use records::{Finding, Rule, Severity, Status};
+use shell_script::{Pipefail, Pipeline, Stage, UNKNOWN};
+
+use crate::catalog::{Catalog, Tool};
+
+const TOOL: &str = "pipe-check";
+const RECORDS: Rule =
+    Rule::new(TOOL, "records", Severity::High, "the next command does not read what this one writes");
+const OPTION: Rule =
+    Rule::new(TOOL, "option", Severity::High, "there is no such option: the command will refuse to run");
+const PIPEFAIL: Rule = Rule::new(
+    TOOL,
+    "pipefail",
+    Severity::Medium,
+    "the pipeline has the status of its last command: a failure before it is lost",
+)
+.fix("set -o pipefail");
+const SYNTAX: Rule = Rule::new(TOOL, "syntax", Severity::High, "from this line on nothing could be judged");
+const NOT_JUDGED: Rule =
+    Rule::new(TOOL, "not-judged", Severity::Info, "what this command reads and writes is not known");
+
+/// Commands that print input lines unchanged.
+const PASS_THROUGH_COMMANDS: [&str; 7] = ["cat", "grep", "head", "sort", "tail", "tee", "uniq"];
+/// Commands that run another command, which follows their own options.
+const WRAPPER_COMMANDS: [&str; 10] =
+    ["builtin", "command", "env", "exec", "nice", "nohup", "setsid", "sudo", "time", "timeout"];
+
+/// The data in a pipe.
+#[derive(Clone, Debug, PartialEq)]
+enum PipeContent {
+    /// The content cannot be determined.
+    Unknown,
+    /// The name of the writing command, and the record types that it writes.
+    Records(String, Vec<&'static str>),
+}
+
+struct Checker<'a> {
+    catalog: &'a Catalog,
+    target: &'a str,
+    lines: Vec<&'a str>,
+    findings: Vec<Finding>,
+    /// External commands that already have a finding. Each is reported once.
+    reported_external: BTreeSet<String>,
+}
+
+/// Checks a script and returns its findings in line order.
+pub(crate) fn script(catalog: &Catalog, target: &str, text: &str) -> Vec<Finding> {
+    let script = shell_script::parse(text);
+    let lines = text.lines().collect();
+    let mut checker =
+        Checker { catalog, target, lines, findings: Vec::new(), reported_external: BTreeSet::new() };
+    for pipeline in &script.pipelines {
+        checker.check_pipeline(pipeline, PipeContent::Unknown);
+    }
+    if let Some((line, reason)) = &script.syntax_error {
+        checker.add(SYNTAX, Status::Unknown, *line).current(reason.clone());
+    }
+    checker.findings.sort_by_key(|finding| finding.line);
+    checker.findings
+}
+
+impl Checker<'_> {
+    fn add(&mut self, rule: Rule, status: Status, line: u32) -> &mut Finding {
+        let mut finding = rule.finding(self.target, status);
+        finding.line(line);
+        self.findings.push(finding);
+        let last = self.findings.len() - 1;
+        &mut self.findings[last]
+    }
+
+    /// Checks a pipeline and the pipelines nested in it, and returns its output.
+    fn check_pipeline(&mut self, pipeline: &Pipeline, input: PipeContent) -> PipeContent {
+        let mut content = input;
+        let is_known_stage = |stage: &Stage| {
+            self.catalog.tool(strip_wrappers(&stage.words).first().map_or("", String::as_str)).is_some()
+        };
+        let is_known: Vec<bool> = pipeline.stages.iter().map(is_known_stage).collect();
+        let before_last = is_known.len().saturating_sub(1);
+        if pipeline.pipefail == Pipefail::Off
+            && !pipeline.is_status_ignored
+            && is_known[..before_last].contains(&true)
+            && !self.reads_pipestatus(pipeline)
+        {
+            self.add(PIPEFAIL, Status::Warn, pipeline.line);
+        }
+        for (i, stage) in pipeline.stages.iter().enumerate() {
+            if stage.is_stdin_redirected {
+                content = PipeContent::Unknown;
+            }
+            let has_known_neighbor = is_known.get(i + 1) == Some(&true) || i > 0 && is_known[i - 1];
+            content = self.check_stage(stage, content, has_known_neighbor);
+            if stage.is_stdout_redirected {
+                content = PipeContent::Unknown;
+            }
+        }
+        content
+    }
+
+    /// Returns whether the pipeline's lines or the next one use `PIPESTATUS`, which has the status of every
+    /// command.
+    fn reads_pipestatus(&self, pipeline: &Pipeline) -> bool {
+        let last = pipeline.stages.last().map_or(pipeline.line, |stage| stage.line) as usize;
+        let mut nearby_lines = self.lines.iter().take(last + 1).skip(pipeline.line as usize - 1);
+        nearby_lines.any(|line| line.contains("PIPESTATUS"))
+    }
+
+    fn check_stage(&mut self, stage: &Stage, input: PipeContent, has_known_neighbor: bool) -> PipeContent {
+        let mut outputs: Vec<PipeContent> = Vec::new();
+        for inner in &stage.nested {
+            outputs.push(self.check_pipeline(inner, PipeContent::Unknown));
+        }
+        let argv = strip_wrappers(&stage.words);
+        let Some((name, args)) = argv.split_first() else {
+            // The output of a group is known only if all its pipelines write the same.
+            let first = outputs.first().cloned().unwrap_or(PipeContent::Unknown);
+            return if outputs.iter().all(|output| *output == first) { first } else { PipeContent::Unknown };
+        };
+        match self.catalog.tool(name) {
+            Some(tool) => self.check_known_command(name, tool, args, stage.line, input),
+            None if PASS_THROUGH_COMMANDS.contains(&name.as_str())
+                && args.iter().all(|arg| arg.starts_with('-') || name != "cat") =>
+            {
+                input
+            }
+            None => {
+                if has_known_neighbor
+                    && !name.contains(UNKNOWN)
+                    && self.reported_external.insert(name.clone())
+                {
+                    self.add(NOT_JUDGED, Status::NotApplicable, stage.line).current(name.clone());
+                }
+                PipeContent::Unknown
+            }
+        }
+    }
+
+    fn check_known_command(
+        &mut self,
+        name: &str,
+        tool: &Tool,
+        args: &[String],
+        line: u32,
+        input: PipeContent,
+    ) -> PipeContent {
+        let (mut prints_text, mut into, mut trailing_args) = (false, None, None);
+        let subcommand = tool.subcommand(args);
+        let mut rest = args.iter().enumerate();
+        while let Some((i, arg)) = rest.next() {
+            if arg == "--" {
+                trailing_args = args.get(i + 1..);
+                break;
+            }
+            if !arg.starts_with('-') || arg.len() == 1 || !tool.has_options() {
+                continue;
+            }
+            let (option, value) =
+                arg.split_once('=').map_or((arg.as_str(), None), |(option, value)| (option, Some(value)));
+            if option.contains(UNKNOWN) {
+                continue;
+            }
+            // `-qv` is `-q -v`, and `-oFILE` is `-o FILE`.
+            let short = arg.chars().take(2).collect::<String>();
+            let (option, is_short) =
+                if option.starts_with("--") { (option, false) } else { (short.as_str(), true) };
+            let Some(takes_value) = tool.takes_value(subcommand, option) else {
+                let command =
+                    subcommand.map_or_else(|| name.to_owned(), |subcommand| format!("{name} {subcommand}"));
+                let finding = self.add(OPTION, Status::Fail, line);
+                finding.current(option).fix(format!("`{command} --help` lists its options"));
+                continue;
+            };
+            prints_text |= matches!(option, "--schema" | "--generate" | "--help" | "-h" | "--version" | "-V");
+            let has_separate_value = takes_value && value.is_none() && (!is_short || arg.len() == 2);
+            let value = if has_separate_value { rest.next().map(|(_, arg)| arg.as_str()) } else { value };
+            prints_text |= option == "--format" && value != Some("json");
+            if option == "--into" {
+                into = value;
+            }
+        }
+        // The command that `retry` runs inherits its input and output.
+        if let Some(inner) = trailing_args.filter(|_| name.ends_with("retry")) {
+            let stage = Stage { line, words: inner.to_vec(), ..Stage::default() };
+            return self.check_stage(&stage, input, false);
+        }
+        if let PipeContent::Records(writer, writes) = &input
+            && !writes.iter().any(|record| *record == "any" || tool.reads.contains(record))
+            && !tool.reads.iter().any(|record| matches!(*record, "any" | "text"))
+        {
+            let reads = if tool.reads.is_empty() { "nothing".to_owned() } else { tool.reads.join(", ") };
+            let written = format!("{writer} writes {}", writes.join(", "));
+            self.add(RECORDS, Status::Fail, line).current(written).want(reads);
+        }
+        let written = if prints_text { vec!["text"] } else { tool.writes.clone() };
+        let output = if written.is_empty() {
+            PipeContent::Unknown
+        } else {
+            PipeContent::Records(name.to_owned(), written)
+        };
+        match into {
+            // `--into` checks the status of every command itself, as `pipefail` would.
+            Some(text) => {
+                let script = shell_script::parse(&format!("set -o pipefail; {text}"));
+                let first_new = self.findings.len();
+                if let Some((_, reason)) = script.syntax_error {
+                    self.add(SYNTAX, Status::Unknown, line).current(format!("--into: {reason}"));
+                }
+                let mut content = output;
+                for pipeline in script.pipelines.iter().skip(1) {
+                    content = self.check_pipeline(pipeline, content);
+                }
+                for finding in &mut self.findings[first_new..] {
+                    finding.line(line);
+                }
+                content
+            }
+            None => output,
+        }
+    }
+}
+
+/// Strips leading wrapper commands, such as `exec` or `sudo`, and their options.
+fn strip_wrappers(mut argv: &[String]) -> &[String] {
+    while let Some((name, rest)) = argv.split_first()
+        && WRAPPER_COMMANDS.contains(&name.as_str())
+    {
+        let is_wrapper_arg = |arg: &String| {
+            arg.starts_with('-') || arg.contains('=') || arg.starts_with(|first: char| first.is_ascii_digit())
+        };
+        argv = &rest[rest.iter().take_while(|arg| is_wrapper_arg(arg)).count()..];
+    }
+    argv
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn findings_for(text: &str) -> Vec<String> {
+        let findings = script(&Catalog::new(), "job", text);
+        findings.iter().map(|f| format!("{}:{}", f.line.unwrap_or(0), f.check)).collect()
+    }
+
+    const NO_FINDINGS: [&str; 0] = [];
+
+    #[test]
+    fn compatible_pipeline_has_no_findings() {
+        let text = "set -euo pipefail\nlb-render --node lb1 platform.yaml | lb-apply plan\n";
+        assert_eq!(findings_for(text), NO_FINDINGS);
+    }
+
+    #[test]
+    fn finds_incompatible_records_in_any_shell_construct() {
+        for text in [
+            "inventory nodes p.yaml | lb-apply plan",
+            "inventory nodes p.yaml |\n  lb-apply plan",
+            "x=$(inventory nodes p.yaml | lb-apply plan)",
+            "if inventory nodes p.yaml | lb-apply plan; then :; fi",
+            "f() { inventory nodes p.yaml | sort -u | lb-apply plan; }",
+            "(inventory nodes p.yaml; inventory nodes q.yaml) | exec /usr/bin/lb-apply plan",
+            "case $1 in a) inventory nodes p.yaml | retry -- lb-apply plan ;; esac",
+            "cat <<END\n`inventory nodes p.yaml | lb-apply plan`\nEND",
+        ] {
+            let findings = findings_for(&format!("set -o pipefail\n{text}\n"));
+            assert!(findings.len() == 1 && findings[0].ends_with("records"), "{text}: {findings:?}");
+        }
+    }
+
+    #[test]
+    fn checks_the_pipeline_of_into() {
+        let text =
+            "db-extract --url sqlite:a --table t --into 'lake-sink --url file:x --topic t | lb-apply plan'";
+        assert_eq!(findings_for(text), ["1:records"]);
+    }
+
+    #[test]
+    fn options_are_checked_per_subcommand() {
+        assert_eq!(findings_for("lb-apply plan --confirm-within 1m f"), ["1:option"]);
+        assert_eq!(findings_for("lb-apply apply --confirm-within 1m f"), NO_FINDINGS);
+        assert_eq!(findings_for("lb-apply \"$verb\" --confirm-within 1m -qv \"${more[@]}\" f"), NO_FINDINGS);
+    }
+
+    #[test]
+    fn warns_without_pipefail_unless_the_status_is_handled() {
+        let pipe = "img-scan --db d --sbom s | scan-gate policy.yaml";
+        assert_eq!(findings_for(pipe), ["1:pipefail"]);
+        assert_eq!(findings_for(&format!("{pipe} || true")), NO_FINDINGS);
+        assert_eq!(findings_for(&format!("{pipe}\necho ${{PIPESTATUS[0]}}")), NO_FINDINGS);
+        assert_eq!(findings_for(&format!("set +o pipefail\n{pipe}")), ["2:pipefail"]);
+    }
+
+    #[test]
+    fn reports_external_commands_and_syntax_errors() {
+        assert_eq!(findings_for("set -o pipefail\nlb-render p.yaml | jq . | jq ."), ["2:not-judged"]);
+        assert_eq!(findings_for("echo 'no end"), ["1:syntax"]);
+    }
+}
