@@ -22,7 +22,7 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("lb-apply", "validate-without-ca", Need::Program("haproxy")),
     ("os-harden", "apply", Need::Root),
     ("repo-setup", "undo", Need::Root),
-    ("retry", "one-that-left-its-group-is-ended-too", Need::Program("perl")),
+    ("retry", "stops-a-command-that-left-its-group", Need::Program("perl")),
     ("runtime-config", "undo", Need::Root),
     ("ssh-fan", "refused", Need::Program("ssh")),
     ("ssh-fan", "resumed", Need::Program("ssh")),

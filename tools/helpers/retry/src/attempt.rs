@@ -1,4 +1,4 @@
-//! One attempt: the command started once, to its end or its limit.
+//! Runs the command once, until it exits or reaches its deadline.
 
 use std::fmt;
 use std::fs::File;
@@ -12,31 +12,31 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use process::StopSignal;
 
-/// What one attempt is given.
+/// The inputs of one attempt.
 pub(crate) struct Attempt<'a> {
     pub(crate) command: &'a [String],
     pub(crate) input: Option<&'a File>,
     pub(crate) stream: bool,
-    pub(crate) limit: Instant,
+    pub(crate) deadline: Instant,
 }
 
-/// How an attempt ended.
+/// The result of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    Ended(ExitStatus),
+    Exited(ExitStatus),
     TimedOut,
     NotFound,
     NotExecutable,
 }
 
-/// How long a command may take to end after SIGTERM.
-const GRACE: Duration = Duration::from_secs(5);
+/// Time that a command gets to exit after SIGTERM.
+const TERM_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// How long after SIGKILL: the kernel may hold it, such as on a file server that is gone.
-const LAST_BREATH: Duration = Duration::from_secs(2);
+/// Time to wait after SIGKILL. The kernel may block the process, for example on an unreachable file server.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Attempt<'_> {
-    /// Runs it; gives its outcome and what it printed, unless that was passed on.
+    /// Runs the command. Returns its outcome and, unless it was streamed, its captured output.
     pub(crate) fn run(&self, stop: &StopSignal) -> Result<(Outcome, Option<File>)> {
         let output = if self.stream {
             None
@@ -44,7 +44,7 @@ impl Attempt<'_> {
             Some(tempfile::tempfile().unavailable("making a temporary file")?)
         };
         let mut command = Command::new(&self.command[0]);
-        // A group of its own: time-outs and signals reach its children too.
+        // A separate process group lets timeouts and signals reach the command's children too.
         command.args(&self.command[1..]).process_group(0).stdin(match self.input {
             Some(file) => Stdio::from(file.try_clone().unavailable("rereading standard input")?),
             None => Stdio::null(),
@@ -55,17 +55,17 @@ impl Attempt<'_> {
         let outcome = match command.spawn() {
             Ok(child) => self.wait(child, stop)?,
             Err(error) => {
-                let doing = format!("starting {}", self.command[0]);
-                let (outcome, why) = match error.raw_os_error().map(Errno::from_raw) {
+                let context = format!("starting {}", self.command[0]);
+                let (outcome, reason) = match error.raw_os_error().map(Errno::from_raw) {
                     Some(Errno::ENOENT) => (Outcome::NotFound, "no such command"),
                     Some(Errno::EACCES | Errno::EPERM) => (Outcome::NotExecutable, "permission denied"),
                     Some(Errno::ENOTDIR) => (Outcome::NotExecutable, "not a directory"),
                     Some(Errno::ENOEXEC) => {
                         (Outcome::NotExecutable, "neither a program nor a script with #!")
                     }
-                    _ => return Err(error).unavailable(doing),
+                    _ => return Err(error).unavailable(context),
                 };
-                cli::warn(format!("{doing}: {why}"));
+                cli::warn(format!("{context}: {reason}"));
                 outcome
             }
         };
@@ -74,60 +74,60 @@ impl Attempt<'_> {
 
     fn wait(&self, mut child: Child, stop: &StopSignal) -> Result<Outcome> {
         let group = Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX));
-        let mut limit = self.limit;
+        let mut deadline = self.deadline;
         let mut timed_out = false;
-        let mut told = false;
+        let mut signal_forwarded = false;
         let mut killed = false;
         loop {
             if let Some(status) = child.try_wait().unavailable("waiting for the command")? {
-                return Ok(if timed_out { Outcome::TimedOut } else { Outcome::Ended(status) });
+                return Ok(if timed_out { Outcome::TimedOut } else { Outcome::Exited(status) });
             }
             let now = Instant::now();
-            if let (false, Some(signal)) = (told, stop.signal()) {
-                told = true;
-                limit = now + GRACE;
-                send(group, Signal::try_from(signal).unwrap_or(Signal::SIGTERM));
-            } else if now >= limit && killed {
-                // Another attempt would hang beside it.
-                let why = "it is still running after it was killed";
-                return Err(Error::unavailable(format!("running {}", self.command[0]), why));
-            } else if now >= limit && (told || timed_out) {
+            if let (false, Some(signal)) = (signal_forwarded, stop.signal()) {
+                signal_forwarded = true;
+                deadline = now + TERM_GRACE_PERIOD;
+                signal_group(group, Signal::try_from(signal).unwrap_or(Signal::SIGTERM));
+            } else if now >= deadline && killed {
+                // Do not retry: another attempt would hang too while this one still runs.
+                let reason = "it is still running after it was killed";
+                return Err(Error::unavailable(format!("running {}", self.command[0]), reason));
+            } else if now >= deadline && (signal_forwarded || timed_out) {
                 killed = true;
-                limit = now + LAST_BREATH;
+                deadline = now + KILL_TIMEOUT;
                 let _ = killpg(group, Signal::SIGKILL);
                 let _ = child.kill();
-            } else if now >= limit {
+            } else if now >= deadline {
                 timed_out = true;
-                limit = now + GRACE;
-                send(group, Signal::SIGTERM);
+                deadline = now + TERM_GRACE_PERIOD;
+                signal_group(group, Signal::SIGTERM);
             }
-            if told {
-                std::thread::sleep(TICK);
+            if signal_forwarded {
+                std::thread::sleep(POLL_INTERVAL);
             } else {
-                stop.sleep(TICK);
+                stop.sleep(POLL_INTERVAL);
             }
         }
     }
 }
 
-/// To the command and its children; to it alone if it left its group.
-fn send(group: Pid, signal: Signal) {
+/// Signals the command's process group, or only the command if it has left the group.
+fn signal_group(group: Pid, signal: Signal) {
     if killpg(group, signal).is_err() {
         let _ = kill(group, signal);
     }
 }
 
-/// How often a running command is looked at.
-const TICK: Duration = Duration::from_millis(5);
+/// Interval at which a running command is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Outcome {
-    /// The status as the shell counts it.
+    /// Returns the exit status by shell conventions. A timeout is 3.
     pub(crate) fn status(self) -> u8 {
         match self {
             Self::TimedOut => 3,
             Self::NotFound => 127,
             Self::NotExecutable => 126,
-            Self::Ended(status) => {
+            Self::Exited(status) => {
                 let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
                 u8::try_from(code).unwrap_or(u8::MAX)
             }

@@ -23,6 +23,8 @@
 //! command cannot be executed; 127 there is no such command; 128+N it was ended by signal N; 2 invalid
 //! arguments.
 
+// `run` is the retry loop with exponential backoff. `Attempt` runs the command once and enforces its
+// deadline.
 mod attempt;
 
 use std::fs::File;
@@ -74,57 +76,63 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    let end = Instant::now() + *args.timeout;
+    let deadline = Instant::now() + *args.timeout;
     let program = &args.command[0];
-    let mut input = if args.stdin { Some(spool(&io::stdin(), end)?) } else { None };
-    for number in 1.. {
+    let mut input = if args.stdin { Some(spool(&io::stdin(), deadline)?) } else { None };
+    for attempt_number in 1.. {
         if let Some(file) = &mut input {
             file.seek(SeekFrom::Start(0)).unavailable("rereading standard input")?;
         }
-        let limit = args.attempt_timeout.map_or(end, |limit| end.min(Instant::now() + *limit));
-        let (attempt, output) =
-            Attempt { command: &args.command, input: input.as_ref(), stream: args.stream, limit }
-                .run(&stop)?;
-        let status = attempt.status();
-        let pause = process::backoff_delay(*args.delay, *args.max_delay, number);
-        let over = Instant::now() + pause >= end;
-        let again = args.on.contains(&status) && !stop.is_requested();
-        if again && number < args.attempts && !over {
-            cli::verbose(format!("running {program}: {attempt}, next attempt in {} ms", pause.as_millis()));
+        let attempt_deadline = args
+            .attempt_timeout
+            .map_or(deadline, |attempt_deadline| deadline.min(Instant::now() + *attempt_deadline));
+        let (outcome, output) = Attempt {
+            command: &args.command,
+            input: input.as_ref(),
+            stream: args.stream,
+            deadline: attempt_deadline,
+        }
+        .run(&stop)?;
+        let status = outcome.status();
+        let pause = process::backoff_delay(*args.delay, *args.max_delay, attempt_number);
+        let is_out_of_time = Instant::now() + pause >= deadline;
+        let should_retry = args.on.contains(&status) && !stop.is_requested();
+        if should_retry && attempt_number < args.attempts && !is_out_of_time {
+            cli::verbose(format!("running {program}: {outcome}, next attempt in {} ms", pause.as_millis()));
             if !stop.sleep(pause) {
                 continue;
             }
         }
         if let Some(mut output) = output {
-            copy(&mut output, out)?;
+            copy_output(&mut output, out)?;
         }
-        if again || attempt == Outcome::TimedOut {
-            let times = if number == 1 { "attempt" } else { "attempts" };
-            let why = if over { ", time limit reached" } else { "" };
-            cli::warn(format!("running {program}: {attempt} after {number} {times}{why}"));
+        if should_retry || outcome == Outcome::TimedOut {
+            let noun = if attempt_number == 1 { "attempt" } else { "attempts" };
+            let suffix = if is_out_of_time { ", time limit reached" } else { "" };
+            cli::warn(format!("running {program}: {outcome} after {attempt_number} {noun}{suffix}"));
         }
         return Ok(Answer::ChildStatus(status));
     }
     Ok(Answer::No)
 }
 
-/// Standard input in an unnamed temporary file; not waited for beyond `end` or a signal.
-fn spool(from: &impl AsFd, end: Instant) -> cli::Result<File> {
-    let doing = "keeping standard input";
+/// Copies standard input into an unnamed temporary file. Gives up at `deadline` or on a signal.
+fn spool(input: &impl AsFd, deadline: Instant) -> cli::Result<File> {
+    let context = "keeping standard input";
     let stop = StopSignal::on_signals()
-        .and_then(|stop| stop.with_deadline(Some(end)))
+        .and_then(|stop| stop.with_deadline(Some(deadline)))
         .unavailable("catching signals")?;
-    let from = File::from(from.as_fd().try_clone_to_owned().unavailable(doing)?);
+    let input = File::from(input.as_fd().try_clone_to_owned().unavailable(context)?);
     let mut file = tempfile::tempfile().unavailable("making a temporary file")?;
-    io::copy(&mut InterruptibleReader::new(from, &Arc::new(stop)), &mut file).unavailable(doing)?;
+    io::copy(&mut InterruptibleReader::new(input, &Arc::new(stop)), &mut file).unavailable(context)?;
     Ok(file)
 }
 
-fn copy(from: &mut File, out: &mut cli::Out) -> cli::Result<()> {
+fn copy_output(file: &mut File, out: &mut cli::Out) -> cli::Result<()> {
     let mut buffer = vec![0; 64 << 10];
-    from.seek(SeekFrom::Start(0)).unavailable("rereading output")?;
+    file.seek(SeekFrom::Start(0)).unavailable("rereading output")?;
     loop {
-        match from.read(&mut buffer).unavailable("rereading output")? {
+        match file.read(&mut buffer).unavailable("rereading output")? {
             0 => return Ok(()),
             length => out.write(&buffer[..length])?,
         }
@@ -137,7 +145,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn input_that_does_not_end_is_given_up_when_time_is_up() {
+    fn spooling_endless_input_times_out() {
         let (reader, _writer) = io::pipe().unwrap();
         let error = spool(&reader, Instant::now() + Duration::from_millis(50)).unwrap_err();
         assert_eq!(error.status(), 3);
