@@ -1,115 +1,122 @@
-//! What an image is built on, as its recipe names it.
+//! Finds the base image in the build file and records it in the manifest's annotations.
 //!
-//! The image says so itself afterwards, and base-check asks it. buildah names it too, but gives the
-//! digest of its own half-built image as soon as it keeps layers (buildah#4657); the others say nothing.
+//! base-check reads these annotations. buildah writes them too, but with layer caching it records the digest
+//! of its own intermediate image (buildah#4657). The other builders do not write them.
 
 use std::collections::BTreeMap;
 
 use oci::{Descriptor, Digest, Manifest, Reference, Result, Revision, parse_json};
 
-use crate::recipe::Pair;
+use crate::recipe::KeyValue;
 
-const NAME: &str = "org.opencontainers.image.base.name";
-const DIGEST: &str = "org.opencontainers.image.base.digest";
+const BASE_NAME_ANNOTATION: &str = "org.opencontainers.image.base.name";
+const BASE_DIGEST_ANNOTATION: &str = "org.opencontainers.image.base.digest";
 
-/// An image that others are built on.
+/// The base image of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Base {
+pub(crate) struct BaseImage {
     pub(crate) name: Reference,
-    /// The one that was taken; none if nobody knows.
+    /// Digest of the base image that the build used, if known.
     pub(crate) digest: Option<Digest>,
 }
 
-impl Base {
-    /// The name a builder gave, or that of the recipe.
-    pub(crate) fn of(manifest: &Manifest, named: Option<String>) -> Option<Self> {
-        let name: Reference = manifest.annotations.get(NAME).cloned().or(named)?.parse().ok()?;
+impl BaseImage {
+    /// Takes the name from the builder's annotation, or else from the build file.
+    pub(crate) fn from_manifest(manifest: &Manifest, name_in_build_file: Option<String>) -> Option<Self> {
+        let name: Reference =
+            manifest.annotations.get(BASE_NAME_ANNOTATION).cloned().or(name_in_build_file)?.parse().ok()?;
         let digest = name.digest.clone();
-        // The name is that of the tag, which may mean another image tomorrow.
+        // Record the tag without the digest: the tag may later point to a newer image.
         let name = if name.tag.is_some() { Reference { digest: None, ..name } } else { name };
         Some(Self { name, digest })
     }
 
-    /// The manifest that names it.
-    pub(crate) fn written(&self, old: &Descriptor, manifest: &[u8]) -> Result<Revision> {
+    /// Returns a revision of `manifest` with the base image annotations set.
+    pub(crate) fn annotate(&self, old: &Descriptor, manifest: &[u8]) -> Result<Revision> {
         let mut document = parse_json(manifest)?;
-        let said = &mut document["annotations"];
-        said[NAME] = self.name.to_string().into();
-        match (&self.digest, said.as_object_mut()) {
-            (Some(digest), _) => said[DIGEST] = digest.as_str().into(),
-            (None, Some(said)) => drop(said.shift_remove(DIGEST)),
+        let annotations = &mut document["annotations"];
+        annotations[BASE_NAME_ANNOTATION] = self.name.to_string().into();
+        match (&self.digest, annotations.as_object_mut()) {
+            (Some(digest), _) => annotations[BASE_DIGEST_ANNOTATION] = digest.as_str().into(),
+            (None, Some(map)) => drop(map.shift_remove(BASE_DIGEST_ANNOTATION)),
             (None, None) => {}
         }
         Revision::new(old, &document)
     }
 }
 
-/// The image that a stage of a recipe is built on, through all stages below it; none if it is built on
-/// nothing, or the builder alone can tell.
-pub(crate) fn named(recipe: &str, target: Option<&str>, given: &[Pair]) -> Option<String> {
-    let mut values: BTreeMap<String, String> = BTreeMap::new();
+/// Returns the external image that the target stage is built on, following references to earlier stages.
+/// Returns `None` for `scratch`, and for a name with a variable that only the builder can resolve.
+pub(crate) fn find_base_name(
+    build_file: &str,
+    target: Option<&str>,
+    build_args: &[KeyValue],
+) -> Option<String> {
+    let mut variables: BTreeMap<String, String> = BTreeMap::new();
     let mut stages: Vec<(String, String)> = Vec::new();
-    for line in instructions(recipe) {
-        let mut words = line.split_whitespace().filter(|word| !word.starts_with("--"));
-        match words.next().unwrap_or_default().to_ascii_uppercase().as_str() {
-            // What stands below FROM is known in its stage alone.
+    for line in parse_instructions(build_file) {
+        let mut tokens = line.split_whitespace().filter(|word| !word.starts_with("--"));
+        match tokens.next().unwrap_or_default().to_ascii_uppercase().as_str() {
+            // An `ARG` after the first `FROM` is scoped to its stage.
             "ARG" if stages.is_empty() => {
-                for word in words {
+                for word in tokens {
                     let (name, default) = word.split_once('=').unwrap_or((word, ""));
-                    let given = given.iter().find(|pair| pair.name == name).map(|pair| pair.value.clone());
-                    let value = given.unwrap_or_else(|| filled(default.trim_matches(['"', '\'']), &values));
-                    values.insert(name.to_owned(), value);
+                    let build_arg =
+                        build_args.iter().find(|pair| pair.name == name).map(|pair| pair.value.clone());
+                    let value = build_arg
+                        .unwrap_or_else(|| expand_variables(default.trim_matches(['"', '\'']), &variables));
+                    variables.insert(name.to_owned(), value);
                 }
             }
             "FROM" => {
-                let from = filled(words.next().unwrap_or_default(), &values);
-                stages.push((words.nth(1).unwrap_or_default().to_lowercase(), from));
+                let from = expand_variables(tokens.next().unwrap_or_default(), &variables);
+                stages.push((tokens.nth(1).unwrap_or_default().to_lowercase(), from));
             }
             _ => {}
         }
     }
-    let is_meant = |name: &str| stages.iter().position(|stage| stage.0 == name.to_lowercase());
-    let mut at = match target {
-        Some(name) => is_meant(name).or_else(|| name.parse().ok())?,
+    let find_stage = |name: &str| stages.iter().position(|stage| stage.0 == name.to_lowercase());
+    let mut index = match target {
+        Some(name) => find_stage(name).or_else(|| name.parse().ok())?,
         None => stages.len().checked_sub(1)?,
     };
-    let mut from = &stages.get(at)?.1;
-    while let Some(below) = stages[..at].iter().rposition(|stage| stage.0 == from.to_lowercase()) {
-        (at, from) = (below, &stages[below].1);
+    let mut from = &stages.get(index)?.1;
+    while let Some(parent) = stages[..index].iter().rposition(|stage| stage.0 == from.to_lowercase()) {
+        (index, from) = (parent, &stages[parent].1);
     }
     (from != "scratch" && !from.contains('$')).then(|| from.clone())
 }
 
-/// A text with the values of its variables; those that nobody gave stay.
-fn filled(text: &str, values: &BTreeMap<String, String>) -> String {
-    let mut made = String::new();
+/// Expands `$NAME`, `${NAME}` and `${NAME:-default}`. An unset variable leaves a `$` in the result.
+fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
+    let mut expanded = String::new();
     let mut rest = text;
-    while let Some(at) = rest.find('$') {
-        made.push_str(&rest[..at]);
-        let variable = &rest[at + 1..];
+    while let Some(dollar) = rest.find('$') {
+        expanded.push_str(&rest[..dollar]);
+        let variable = &rest[dollar + 1..];
         let braced = variable.strip_prefix('{').and_then(|inner| inner.split_once('}'));
         let (name, default, after) = if let Some((inner, after)) = braced {
             let (name, default) = inner.split_once(":-").unwrap_or((inner, ""));
             (name, default, after)
         } else {
-            let end = variable.find(|sign: char| !sign.is_ascii_alphanumeric() && sign != '_');
+            let end = variable.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
             let (name, after) = variable.split_at(end.unwrap_or(variable.len()));
             (name, "", after)
         };
-        let value = values.get(name).filter(|value| !value.is_empty()).map_or(default, String::as_str);
-        made.push_str(if value.is_empty() { "$" } else { value });
+        let value = variables.get(name).filter(|value| !value.is_empty()).map_or(default, String::as_str);
+        expanded.push_str(if value.is_empty() { "$" } else { value });
         rest = after;
     }
-    made + rest
+    expanded + rest
 }
 
-/// The instructions of a recipe, each in one line, without the texts that steps bring along.
-fn instructions(recipe: &str) -> Vec<String> {
-    let (mut all, mut open, mut until) = (Vec::new(), String::new(), None::<String>);
-    for line in recipe.lines() {
-        if let Some(end) = &until {
-            if line.trim() == end {
-                until = None;
+/// Splits a build file into instructions: joins continuation lines, and drops comments and heredoc bodies.
+fn parse_instructions(build_file: &str) -> Vec<String> {
+    let (mut instructions, mut current, mut heredoc_delimiter) = (Vec::new(), String::new(), None::<String>);
+    for line in build_file.lines() {
+        if let Some(delimiter) = &heredoc_delimiter {
+            if line.trim() == delimiter {
+                heredoc_delimiter = None;
             }
             continue;
         }
@@ -117,75 +124,78 @@ fn instructions(recipe: &str) -> Vec<String> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        if let Some(begun) = line.strip_suffix('\\') {
-            open.push_str(begun);
-            open.push(' ');
+        if let Some(continued) = line.strip_suffix('\\') {
+            current.push_str(continued);
+            current.push(' ');
             continue;
         }
-        open.push_str(line);
-        until = open.split_whitespace().find_map(|word| {
-            let end = word.trim_start_matches(|sign: char| sign.is_ascii_digit()).strip_prefix("<<")?;
-            let end = end.trim_start_matches('-').trim_matches(['"', '\'']);
-            (!end.is_empty() && !end.starts_with('<')).then(|| end.to_owned())
+        current.push_str(line);
+        heredoc_delimiter = current.split_whitespace().find_map(|word| {
+            let delimiter = word.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix("<<")?;
+            let delimiter = delimiter.trim_start_matches('-').trim_matches(['"', '\'']);
+            (!delimiter.is_empty() && !delimiter.starts_with('<')).then(|| delimiter.to_owned())
         });
-        all.push(std::mem::take(&mut open));
+        instructions.push(std::mem::take(&mut current));
     }
-    all
+    instructions
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn pair(text: &str) -> Pair {
+    fn pair(text: &str) -> KeyValue {
         text.parse().unwrap()
     }
 
     #[test]
-    fn a_base_is_found_through_stages_and_values() {
-        let recipe = "# syntax=docker/dockerfile:1\nARG V=12\nARG FROM_HERE=\"debian:${V}\"\nFROM --platform=linux/amd64 $FROM_HERE AS Base\n\
+    fn finds_the_base_through_stages_and_build_args() {
+        let build_file = "# syntax=docker/dockerfile:1\nARG V=12\nARG FROM_HERE=\"debian:${V}\"\nFROM --platform=linux/amd64 $FROM_HERE AS Base\n\
             RUN psql <<END\nSELECT a\nFROM users\nEND\nfrom base as tools\nRUN a \\\n  FROM b\nFROM golang:1 AS go\nFROM tools\nARG V=9\n";
-        assert_eq!(named(recipe, None, &[]).as_deref(), Some("debian:12"));
-        assert_eq!(named(recipe, None, &[pair("V=13")]).as_deref(), Some("debian:13"));
-        assert_eq!(named(recipe, Some("GO"), &[]).as_deref(), Some("golang:1"));
-        assert_eq!(named(recipe, Some("2"), &[]).as_deref(), Some("golang:1"));
+        assert_eq!(find_base_name(build_file, None, &[]).as_deref(), Some("debian:12"));
+        assert_eq!(find_base_name(build_file, None, &[pair("V=13")]).as_deref(), Some("debian:13"));
+        assert_eq!(find_base_name(build_file, Some("GO"), &[]).as_deref(), Some("golang:1"));
+        assert_eq!(find_base_name(build_file, Some("2"), &[]).as_deref(), Some("golang:1"));
     }
 
     #[test]
-    fn nothing_is_no_base_and_nobody_guesses() {
-        assert_eq!(named("FROM scratch\n", None, &[]), None);
-        assert_eq!(named("FROM base-$TARGETARCH\n", None, &[]), None);
-        assert_eq!(named("ARG V\nFROM debian:${V}\n", None, &[]), None);
-        assert_eq!(named("ARG V\nFROM debian:${V:-12}\n", None, &[]).as_deref(), Some("debian:12"));
-        assert_eq!(named("RUN x\n", None, &[]), None);
+    fn finds_no_base_for_scratch_or_unresolved_variables() {
+        assert_eq!(find_base_name("FROM scratch\n", None, &[]), None);
+        assert_eq!(find_base_name("FROM base-$TARGETARCH\n", None, &[]), None);
+        assert_eq!(find_base_name("ARG V\nFROM debian:${V}\n", None, &[]), None);
+        assert_eq!(find_base_name("ARG V\nFROM debian:${V:-12}\n", None, &[]).as_deref(), Some("debian:12"));
+        assert_eq!(find_base_name("RUN x\n", None, &[]), None);
     }
 
     #[test]
-    fn the_manifest_names_the_base_and_no_digest_that_nobody_knows() {
+    fn annotates_the_base_name_and_only_a_known_digest() {
         let manifest = |annotations: &str| {
             let digest = Digest::sha256(b"");
             format!(
                 r#"{{"schemaVersion":2,"config":{{"mediaType":"x","digest":"{digest}","size":0}},"layers":[]{annotations}}}"#
             )
         };
-        let wrong = format!(
-            r#","annotations":{{"a":"b","{NAME}":"r.lan/base:1","{DIGEST}":"{}"}}"#,
+        let buildah_annotations = format!(
+            r#","annotations":{{"a":"b","{BASE_NAME_ANNOTATION}":"r.lan/base:1","{BASE_DIGEST_ANNOTATION}":"{}"}}"#,
             Digest::sha256(b"half")
         );
-        let read = |text: &str| Manifest::parse(text.as_bytes()).unwrap();
+        let parse = |text: &str| Manifest::parse(text.as_bytes()).unwrap();
         let old = Descriptor::from_content("x", b"");
-        let annotations = |base: &Base, text: &str| {
-            let revision = base.written(&old, text.as_bytes()).unwrap();
-            read(str::from_utf8(&revision.bytes).unwrap()).annotations
+        let annotations = |base: &BaseImage, text: &str| {
+            let revision = base.annotate(&old, text.as_bytes()).unwrap();
+            parse(str::from_utf8(&revision.bytes).unwrap()).annotations
         };
-        let base = Base::of(&read(&manifest(&wrong)), Some("debian:12".into())).unwrap();
-        let said = annotations(&base, &manifest(&wrong));
-        assert_eq!((said.len(), said[NAME].as_str()), (2, "r.lan/base:1"));
+        let base =
+            BaseImage::from_manifest(&parse(&manifest(&buildah_annotations)), Some("debian:12".into()))
+                .unwrap();
+        let written = annotations(&base, &manifest(&buildah_annotations));
+        assert_eq!((written.len(), written[BASE_NAME_ANNOTATION].as_str()), (2, "r.lan/base:1"));
         let digest = Digest::sha256(b"base");
-        let base = Base::of(&read(&manifest("")), Some(format!("debian:12@{digest}"))).unwrap();
-        let said = annotations(&base, &manifest(""));
+        let base =
+            BaseImage::from_manifest(&parse(&manifest("")), Some(format!("debian:12@{digest}"))).unwrap();
+        let written = annotations(&base, &manifest(""));
         assert_eq!(
-            (said[NAME].as_str(), said[DIGEST].as_str()),
+            (written[BASE_NAME_ANNOTATION].as_str(), written[BASE_DIGEST_ANNOTATION].as_str()),
             ("docker.io/library/debian:12", digest.as_str())
         );
     }

@@ -1,4 +1,4 @@
-//! The programs of a build, and their end.
+//! Runs the builder's commands, and stops them on a signal or timeout.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -14,33 +14,34 @@ use oci::{Digest, ImageLocation, ImageSource, Manifest, Reference};
 use process::{OutputSink, ProcessExit, ProcessSet, ProcessSpec, RunOptions, StopSignal};
 use tempfile::TempDir;
 
-use crate::base::{self, Base};
-use crate::outcome::{READING, alone};
-use crate::recipe::{Driver, Recipe, words};
+use crate::base::{self, BaseImage};
+use crate::output::{READ_CONTEXT, single_image};
+use crate::recipe::{Driver, Recipe, command_line};
 
-/// No recipe is longer.
-const RECIPE_BYTES: u64 = 16 << 20;
-/// How long a builder has to clean up when it is told to end.
-const GRACE: Duration = Duration::from_secs(8);
+/// Size limit of a build file.
+const MAX_BUILD_FILE_BYTES: u64 = 16 << 20;
+/// Time that a builder gets to clean up after SIGTERM. Also the timeout of queries to the builder.
+const GRACE_PERIOD: Duration = Duration::from_secs(8);
 
-/// Runs the programs of a build, one after the other, in a folder of their own.
+/// Runs the commands of a build in sequence, with a temporary directory for their output.
 pub(crate) struct Builder<'a> {
     recipe: &'a Recipe<'a>,
     stop: StopSignal,
     deadline: Instant,
-    folder: TempDir,
-    built: u32,
+    work_dir: TempDir,
+    build_count: u32,
 }
 
 impl<'a> Builder<'a> {
-    /// Makes the folder beside the output, where there has to be room for the image.
+    /// Creates the temporary directory next to the output, whose file system must have space for the image
+    /// anyway.
     pub(crate) fn new(recipe: &'a Recipe<'a>, stop: StopSignal, deadline: Instant) -> cli::Result<Self> {
         let (ImageLocation::Layout { directory: output, .. } | ImageLocation::Archive { file: output, .. }) =
             &recipe.args.output
         else {
-            let why = format!("{}: not oci:FOLDER:NAME or oci-archive:FILE:NAME", recipe.args.output);
+            let reason = format!("{}: not oci:FOLDER:NAME or oci-archive:FILE:NAME", recipe.args.output);
             return Err(
-                Error::invalid("reading --output", why).hint("then use img-push to copy it to a registry")
+                Error::invalid("reading --output", reason).hint("then use img-push to copy it to a registry")
             );
         };
         let parent = match output.parent() {
@@ -48,73 +49,86 @@ impl<'a> Builder<'a> {
             _ => Path::new("."),
         };
         std::fs::create_dir_all(parent).context(format!("making {}", parent.display()))?;
-        let parent = outside(&recipe.args.context, parent);
-        let doing = format!("making a folder in {}", parent.display());
-        let folder = tempfile::Builder::new().prefix(".img-build.").tempdir_in(parent).context(doing)?;
-        Ok(Self { recipe, stop, deadline, folder, built: 0 })
+        let parent = dir_outside_context(&recipe.args.context, parent);
+        let context = format!("making a folder in {}", parent.display());
+        let work_dir = tempfile::Builder::new().prefix(".img-build.").tempdir_in(parent).context(context)?;
+        Ok(Self { recipe, stop, deadline, work_dir, build_count: 0 })
     }
 
-    /// Builds the image, and finds what was built.
+    /// Builds the image and opens the result.
     pub(crate) fn build(&mut self) -> cli::Result<ImageSource> {
-        self.built += 1;
-        let is_first = self.built == 1;
-        let base = self.folder.path().join(self.built.to_string());
-        let id_file = base.with_extension("id");
-        let id = || {
+        self.build_count += 1;
+        let is_first = self.build_count == 1;
+        let export_path = self.work_dir.path().join(self.build_count.to_string());
+        let id_file = export_path.with_extension("id");
+        let read_image_id = || {
             let id = files::read(&id_file, 1000).context("reading what was built")?;
             Ok::<_, Error>(String::from_utf8_lossy(&id).trim().to_owned())
         };
-        let place = match self.recipe.args.driver {
+        let location = match self.recipe.args.driver {
             Driver::Buildah => {
-                self.run(self.recipe.buildah(&id_file, is_first))?;
-                let layout = format!("oci:{}:built", base.display());
-                self.run(words!["buildah", "push", "--quiet", "--format", "oci", id()?, layout])?;
-                ImageLocation::Layout { directory: base, name: Some("built".to_owned()) }
+                self.run(self.recipe.buildah_command(&id_file, is_first))?;
+                let layout = format!("oci:{}:built", export_path.display());
+                self.run(command_line![
+                    "buildah",
+                    "push",
+                    "--quiet",
+                    "--format",
+                    "oci",
+                    read_image_id()?,
+                    layout
+                ])?;
+                ImageLocation::Layout { directory: export_path, name: Some("built".to_owned()) }
             }
             Driver::Docker => {
-                self.run(self.recipe.docker(&id_file, is_first))?;
-                self.run(words!["docker", "save", "--output", &base, id()?])?;
-                ImageLocation::DockerArchive { file: base, name: None }
+                self.run(self.recipe.docker_command(&id_file, is_first))?;
+                self.run(command_line!["docker", "save", "--output", &export_path, read_image_id()?])?;
+                ImageLocation::DockerArchive { file: export_path, name: None }
             }
             Driver::Buildkit => {
-                self.run(self.recipe.buildkit(&base))?;
-                ImageLocation::Archive { file: base, name: None }
+                self.run(self.recipe.buildkit_command(&export_path))?;
+                ImageLocation::Archive { file: export_path, name: None }
             }
         };
-        alone(place.open_source().context("reading what was built")?)
+        single_image(location.open_source().context("reading what was built")?)
     }
 
-    /// Runs a program; its log is ours.
-    fn run(&self, words: Vec<OsString>) -> cli::Result<()> {
-        let mut words = words.into_iter();
-        let program = words.next().unwrap_or_default();
+    /// Runs a command, sending its output to this process's standard error.
+    fn run(&self, argv: Vec<OsString>) -> cli::Result<()> {
+        let mut argv = argv.into_iter();
+        let program = argv.next().unwrap_or_default();
         let name = program.to_string_lossy();
-        let log = || io::stderr().as_fd().try_clone_to_owned().map(|log| OutputSink::File(File::from(log)));
+        let stderr_sink = || {
+            io::stderr()
+                .as_fd()
+                .try_clone_to_owned()
+                .map(|stderr_sink| OutputSink::File(File::from(stderr_sink)))
+        };
         let mut command = Command::new(&program);
-        command.args(words);
+        command.args(argv);
         let job = ProcessSpec {
             command,
             input: Arc::default(),
-            // Ours is the deadline, and it is kinder.
+            // Effectively unlimited: `self.deadline` applies instead, and stops the builder gracefully.
             timeout: Duration::from_hours(24 * 365),
-            stdout: log().context("opening the log")?,
-            stderr: log().context("opening the log")?,
+            stdout: stderr_sink().context("opening the log")?,
+            stderr: stderr_sink().context("opening the log")?,
         };
-        let mut many = ProcessSet::default();
-        let started = many.start((), job);
+        let mut children = ProcessSet::default();
+        let started = children.start((), job);
         let is_missing = started.as_ref().is_err_and(|error| error.source.kind() == io::ErrorKind::NotFound);
         started.unavailable("building").map_err(|error| {
             if is_missing { error.hint(format!("install {name}, or choose another --driver")) } else { error }
         })?;
-        let Some(((), outcome)) = many.wait(&self.stop, Some(self.deadline)).into_iter().next() else {
-            many.terminate_all(GRACE);
-            let why =
+        let Some(((), outcome)) = children.wait(&self.stop, Some(self.deadline)).into_iter().next() else {
+            children.terminate_all(GRACE_PERIOD);
+            let reason =
                 if self.stop.is_requested() { self.stop.reason() } else { "deadline: --timeout reached" };
-            return Err(Error::unavailable(format!("waiting for {name}"), why));
+            return Err(Error::unavailable(format!("waiting for {name}"), reason));
         };
         match outcome.exit {
             Some(ProcessExit::Code(0)) => Ok(()),
-            Some(ProcessExit::Code(_)) if !self.is_served() => {
+            Some(ProcessExit::Code(_)) if !self.is_daemon_reachable() => {
                 Err(Error::unavailable("building", format!("the service of {name} does not answer")))
             }
             Some(ProcessExit::Code(status)) => {
@@ -124,20 +138,28 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// What the image is built on; none if that is nothing, or nobody can tell.
-    pub(crate) fn base(&self, built: &ImageSource) -> cli::Result<Option<Base>> {
-        let recipe = files::read(&self.recipe.file, RECIPE_BYTES).context("reading the recipe")?;
+    /// Returns the base image, or `None` if there is none or it cannot be determined.
+    pub(crate) fn base_image(&self, built: &ImageSource) -> cli::Result<Option<BaseImage>> {
+        let build_file =
+            files::read(&self.recipe.build_file, MAX_BUILD_FILE_BYTES).context("reading the recipe")?;
         let args = self.recipe.args;
-        let named = base::named(&String::from_utf8_lossy(&recipe), args.target.as_deref(), &args.build_arg);
-        let manifest =
-            built.read_document(&built.root).and_then(|bytes| Manifest::parse(&bytes)).context(READING)?;
-        let base = Base::of(&manifest, named);
-        Ok(base.map(|base| Base { digest: base.digest.or_else(|| self.digest(&base.name)), ..base }))
+        let base_name = base::find_base_name(
+            &String::from_utf8_lossy(&build_file),
+            args.target.as_deref(),
+            &args.build_arg,
+        );
+        let manifest = built
+            .read_document(&built.root)
+            .and_then(|bytes| Manifest::parse(&bytes))
+            .context(READ_CONTEXT)?;
+        let base = BaseImage::from_manifest(&manifest, base_name);
+        Ok(base
+            .map(|base| BaseImage { digest: base.digest.or_else(|| self.pulled_digest(&base.name)), ..base }))
     }
 
-    /// The digest that a base had when it was fetched, as far as the builder keeps it.
-    fn digest(&self, name: &Reference) -> Option<Digest> {
-        let (program, question): (&str, &[&str]) = match self.recipe.args.driver {
+    /// Queries the builder for the digest that the base image had when it was pulled.
+    fn pulled_digest(&self, name: &Reference) -> Option<Digest> {
+        let (program, query_args): (&str, &[&str]) = match self.recipe.args.driver {
             Driver::Buildah => {
                 ("buildah", &["inspect", "--type", "image", "--format", "{{.FromImageDigest}}"])
             }
@@ -146,36 +168,37 @@ impl<'a> Builder<'a> {
             }
             Driver::Buildkit => return None,
         };
-        let asked = process::run(
-            Command::new(program).args(question).arg(name.to_string()),
-            &RunOptions::with_timeout(GRACE),
+        let result = process::run(
+            Command::new(program).args(query_args).arg(name.to_string()),
+            &RunOptions::with_timeout(GRACE_PERIOD),
         );
-        let said = asked.ok().filter(|answer| answer.exit.success())?.stdout;
-        let said = String::from_utf8_lossy(&said);
-        said.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok())
+        let stdout = result.ok().filter(|output| output.exit.success())?.stdout;
+        let stdout = String::from_utf8_lossy(&stdout);
+        stdout.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok())
     }
 
-    /// Whether the service answers that does the work; buildah has none.
-    fn is_served(&self) -> bool {
-        let (program, question): (&str, &[&str]) = match self.recipe.args.driver {
+    /// Returns whether the builder's daemon responds. Always true for buildah, which has no daemon.
+    fn is_daemon_reachable(&self) -> bool {
+        let (program, query_args): (&str, &[&str]) = match self.recipe.args.driver {
             Driver::Buildah => return true,
             Driver::Docker => ("docker", &["version"]),
             Driver::Buildkit => ("buildctl", &["debug", "workers"]),
         };
-        let asked = process::run(Command::new(program).args(question), &RunOptions::with_timeout(GRACE));
-        asked.is_ok_and(|answer| answer.exit.success())
+        let result =
+            process::run(Command::new(program).args(query_args), &RunOptions::with_timeout(GRACE_PERIOD));
+        result.is_ok_and(|output| output.exit.success())
     }
 }
 
-/// A folder, or the one for large temporary files if it is part of what is built
-/// from: a step such as `COPY .` would take what is in it for a part of the image.
-fn outside(context: &Path, folder: &Path) -> PathBuf {
-    let is_inside = folder.canonicalize().and_then(|folder| Ok(folder.starts_with(context.canonicalize()?)));
+/// Returns `dir`, or `$TMPDIR` (default `/var/tmp`) if `dir` is inside the build context, where a step such
+/// as `COPY .` would copy its contents into the image.
+fn dir_outside_context(context: &Path, dir: &Path) -> PathBuf {
+    let is_inside = dir.canonicalize().and_then(|dir| Ok(dir.starts_with(context.canonicalize()?)));
     if is_inside.unwrap_or(false) {
-        let named = std::env::var_os("TMPDIR").filter(|folder| !folder.is_empty());
-        named.unwrap_or_else(|| "/var/tmp".into()).into()
+        let tmpdir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
+        tmpdir.unwrap_or_else(|| "/var/tmp".into()).into()
     } else {
-        folder.to_owned()
+        dir.to_owned()
     }
 }
 
@@ -184,11 +207,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_folder_of_a_build_is_no_part_of_what_is_built_from() {
+    fn work_dir_is_outside_the_build_context() {
         let context = tempfile::tempdir().unwrap();
         let output = context.path().join("out");
         std::fs::create_dir(&output).unwrap();
-        assert!(!outside(context.path(), &output).starts_with(context.path()));
-        assert_eq!(outside(&output, context.path()), context.path());
+        assert!(!dir_outside_context(context.path(), &output).starts_with(context.path()));
+        assert_eq!(dir_outside_context(&output, context.path()), context.path());
     }
 }

@@ -41,9 +41,11 @@
 //! 0 the image is built; 1 it is not reproducible; 2 invalid arguments, or the build failed: see the
 //! log; 3 the builder is missing or does not answer, or the time limit is over.
 
+// `Recipe` turns the options into the command line of the chosen builder, `Builder` runs it in a temporary
+// directory, `base` finds the base image, and `output` compares builds and writes the image.
 mod base;
 mod builder;
-mod outcome;
+mod output;
 mod recipe;
 
 use std::path::PathBuf;
@@ -56,7 +58,7 @@ use oci::ImageLocation;
 use process::StopSignal;
 
 use crate::builder::Builder;
-use crate::recipe::{Driver, Pair, Recipe, Secret};
+use crate::recipe::{Driver, KeyValue, Recipe, Secret};
 
 #[derive(Parser)]
 #[command(version)]
@@ -78,10 +80,10 @@ struct Args {
     tag: Vec<String>,
     /// Set a label of the image
     #[arg(long, value_name = "NAME=VALUE")]
-    label: Vec<Pair>,
+    label: Vec<KeyValue>,
     /// Set an ARG of the build file; its value can be read in the image
     #[arg(long, value_name = "NAME=VALUE")]
-    build_arg: Vec<Pair>,
+    build_arg: Vec<KeyValue>,
     /// File that build steps can mount; it is not stored in the image
     #[arg(long, value_name = "id=NAME,src=FILE")]
     secret: Vec<Secret>,
@@ -106,8 +108,8 @@ struct Args {
 }
 
 impl Args {
-    /// Whether every step is run, whatever was built before.
-    fn is_fresh(&self) -> bool {
+    /// Returns whether the build cache is disabled.
+    fn is_cache_disabled(&self) -> bool {
         self.no_cache || self.verify_reproducible
     }
 }
@@ -117,48 +119,48 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let started = Instant::now();
-    let epoch = epoch(args.source_date_epoch)?;
+    let started_at = Instant::now();
+    let epoch = source_date_epoch(args.source_date_epoch)?;
     for secret in &args.secret {
         secret.check()?;
     }
-    for Pair { name, .. } in args.build_arg.iter().filter(|pair| pair.looks_secret()) {
+    for KeyValue { name, .. } in args.build_arg.iter().filter(|pair| pair.looks_secret()) {
         let hint = format!("use --secret id={name},src=FILE instead");
         cli::warn_with_hint(format!("--build-arg {name}: its value stays readable in the image"), hint);
     }
     if args.driver == Driver::Buildkit && !args.tag.is_empty() {
-        let why = "BuildKit keeps no images";
-        return Err(Error::invalid("reading --tag", why).hint("with BuildKit, --output names the image"));
+        let reason = "BuildKit keeps no images";
+        return Err(Error::invalid("reading --tag", reason).hint("with BuildKit, --output names the image"));
     }
     if args.verify_reproducible && epoch.is_none() {
-        let why = "two builds need the same time";
+        let reason = "two builds need the same time";
         let hint = "--source-date-epoch \"$(git log -1 --format=%ct)\"";
-        return Err(Error::invalid("reading --verify-reproducible", why).hint(hint));
+        return Err(Error::invalid("reading --verify-reproducible", reason).hint(hint));
     }
     let stop = StopSignal::on_signals().unavailable("waiting for signals")?;
     let recipe = Recipe::new(args, epoch)?;
-    if let Some(output) = recipe.last_output() {
-        let why = "the previous image is inside the build folder: `COPY .` copies it into the new one";
-        cli::warn_with_hint(format!("{output}: {why}"), format!("add {output} to .dockerignore"));
+    if let Some(output) = recipe.output_in_context() {
+        let reason = "the previous image is inside the build folder: `COPY .` copies it into the new one";
+        cli::warn_with_hint(format!("{output}: {reason}"), format!("add {output} to .dockerignore"));
     }
-    let mut builder = Builder::new(&recipe, stop, started + *args.timeout)?;
+    let mut builder = Builder::new(&recipe, stop, started_at + *args.timeout)?;
     let first = builder.build()?;
     let mut reproducible = None;
     if args.verify_reproducible {
-        let differences = outcome::differences(&first, &builder.build()?)?;
+        let differences = output::differences(&first, &builder.build()?)?;
         differences.iter().for_each(cli::warn);
         reproducible = Some(differences.is_empty());
     }
-    let base = builder.base(&first)?;
-    let image = outcome::deliver(&first, base.as_ref(), &args.output, started, reproducible)?;
+    let base = builder.base_image(&first)?;
+    let image = output::write_image(&first, base.as_ref(), &args.output, started_at, reproducible)?;
     out.emit(&image)?;
     Ok(Answer::from(reproducible != Some(false)))
 }
 
-/// The time of everything in the image, if it is to have one.
-fn epoch(given: Option<u64>) -> cli::Result<Option<u64>> {
-    let named = std::env::var("SOURCE_DATE_EPOCH").ok().filter(|text| !text.is_empty());
-    let epoch = match (given, named) {
+/// Returns the timestamp for all times in the image: the option's value, else `SOURCE_DATE_EPOCH`.
+fn source_date_epoch(from_option: Option<u64>) -> cli::Result<Option<u64>> {
+    let from_env = std::env::var("SOURCE_DATE_EPOCH").ok().filter(|text| !text.is_empty());
+    let epoch = match (from_option, from_env) {
         (Some(epoch), _) => epoch,
         (None, Some(text)) => text.trim().parse().invalid("reading $SOURCE_DATE_EPOCH")?,
         (None, None) => return Ok(None),

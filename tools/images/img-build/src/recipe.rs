@@ -1,4 +1,4 @@
-//! What is to be built, in the words of each builder.
+//! Build options, and their translation into each builder's command line.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -11,7 +11,7 @@ use cli::{Context, Error};
 
 use crate::Args;
 
-/// Who builds.
+/// The builder to run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Driver {
     /// buildah, without a daemon; steps run in a chroot
@@ -23,14 +23,14 @@ pub(crate) enum Driver {
     Buildkit,
 }
 
-/// `NAME=VALUE`.
+/// A `NAME=VALUE` argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pair {
+pub(crate) struct KeyValue {
     pub(crate) name: String,
     pub(crate) value: String,
 }
 
-impl FromStr for Pair {
+impl FromStr for KeyValue {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -43,14 +43,14 @@ impl FromStr for Pair {
     }
 }
 
-impl fmt::Display for Pair {
+impl fmt::Display for KeyValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}={}", self.name, self.value)
     }
 }
 
-impl Pair {
-    /// Whether the name says that the value should not be known.
+impl KeyValue {
+    /// Returns whether the name suggests a secret value.
     pub(crate) fn looks_secret(&self) -> bool {
         let name = self.name.to_ascii_uppercase();
         ["PASSWORD", "PASSWD", "SECRET", "TOKEN", "PRIVATE_KEY", "API_KEY"]
@@ -59,7 +59,7 @@ impl Pair {
     }
 }
 
-/// `id=NAME,src=FILE`.
+/// A build secret, given as `id=NAME,src=FILE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Secret {
     id: String,
@@ -70,13 +70,13 @@ impl FromStr for Secret {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || "not id=NAME,src=FILE; the file contains the secret".to_owned();
-        let (id, file) = text.split_once(',').ok_or_else(wrong)?;
+        let syntax_error = || "not id=NAME,src=FILE; the file contains the secret".to_owned();
+        let (id, file) = text.split_once(',').ok_or_else(syntax_error)?;
         match (id.strip_prefix("id="), file.strip_prefix("src=")) {
             (Some(id), Some(file)) if !id.is_empty() && !file.is_empty() && !file.contains(',') => {
                 Ok(Self { id: id.to_owned(), file: file.into() })
             }
-            _ => Err(wrong()),
+            _ => Err(syntax_error()),
         }
     }
 }
@@ -88,123 +88,134 @@ impl fmt::Display for Secret {
 }
 
 impl Secret {
-    /// A builder would find out after minutes, or take an empty one.
+    /// Checks that the secret file exists. A builder would fail only minutes later, or use an empty secret.
     pub(crate) fn check(&self) -> cli::Result<()> {
-        let doing = format!("reading --secret {}", self.id);
-        let found = std::fs::metadata(&self.file)
+        let context = format!("reading --secret {}", self.id);
+        let metadata = std::fs::metadata(&self.file)
             .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", self.file.display())));
-        if found.context(&doing)?.is_file() { Ok(()) } else { Err(Error::invalid(doing, "not a file")) }
+        if metadata.context(&context)?.is_file() {
+            Ok(())
+        } else {
+            Err(Error::invalid(context, "not a file"))
+        }
     }
 }
 
-/// What is to be built, and how.
+/// The inputs and options of a build.
 pub(crate) struct Recipe<'a> {
     pub(crate) args: &'a Args,
-    /// The file with the steps.
-    pub(crate) file: PathBuf,
-    /// The time of everything in the image.
+    /// Absolute path of the Containerfile or Dockerfile.
+    pub(crate) build_file: PathBuf,
+    /// Timestamp for all times in the image, in seconds since 1970.
     pub(crate) epoch: Option<u64>,
 }
 
-/// A command line.
-macro_rules! words {
+/// Builds a command line as a `Vec<OsString>`.
+macro_rules! command_line {
     ($($word:expr),* $(,)?) => { vec![$(::std::ffi::OsString::from($word)),*] };
 }
-pub(crate) use words;
+pub(crate) use command_line;
 
 impl<'a> Recipe<'a> {
-    /// Finds the file with the steps.
+    /// Locates the build file.
     pub(crate) fn new(args: &'a Args, epoch: Option<u64>) -> cli::Result<Self> {
-        let names = ["Containerfile", "Dockerfile"].map(|name| args.context.join(name));
+        let candidates = ["Containerfile", "Dockerfile"].map(|name| args.context.join(name));
         let file = match &args.file {
             Some(file) => file.clone(),
-            None => names.into_iter().find(|name| name.exists()).ok_or_else(|| {
-                let why = "no Containerfile or Dockerfile found";
-                Error::invalid(format!("reading {}", args.context.display()), why).hint("--file FILE")
+            None => candidates.into_iter().find(|path| path.exists()).ok_or_else(|| {
+                let reason = "no Containerfile or Dockerfile found";
+                Error::invalid(format!("reading {}", args.context.display()), reason).hint("--file FILE")
             })?,
         };
-        // Builders look for a relative path in different places.
+        // Use an absolute path, because builders resolve relative ones differently.
         let file = file.canonicalize().context(format!("reading {}", file.display()))?;
-        Ok(Self { args, file, epoch })
+        Ok(Self { args, build_file: file, epoch })
     }
 
-    /// What the last build wrote, if it lies in what this one is built from and no
-    /// list of what to ignore names it.
-    pub(crate) fn last_output(&self) -> Option<String> {
+    /// Returns the relative path of the previous build's output, if it is inside the build context and no
+    /// ignore file lists it.
+    pub(crate) fn output_in_context(&self) -> Option<String> {
         let context = self.args.context.canonicalize().ok()?;
         let output = self.args.output.path()?.canonicalize().ok()?;
         let output = output.strip_prefix(&context).ok()?.to_str().filter(|path| !path.is_empty())?;
-        let beside = |ending| PathBuf::from(format!("{}.{ending}", self.file.display()));
-        let lists = [".containerignore", ".dockerignore"].map(|name| context.join(name));
-        let mut lists = lists.into_iter().chain(["containerignore", "dockerignore"].map(beside));
-        let is_ignored = lists
-            .any(|list| read_to_string(list).is_ok_and(|text| text.lines().any(|line| names(line, output))));
+        let next_to_build_file =
+            |extension| PathBuf::from(format!("{}.{extension}", self.build_file.display()));
+        let ignore_files = [".containerignore", ".dockerignore"].map(|name| context.join(name));
+        let mut ignore_files =
+            ignore_files.into_iter().chain(["containerignore", "dockerignore"].map(next_to_build_file));
+        let is_ignored = ignore_files.any(|file| {
+            read_to_string(file)
+                .is_ok_and(|text| text.lines().any(|line| ignore_pattern_matches(line, output)))
+        });
         (!is_ignored).then(|| output.to_owned())
     }
 
-    /// Steps run in a chroot, as a container allows no other way.
-    pub(crate) fn buildah(&self, id_file: &Path, is_named: bool) -> Vec<OsString> {
-        let mut line = words!["buildah", "build", "--isolation", "chroot", "--layers", "--iidfile", id_file];
+    /// Returns the buildah command line. Steps run in a chroot, the only isolation that works inside a
+    /// container.
+    pub(crate) fn buildah_command(&self, id_file: &Path, should_tag: bool) -> Vec<OsString> {
+        let mut argv =
+            command_line!["buildah", "build", "--isolation", "chroot", "--layers", "--iidfile", id_file];
         if let Some(epoch) = self.epoch {
-            line.extend(words!["--timestamp", epoch.to_string()]);
+            argv.extend(command_line!["--timestamp", epoch.to_string()]);
         }
-        self.common(line, is_named)
+        self.with_common_options(argv, should_tag)
     }
 
-    pub(crate) fn docker(&self, id_file: &Path, is_named: bool) -> Vec<OsString> {
-        let mut line = words!["docker", "build", "--iidfile", id_file];
+    pub(crate) fn docker_command(&self, id_file: &Path, should_tag: bool) -> Vec<OsString> {
+        let mut argv = command_line!["docker", "build", "--iidfile", id_file];
         if let Some(epoch) = self.epoch {
-            line.extend(words!["--build-arg", format!("SOURCE_DATE_EPOCH={epoch}")]);
+            argv.extend(command_line!["--build-arg", format!("SOURCE_DATE_EPOCH={epoch}")]);
         }
-        self.common(line, is_named)
+        self.with_common_options(argv, should_tag)
     }
 
-    /// What buildah and Docker say alike.
-    fn common(&self, mut line: Vec<OsString>, is_named: bool) -> Vec<OsString> {
+    /// Appends the options that buildah and Docker share.
+    fn with_common_options(&self, mut argv: Vec<OsString>, should_tag: bool) -> Vec<OsString> {
         let Args { context, tag, label, build_arg, secret, target, more, .. } = self.args;
-        line.extend(words!["--file", &self.file]);
-        line.extend(tag.iter().filter(|_| is_named).flat_map(|tag| words!["--tag", tag]));
-        line.extend(label.iter().flat_map(|pair| words!["--label", pair.to_string()]));
-        line.extend(build_arg.iter().flat_map(|pair| words!["--build-arg", pair.to_string()]));
-        line.extend(secret.iter().flat_map(|secret| words!["--secret", secret.to_string()]));
-        line.extend(target.iter().flat_map(|stage| words!["--target", stage]));
-        if self.args.is_fresh() {
-            line.push("--no-cache".into());
+        argv.extend(command_line!["--file", &self.build_file]);
+        argv.extend(tag.iter().filter(|_| should_tag).flat_map(|tag| command_line!["--tag", tag]));
+        argv.extend(label.iter().flat_map(|pair| command_line!["--label", pair.to_string()]));
+        argv.extend(build_arg.iter().flat_map(|pair| command_line!["--build-arg", pair.to_string()]));
+        argv.extend(secret.iter().flat_map(|secret| command_line!["--secret", secret.to_string()]));
+        argv.extend(target.iter().flat_map(|stage| command_line!["--target", stage]));
+        if self.args.is_cache_disabled() {
+            argv.push("--no-cache".into());
         }
-        line.extend(more.iter().map(OsString::from));
-        line.push(context.into());
-        line
+        argv.extend(more.iter().map(OsString::from));
+        argv.push(context.into());
+        argv
     }
 
-    pub(crate) fn buildkit(&self, file: &Path) -> Vec<OsString> {
+    pub(crate) fn buildkit_command(&self, archive: &Path) -> Vec<OsString> {
         let Args { context, label, build_arg, secret, target, more, .. } = self.args;
-        let local = |name: &str, folder: &Path| words!["--local", format!("{name}={}", folder.display())];
-        let option = |text: String| words!["--opt", text];
-        let mut line = words!["buildctl", "build", "--progress", "plain", "--frontend", "dockerfile.v0"];
-        line.extend(local("context", context));
-        line.extend(local("dockerfile", self.file.parent().unwrap_or(Path::new("/"))));
-        let name = self.file.file_name().unwrap_or_default().to_string_lossy();
-        line.extend(option(format!("filename={name}")));
-        line.extend(label.iter().flat_map(|pair| option(format!("label:{pair}"))));
-        line.extend(build_arg.iter().flat_map(|pair| option(format!("build-arg:{pair}"))));
-        line.extend(
+        let local = |name: &str, dir: &Path| command_line!["--local", format!("{name}={}", dir.display())];
+        let option = |text: String| command_line!["--opt", text];
+        let mut argv =
+            command_line!["buildctl", "build", "--progress", "plain", "--frontend", "dockerfile.v0"];
+        argv.extend(local("context", context));
+        argv.extend(local("dockerfile", self.build_file.parent().unwrap_or(Path::new("/"))));
+        let name = self.build_file.file_name().unwrap_or_default().to_string_lossy();
+        argv.extend(option(format!("filename={name}")));
+        argv.extend(label.iter().flat_map(|pair| option(format!("label:{pair}"))));
+        argv.extend(build_arg.iter().flat_map(|pair| option(format!("build-arg:{pair}"))));
+        argv.extend(
             self.epoch.iter().flat_map(|epoch| option(format!("build-arg:SOURCE_DATE_EPOCH={epoch}"))),
         );
-        line.extend(target.iter().flat_map(|stage| option(format!("target={stage}"))));
-        line.extend(secret.iter().flat_map(|secret| words!["--secret", secret.to_string()]));
-        if self.args.is_fresh() {
-            line.push("--no-cache".into());
+        argv.extend(target.iter().flat_map(|stage| option(format!("target={stage}"))));
+        argv.extend(secret.iter().flat_map(|secret| command_line!["--secret", secret.to_string()]));
+        if self.args.is_cache_disabled() {
+            argv.push("--no-cache".into());
         }
-        // The times of files as well, not those of the documents alone.
+        // Rewrite file timestamps too, not only those in the manifest and config.
         let rewrite = if self.epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
-        line.extend(words!["--output", format!("type=oci,dest={}{rewrite}", file.display())]);
-        line.extend(more.iter().map(OsString::from));
-        line
+        argv.extend(command_line!["--output", format!("type=oci,dest={}{rewrite}", archive.display())]);
+        argv.extend(more.iter().map(OsString::from));
+        argv
     }
 }
 
-/// Whether a line of `.dockerignore` names a path, as near as a warning needs it.
-fn names(line: &str, path: &str) -> bool {
+/// Returns whether a `.dockerignore` line matches a path. Approximate, since it only decides on a warning.
+fn ignore_pattern_matches(line: &str, path: &str) -> bool {
     let line = line.trim().trim_start_matches("./");
     !line.is_empty()
         && !line.starts_with(['#', '!'])
@@ -216,18 +227,18 @@ mod tests {
     use super::*;
     use clap::Parser;
 
-    fn lines(words: &[&str]) -> [String; 3] {
-        let args = Args::parse_from([&["img-build", "-o", "oci:out:1", "ctx"], words].concat());
-        let recipe = Recipe { args: &args, file: "/src/Dockerfile".into(), epoch: Some(7) };
+    fn command_lines(extra_args: &[&str]) -> [String; 3] {
+        let args = Args::parse_from([&["img-build", "-o", "oci:out:1", "ctx"], extra_args].concat());
+        let recipe = Recipe { args: &args, build_file: "/src/Dockerfile".into(), epoch: Some(7) };
         let (id, file) = (Path::new("/t/id"), Path::new("/t/1"));
-        [recipe.buildah(id, true), recipe.docker(id, false), recipe.buildkit(file)]
+        [recipe.buildah_command(id, true), recipe.docker_command(id, false), recipe.buildkit_command(file)]
             .map(|line| line.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
-    fn each_builder_is_told_the_same() {
+    fn passes_the_same_options_to_each_builder() {
         let [buildah, docker, buildkit] =
-            lines(&["--label", "a=b=c", "--tag", "x:1", "--target", "run", "--no-cache"]);
+            command_lines(&["--label", "a=b=c", "--tag", "x:1", "--target", "run", "--no-cache"]);
         assert_eq!(
             buildah,
             "buildah build --isolation chroot --layers --iidfile /t/id --timestamp 7 --file /src/Dockerfile \
@@ -247,33 +258,33 @@ mod tests {
     }
 
     #[test]
-    fn what_the_last_build_wrote_is_found_unless_it_is_ignored() {
-        let folder = tempfile::tempdir().unwrap();
-        let context = folder.path();
-        let found = || {
+    fn detects_previous_output_in_the_context_unless_ignored() {
+        let dir = tempfile::tempdir().unwrap();
+        let context = dir.path();
+        let detect = || {
             let output = format!("oci:{}:1", context.join("build/app").display());
             let args = Args::parse_from(["img-build", "-o", &output, context.to_str().unwrap()]);
-            Recipe { args: &args, file: context.join("Dockerfile"), epoch: None }.last_output()
+            Recipe { args: &args, build_file: context.join("Dockerfile"), epoch: None }.output_in_context()
         };
-        assert_eq!(found(), None);
+        assert_eq!(detect(), None);
         std::fs::create_dir_all(context.join("build/app")).unwrap();
-        assert_eq!(found().as_deref(), Some("build/app"));
+        assert_eq!(detect().as_deref(), Some("build/app"));
         std::fs::write(context.join(".dockerignore"), "# build\n*.log\n!build\n").unwrap();
-        assert!(found().is_some());
+        assert!(detect().is_some());
         std::fs::write(context.join("Dockerfile.dockerignore"), "*.log\n/build/\n").unwrap();
-        assert_eq!(found(), None);
+        assert_eq!(detect(), None);
     }
 
     #[test]
-    fn what_follows_two_dashes_is_the_builders() {
-        assert!(lines(&["--", "--network", "host"])[0].ends_with("--network host ctx"));
+    fn passes_arguments_after_double_dash_to_the_builder() {
+        assert!(command_lines(&["--", "--network", "host"])[0].ends_with("--network host ctx"));
     }
 
     #[test]
-    fn a_secret_is_a_file_and_never_itself() {
+    fn secret_must_name_a_file_and_errors_do_not_echo_it() {
         let secret: Secret = "id=npm,src=/run/npm".parse().unwrap();
         assert_eq!(secret.to_string(), "id=npm,src=/run/npm");
-        for wrong in [
+        for invalid in [
             "hunter2",
             "id=npm",
             "id=npm,src=",
@@ -282,10 +293,10 @@ mod tests {
             "src=a,id=npm",
             "id=a,src=b,c",
         ] {
-            let why = wrong.parse::<Secret>().unwrap_err();
-            assert!(!why.contains("hunter2"), "{why}");
+            let message = invalid.parse::<Secret>().unwrap_err();
+            assert!(!message.contains("hunter2"), "{message}");
         }
-        assert!("NPM_TOKEN=a".parse::<Pair>().unwrap().looks_secret());
-        assert!(!"VERSION=1".parse::<Pair>().unwrap().looks_secret());
+        assert!("NPM_TOKEN=a".parse::<KeyValue>().unwrap().looks_secret());
+        assert!(!"VERSION=1".parse::<KeyValue>().unwrap().looks_secret());
     }
 }

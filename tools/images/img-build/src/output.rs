@@ -1,4 +1,4 @@
-//! What was built: compared, delivered, described.
+//! Compares built images, writes them to the output and describes them.
 
 use std::time::Instant;
 
@@ -6,34 +6,37 @@ use cli::{Context, Error};
 use image_records::BuiltImage;
 use oci::{ArchiveWriter, Descriptor, Image, ImageLocation, ImageSink, ImageSource, Index, Layout, Manifest};
 
-use crate::base::Base;
+use crate::base::BaseImage;
 
-pub(crate) const READING: &str = "reading what was built";
+pub(crate) const READ_CONTEXT: &str = "reading what was built";
 
-/// The image of a build. Since version 29 Docker's engine puts it into an index,
-/// beside what it knows of its making, which is never the same twice.
-pub(crate) fn alone(source: ImageSource) -> cli::Result<ImageSource> {
+/// Returns the only image of a build result. Since version 29, Docker Engine wraps the image in an index with
+/// a provenance attestation, which differs in every build.
+pub(crate) fn single_image(source: ImageSource) -> cli::Result<ImageSource> {
     if !source.root.is_index() {
         return Ok(source);
     }
-    let index = source.read_document(&source.root).and_then(|bytes| Index::parse(&bytes)).context(READING)?;
-    let is_image = |one: &Descriptor| one.platform.as_ref().is_none_or(|platform| platform.os != "unknown");
+    let index =
+        source.read_document(&source.root).and_then(|bytes| Index::parse(&bytes)).context(READ_CONTEXT)?;
+    let is_image = |descriptor: &Descriptor| {
+        descriptor.platform.as_ref().is_none_or(|platform| platform.os != "unknown")
+    };
     let mut images: Vec<_> = index.manifests.into_iter().filter(is_image).collect();
     match images.pop() {
         Some(root) if images.is_empty() => Ok(ImageSource { root, ..source }),
-        _ => Err(Error::invalid(READING, "not a single image, but an index")
+        _ => Err(Error::invalid(READ_CONTEXT, "not a single image, but an index")
             .hint("build for one platform at a time")),
     }
 }
 
-/// In what two builds of one recipe differ; nothing if they are the same image.
+/// Describes the differences between two builds. The list is empty if their digests are equal.
 pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Result<Vec<String>> {
     if first.root.digest == second.root.digest {
         return Ok(Vec::new());
     }
     let open = |source| Image::open(source, None).context("comparing the two builds");
     let (first, second) = (open(first)?, open(second)?);
-    let mut told: Vec<_> = first
+    let mut messages: Vec<_> = first
         .layers
         .iter()
         .zip(&second.layers)
@@ -44,33 +47,34 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
         })
         .collect();
     if first.layers.len() != second.layers.len() {
-        told.push("not reproducible: one build has more layers than the other".to_owned());
+        messages.push("not reproducible: one build has more layers than the other".to_owned());
     }
-    if told.is_empty() {
-        told.push(
+    if messages.is_empty() {
+        messages.push(
             "not reproducible: the layers are equal, but their compression or the config differs".to_owned(),
         );
     }
-    Ok(told)
+    Ok(messages)
 }
 
-/// Puts the image where it goes, checked against its digests and with the name of its base, and
-/// describes it.
-pub(crate) fn deliver(
+/// Writes the image to `output`, verifying digests and adding the base image annotations, and returns its
+/// record.
+pub(crate) fn write_image(
     source: &ImageSource,
-    base: Option<&Base>,
+    base: Option<&BaseImage>,
     output: &ImageLocation,
-    started: Instant,
+    started_at: Instant,
     reproducible: Option<bool>,
 ) -> cli::Result<BuiltImage> {
-    let doing = format!("writing {output}");
-    let (mut root, mut bytes) = (source.root.clone(), source.read_document(&source.root).context(READING)?);
+    let context = format!("writing {output}");
+    let (mut root, mut bytes) =
+        (source.root.clone(), source.read_document(&source.root).context(READ_CONTEXT)?);
     if let Some(base) = base {
-        let named = base.written(&root, &bytes).context(READING)?;
-        (root.digest, root.size, bytes) = (named.new.digest, named.new.size, named.bytes);
+        let annotated = base.annotate(&root, &bytes).context(READ_CONTEXT)?;
+        (root.digest, root.size, bytes) = (annotated.new.digest, annotated.new.size, annotated.bytes);
     }
-    let manifest = Manifest::parse(&bytes).context(READING)?;
-    let put = |sink: &dyn ImageSink, name: &Option<String>| -> oci::Result<()> {
+    let manifest = Manifest::parse(&bytes).context(READ_CONTEXT)?;
+    let write_to = |sink: &dyn ImageSink, name: &Option<String>| -> oci::Result<()> {
         for blob in std::iter::once(&manifest.config).chain(&manifest.layers) {
             if !sink.has_blob(blob)? {
                 sink.put(blob, &mut source.store.open_blob(blob, 0)?)?;
@@ -81,26 +85,26 @@ pub(crate) fn deliver(
     };
     let name = match output {
         ImageLocation::Layout { directory, name } => {
-            Layout::create(directory).and_then(|layout| put(&layout, name)).context(&doing)?;
+            Layout::create(directory).and_then(|layout| write_to(&layout, name)).context(&context)?;
             name
         }
         ImageLocation::Archive { file, name } => {
             let written = ArchiveWriter::create(file).and_then(|archive| {
-                put(&archive, name)?;
+                write_to(&archive, name)?;
                 archive.finish()
             });
-            written.context(&doing)?;
+            written.context(&context)?;
             name
         }
-        _ => return Err(Error::invalid(doing, "not oci:FOLDER:NAME or oci-archive:FILE:NAME")),
+        _ => return Err(Error::invalid(context, "not oci:FOLDER:NAME or oci-archive:FILE:NAME")),
     };
-    // Read again from where everybody will.
+    // Read the image back, so that the record describes what was really written.
     let image = output.open_image(None).context(format!("reading {output}"))?;
     let tags: Vec<_> = name.iter().cloned().collect();
     let image = image.to_record(&output.to_string(), &tags);
     Ok(BuiltImage {
         image: image.ok_or_else(|| Error::invalid(format!("reading {output}"), "no image"))?,
-        duration_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
+        duration_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
         reproducible,
     })
 }
@@ -111,10 +115,10 @@ mod tests {
     use oci::{media_type, to_json};
 
     #[test]
-    fn an_image_is_found_beside_what_is_known_of_its_making() {
-        let folder = tempfile::tempdir().unwrap();
-        let layout = Layout::create(folder.path()).unwrap();
-        let one = |text: &str, platform: &str| {
+    fn finds_the_image_next_to_its_provenance_attestation() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::create(dir.path()).unwrap();
+        let descriptor = |text: &str, platform: &str| {
             let platform = Some(platform.parse().unwrap());
             Descriptor { platform, ..Descriptor::from_content(media_type::MANIFEST, text.as_bytes()) }
         };
@@ -123,11 +127,12 @@ mod tests {
             let root = Descriptor::from_content(media_type::INDEX, &index);
             layout.put_manifest(&root, &index).unwrap();
             layout.publish(&root, None).unwrap();
-            ImageLocation::Path(folder.path().into()).open_source().unwrap()
+            ImageLocation::Path(dir.path().into()).open_source().unwrap()
         };
-        let image = one("image", "linux/amd64");
-        let found = alone(source(vec![image.clone(), one("provenance", "unknown/unknown")])).unwrap();
+        let image = descriptor("image", "linux/amd64");
+        let found =
+            single_image(source(vec![image.clone(), descriptor("provenance", "unknown/unknown")])).unwrap();
         assert_eq!(found.root, image);
-        assert!(alone(source(vec![image, one("another", "linux/arm64")])).is_err());
+        assert!(single_image(source(vec![image, descriptor("another", "linux/arm64")])).is_err());
     }
 }
