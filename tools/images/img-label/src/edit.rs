@@ -1,4 +1,4 @@
-//! The documents of an image, with other labels.
+//! Rewrites the config, manifest and index of an image with new labels and annotations.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -10,160 +10,171 @@ use records::{Action, Change};
 use serde_json::{Map, Value};
 use similar::TextDiff;
 
-use crate::judge::Labels;
-use crate::{Pair, Which};
+use crate::validate::Labels;
+use crate::{ImageArgs, KeyValue};
 
-/// Indexes in indexes: nobody has more floors than this.
-const DEPTH: usize = 4;
+/// Limit for the nesting of indexes.
+const MAX_INDEX_DEPTH: usize = 4;
 
-/// What ought to be different.
-pub(crate) struct Wish<'a> {
-    pub(crate) labels: &'a [Pair],
-    pub(crate) annotations: &'a [Pair],
+/// The requested changes to labels and annotations.
+pub(crate) struct LabelChanges<'a> {
+    pub(crate) labels: &'a [KeyValue],
+    pub(crate) annotations: &'a [KeyValue],
     pub(crate) remove: &'a [String],
 }
 
-/// What an image becomes.
+/// The result of an edit, not yet written.
 #[derive(Debug, Default)]
-pub(crate) struct Edited {
-    /// Its new documents, what is named before what names it; none if nothing changes.
+pub(crate) struct EditedImage {
+    /// The new documents, each before the documents that refer to it. Empty if nothing changes.
     pub(crate) revisions: Vec<Revision>,
-    /// The labels each platform has then.
+    /// The labels of each platform after the edit.
     pub(crate) labels: Vec<(String, Labels)>,
     changes: Vec<Change>,
     images: Vec<image_records::Image>,
-    /// The platforms that were not asked for.
-    others: Vec<String>,
-    /// Whether a changed index has attestations, which name the old digests.
+    /// The platforms that `--platform` excluded.
+    skipped_platforms: Vec<String>,
+    /// Whether a changed index has attestations, which refer to the old digests.
     has_attestations: bool,
-    /// What has been visited: an index may name one many times.
-    seen: HashSet<Digest>,
+    /// Digests already visited. An index may list the same manifest several times.
+    visited: HashSet<Digest>,
 }
 
-impl Edited {
-    pub(crate) fn tell(&self, out: &mut Out) -> cli::Result<()> {
+impl EditedImage {
+    pub(crate) fn emit_records(&self, out: &mut Out) -> cli::Result<()> {
         if self.has_attestations {
-            let why = "the attestations in the index describe the old digests, not the relabelled images";
-            cli::warn_with_hint(why, "set the labels in the build, or attest the images again");
+            let warning = "the attestations in the index describe the old digests, not the relabelled images";
+            cli::warn_with_hint(warning, "set the labels in the build, or attest the images again");
         }
         self.changes.iter().try_for_each(|change| out.emit(change))?;
         self.images.iter().try_for_each(|image| out.emit(image))
     }
 }
 
-/// The labels of an image, by platform if it has several.
-pub(crate) fn read(source: &ImageSource, which: &Which) -> Result<Vec<(String, Labels)>> {
-    let nothing = Wish { labels: &[], annotations: &[], remove: &[] };
-    Ok(edit(source, which, &nothing)?.labels)
+/// Reads the labels of each selected platform of an image.
+pub(crate) fn read_labels(source: &ImageSource, image_args: &ImageArgs) -> Result<Vec<(String, Labels)>> {
+    let no_changes = LabelChanges { labels: &[], annotations: &[], remove: &[] };
+    Ok(edit(source, image_args, &no_changes)?.labels)
 }
 
-/// Works out the new documents; writes nothing.
-pub(crate) fn edit(source: &ImageSource, which: &Which, wish: &Wish<'_>) -> Result<Edited> {
-    let mut edited = Edited::default();
-    let found = visit(source, &source.root, which, wish, 0, &mut edited)?;
-    if found {
+/// Computes the new documents without writing them.
+pub(crate) fn edit(
+    source: &ImageSource,
+    image_args: &ImageArgs,
+    changes: &LabelChanges<'_>,
+) -> Result<EditedImage> {
+    let mut edited = EditedImage::default();
+    let has_image = visit(source, &source.root, image_args, changes, 0, &mut edited)?;
+    if has_image {
         return Ok(edited);
     }
-    Err(Error::Unreadable(match &which.platform {
-        Some(platform) if !edited.others.is_empty() => {
-            format!("no image for {platform}, only for {}", edited.others.join(", "))
+    Err(Error::Unreadable(match &image_args.platform {
+        Some(platform) if !edited.skipped_platforms.is_empty() => {
+            format!("no image for {platform}, only for {}", edited.skipped_platforms.join(", "))
         }
         _ => format!("{}: an index without an image", source.root.digest),
     }))
 }
 
-/// Edits an image, or all images of an index; tells whether there was one.
+/// Edits an image, or all images of an index. Returns whether any image matched the platform.
 fn visit(
     source: &ImageSource,
     root: &Descriptor,
-    which: &Which,
-    wish: &Wish<'_>,
+    image_args: &ImageArgs,
+    changes: &LabelChanges<'_>,
     depth: usize,
-    edited: &mut Edited,
+    edited: &mut EditedImage,
 ) -> Result<bool> {
     if !root.is_index() {
-        return image(source, root, which, wish, edited);
+        return edit_image(source, root, image_args, changes, edited);
     }
-    if depth == DEPTH {
+    if depth == MAX_INDEX_DEPTH {
         return Err(Error::Unreadable(format!("{}: indexes nested too deeply", root.digest)));
     }
     let bytes = source.read_document(root)?;
     let mut index = parse_json(&bytes)?;
-    let (mut found, mut is_new, mut has_attestations) = (false, false, false);
+    let (mut has_image, mut is_changed, mut has_attestations) = (false, false, false);
     let entries = index.get_mut("manifests").and_then(Value::as_array_mut).into_iter().flatten();
     for (entry, child) in entries.zip(Index::parse(&bytes)?.manifests) {
-        // What BuildKit knows of an image stands beside it, for an unknown platform.
-        let unknown = child.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
-        has_attestations |= unknown;
-        // Docker saves the index of all platforms with the one that it has pulled.
-        if !unknown && (child.is_index() || child.is_manifest()) && !source.store.is_known_missing(&child) {
-            if edited.seen.insert(child.digest.clone()) {
-                found |= visit(source, &child, which, wish, depth + 1, edited)?;
+        // BuildKit lists attestations in the index with the platform `unknown`.
+        let is_attestation = child.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
+        has_attestations |= is_attestation;
+        // `docker save` writes the index of all platforms, but only the blobs of the one that was pulled.
+        if !is_attestation
+            && (child.is_index() || child.is_manifest())
+            && !source.store.is_known_missing(&child)
+        {
+            if edited.visited.insert(child.digest.clone()) {
+                has_image |= visit(source, &child, image_args, changes, depth + 1, edited)?;
             }
             if let Some(revision) = edited.revisions.iter().find(|revision| revision.old == child.digest) {
                 revision.apply(entry);
-                is_new = true;
+                is_changed = true;
             }
         }
     }
-    if is_new {
+    if is_changed {
         edited.has_attestations |= has_attestations;
         let revision = Revision::new(root, &index)?;
-        edited.changes.push(change(which, &revision, None));
+        edited.changes.push(change_record(image_args, &revision, None));
         edited.revisions.push(revision);
     }
-    Ok(found)
+    Ok(has_image)
 }
 
-fn image(
+fn edit_image(
     source: &ImageSource,
     root: &Descriptor,
-    which: &Which,
-    wish: &Wish<'_>,
-    edited: &mut Edited,
+    image_args: &ImageArgs,
+    changes: &LabelChanges<'_>,
+    edited: &mut EditedImage,
 ) -> Result<bool> {
-    let one = ImageSource { root: root.clone(), ..source.clone() };
-    let image = Image::open(&one, None)?;
+    let single_source = ImageSource { root: root.clone(), ..source.clone() };
+    let image = Image::open(&single_source, None)?;
     let platform = image.config.as_ref().map(|config| config.platform.clone()).unwrap_or_default();
-    if which.platform.as_ref().is_some_and(|wanted| !platform.satisfies(wanted)) {
-        edited.others.push(platform.to_string());
+    if image_args.platform.as_ref().is_some_and(|wanted| !platform.satisfies(wanted)) {
+        edited.skipped_platforms.push(platform.to_string());
         return Ok(false);
     }
     let bytes = source.read_document(root)?;
-    let stored = Manifest::parse(&bytes)?.config;
-    let (mut manifest, mut config) = (parse_json(&bytes)?, parse_json(&source.read_document(&stored)?)?);
-    let before = labels(&manifest, &config);
+    let old_config = Manifest::parse(&bytes)?.config;
+    let (mut manifest, mut config) = (parse_json(&bytes)?, parse_json(&source.read_document(&old_config)?)?);
+    let before = extract_labels(&manifest, &config);
 
-    change_map(&mut config, &["config", "Labels"], wish.labels, wish.remove)?;
+    update_map(&mut config, &["config", "Labels"], changes.labels, changes.remove)?;
     let mut revisions = Vec::new();
-    let new_config = Revision::new(&stored, &config)?;
-    if labels(&manifest, &config) != before {
+    let new_config = Revision::new(&old_config, &config)?;
+    if extract_labels(&manifest, &config) != before {
         new_config.apply(&mut manifest["config"]);
         revisions.push(new_config);
     }
-    if !wish.annotations.is_empty() && root.media_type == media_type::DOCKER_MANIFEST {
-        let why = "Docker's manifests have no annotations; convert the image with `skopeo copy --format oci`";
-        return Err(Error::Unsupported(format!("{}: {why}", root.digest)));
+    if !changes.annotations.is_empty() && root.media_type == media_type::DOCKER_MANIFEST {
+        let reason =
+            "Docker's manifests have no annotations; convert the image with `skopeo copy --format oci`";
+        return Err(Error::Unsupported(format!("{}: {reason}", root.digest)));
     }
-    change_map(&mut manifest, &["annotations"], wish.annotations, wish.remove)?;
-    let after = labels(&manifest, &config);
+    update_map(&mut manifest, &["annotations"], changes.annotations, changes.remove)?;
+    let after = extract_labels(&manifest, &config);
 
-    let target =
-        if source.root.is_index() { format!("{} {platform}", which.place) } else { which.place.to_string() };
+    let target = if source.root.is_index() {
+        format!("{} {platform}", image_args.place)
+    } else {
+        image_args.place.to_string()
+    };
     if after != before {
         let manifest = Revision::new(root, &manifest)?;
         let mut record = image.to_record(&target, &source.names);
         if let Some(record) = &mut record {
-            let config = revisions.first().map_or(&stored, |revision| &revision.new);
+            let config = revisions.first().map_or(&old_config, |revision| &revision.new);
             record.digest = record.digest.take().map(|_| manifest.new.digest.to_string());
             record.config_digest = config.digest.to_string();
-            record.size_bytes =
-                (record.size_bytes - stored.size - root.size).saturating_add(config.size + manifest.new.size);
+            record.size_bytes = (record.size_bytes - old_config.size - root.size)
+                .saturating_add(config.size + manifest.new.size);
         }
         edited.images.extend(record);
-        // An archive of Docker's knows its images by their configs.
-        let said = if source.is_synthesized { revisions.first().unwrap_or(&manifest) } else { &manifest };
-        edited.changes.push(change(which, said, Some((&before, &after))));
+        // A Docker archive identifies an image by the digest of its config.
+        let reported = if source.is_synthesized { revisions.first().unwrap_or(&manifest) } else { &manifest };
+        edited.changes.push(change_record(image_args, reported, Some((&before, &after))));
         revisions.push(manifest);
         edited.revisions.extend(revisions);
     }
@@ -171,35 +182,35 @@ fn image(
     Ok(true)
 }
 
-/// Sets and removes keys of a map, which is made if need be. One that was in
-/// order stays so: what is set back gives the old digest back.
-fn change_map(document: &mut Value, path: &[&str], set: &[Pair], remove: &[String]) -> Result<()> {
-    let mut place = document;
+/// Sets and removes keys of the map at `path`, creating it if needed. A sorted map stays sorted, so that
+/// reverting a change restores the old digest.
+fn update_map(document: &mut Value, path: &[&str], set: &[KeyValue], remove: &[String]) -> Result<()> {
+    let mut node = document;
     for name in path {
-        let missing = place.get(name).is_none_or(Value::is_null);
-        if missing && set.is_empty() {
+        let is_missing = node.get(name).is_none_or(Value::is_null);
+        if is_missing && set.is_empty() {
             return Ok(());
         }
-        let fields = place
+        let fields = node
             .as_object_mut()
             .ok_or_else(|| Error::Unreadable(format!("`{name}`: its parent is not a map")))?;
-        if missing {
+        if is_missing {
             fields.insert((*name).to_owned(), Value::Object(Map::new()));
         }
-        place = &mut fields[*name];
+        node = &mut fields[*name];
     }
-    let wrong = || Error::Unreadable(format!("`{}` is not a map", path.join(".")));
-    let map = place.as_object_mut().ok_or_else(wrong)?;
-    let sorted = map.keys().is_sorted();
+    let not_a_map = || Error::Unreadable(format!("`{}` is not a map", path.join(".")));
+    let map = node.as_object_mut().ok_or_else(not_a_map)?;
+    let was_sorted = map.keys().is_sorted();
     remove.iter().for_each(|key| drop(map.shift_remove(key)));
-    map.extend(set.iter().map(|Pair(key, value)| (key.clone(), Value::from(value.as_str()))));
-    if sorted {
+    map.extend(set.iter().map(|KeyValue(key, value)| (key.clone(), Value::from(value.as_str()))));
+    if was_sorted {
         map.sort_keys();
     }
     Ok(())
 }
 
-fn labels(manifest: &Value, config: &Value) -> Labels {
+fn extract_labels(manifest: &Value, config: &Value) -> Labels {
     let map = |value: &Value| -> BTreeMap<String, String> {
         let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         value.as_object().into_iter().flatten().map(|(key, value)| (key.clone(), text(value))).collect()
@@ -207,18 +218,18 @@ fn labels(manifest: &Value, config: &Value) -> Labels {
     Labels { labels: map(&config["config"]["Labels"]), annotations: map(&manifest["annotations"]) }
 }
 
-fn change(which: &Which, revision: &Revision, labels: Option<(&Labels, &Labels)>) -> Change {
+fn change_record(image_args: &ImageArgs, revision: &Revision, labels: Option<(&Labels, &Labels)>) -> Change {
     let lines = |labels: &Labels| -> String {
-        let of = |what, map: &BTreeMap<String, String>| {
-            map.iter().map(|(key, value)| format!("{what} {key}={value}\n")).collect::<String>()
+        let format_map = |kind, map: &BTreeMap<String, String>| {
+            map.iter().map(|(key, value)| format!("{kind} {key}={value}\n")).collect::<String>()
         };
-        of("label", &labels.labels) + &of("annotation", &labels.annotations)
+        format_map("label", &labels.labels) + &format_map("annotation", &labels.annotations)
     };
     let diff = |(before, after): (&Labels, &Labels)| {
         TextDiff::from_lines(lines(before), lines(after)).unified_diff().context_radius(0).to_string()
     };
     Change {
-        target: which.place.to_string(),
+        target: image_args.place.to_string(),
         path: None,
         action: Action::Update,
         before_sha256: Some(revision.old.hex().to_owned()),
@@ -237,77 +248,78 @@ mod tests {
 
     use super::*;
 
-    fn set(pairs: &[(&str, &str)]) -> Vec<Pair> {
-        pairs.iter().map(|(key, value)| Pair((*key).to_owned(), (*value).to_owned())).collect()
+    fn key_values(pairs: &[(&str, &str)]) -> Vec<KeyValue> {
+        pairs.iter().map(|(key, value)| KeyValue((*key).to_owned(), (*value).to_owned())).collect()
     }
 
     #[derive(Debug, Default)]
-    struct Memory(BTreeMap<Digest, Vec<u8>>);
+    struct MemoryStore(BTreeMap<Digest, Vec<u8>>);
 
-    impl Memory {
+    impl MemoryStore {
         fn put(&mut self, media_type: &str, document: &Value) -> Descriptor {
             let bytes = document.to_string().into_bytes();
-            let put = Descriptor::from_content(media_type, &bytes);
-            self.0.insert(put.digest.clone(), bytes);
-            put
+            let descriptor = Descriptor::from_content(media_type, &bytes);
+            self.0.insert(descriptor.digest.clone(), bytes);
+            descriptor
         }
     }
 
-    impl BlobStore for Memory {
+    impl BlobStore for MemoryStore {
         fn open_blob(&self, blob: &Descriptor, _offset: u64) -> Result<Box<dyn Read + Send>> {
             Ok(Box::new(Cursor::new(self.0[&blob.digest].clone())))
         }
     }
 
     #[test]
-    fn what_is_named_twice_is_visited_once_and_indexes_have_an_end() {
-        let mut memory = Memory::default();
+    fn visits_a_duplicate_entry_once_and_limits_index_depth() {
+        let mut memory = MemoryStore::default();
         let config = json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": []}});
         let config = memory.put(media_type::CONFIG, &config);
         let manifest = json!({"schemaVersion": 2, "config": config, "layers": []});
         let mut roots = vec![memory.put(media_type::MANIFEST, &manifest)];
-        for _ in 0..=DEPTH {
-            let below = roots.last().unwrap();
-            let index = json!({"schemaVersion": 2, "manifests": [below, below]});
+        for _ in 0..=MAX_INDEX_DEPTH {
+            let child = roots.last().unwrap();
+            let index = json!({"schemaVersion": 2, "manifests": [child, child]});
             roots.push(memory.put(media_type::INDEX, &index));
         }
         let store: Arc<dyn BlobStore> = Arc::new(memory);
         let edited = |root: &Descriptor| {
             let (store, root) = (Arc::clone(&store), root.clone());
             let source = ImageSource { store, root, names: Vec::new(), is_synthesized: false };
-            let which = Which { place: "app".parse().unwrap(), platform: None };
-            let labels = set(&[("a", "1")]);
-            edit(&source, &which, &Wish { labels: &labels, annotations: &[], remove: &[] })
+            let image_args = ImageArgs { place: "app".parse().unwrap(), platform: None };
+            let labels = key_values(&[("a", "1")]);
+            edit(&source, &image_args, &LabelChanges { labels: &labels, annotations: &[], remove: &[] })
         };
-        let found = edited(&roots[DEPTH]).unwrap();
-        assert_eq!((found.labels.len(), found.images.len()), (1, 1));
-        // Each new document names the new one below it, both times.
-        for below in found.revisions.windows(2) {
-            let text = String::from_utf8_lossy(&below[1].bytes).into_owned();
-            assert!(text.contains(below[0].new.digest.as_str()) && !text.contains(below[0].old.as_str()));
+        let result = edited(&roots[MAX_INDEX_DEPTH]).unwrap();
+        assert_eq!((result.labels.len(), result.images.len()), (1, 1));
+        // Both entries of each new index refer to the new child.
+        for pair in result.revisions.windows(2) {
+            let text = String::from_utf8_lossy(&pair[1].bytes).into_owned();
+            assert!(text.contains(pair[0].new.digest.as_str()) && !text.contains(pair[0].old.as_str()));
         }
-        assert!(edited(&roots[DEPTH + 1]).is_err());
+        assert!(edited(&roots[MAX_INDEX_DEPTH + 1]).is_err());
     }
 
     #[test]
-    fn a_label_set_back_gives_the_old_document_back() {
+    fn reverting_a_label_restores_the_old_document() {
         let old = json!({"config": {"Labels": {"a": "1", "b": "2", "c": "3"}}});
         let mut new = old.clone();
-        change_map(&mut new, &["config", "Labels"], &set(&[("d", "4")]), &["b".into()]).unwrap();
+        update_map(&mut new, &["config", "Labels"], &key_values(&[("d", "4")]), &["b".into()]).unwrap();
         assert_eq!(new.to_string(), r#"{"config":{"Labels":{"a":"1","c":"3","d":"4"}}}"#);
-        change_map(&mut new, &["config", "Labels"], &set(&[("b", "2")]), &["d".into()]).unwrap();
+        update_map(&mut new, &["config", "Labels"], &key_values(&[("b", "2")]), &["d".into()]).unwrap();
         assert_eq!(new.to_string(), old.to_string());
     }
 
     #[test]
-    fn a_map_is_made_only_for_something_to_be_in_it() {
+    fn creates_a_map_only_when_a_key_is_set() {
         let mut config = json!({"config": null});
-        change_map(&mut config, &["config", "Labels"], &[], &["a".into()]).unwrap();
+        update_map(&mut config, &["config", "Labels"], &[], &["a".into()]).unwrap();
         assert_eq!(config, json!({"config": null}));
-        change_map(&mut config, &["config", "Labels"], &set(&[("a", "1")]), &[]).unwrap();
+        update_map(&mut config, &["config", "Labels"], &key_values(&[("a", "1")]), &[]).unwrap();
         assert_eq!(config, json!({"config": {"Labels": {"a": "1"}}}));
         assert!(
-            change_map(&mut json!({"annotations": 7}), &["annotations"], &set(&[("a", "1")]), &[]).is_err()
+            update_map(&mut json!({"annotations": 7}), &["annotations"], &key_values(&[("a", "1")]), &[])
+                .is_err()
         );
     }
 }

@@ -60,8 +60,10 @@
 //! 0 no problems found, or the changes are made; 1 findings, changes pending (`plan`), or a required
 //! key would be missing; 2 invalid arguments or image; 3 reading or writing failed: try again.
 
+// `edit` computes the image's new config, manifest and index in memory; `validate` checks label keys and
+// values. Only `apply` writes the result.
 mod edit;
-mod judge;
+mod validate;
 
 use std::process::ExitCode;
 use std::str::FromStr;
@@ -70,33 +72,33 @@ use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
 use oci::{ImageLocation, ImageSource, Platform};
 
-use crate::edit::{Edited, Wish};
-use crate::judge::Labels;
+use crate::edit::{EditedImage, LabelChanges};
+use crate::validate::Labels;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Find labels that are missing or invalid
     Check {
         #[command(flatten)]
-        image: Which,
+        image: ImageArgs,
         /// Key that must be present, as a label or annotation; can be repeated
         #[arg(long, value_name = "KEY")]
         require: Vec<String>,
     },
     /// Show what would change
-    Plan(Job),
+    Plan(EditArgs),
     /// Change the labels
-    Apply(Job),
+    Apply(EditArgs),
 }
 
 #[derive(Group)]
-struct Which {
+struct ImageArgs {
     /// Image: oci:FOLDER:NAME, oci-archive:FILE, docker-archive:FILE, or a path
     #[arg(value_name = "IMG")]
     place: ImageLocation,
@@ -106,15 +108,15 @@ struct Which {
 }
 
 #[derive(Group)]
-struct Job {
+struct EditArgs {
     #[command(flatten)]
-    image: Which,
+    image: ImageArgs,
     /// Set a label; can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
-    set: Vec<Pair>,
+    set: Vec<KeyValue>,
     /// Set an annotation of the manifest; can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
-    annotation: Vec<Pair>,
+    annotation: Vec<KeyValue>,
     /// Remove the label and the annotation with this key
     #[arg(long, value_name = "KEY")]
     remove: Vec<String>,
@@ -126,11 +128,11 @@ struct Job {
     require: Vec<String>,
 }
 
-/// A key and its value.
+/// A `KEY=VALUE` argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Pair(String, String);
+struct KeyValue(String, String);
 
-impl FromStr for Pair {
+impl FromStr for KeyValue {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -146,38 +148,40 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Check { image, require } => {
+    match &args.command {
+        Command::Check { image, require } => {
             let source = image.source()?;
-            let own: Vec<_> = judge::EXPECTED.map(|name| format!("{}{name}", judge::PREFIX)).into();
-            let require = if require.is_empty() { &own } else { require };
-            let mut well = true;
-            for (target, labels) in edit::read(&source, image).context("reading the image")? {
-                well &= out.emit_findings(judge::findings(&target, &labels, require))? == Answer::Yes;
+            let default_keys: Vec<_> =
+                validate::DEFAULT_REQUIRED_KEYS.map(|name| format!("{}{name}", validate::PREFIX)).into();
+            let require = if require.is_empty() { &default_keys } else { require };
+            let mut all_passed = true;
+            for (target, labels) in edit::read_labels(&source, image).context("reading the image")? {
+                all_passed &=
+                    out.emit_findings(validate::findings(&target, &labels, require))? == Answer::Yes;
             }
-            Ok(Answer::from(well))
+            Ok(Answer::from(all_passed))
         }
-        Verb::Plan(job) => {
-            let edited = job.edited()?;
-            edited.tell(out)?;
-            Ok(Answer::from(edited.revisions.is_empty() && job.holds(&edited)))
+        Command::Plan(edit_args) => {
+            let edited = edit_args.plan_edit()?;
+            edited.emit_records(out)?;
+            Ok(Answer::from(edited.revisions.is_empty() && edit_args.check_required(&edited)))
         }
-        Verb::Apply(job) => {
-            let edited = job.edited()?;
-            if !job.holds(&edited) {
+        Command::Apply(edit_args) => {
+            let edited = edit_args.plan_edit()?;
+            if !edit_args.check_required(&edited) {
                 return Ok(Answer::No);
             }
-            job.image.place.revise(&edited.revisions).context("writing the image")?;
-            edited.tell(out)?;
+            edit_args.image.place.revise(&edited.revisions).context("writing the image")?;
+            edited.emit_records(out)?;
             Ok(Answer::Yes)
         }
     }
 }
 
-impl Which {
+impl ImageArgs {
     fn source(&self) -> cli::Result<ImageSource> {
-        let found = self.place.open_source().context("reading the image");
-        found.map_err(|error| match &self.place {
+        let source = self.place.open_source().context("reading the image");
+        source.map_err(|error| match &self.place {
             ImageLocation::Registry(_) => {
                 error.hint(format!("copy it here with `img-push {} oci:FOLDER:NAME`", self.place))
             }
@@ -186,22 +190,24 @@ impl Which {
     }
 }
 
-impl Job {
-    /// The image's documents as they ought to be.
-    fn edited(&self) -> cli::Result<Edited> {
+impl EditArgs {
+    /// Validates the arguments and computes the image's new documents.
+    fn plan_edit(&self) -> cli::Result<EditedImage> {
         let pairs = self.set.iter().chain(&self.annotation);
-        let wrong: Vec<_> = pairs.filter_map(|Pair(key, value)| judge::wrong(key, value)).collect();
-        if !wrong.is_empty() {
-            return Err(Error::invalid_all("reading arguments", wrong));
+        let problems: Vec<_> =
+            pairs.filter_map(|KeyValue(key, value)| validate::value_problem(key, value)).collect();
+        if !problems.is_empty() {
+            return Err(Error::invalid_all("reading arguments", problems));
         }
         let mut pairs = self.set.iter().chain(&self.annotation);
-        if let Some(Pair(key, _)) = pairs.find(|Pair(_, value)| value.is_empty() && !self.allow_empty) {
+        if let Some(KeyValue(key, _)) = pairs.find(|KeyValue(_, value)| value.is_empty() && !self.allow_empty)
+        {
             let error = Error::invalid("reading arguments", format!("the value of {key} is empty"));
             return Err(error.hint("is a variable unset? To set an empty value, add --allow-empty"));
         }
         if self.set.is_empty() && self.annotation.is_empty() && self.remove.is_empty() {
-            let why = "nothing to change: use --set, --annotation or --remove";
-            return Err(Error::invalid("reading arguments", why));
+            let reason = "nothing to change: use --set, --annotation or --remove";
+            return Err(Error::invalid("reading arguments", reason));
         }
         let source = self.image.source()?;
         if source.is_synthesized && !self.annotation.is_empty() {
@@ -210,16 +216,17 @@ impl Job {
                 Error::invalid("reading arguments", "Docker's archives have no annotations").hint(hint)
             );
         }
-        let wish = Wish { labels: &self.set, annotations: &self.annotation, remove: &self.remove };
-        edit::edit(&source, &self.image, &wish).context("reading the image")
+        let changes = LabelChanges { labels: &self.set, annotations: &self.annotation, remove: &self.remove };
+        edit::edit(&source, &self.image, &changes).context("reading the image")
     }
 
-    /// Whether nothing that is required would be missing; tells what would.
-    fn holds(&self, edited: &Edited) -> bool {
-        let missing = |(target, labels): &(String, Labels)| judge::findings(target, labels, &self.require);
-        let findings = edited.labels.iter().flat_map(missing);
-        let missing: Vec<_> = findings.filter(|finding| finding.check == judge::REQUIRED).collect();
-        missing
+    /// Returns whether the edited image has all required keys, and warns about each missing one.
+    fn check_required(&self, edited: &EditedImage) -> bool {
+        let findings_for =
+            |(target, labels): &(String, Labels)| validate::findings(target, labels, &self.require);
+        let findings = edited.labels.iter().flat_map(findings_for);
+        let required: Vec<_> = findings.filter(|finding| finding.check == validate::REQUIRED_CHECK).collect();
+        required
             .iter()
             .filter(|finding| finding.is_failing())
             .inspect(|finding| cli::warn_finding(finding))
