@@ -1,4 +1,4 @@
-//! One destination.
+//! Copies the image to one destination and reports progress.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,53 +13,54 @@ use registry::{CopyReport, CopyTarget, Permission, Registries};
 
 use crate::Args;
 
-/// How often the line at the foot of the terminal is written anew.
-const GLANCE: Duration = Duration::from_millis(200);
+/// Interval between updates of the terminal's progress line.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-pub(crate) struct Job<'a> {
+pub(crate) struct CopyJob<'a> {
     pub(crate) args: &'a Args,
     pub(crate) registries: &'a Registries,
     pub(crate) source: &'a ImageSource,
     pub(crate) destination: &'a ImageLocation,
 }
 
-impl Job<'_> {
-    /// Copies the image and prints what came of it. Inside: whether it is there,
-    /// or why that cannot be told.
+impl CopyJob<'_> {
+    /// Copies the image and prints a `push` record. The inner result is `Ok(true)` on success, `Ok(false)` on
+    /// a digest mismatch, or the error of the copy.
     ///
     /// # Errors
-    /// Fails if standard output does.
+    /// Fails if standard output cannot be written.
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result<Result<bool, Error>> {
-        let started = Instant::now();
-        let moved = Arc::new(AtomicU64::new(0));
-        let done = watched(&moved, || self.copy(&moved));
-        let report = done.as_ref().copied().unwrap_or_default();
+        let started_at = Instant::now();
+        let transferred_bytes = Arc::new(AtomicU64::new(0));
+        let result = with_progress(&transferred_bytes, || self.copy(&transferred_bytes));
+        let report = result.as_ref().copied().unwrap_or_default();
         out.emit(&Push {
             source: self.args.source.to_string(),
-            target: named(self.destination),
+            target: display_name(self.destination),
             digest: Some(self.source.root.digest.to_string()),
             uploaded: report.uploaded,
             mounted: report.mounted,
             skipped: report.skipped,
-            transferred_bytes: moved.load(Ordering::Relaxed),
-            duration_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
-            error: done.as_ref().err().map(|error| error.code().to_owned()),
+            transferred_bytes: transferred_bytes.load(Ordering::Relaxed),
+            duration_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
+            error: result.as_ref().err().map(|error| error.code().to_owned()),
         })?;
         out.flush()?;
-        Ok(match done {
+        Ok(match result {
             Ok(_) => Ok(true),
             Err(error @ registry::Error::DigestMismatch { .. }) => {
-                cli::warn(told("copying to", self.destination, error).to_string());
+                cli::warn(registry_error("copying to", self.destination, error).to_string());
                 Ok(false)
             }
-            Err(error) => Err(told("copying to", self.destination, error)),
+            Err(error) => Err(registry_error("copying to", self.destination, error)),
         })
     }
 
-    fn copy(&self, moved: &Arc<AtomicU64>) -> registry::Result<CopyReport> {
+    fn copy(&self, transferred_bytes: &Arc<AtomicU64>) -> registry::Result<CopyReport> {
         let root = &self.source.root.digest;
-        let copy =
-            |target, name: Option<&str>| registry::copy(self.source, target, name, self.args.jobs, moved);
+        let copy = |target, name: Option<&str>| {
+            registry::copy(self.source, target, name, self.args.jobs, transferred_bytes)
+        };
         let Some(reference) = registry::parse_reference(self.destination) else {
             return match self.destination {
                 ImageLocation::Layout { directory, name } => {
@@ -72,8 +73,8 @@ impl Job<'_> {
                     Ok(report)
                 }
                 _ => {
-                    let why = "images go to a registry, to oci:FOLDER:NAME or to oci-archive:FILE:NAME";
-                    Err(oci::Error::Unsupported(why.to_owned()).into())
+                    let reason = "images go to a registry, to oci:FOLDER:NAME or to oci-archive:FILE:NAME";
+                    Err(oci::Error::Unsupported(reason.to_owned()).into())
                 }
             };
         };
@@ -85,41 +86,46 @@ impl Job<'_> {
         if let Some(expected) = reference.digest.as_ref().filter(|expected| *expected != root) {
             return Err(mismatch(expected.clone(), root.clone()));
         }
-        let near =
-            registry::parse_reference(&self.args.source).filter(|near| near.registry == reference.registry);
-        let near = near.map(|near| near.repository).into_iter().chain(self.args.mount_from.iter().cloned());
-        let repository = self.registries.repository(&reference, Permission::Push)?.with_mount_sources(near);
+        let source_ref = registry::parse_reference(&self.args.source)
+            .filter(|source_ref| source_ref.registry == reference.registry);
+        let mount_candidates = source_ref
+            .map(|mount_candidates| mount_candidates.repository)
+            .into_iter()
+            .chain(self.args.mount_from.iter().cloned());
+        let repository =
+            self.registries.repository(&reference, Permission::Push)?.with_mount_sources(mount_candidates);
         if let (true, Some(tag)) = (self.args.if_absent, &reference.tag)
-            && let Some(taken) = repository.digest(tag)?.filter(|taken| taken != root)
+            && let Some(existing) = repository.digest(tag)?.filter(|existing| existing != root)
         {
-            return Err(mismatch(root.clone(), taken));
+            return Err(mismatch(root.clone(), existing));
         }
         copy(CopyTarget::Registry(&repository), reference.tag.as_deref())
     }
 }
 
-/// Works, and tells who watches how much has gone.
-fn watched<T: Send>(moved: &AtomicU64, work: impl FnOnce() -> T) -> T {
-    let (working, done) = channel::<()>();
+/// Runs `work` while a second thread shows the number of bytes sent.
+fn with_progress<T: Send>(transferred_bytes: &AtomicU64, work: impl FnOnce() -> T) -> T {
+    let (done_tx, done_rx) = channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
             let progress = Progress::default();
-            while done.recv_timeout(GLANCE) == Err(RecvTimeoutError::Timeout) {
-                progress.update(format!("{} MB sent", moved.load(Ordering::Relaxed) / 1_000_000));
+            while done_rx.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                progress.update(format!("{} MB sent", transferred_bytes.load(Ordering::Relaxed) / 1_000_000));
             }
         });
-        let finished = work();
-        drop(working);
-        finished
+        let result = work();
+        drop(done_tx);
+        result
     })
 }
 
-/// A destination without the `docker://` nobody types.
-fn named(place: &ImageLocation) -> String {
-    registry::parse_reference(place).map_or_else(|| place.to_string(), |reference| reference.to_string())
+/// Formats an image location without the `docker://` prefix.
+fn display_name(location: &ImageLocation) -> String {
+    registry::parse_reference(location)
+        .map_or_else(|| location.to_string(), |reference| reference.to_string())
 }
 
-/// What went wrong with an image.
-pub(crate) fn told(doing: &str, place: &ImageLocation, error: registry::Error) -> Error {
-    registry_options::registry_error(format!("{doing} {}", named(place)), error.code(), error)
+/// Converts a registry error into a command error that names the action and the image.
+pub(crate) fn registry_error(action: &str, location: &ImageLocation, error: registry::Error) -> Error {
+    registry_options::registry_error(format!("{action} {}", display_name(location)), error.code(), error)
 }

@@ -30,6 +30,8 @@
 //! image, or access denied (`denied`); 3 a registry does not answer, or the time limit is over: run it
 //! again to send the rest.
 
+// `run` opens the source once, then runs one `CopyJob` per destination and combines their results into the
+// exit status.
 mod job;
 
 use std::path::PathBuf;
@@ -41,7 +43,7 @@ use fault::FaultKind;
 use files::Attributes;
 use oci::ImageLocation;
 
-use crate::job::Job;
+use crate::job::CopyJob;
 
 #[derive(Parser)]
 #[command(version)]
@@ -73,31 +75,32 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
-    let source =
-        registries.source(&args.source).map_err(|error| job::told("reading", &args.source, error))?;
+    let source = registries
+        .source(&args.source)
+        .map_err(|error| job::registry_error("reading", &args.source, error))?;
     let (source, missing) = source.drop_missing_platforms().context(format!("reading {}", args.source))?;
     if !missing.is_empty() {
         cli::warn(format!("{}: it also lists {}, but does not contain it", args.source, missing.join(", ")));
     }
-    let mut refused = Vec::new();
+    let mut errors = Vec::new();
     let mut answer = Answer::Yes;
     for destination in &args.destinations {
-        let job = Job { args, registries: &registries, source: &source, destination };
+        let job = CopyJob { args, registries: &registries, source: &source, destination };
         match job.run(out)? {
             Ok(true) => {}
             Ok(false) => answer = Answer::No,
-            Err(error) => refused.push(error),
+            Err(error) => errors.push(error),
         }
     }
-    // One that failed of several is an answer; the records say which.
-    if refused.len() == args.destinations.len() {
-        // Where another try may help for one, it makes sense.
-        let first = refused.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
-        let error = refused.remove(first);
-        refused.iter().for_each(|error| cli::warn(error.to_string()));
+    // If only some destinations failed, the status is 1 and the records identify them.
+    if errors.len() == args.destinations.len() {
+        // Prefer a transient error, because a retry may then help for at least one destination.
+        let first = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
+        let error = errors.remove(first);
+        errors.iter().for_each(|error| cli::warn(error.to_string()));
         return Err(error);
     }
-    for error in refused {
+    for error in errors {
         answer = Answer::No;
         cli::warn(error.to_string());
     }
