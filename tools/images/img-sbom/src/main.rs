@@ -65,7 +65,7 @@ struct Args {
     cache: Option<PathBuf>,
     /// Output format
     #[arg(long, value_enum, value_name = "FORM", default_value = "json")]
-    format: Form,
+    format: OutputFormat,
     /// Creation time in the document (RFC 3339) [default: `SOURCE_DATE_EPOCH` from the environment, or none]
     #[arg(long, visible_alias = "at", value_name = "TIME")]
     now: Option<cli::Timestamp>,
@@ -74,7 +74,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Form {
+enum OutputFormat {
     /// One JSON object per line
     #[value(alias = "ndjson")]
     Json,
@@ -91,29 +91,29 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let doing = format!("reading {}", args.image);
-    let image = open(args, &doing)?;
-    let bom =
-        image_packages::scan_image(&image, &args.image.to_string(), args.cache.as_deref()).context(&doing)?;
-    let made = made(args.now)?;
+    let context = format!("reading {}", args.image);
+    let image = open_image(args, &context)?;
+    let bom = image_packages::scan_image(&image, &args.image.to_string(), args.cache.as_deref())
+        .context(&context)?;
+    let created_at = creation_time(args.now)?;
     match args.format {
-        Form::Cyclonedx => out.write(&sbom::cyclonedx(&bom, made.as_deref()))?,
-        Form::Spdx => out.write(&sbom::spdx(&bom, made.as_deref()))?,
-        Form::Text => {
+        OutputFormat::Cyclonedx => out.write(&sbom::cyclonedx(&bom, created_at.as_deref()))?,
+        OutputFormat::Spdx => out.write(&sbom::spdx(&bom, created_at.as_deref()))?,
+        OutputFormat::Text => {
             bom.packages.iter().try_for_each(|package| out.emit(&Row::from(package)))?;
             out.emit(&bom.list)?;
         }
-        Form::Json => {
+        OutputFormat::Json => {
             bom.packages.iter().try_for_each(|package| out.emit(package))?;
             out.emit(&bom.list)?;
         }
     }
     let unread = bom.list.unread.iter().map(|file| format!("{}: {}", file.location, file.why));
     if bom.packages.is_empty() && !bom.list.unread.is_empty() {
-        return Err(Error::invalid_all(doing, unread));
+        return Err(Error::invalid_all(context, unread));
     }
-    // Documents have no last record that says it.
-    if matches!(args.format, Form::Cyclonedx | Form::Spdx) {
+    // SBOM documents have no summary record, so report unreadable files as warnings.
+    if matches!(args.format, OutputFormat::Cyclonedx | OutputFormat::Spdx) {
         unread.for_each(cli::warn);
     }
     for file in &bom.list.harmless {
@@ -122,19 +122,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     Ok(Answer::from(bom.list.unread.is_empty()))
 }
 
-/// Finds the image; who we are in registries is only looked up for one that is there.
-fn open(args: &Args, doing: &str) -> cli::Result<Image> {
+/// Opens the image. Registry credentials are loaded only for an image in a registry.
+fn open_image(args: &Args, context: &str) -> cli::Result<Image> {
     let platform = args.platform.as_ref();
     if registry::parse_reference(&args.image).is_none() {
-        return args.image.open_image(platform).context(doing);
+        return args.image.open_image(platform).context(context);
     }
     let registries = Registries::new(args.registries.access()?).context("reading arguments")?;
     registries
         .image(&args.image, platform)
-        .map_err(|error| registry_options::registry_error(doing, error.code(), error))
+        .map_err(|error| registry_options::registry_error(context, error.code(), error))
 }
 
-/// What eyes look for.
+/// A row of the `--format text` table.
 #[derive(Serialize)]
 struct Row<'a> {
     #[serde(rename = "type")]
@@ -157,12 +157,12 @@ impl<'a> From<&'a Package> for Row<'a> {
     }
 }
 
-/// The time documents are made, to the second.
-fn made(now: Option<cli::Timestamp>) -> cli::Result<Option<String>> {
+/// Returns the document's creation time in whole seconds, from `--now` or `SOURCE_DATE_EPOCH`.
+fn creation_time(now: Option<cli::Timestamp>) -> cli::Result<Option<String>> {
     let time = match (now, std::env::var("SOURCE_DATE_EPOCH")) {
         (Some(now), _) => SystemTime::from(now),
         (None, Ok(seconds)) => {
-            // 32 bits reach to 2106, and no time beyond what can be written.
+            // A `u32` reaches the year 2106, so every value can be formatted.
             let seconds: u32 = seconds.parse().invalid("reading SOURCE_DATE_EPOCH")?;
             SystemTime::UNIX_EPOCH + Duration::from_secs(seconds.into())
         }
