@@ -77,7 +77,9 @@
 //! document, the database or some packages (`unreadable`) cannot be read; 3 the registry does not
 //! answer, or data is missing or old.
 
-mod judged;
+// The image or `--sbom` gives a `Bom`. `Scanner` matches its packages against the database and computes the
+// coverage, `Exceptions` applies VEX documents and waivers, and `report` formats the result.
+mod exceptions;
 mod report;
 mod scan;
 
@@ -92,11 +94,11 @@ use image_records::{Coverage, CoveredSet, DataState};
 use oci::{ImageLocation, Platform};
 use sbom::Bom;
 
-use crate::judged::Judges;
-use crate::report::{Form, Row, Scanned};
+use crate::exceptions::Exceptions;
+use crate::report::{OutputFormat, Row, ScanResult};
 
-/// Far above any bill of materials: 100,000 packages have 60 MB.
-const SBOM_BYTES: u64 = 512 << 20;
+/// Size limit of an SBOM. A list of 100,000 packages takes 60 MB.
+const MAX_SBOM_BYTES: u64 = 512 << 20;
 
 #[derive(Parser)]
 struct Args {
@@ -132,7 +134,7 @@ struct Args {
     cache: Option<PathBuf>,
     /// Output format
     #[arg(long, value_enum, value_name = "FORM", default_value = "json")]
-    format: Form,
+    format: OutputFormat,
     /// Use this as the current time (RFC 3339) [default: now]
     #[arg(long, value_name = "TIME")]
     at: Option<cli::Timestamp>,
@@ -146,81 +148,82 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let now = args.at.map_or_else(SystemTime::now, Into::into);
-    let judges = Judges::read(&args.vex, args.ignore.as_ref(), now)?;
+    let exceptions = Exceptions::read(&args.vex, args.ignore.as_ref(), now)?;
     let database = advisories::Database::open(&args.db).context(format!("opening {}", args.db.display()))?;
-    let mut bom = packages(args)?;
+    let mut bom = load_packages(args)?;
     let base = args.base.as_ref().map(|base| base_layers(args, base)).transpose()?;
-    let scan = scan::Scan { database: &database, base: base.as_ref(), now, max_age: *args.max_db_age };
-    bom.list.unread.extend(scan.sourceless(&bom).context("reading the database")?);
-    let mut findings = scan.findings(&bom).context("reading the database")?;
+    let scanner =
+        scan::Scanner { database: &database, base_layers: base.as_ref(), now, max_age: *args.max_db_age };
+    bom.list.unread.extend(scanner.packages_without_source(&bom).context("reading the database")?);
+    let mut findings = scanner.findings(&bom).context("reading the database")?;
     let subject = vex::ScannedImage::new(&bom);
-    for found in &mut findings {
-        judges.judge(&subject, found);
+    for vuln in &mut findings {
+        exceptions.apply(&subject, vuln);
     }
-    let coverage = scan.coverage(&bom, findings.len() as u64, args.allow_gaps);
-    let scanned = Scanned { bom: &bom, findings: &findings, coverage: &coverage, now };
-    match args.format.report(&scanned) {
+    let coverage = scanner.coverage(&bom, findings.len() as u64, args.allow_gaps);
+    let result = ScanResult { bom: &bom, findings: &findings, coverage: &coverage, now };
+    match args.format.report(&result) {
         Some(report) => out.write(report.as_bytes())?,
-        None if args.format == Form::Text => {
-            findings.iter().try_for_each(|found| out.emit(&Row::from(found)))?;
+        None if args.format == OutputFormat::Text => {
+            findings.iter().try_for_each(|vuln| out.emit(&Row::from(vuln)))?;
             coverage.sets.iter().try_for_each(|set| out.emit(set))?;
         }
         None => {
-            findings.iter().try_for_each(|found| out.emit(found))?;
+            findings.iter().try_for_each(|vuln| out.emit(vuln))?;
             out.emit(&coverage)?;
         }
     }
-    answer(&coverage, &bom)
+    exit_status(&coverage, &bom)
 }
 
-/// The packages of the image, or those somebody listed before.
-fn packages(args: &Args) -> cli::Result<Bom> {
+/// Reads the packages from `--sbom`, or else from the image.
+fn load_packages(args: &Args) -> cli::Result<Bom> {
     if let Some(list) = &args.sbom {
-        return sbom::read(list.read_text(SBOM_BYTES)?.as_bytes()).context(format!("reading {list}"));
+        return sbom::read(list.read_text(MAX_SBOM_BYTES)?.as_bytes()).context(format!("reading {list}"));
     }
-    let place = args.image.as_ref().ok_or_else(|| Error::invalid("reading arguments", "no image"))?;
-    let doing = format!("reading {place}");
-    let image = image(args, place)?;
-    image_packages::scan_image(&image, &place.to_string(), args.cache.as_deref()).context(doing)
+    let location = args.image.as_ref().ok_or_else(|| Error::invalid("reading arguments", "no image"))?;
+    let context = format!("reading {location}");
+    let image = open_image(args, location)?;
+    image_packages::scan_image(&image, &location.to_string(), args.cache.as_deref()).context(context)
 }
 
-/// Finds an image; who we are in registries is only looked up for one that is there.
-fn image(args: &Args, place: &ImageLocation) -> cli::Result<oci::Image> {
-    let doing = format!("opening {place}");
+/// Opens an image. Registry credentials are loaded only for an image in a registry.
+fn open_image(args: &Args, location: &ImageLocation) -> cli::Result<oci::Image> {
+    let context = format!("opening {location}");
     let platform = args.platform.as_ref();
-    if registry::parse_reference(place).is_none() {
-        return place.open_image(platform).context(doing);
+    if registry::parse_reference(location).is_none() {
+        return location.open_image(platform).context(context);
     }
     let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
     registries
-        .image(place, platform)
-        .map_err(|error| registry_options::registry_error(doing, error.code(), error))
+        .image(location, platform)
+        .map_err(|error| registry_options::registry_error(context, error.code(), error))
 }
 
-/// The layers of the base image, by their contents.
+/// Returns the diff IDs of the base image's layers.
 fn base_layers(args: &Args, base: &ImageLocation) -> cli::Result<BTreeSet<String>> {
-    Ok(image(args, base)?
+    Ok(open_image(args, base)?
         .layers
         .iter()
         .filter_map(|layer| Some(layer.diff_id.as_ref()?.to_string()))
         .collect())
 }
 
-/// What could not be judged is no yes.
-fn answer(coverage: &Coverage, bom: &Bom) -> cli::Result {
-    let doing = format!("judging {}", coverage.target);
+/// Maps the coverage to the exit status. An incomplete scan is an error.
+fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
+    let context = format!("judging {}", coverage.target);
     match coverage.error.as_deref() {
         None => Ok(Answer::Yes),
         Some("unreadable") => {
             let unread = coverage.unread.iter().map(|unread| format!("{}: {}", unread.location, unread.why));
-            Err(Error::invalid_all(doing, unread)
+            Err(Error::invalid_all(context, unread)
                 .hint("repair or remove the named files, or continue with --allow-gaps"))
         }
         Some(error) => {
             let sets = coverage.sets.iter().filter(|set| set.data != DataState::Ok);
-            let sets: Vec<_> = sets.map(|set| aged(set, bom)).collect();
+            let sets: Vec<_> = sets.map(|set| describe_gap(set, bom)).collect();
             if sets.is_empty() {
-                return Err(Error::unavailable(doing, format!("{error}: no package in it"))
+                return Err(Error::unavailable(context, format!("{error}: no package in it"))
                     .hint("some programs do not record their packages; continue with --allow-gaps"));
             }
             let hint = match error {
@@ -229,19 +232,19 @@ fn answer(coverage: &Coverage, bom: &Bom) -> cli::Result {
                 }
                 _ => "add the missing feed with vulndb-build, or continue with --allow-gaps",
             };
-            Err(Error::unavailable(doing, format!("{error}: {}", sets.join(", "))).hint(hint))
+            Err(Error::unavailable(context, format!("{error}: {}", sets.join(", "))).hint(hint))
         }
     }
 }
 
-/// Packages that could not be judged, by name if there are few, and the day of what is
-/// known of them.
-fn aged(set: &CoveredSet, bom: &Bom) -> String {
+/// Describes a package set that could not be checked, with the date of its data and, for up to three
+/// packages, their names.
+fn describe_gap(set: &CoveredSet, bom: &Bom) -> String {
     let day = set.data_from.as_deref().and_then(|from| from.get(..10));
     let day = day.map(|day| format!(" (data of {day})")).unwrap_or_default();
     let is_few = set.data == DataState::None && set.packages <= 3 && !set.kind.is_distro();
     let packages = bom.packages.iter().filter(|package| is_few && package.kind == set.kind);
     let names: Vec<_> = packages.map(|package| package.name.as_str()).collect();
     let names = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
-    format!("{} {}{names}{day}", set.packages, scan::named(set))
+    format!("{} {}{names}{day}", set.packages, scan::describe_set(set))
 }

@@ -1,4 +1,4 @@
-//! A scan in the forms other systems read.
+//! Report formats for other systems: SARIF, `JUnit`, GitLab and Clair.
 
 mod clair;
 mod gitlab;
@@ -13,9 +13,9 @@ use records::Severity;
 use sbom::Bom;
 use serde::Serialize;
 
-/// What a scan is printed as.
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Form {
+pub(crate) enum OutputFormat {
     /// One JSON object per line
     #[value(alias = "ndjson")]
     Json,
@@ -31,18 +31,19 @@ pub(crate) enum Form {
     Clair,
 }
 
-/// A scan that is over.
+/// The result of a completed scan.
 #[derive(Clone, Copy)]
-pub(crate) struct Scanned<'a> {
+pub(crate) struct ScanResult<'a> {
     pub(crate) bom: &'a Bom,
     pub(crate) findings: &'a [Vulnerability],
     pub(crate) coverage: &'a Coverage,
     pub(crate) now: SystemTime,
 }
 
-impl Form {
-    /// The whole report, the same bytes for the same scan; `None` for what is printed line by line.
-    pub(crate) fn report(self, scan: &Scanned) -> Option<String> {
+impl OutputFormat {
+    /// Renders the report deterministically. Returns `None` for the formats that are printed record by
+    /// record.
+    pub(crate) fn report(self, scan: &ScanResult) -> Option<String> {
         Some(match self {
             Self::Json | Self::Text => return None,
             Self::Sarif => format!("{:#}\n", sarif::report(scan)),
@@ -53,7 +54,7 @@ impl Form {
     }
 }
 
-/// What eyes look for.
+/// A row of the `--format text` table.
 #[derive(Serialize)]
 pub(crate) struct Row<'a> {
     severity: Severity,
@@ -66,20 +67,20 @@ pub(crate) struct Row<'a> {
 }
 
 impl<'a> From<&'a Vulnerability> for Row<'a> {
-    fn from(found: &'a Vulnerability) -> Self {
+    fn from(vuln: &'a Vulnerability) -> Self {
         Self {
-            severity: found.finding.severity,
-            check: &found.finding.check,
-            package: &found.package.name,
-            current: &found.package.version,
-            want: found.finding.want.as_deref(),
-            waived: found.waived.as_deref(),
-            location: &found.package.location,
+            severity: vuln.finding.severity,
+            check: &vuln.finding.check,
+            package: &vuln.package.name,
+            current: &vuln.package.version,
+            want: vuln.finding.want.as_deref(),
+            waived: vuln.waived.as_deref(),
+            location: &vuln.package.location,
         }
     }
 }
 
-/// `bash 5.2-1: CVE-…`: what, where, in words.
-fn title(found: &Vulnerability) -> String {
-    format!("{} in {} {}", found.finding.check, found.package.name, found.package.version)
+/// Returns a finding's title, such as `CVE-… in bash 5.2-1`.
+fn title(vuln: &Vulnerability) -> String {
+    format!("{} in {} {}", vuln.finding.check, vuln.package.name, vuln.package.version)
 }

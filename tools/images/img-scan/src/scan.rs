@@ -1,4 +1,4 @@
-//! Holds packages against the database.
+//! Matches packages against the vulnerability database.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
@@ -8,53 +8,52 @@ use image_records::{Coverage, CoveredSet, DataState, Package, UnreadableFile, Vu
 use records::{Finding, PackageType, Severity, Status};
 use sbom::Bom;
 
-/// What packages are judged by.
-pub(crate) struct Scan<'a> {
+/// The database and settings of a scan.
+pub(crate) struct Scanner<'a> {
     pub(crate) database: &'a Database,
-    /// The layers of the base image; `None` if nobody said which it is.
-    pub(crate) base: Option<&'a BTreeSet<String>>,
+    /// Diff IDs of the base image's layers. `None` without `--base`.
+    pub(crate) base_layers: Option<&'a BTreeSet<String>>,
     pub(crate) now: SystemTime,
     pub(crate) max_age: Duration,
 }
 
-impl Scan<'_> {
-    /// One finding for each vulnerability of each package, the worst first.
+impl Scanner<'_> {
+    /// Returns one finding per vulnerability and package, the most severe first.
     pub(crate) fn findings(&self, bom: &Bom) -> Result<Vec<Vulnerability>, advisories::Error> {
-        // The same package may be in several places.
-        let mut places: BTreeMap<&str, Vec<&Package>> = BTreeMap::new();
+        // The same package may be installed in several locations.
+        let mut by_purl: BTreeMap<&str, Vec<&Package>> = BTreeMap::new();
         for package in &bom.packages {
-            places.entry(&package.purl).or_default().push(package);
+            by_purl.entry(&package.purl).or_default().push(package);
         }
-        let mut systems: HashMap<&str, &Package> = HashMap::new();
+        let mut distro_packages: HashMap<&str, &Package> = HashMap::new();
         for package in bom.packages.iter().filter(|package| package.kind.is_distro()) {
-            systems.entry(&package.name).or_insert(package);
+            distro_packages.entry(&package.name).or_insert(package);
         }
         let mut findings = Vec::new();
-        for packages in places.values() {
+        for packages in by_purl.values() {
             let hits = self.database.find_vulnerabilities(packages[0])?;
-            let owner = if hits.is_empty() { None } else { owner(&systems, packages) };
+            let owner = if hits.is_empty() { None } else { owning_package(&distro_packages, packages) };
             let harmless =
                 owner.map(|owner| self.database.find_not_affected(owner)).transpose()?.unwrap_or_default();
             for hit in hits {
-                let mut found = self.finding(&bom.list.target, packages, hit);
-                if let Some((owner, why)) = owner.zip(harmless.get(&found.finding.check)) {
-                    let why = match why {
+                let mut vuln = self.finding(&bom.list.target, packages, hit);
+                if let Some((owner, reason)) = owner.zip(harmless.get(&vuln.finding.check)) {
+                    let reason = match reason {
                         NotAffectedReason::Fixed => "fixed in",
                         NotAffectedReason::NeverAffected => "never affected",
                     };
-                    found.finding.status = Status::NotApplicable;
-                    found.waived =
-                        Some(format!("{why} {} {}, which it is part of", owner.name, owner.version));
+                    vuln.finding.status = Status::NotApplicable;
+                    vuln.waived =
+                        Some(format!("{reason} {} {}, which it is part of", owner.name, owner.version));
                 }
-                findings.push(found);
+                findings.push(vuln);
             }
         }
         findings.sort_by(|a, b| {
-            let bad = |found: &Vulnerability| {
-                (found.exploited == Some(true), found.finding.severity, found.epss_ppm)
-            };
-            let name = |found: &Vulnerability| (found.package.purl.clone(), found.finding.check.clone());
-            bad(b).cmp(&bad(a)).then_with(|| name(a).cmp(&name(b)))
+            let priority =
+                |vuln: &Vulnerability| (vuln.exploited == Some(true), vuln.finding.severity, vuln.epss_ppm);
+            let name = |vuln: &Vulnerability| (vuln.package.purl.clone(), vuln.finding.check.clone());
+            priority(b).cmp(&priority(a)).then_with(|| name(a).cmp(&name(b)))
         });
         Ok(findings)
     }
@@ -87,7 +86,7 @@ impl Scan<'_> {
             exploited: hit.exploited,
             published: hit.published,
             fixed_since: hit.fixed_since,
-            in_base: self.base.map(|base| {
+            in_base: self.base_layers.map(|base| {
                 packages
                     .iter()
                     .all(|package| package.layer.as_ref().is_some_and(|layer| base.contains(&layer.diff_id)))
@@ -98,18 +97,22 @@ impl Scan<'_> {
         }
     }
 
-    /// Packages of distributions whose source a list does not name, where data speaks of sources and
-    /// knows no such name: nothing could ever be found of them.
-    pub(crate) fn sourceless(&self, bom: &Bom) -> Result<Vec<UnreadableFile>, advisories::Error> {
+    /// Returns the distribution packages that can never match: the SBOM omits their source package, the feed
+    /// is keyed by source package, and the database does not know their own name.
+    pub(crate) fn packages_without_source(
+        &self,
+        bom: &Bom,
+    ) -> Result<Vec<UnreadableFile>, advisories::Error> {
         let mut unread = Vec::new();
         for package in bom.packages.iter().filter(|package| package.source_name.is_none()) {
             let distro = package.distro.as_deref().unwrap_or_default();
-            // Other feeds for RPM name the packages themselves.
-            let by_source = ["sle", "sl-", "opensuse", "mageia"].iter().any(|name| distro.starts_with(name));
-            let by_source = matches!(package.kind, PackageType::Deb | PackageType::Apk)
-                || package.kind == PackageType::Rpm && by_source;
+            // Other RPM feeds are keyed by binary package.
+            let is_keyed_by_source =
+                ["sle", "sl-", "opensuse", "mageia"].iter().any(|name| distro.starts_with(name));
+            let is_keyed_by_source = matches!(package.kind, PackageType::Deb | PackageType::Apk)
+                || package.kind == PackageType::Rpm && is_keyed_by_source;
             let (data, _) = self.database.data_state(package.kind, Some(distro), self.now, self.max_age);
-            if by_source && data != DataState::None && !self.database.has_entries_for(package)? {
+            if is_keyed_by_source && data != DataState::None && !self.database.has_entries_for(package)? {
                 let location = format!("{} {}", package.name, package.version);
                 unread.push(UnreadableFile {
                     location,
@@ -120,7 +123,7 @@ impl Scan<'_> {
         Ok(unread)
     }
 
-    /// What could be judged at all.
+    /// Summarizes which packages could be checked against current data.
     pub(crate) fn coverage(&self, bom: &Bom, findings: u64, allow_gaps: bool) -> Coverage {
         let mut counts: BTreeMap<(PackageType, Option<&str>), u64> = BTreeMap::new();
         for package in &bom.packages {
@@ -134,15 +137,15 @@ impl Scan<'_> {
                 CoveredSet { kind, distro: distro.map(str::to_owned), packages, data, data_from: from }
             })
             .collect();
-        let any = |data: DataState| sets.iter().any(|set| set.data == data);
+        let has_state = |data: DataState| sets.iter().any(|set| set.data == data);
         let error = if allow_gaps {
             None
         } else if !bom.list.unread.is_empty() {
             Some("unreadable")
-        } else if sets.is_empty() || any(DataState::None) {
-            // Where no package has a name, nobody knows what is in the programs.
+        } else if sets.is_empty() || has_state(DataState::None) {
+            // If no package was found, the contents of the image's programs are unknown.
             Some("no_data")
-        } else if any(DataState::Stale) {
+        } else if has_state(DataState::Stale) {
             Some("stale_data")
         } else {
             None
@@ -158,23 +161,26 @@ impl Scan<'_> {
     }
 }
 
-/// The distribution's package that a package of a language is part of, wherever it is.
-fn owner<'a>(systems: &HashMap<&str, &'a Package>, packages: &[&Package]) -> Option<&'a Package> {
+/// Returns the distribution package that owns a language package at all of its locations.
+fn owning_package<'a>(
+    distro_packages: &HashMap<&str, &'a Package>,
+    packages: &[&Package],
+) -> Option<&'a Package> {
     let name = packages[0].owner.as_ref()?;
-    let owner = *systems.get(name.as_str())?;
-    packages.iter().all(|part| part.owner.as_ref() == Some(name)).then_some(owner)
+    let owner = *distro_packages.get(name.as_str())?;
+    packages.iter().all(|package| package.owner.as_ref() == Some(name)).then_some(owner)
 }
 
-/// A set of packages in words: `deb packages of debian-12`.
-pub(crate) fn named(set: &CoveredSet) -> String {
+/// Describes a package set, such as `deb packages of debian-12`.
+pub(crate) fn describe_set(set: &CoveredSet) -> String {
     match &set.distro {
         Some(distro) => format!("{} packages of {distro}", set.kind.as_str()),
         None => format!("{} packages", set.kind.as_str()),
     }
 }
 
-/// A severity as reports write it.
-pub(crate) fn capital(severity: Severity) -> &'static str {
+/// Returns the capitalized name of a severity, as reports use it.
+pub(crate) fn severity_label(severity: Severity) -> &'static str {
     match severity {
         Severity::Unknown => "Unknown",
         Severity::Info => "Info",
@@ -199,9 +205,9 @@ mod tests {
             "ranges":[{"type":"ECOSYSTEM","events":[{"introduced":"0"},{"fixed":"1.26.18"}]}]}]}"#,
     ];
 
-    /// What becomes of urllib3 1.26.12 that came with this version of Debian's package,
-    /// and is at a second place with this owner.
-    fn judged(version: &str, second: Option<&str>) -> Vec<(String, Status, Option<String>)> {
+    /// Scans urllib3 1.26.12, installed by this version of Debian's package and again at a second location
+    /// that `second_owner` owns.
+    fn scan_urllib3(version: &str, second_owner: Option<&str>) -> Vec<(String, Status, Option<String>)> {
         let mut builder = advisories::Builder::default();
         let feed = image_records::VulnerabilityFeed {
             name: "osv".into(),
@@ -212,12 +218,12 @@ mod tests {
         builder.start_feed(feed, false);
         for entry in ENTRIES {
             let EntryContent::Advisory(advisory) = parse_osv_json(entry.as_bytes()).unwrap().content else {
-                panic!("it is left out")
+                panic!("the entry was skipped")
             };
             builder.add(*advisory).unwrap();
         }
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("v.db");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("v.db");
         std::fs::write(&path, builder.build().bytes).unwrap();
 
         let mut debian = Package::new(PackageType::Deb, "python3-urllib3", version, "var/lib/dpkg/status");
@@ -227,31 +233,35 @@ mod tests {
         let mut python = Package::new(PackageType::Pypi, "urllib3", "1.26.12", "usr/lib/python3/METADATA");
         python.purl = "pkg:pypi/urllib3@1.26.12".into();
         python.owner = Some("python3-urllib3".into());
-        let again = Package { owner: second.map(str::to_owned), ..python.clone() };
-        let bom = Bom { packages: vec![debian, python, again], ..Bom::default() };
+        let second_copy = Package { owner: second_owner.map(str::to_owned), ..python.clone() };
+        let bom = Bom { packages: vec![debian, python, second_copy], ..Bom::default() };
         let database = Database::open(&path).unwrap();
-        let scan =
-            Scan { database: &database, base: None, now: SystemTime::UNIX_EPOCH, max_age: Duration::MAX };
-        let found = scan.findings(&bom).unwrap().into_iter();
-        found.map(|found| (found.finding.check, found.finding.status, found.waived)).collect()
+        let scanner = Scanner {
+            database: &database,
+            base_layers: None,
+            now: SystemTime::UNIX_EPOCH,
+            max_age: Duration::MAX,
+        };
+        let findings = scanner.findings(&bom).unwrap().into_iter();
+        findings.map(|vuln| (vuln.finding.check, vuln.finding.status, vuln.waived)).collect()
     }
 
     #[test]
-    fn what_the_distribution_has_mended_in_its_own_package_does_no_harm() {
-        let mended = judged("1.26.12-1+deb12u1", Some("python3-urllib3"));
-        let why = "fixed in python3-urllib3 1.26.12-1+deb12u1, which it is part of";
+    fn vulnerability_fixed_by_the_owning_distro_package_is_not_applicable() {
+        let fixed = scan_urllib3("1.26.12-1+deb12u1", Some("python3-urllib3"));
+        let reason = "fixed in python3-urllib3 1.26.12-1+deb12u1, which it is part of";
         let fails = |check: &str| (check.to_owned(), Status::Fail, None);
         assert_eq!(
-            mended,
+            fixed,
             [
-                ("CVE-2023-43804".to_owned(), Status::NotApplicable, Some(why.to_owned())),
-                // Debian has said nothing of it.
+                ("CVE-2023-43804".to_owned(), Status::NotApplicable, Some(reason.to_owned())),
+                // Debian has no entry for this CVE.
                 fails("CVE-2023-45803"),
             ]
         );
-        let own = [fails("CVE-2023-43804"), fails("CVE-2023-45803")];
-        assert_eq!(judged("1.26.12-1+deb12u1", None), own, "the second one is not Debian's");
-        let old = judged("1.26.12-1", Some("python3-urllib3"));
+        let both_fail = [fails("CVE-2023-43804"), fails("CVE-2023-45803")];
+        assert_eq!(scan_urllib3("1.26.12-1+deb12u1", None), both_fail, "Debian does not own the second copy");
+        let old = scan_urllib3("1.26.12-1", Some("python3-urllib3"));
         assert!(old.len() == 3 && old.iter().all(|(_, status, _)| *status == Status::Fail), "{old:?}");
     }
 }

@@ -1,22 +1,23 @@
-//! What Clair 4's matcher answers for a manifest: maps by numbers, and who belongs to whom.
+//! Clair 4's vulnerability report: packages and vulnerabilities keyed by numeric ID, and the mapping between
+//! them.
 
 use std::collections::BTreeMap;
 
 use records::Status;
 use serde_json::{Map, Value, json};
 
-use super::Scanned;
-use crate::scan::capital;
+use super::ScanResult;
+use crate::scan::severity_label;
 
-pub(super) fn report(scan: &Scanned) -> Value {
+pub(super) fn report(scan: &ScanResult) -> Value {
     let distro = scan.bom.list.distro.as_deref();
     let distribution = distro.map(|distro| {
         let (id, version) = distro.split_once('-').unwrap_or((distro, ""));
         json!({"id": "1", "did": id, "name": id, "version": version, "version_id": version, "pretty_name": distro})
     });
-    let (mut packages, mut environments, mut numbers) = (Map::new(), Map::new(), BTreeMap::new());
+    let (mut packages, mut environments, mut ids_by_purl) = (Map::new(), Map::new(), BTreeMap::new());
     for package in &scan.bom.packages {
-        let number = *numbers.entry(package.purl.as_str()).or_insert_with(|| packages.len() + 1);
+        let number = *ids_by_purl.entry(package.purl.as_str()).or_insert_with(|| packages.len() + 1);
         let id = number.to_string();
         let source = package
             .source_name
@@ -25,41 +26,43 @@ pub(super) fn report(scan: &Scanned) -> Value {
         packages.entry(&id).or_insert_with(|| {
             json!({"id": id, "name": package.name, "version": package.version, "kind": "binary", "source": source})
         });
-        let place = json!({
+        let environment = json!({
             "package_db": package.location,
             "introduced_in": package.layer.as_ref().map(|layer| &layer.diff_id),
             "distribution_id": if package.kind.is_distro() && distro.is_some() { "1" } else { "" },
         });
-        if let Some(places) = environments.entry(&id).or_insert_with(|| json!([])).as_array_mut() {
-            places.push(place);
+        if let Some(list) = environments.entry(&id).or_insert_with(|| json!([])).as_array_mut() {
+            list.push(environment);
         }
     }
-    let (mut vulnerabilities, mut belongs) = (Map::new(), Map::new());
-    let counted = scan.findings.iter().filter(|found| found.finding.status != Status::NotApplicable);
-    for (number, found) in (1_usize..).zip(counted) {
-        let finding = &found.finding;
-        let severity = capital(finding.severity);
+    let (mut vulnerabilities, mut package_vulnerabilities) = (Map::new(), Map::new());
+    let applicable = scan.findings.iter().filter(|vuln| vuln.finding.status != Status::NotApplicable);
+    for (number, vuln) in (1_usize..).zip(applicable) {
+        let finding = &vuln.finding;
+        let severity = severity_label(finding.severity);
         let id = number.to_string();
-        let package = numbers.get(found.package.purl.as_str()).map(ToString::to_string).unwrap_or_default();
+        let package =
+            ids_by_purl.get(vuln.package.purl.as_str()).map(ToString::to_string).unwrap_or_default();
         vulnerabilities.insert(
             id.clone(),
             json!({
                 "id": id,
-                "updater": found.matched.feed,
+                "updater": vuln.matched.feed,
                 "name": finding.check,
                 "description": finding.why,
-                "issued": found.published,
+                "issued": vuln.published,
                 "links": finding.reference.as_deref().unwrap_or_default(),
                 "severity": severity,
-                // Clair knows no `Info`.
+                // Clair has no severity `Info`.
                 "normalized_severity": if severity == "Info" { "Negligible" } else { severity },
-                "package": {"name": found.package.source_name.as_ref().unwrap_or(&found.package.name)},
+                "package": {"name": vuln.package.source_name.as_ref().unwrap_or(&vuln.package.name)},
                 "distribution": distribution,
                 "fixed_in_version": finding.want.as_deref().unwrap_or_default(),
             }),
         );
-        if let Some(all) = belongs.entry(package).or_insert_with(|| json!([])).as_array_mut() {
-            all.push(json!(id));
+        if let Some(ids) = package_vulnerabilities.entry(package).or_insert_with(|| json!([])).as_array_mut()
+        {
+            ids.push(json!(id));
         }
     }
     json!({
@@ -69,7 +72,7 @@ pub(super) fn report(scan: &Scanned) -> Value {
         "repository": {},
         "environments": environments,
         "vulnerabilities": vulnerabilities,
-        "package_vulnerabilities": belongs,
+        "package_vulnerabilities": package_vulnerabilities,
     })
 }
 
@@ -81,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_package_is_of_no_distribution_where_the_image_names_none() {
+    fn package_has_no_distribution_id_if_the_image_has_no_distro() {
         let coverage = Coverage {
             target: "app".to_owned(),
             digest: None,
@@ -95,7 +98,7 @@ mod tests {
         let mut bom = sbom::Bom { packages: vec![package], ..sbom::Bom::default() };
         for (distro, id) in [(None, ""), (Some("debian-12"), "1")] {
             bom.list.distro = distro.map(str::to_owned);
-            let report = report(&Scanned { bom: &bom, findings: &[], coverage: &coverage, now });
+            let report = report(&ScanResult { bom: &bom, findings: &[], coverage: &coverage, now });
             assert_eq!(report["environments"]["1"][0]["distribution_id"], id);
             assert_eq!(report["distributions"].get("1").is_some(), distro.is_some());
         }

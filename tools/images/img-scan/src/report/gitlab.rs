@@ -4,10 +4,10 @@ use image_records::Vulnerability;
 use records::Status;
 use serde_json::{Value, json};
 
-use super::{Scanned, title};
-use crate::scan::capital;
+use super::{ScanResult, title};
+use crate::scan::severity_label;
 
-pub(super) fn report(scan: &Scanned) -> Value {
+pub(super) fn report(scan: &ScanResult) -> Value {
     let tool = json!({
         "id": "img-scan",
         "name": "img-scan",
@@ -16,7 +16,8 @@ pub(super) fn report(scan: &Scanned) -> Value {
     });
     // `yyyy-mm-ddThh:mm:ss`, without a zone.
     let time: String = cli::rfc3339(scan.now).to_string().chars().take(19).collect();
-    let found = scan.findings.iter().filter(|found| found.finding.status != Status::NotApplicable);
+    let applicable =
+        scan.findings.iter().filter(|applicable| applicable.finding.status != Status::NotApplicable);
     json!({
         "version": "15.0.4",
         "scan": {
@@ -27,24 +28,24 @@ pub(super) fn report(scan: &Scanned) -> Value {
             "start_time": time,
             "end_time": time,
         },
-        "vulnerabilities": found.map(|found| vulnerability(scan, found)).collect::<Vec<_>>(),
+        "vulnerabilities": applicable.map(|vuln| vulnerability(scan, vuln)).collect::<Vec<_>>(),
     })
 }
 
-fn vulnerability(scan: &Scanned, found: &Vulnerability) -> Value {
-    let finding = &found.finding;
-    let names = [&finding.check].into_iter().chain(&found.aliases);
+fn vulnerability(scan: &ScanResult, vuln: &Vulnerability) -> Value {
+    let finding = &vuln.finding;
+    let names = [&finding.check].into_iter().chain(&vuln.aliases);
     let mut vulnerability = json!({
-        "id": format!("{} {}", finding.check, found.package.purl),
-        "name": cut(&title(found), 255),
+        "id": format!("{} {}", finding.check, vuln.package.purl),
+        "name": truncate(&title(vuln), 255),
         "description": finding.why,
-        "severity": capital(finding.severity),
-        "solution": cut(finding.fix.as_deref().unwrap_or("No fixed version yet."), 7000),
+        "severity": severity_label(finding.severity),
+        "solution": truncate(finding.fix.as_deref().unwrap_or("No fixed version yet."), 7000),
         "identifiers": names.map(|name| identifier(name)).collect::<Vec<_>>(),
         "location": {
-            "dependency": {"package": {"name": found.package.name}, "version": found.package.version},
+            "dependency": {"package": {"name": vuln.package.name}, "version": vuln.package.version},
             "operating_system": scan.bom.list.distro.as_deref().unwrap_or("unknown"),
-            "image": image(&scan.coverage.target, scan.coverage.digest.as_deref()),
+            "image": image_name(&scan.coverage.target, scan.coverage.digest.as_deref()),
         },
     });
     if let Some(url) = &finding.reference {
@@ -58,8 +59,8 @@ fn identifier(name: &str) -> Value {
     json!({"type": kind, "name": name, "value": name})
 }
 
-/// The schema wants a tag or a digest.
-fn image(target: &str, digest: Option<&str>) -> String {
+/// Returns the image name with a tag or digest, as the schema requires.
+fn image_name(target: &str, digest: Option<&str>) -> String {
     let last = target.rsplit('/').next().unwrap_or(target);
     match digest {
         _ if last.contains(':') => target.to_owned(),
@@ -68,6 +69,6 @@ fn image(target: &str, digest: Option<&str>) -> String {
     }
 }
 
-fn cut(text: &str, characters: usize) -> String {
-    text.chars().take(characters).collect()
+fn truncate(text: &str, max_chars: usize) -> String {
+    text.chars().take(max_chars).collect()
 }

@@ -1,15 +1,15 @@
-//! JUnit's XML, as Jenkins' junit step reads it: a suite for each set of
-//! packages, a test for each package with a fault, a test for the rest.
+//! `JUnit` XML for the `junit` step of Jenkins: one suite per package set, one failed test per vulnerable
+//! package, and one test for all other packages.
 
 use std::collections::BTreeMap;
 
 use image_records::{CoveredSet, DataState, Vulnerability};
 use records::Status;
 
-use super::{Scanned, title};
-use crate::scan::named;
+use super::{ScanResult, title};
+use crate::scan::describe_set;
 
-pub(super) fn report(scan: &Scanned) -> String {
+pub(super) fn report(scan: &ScanResult) -> String {
     let suites: String = scan.coverage.sets.iter().map(|set| suite(scan, set)).collect();
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"{}\">\n{suites}</testsuites>\n",
@@ -17,28 +17,28 @@ pub(super) fn report(scan: &Scanned) -> String {
     )
 }
 
-fn suite(scan: &Scanned, set: &CoveredSet) -> String {
-    let mut faulty: BTreeMap<&str, Vec<&Vulnerability>> = BTreeMap::new();
-    for found in scan.findings {
-        let distro = found.package.distro.as_ref().filter(|_| set.kind.is_distro());
-        let ours = found.package.kind == set.kind && distro == set.distro.as_ref();
-        if ours && found.finding.status != Status::NotApplicable {
-            faulty.entry(&found.package.purl).or_default().push(found);
+fn suite(scan: &ScanResult, set: &CoveredSet) -> String {
+    let mut vulnerable: BTreeMap<&str, Vec<&Vulnerability>> = BTreeMap::new();
+    for vuln in scan.findings {
+        let distro = vuln.package.distro.as_ref().filter(|_| set.kind.is_distro());
+        let is_in_set = vuln.package.kind == set.kind && distro == set.distro.as_ref();
+        if is_in_set && vuln.finding.status != Status::NotApplicable {
+            vulnerable.entry(&vuln.package.purl).or_default().push(vuln);
         }
     }
-    let suite = escape(&named(set));
-    // A package is counted at each of its places.
-    let places: usize = faulty.values().map(|found| found[0].locations.len()).sum();
-    let rest = set.packages.saturating_sub(places as u64);
-    let blind = set.data != DataState::Ok;
+    let suite = escape(&describe_set(set));
+    // `set.packages` counts a package once per location.
+    let location_count: usize = vulnerable.values().map(|vulns| vulns[0].locations.len()).sum();
+    let other_count = set.packages.saturating_sub(location_count as u64);
+    let lacks_data = set.data != DataState::Ok;
     let mut tests = String::new();
-    for (purl, found) in &faulty {
-        let ids: Vec<_> = found.iter().map(|found| found.finding.check.as_str()).collect();
-        let text: String = found
+    for (purl, vulns) in &vulnerable {
+        let ids: Vec<_> = vulns.iter().map(|vuln| vuln.finding.check.as_str()).collect();
+        let text: String = vulns
             .iter()
-            .map(|found| {
-                let fix = found.finding.fix.as_deref().unwrap_or("no fixed version yet");
-                format!("{}: {fix}\n", title(found))
+            .map(|vuln| {
+                let fix = vuln.finding.fix.as_deref().unwrap_or("no fixed version yet");
+                format!("{}: {fix}\n", title(vuln))
             })
             .collect();
         tests += &format!(
@@ -48,20 +48,21 @@ fn suite(scan: &Scanned, set: &CoveredSet) -> String {
             escape(&text)
         );
     }
-    if rest > 0 {
-        let outcome = if blind { "<error message=\"no current data\"/>" } else { "" };
-        tests +=
-            &format!("    <testcase classname=\"{suite}\" name=\"{rest} others\">{outcome}</testcase>\n");
+    if other_count > 0 {
+        let outcome = if lacks_data { "<error message=\"no current data\"/>" } else { "" };
+        tests += &format!(
+            "    <testcase classname=\"{suite}\" name=\"{other_count} others\">{outcome}</testcase>\n"
+        );
     }
     format!(
         "  <testsuite name=\"{suite}\" tests=\"{}\" failures=\"{}\" errors=\"{}\">\n{tests}  </testsuite>\n",
-        faulty.len() + usize::from(rest > 0),
-        faulty.len(),
-        u8::from(blind && rest > 0)
+        vulnerable.len() + usize::from(other_count > 0),
+        vulnerable.len(),
+        u8::from(lacks_data && other_count > 0)
     )
 }
 
-/// Text for elements and attributes; what XML 1.0 cannot hold becomes a question mark (section 2.2).
+/// Escapes text for elements and attributes. Characters that XML 1.0 forbids (section 2.2) become `?`.
 fn escape(text: &str) -> String {
     text.chars()
         .map(|character| match character {
@@ -84,10 +85,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_package_with_a_fault_is_no_other_in_any_suite() {
+    fn vulnerable_package_is_not_counted_among_the_others() {
         let scan = include_str!("../../../../../tests/fixtures/examples/scan.ndjson");
-        let mut found: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
-        found.locations.push("var/lib/dpkg/status.d/libssl3".to_owned());
+        let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
+        vuln.locations.push("var/lib/dpkg/status.d/libssl3".to_owned());
         let set = |distro: Option<&str>, packages| CoveredSet {
             kind: PackageType::Deb,
             distro: distro.map(str::to_owned),
@@ -105,7 +106,7 @@ mod tests {
         };
         let bom = sbom::Bom::default();
         let now = std::time::SystemTime::UNIX_EPOCH;
-        let report = report(&Scanned { bom: &bom, findings: &[found], coverage: &coverage, now });
+        let report = report(&ScanResult { bom: &bom, findings: &[vuln], coverage: &coverage, now });
         for suite in [
             r#"<testsuite name="deb packages" tests="1" failures="0" errors="0">"#,
             r#"<testsuite name="deb packages of debian-12" tests="1" failures="1" errors="0">"#,

@@ -7,25 +7,25 @@ use quoting::percent_encode;
 use records::{Severity, Status};
 use serde_json::{Value, json};
 
-use super::{Scanned, title};
-use crate::scan::named;
+use super::{ScanResult, title};
+use crate::scan::describe_set;
 
-pub(super) fn report(scan: &Scanned) -> Value {
+pub(super) fn report(scan: &ScanResult) -> Value {
     let mut rules: Vec<Value> = Vec::new();
-    let mut known: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut rule_indexes: BTreeMap<&str, usize> = BTreeMap::new();
     let mut results = Vec::new();
-    for found in scan.findings {
-        let index = *known.entry(&found.finding.check).or_insert_with(|| {
-            rules.push(rule(found));
+    for vuln in scan.findings {
+        let index = *rule_indexes.entry(&vuln.finding.check).or_insert_with(|| {
+            rules.push(rule(vuln));
             rules.len() - 1
         });
-        results.push(result(found, index, &scan.bom.list.target));
+        results.push(result(vuln, index, &scan.bom.list.target));
     }
-    let blind = scan.coverage.sets.iter().filter(|set| set.data != DataState::Ok);
-    let blind = blind.map(|set| format!("no current data for {}", named(set)));
+    let without_data = scan.coverage.sets.iter().filter(|set| set.data != DataState::Ok);
+    let without_data = without_data.map(|set| format!("no current data for {}", describe_set(set)));
     let unread = scan.coverage.unread.iter().map(|file| format!("{}: {}", file.location, file.why));
     let notifications: Vec<_> =
-        blind.chain(unread).map(|text| json!({"level": "error", "message": {"text": text}})).collect();
+        without_data.chain(unread).map(|text| json!({"level": "error", "message": {"text": text}})).collect();
     json!({
         "$schema": "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json",
         "version": "2.1.0",
@@ -41,57 +41,56 @@ pub(super) fn report(scan: &Scanned) -> Value {
     })
 }
 
-fn rule(found: &Vulnerability) -> Value {
-    let finding = &found.finding;
-    let about = or(&finding.why, &finding.check);
+fn rule(vuln: &Vulnerability) -> Value {
+    let finding = &vuln.finding;
+    let description = non_empty_or(&finding.why, &finding.check);
     let mut rule = json!({
         "id": finding.check,
         "shortDescription": {"text": finding.check},
-        "fullDescription": {"text": about},
-        // GitHub's code scanning shows it with the alert, and takes no rule without.
-        "help": {"text": about},
+        "fullDescription": {"text": description},
+        // GitHub code scanning requires `help` in every rule and shows it with the alert.
+        "help": {"text": description},
         "defaultConfiguration": {"level": level(finding.severity)},
         "properties": {"tags": ["security", "vulnerability"], "security-severity": score(finding.severity)},
     });
     if let Some(url) = &finding.reference {
         rule["helpUri"] = json!(url);
-        rule["help"]["text"] = json!(format!("{about}\n{url}"));
+        rule["help"]["text"] = json!(format!("{description}\n{url}"));
     }
     rule
 }
 
-/// What a list of packages does not tell the place of is in the image: code scanning takes no result
-/// without a place.
-fn result(found: &Vulnerability, index: usize, target: &str) -> Value {
-    let finding = &found.finding;
+/// Builds a SARIF result. Code scanning requires a location, so a package without one gets the image's name.
+fn result(vuln: &Vulnerability, rule_index: usize, target: &str) -> Value {
+    let finding = &vuln.finding;
     let fix = finding.fix.as_deref().unwrap_or("no fixed version yet");
-    let locations: Vec<_> = found
+    let locations: Vec<_> = vuln
         .locations
         .iter()
         .map(|file| {
-            let file = or(file, or(target, &found.package.name));
-            let place =
+            let file = non_empty_or(file, non_empty_or(target, &vuln.package.name));
+            let location =
                 json!({"artifactLocation": {"uri": percent_encode(file, "/+@")}, "region": {"startLine": 1}});
-            json!({"physicalLocation": place, "message": {"text": file}})
+            json!({"physicalLocation": location, "message": {"text": file}})
         })
         .collect();
     let mut result = json!({
         "ruleId": finding.check,
-        "ruleIndex": index,
+        "ruleIndex": rule_index,
         "level": level(finding.severity),
-        "message": {"text": format!("{}: {fix}", title(found))},
+        "message": {"text": format!("{}: {fix}", title(vuln))},
         "locations": locations,
-        "partialFingerprints": {"package/v1": format!("{} {}", finding.check, found.package.purl)},
+        "partialFingerprints": {"package/v1": format!("{} {}", finding.check, vuln.package.purl)},
     });
     if finding.status == Status::NotApplicable {
-        let why = found.waived.as_deref().unwrap_or_default();
-        result["suppressions"] = json!([{"kind": "external", "justification": why}]);
+        let justification = vuln.waived.as_deref().unwrap_or_default();
+        result["suppressions"] = json!([{"kind": "external", "justification": justification}]);
     }
     result
 }
 
-fn or<'a>(text: &'a str, other: &'a str) -> &'a str {
-    if text.is_empty() { other } else { text }
+fn non_empty_or<'a>(text: &'a str, fallback: &'a str) -> &'a str {
+    if text.is_empty() { fallback } else { text }
 }
 
 fn level(severity: Severity) -> &'static str {
@@ -102,7 +101,7 @@ fn level(severity: Severity) -> &'static str {
     }
 }
 
-/// The least score of a severity: code scanning makes the severity of it again.
+/// Returns the lowest score of a severity, which code scanning maps back to that severity.
 fn score(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "9.0",
@@ -120,32 +119,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn code_scanning_finds_help_with_every_rule() {
+    fn every_rule_has_help_text() {
         let scan = include_str!("../../../../../tests/fixtures/examples/scan.ndjson");
-        let mut found: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
-        found.finding.why = "A broken file ends the reader".to_owned();
-        found.finding.reference = Some("https://example.com/1".to_owned());
-        assert_eq!(rule(&found)["help"]["text"], "A broken file ends the reader\nhttps://example.com/1");
-        found.finding.reference = None;
-        assert_eq!(rule(&found)["help"]["text"], "A broken file ends the reader");
+        let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
+        vuln.finding.why = "A broken file ends the reader".to_owned();
+        vuln.finding.reference = Some("https://example.com/1".to_owned());
+        assert_eq!(rule(&vuln)["help"]["text"], "A broken file ends the reader\nhttps://example.com/1");
+        vuln.finding.reference = None;
+        assert_eq!(rule(&vuln)["help"]["text"], "A broken file ends the reader");
     }
 
     #[test]
-    fn a_result_has_a_place_even_if_the_list_names_none() {
+    fn result_has_a_location_even_if_the_sbom_has_none() {
         let scan = include_str!("../../../../../tests/fixtures/examples/scan.ndjson");
-        let mut found: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
-        found.locations = vec![String::new()];
-        let place = |target| {
-            let place =
-                &result(&found, 0, target)["locations"][0]["physicalLocation"]["artifactLocation"]["uri"];
-            place.as_str().unwrap().to_owned()
+        let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
+        vuln.locations = vec![String::new()];
+        let location_uri = |target| {
+            let uri =
+                &result(&vuln, 0, target)["locations"][0]["physicalLocation"]["artifactLocation"]["uri"];
+            uri.as_str().unwrap().to_owned()
         };
-        assert_eq!(place("till:2"), "till%3A2");
-        assert_eq!(place(""), "libssl3");
+        assert_eq!(location_uri("till:2"), "till%3A2");
+        assert_eq!(location_uri(""), "libssl3");
     }
 
     #[test]
-    fn a_report_that_is_not_whole_names_the_files_nobody_understood() {
+    fn incomplete_report_lists_the_unreadable_files() {
         let coverage = Coverage {
             target: "app".to_owned(),
             digest: None,
@@ -156,8 +155,8 @@ mod tests {
         };
         let bom = sbom::Bom::default();
         let now = std::time::SystemTime::UNIX_EPOCH;
-        let report = report(&Scanned { bom: &bom, findings: &[], coverage: &coverage, now });
-        let told = &report["runs"][0]["invocations"][0]["toolExecutionNotifications"];
-        assert_eq!(told[0]["message"]["text"], "app.jar: no ZIP archive");
+        let report = report(&ScanResult { bom: &bom, findings: &[], coverage: &coverage, now });
+        let notifications = &report["runs"][0]["invocations"][0]["toolExecutionNotifications"];
+        assert_eq!(notifications[0]["message"]["text"], "app.jar: no ZIP archive");
     }
 }
