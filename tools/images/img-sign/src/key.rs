@@ -1,4 +1,4 @@
-//! ECDSA keys on P-256: cosign's own, or those of openssl.
+//! ECDSA P-256 keys in the PEM formats of cosign and openssl.
 
 use data_encoding::{BASE64, HEXLOWER};
 use ring::digest::{SHA256, digest};
@@ -9,96 +9,97 @@ use ring::signature::{
 
 use crate::secretbox;
 
-/// What comes before the point in the DER of every public key on P-256 (RFC 5480 section 2).
-const P256: [u8; 26] = [
+/// DER prefix of every P-256 public key; the curve point follows it (RFC 5480 section 2).
+const P256_DER_PREFIX: [u8; 26] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a, 0x86,
     0x48, 0xce, 0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00,
 ];
 
-/// What is wrong with a key.
+/// An error in parsing or using a key.
 #[derive(Debug)]
-pub(crate) struct Wrong(String);
+pub(crate) struct KeyError(String);
 
-impl std::fmt::Display for Wrong {
+impl std::fmt::Display for KeyError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Wrong {}
+impl std::error::Error for KeyError {}
 
-/// A key that signs.
-pub(crate) struct Private(EcdsaKeyPair);
+/// A signing key.
+pub(crate) struct PrivateKey(EcdsaKeyPair);
 
-/// A key that verifies: a point on the curve, uncompressed.
-pub(crate) struct Public(Vec<u8>);
+/// A verification key: an uncompressed curve point.
+pub(crate) struct PublicKey(Vec<u8>);
 
-impl Private {
-    /// Reads a key in PEM; the password is for one that is encrypted.
-    pub(crate) fn parse(pem: &str, password: &str) -> Result<Self, Wrong> {
-        let (label, der) = block(pem).ok_or_else(|| Wrong("no PEM key".to_owned()))?;
+impl PrivateKey {
+    /// Parses a PEM key. `password` is used only if the key is encrypted.
+    pub(crate) fn parse(pem: &str, password: &str) -> Result<Self, KeyError> {
+        let (label, der) = first_key_block(pem).ok_or_else(|| KeyError("no PEM key".to_owned()))?;
         let der = match label {
             "PRIVATE KEY" => der,
             "ENCRYPTED SIGSTORE PRIVATE KEY" | "ENCRYPTED COSIGN PRIVATE KEY" => {
-                let opened = secretbox::open(&der, password).map_err(Wrong)?;
-                let why = "wrong password; it comes from $COSIGN_PASSWORD or --password";
-                opened.ok_or_else(|| Wrong(why.to_owned()))?
+                let decrypted = secretbox::decrypt(&der, password).map_err(KeyError)?;
+                let reason = "wrong password; it comes from $COSIGN_PASSWORD or --password";
+                decrypted.ok_or_else(|| KeyError(reason.to_owned()))?
             }
             "PUBLIC KEY" => {
-                return Err(Wrong("this is a public key: signing needs the private one".to_owned()));
+                return Err(KeyError("this is a public key: signing needs the private one".to_owned()));
             }
             other => {
-                let way = "convert it with `openssl pkcs8 -topk8 -nocrypt`";
-                return Err(Wrong(format!("`{other}` is not known here; {way}")));
+                let hint = "convert it with `openssl pkcs8 -topk8 -nocrypt`";
+                return Err(KeyError(format!("`{other}` is not known here; {hint}")));
             }
         };
         let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &der, &SystemRandom::new());
-        key.map(Self).map_err(|_| Wrong("not an ECDSA key on P-256".to_owned()))
+        key.map(Self).map_err(|_| KeyError("not an ECDSA key on P-256".to_owned()))
     }
 
-    /// Signs a text; the signature is DER (RFC 3279 section 2.2.3).
-    pub(crate) fn sign(&self, text: &[u8]) -> Result<Vec<u8>, Wrong> {
-        let made = self.0.sign(&SystemRandom::new(), text);
-        made.map(|made| made.as_ref().to_vec())
-            .map_err(|_| Wrong("the system provides no random numbers".to_owned()))
+    /// Signs a message. The signature is DER-encoded (RFC 3279 section 2.2.3).
+    pub(crate) fn sign(&self, message: &[u8]) -> Result<Vec<u8>, KeyError> {
+        let signature = self.0.sign(&SystemRandom::new(), message);
+        signature
+            .map(|signature| signature.as_ref().to_vec())
+            .map_err(|_| KeyError("the system provides no random numbers".to_owned()))
     }
 
-    pub(crate) fn public(&self) -> Public {
-        Public(self.0.public_key().as_ref().to_vec())
+    pub(crate) fn public(&self) -> PublicKey {
+        PublicKey(self.0.public_key().as_ref().to_vec())
     }
 }
 
-impl Public {
-    /// Reads a public key in PEM.
-    pub(crate) fn parse(pem: &str) -> Result<Self, Wrong> {
-        let (label, der) = block(pem).ok_or_else(|| Wrong("no PEM key".to_owned()))?;
-        match (label, der.strip_prefix(&P256)) {
+impl PublicKey {
+    /// Parses a PEM public key.
+    pub(crate) fn parse(pem: &str) -> Result<Self, KeyError> {
+        let (label, der) = first_key_block(pem).ok_or_else(|| KeyError("no PEM key".to_owned()))?;
+        match (label, der.strip_prefix(&P256_DER_PREFIX)) {
             ("PUBLIC KEY", Some(point)) if point.len() == 65 => Ok(Self(point.to_vec())),
-            ("PUBLIC KEY", _) => Err(Wrong("not an ECDSA key on P-256".to_owned())),
-            _ => Err(Wrong(
+            ("PUBLIC KEY", _) => Err(KeyError("not an ECDSA key on P-256".to_owned())),
+            _ => Err(KeyError(
                 "not a public key: extract it from the private key with `openssl pkey -pubout`".to_owned(),
             )),
         }
     }
 
-    /// The SHA-256 of its DER, hex.
+    /// Returns the SHA-256 of the key's DER encoding, in hex.
     pub(crate) fn id(&self) -> String {
-        HEXLOWER.encode(digest(&SHA256, &[&P256[..], &self.0].concat()).as_ref())
+        HEXLOWER.encode(digest(&SHA256, &[&P256_DER_PREFIX[..], &self.0].concat()).as_ref())
     }
 
-    /// The same as cosign 3 names a key in a bundle: base64.
+    /// Returns the same hash as `id` in base64, which is how cosign 3 identifies a key in a bundle.
     pub(crate) fn hint(&self) -> String {
-        BASE64.encode(digest(&SHA256, &[&P256[..], &self.0].concat()).as_ref())
+        BASE64.encode(digest(&SHA256, &[&P256_DER_PREFIX[..], &self.0].concat()).as_ref())
     }
 
-    pub(crate) fn verifies(&self, text: &[u8], signature: &[u8]) -> bool {
-        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &self.0).verify(text, signature).is_ok()
+    pub(crate) fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
+        UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, &self.0).verify(message, signature).is_ok()
     }
 }
 
-/// The label and the content of the first PEM block (RFC 7468) that holds a key.
-/// openssl writes the parameters of the curve before it.
-fn block(pem: &str) -> Option<(&str, Vec<u8>)> {
+/// Returns the label and DER content of the first PEM block (RFC 7468) that holds a key. openssl writes a
+/// block of curve parameters before it.
+fn first_key_block(pem: &str) -> Option<(&str, Vec<u8>)> {
     let mut rest = pem;
     loop {
         let (label, after) = rest.split_once("-----BEGIN ")?.1.split_once("-----")?;
@@ -115,17 +116,18 @@ fn block(pem: &str) -> Option<(&str, Vec<u8>)> {
 mod tests {
     use super::*;
 
-    /// Made by `openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256` for this test alone.
+    /// Test-only key, generated by `openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256`.
     const KEY: &str = include_str!("../tests/keys/openssl.key");
     const PUBLIC: &str = include_str!("../tests/keys/openssl.pub");
-    /// Made by cosign's own packages, with the password `s3cret`.
-    const COSIGN: &str = include_str!("../tests/keys/cosign.key");
+    /// Generated by cosign's own packages, with the password `s3cret`.
+    const COSIGN_KEY: &str = include_str!("../tests/keys/cosign.key");
     const COSIGN_PUBLIC: &str = include_str!("../tests/keys/cosign.pub");
 
     #[test]
-    fn what_a_key_signs_its_public_half_verifies() {
-        for (key, public) in [(KEY, PUBLIC), (COSIGN, COSIGN_PUBLIC)] {
-            let (key, public) = (Private::parse(key, "s3cret").unwrap(), Public::parse(public).unwrap());
+    fn public_key_verifies_signatures_of_its_private_key() {
+        for (key, public) in [(KEY, PUBLIC), (COSIGN_KEY, COSIGN_PUBLIC)] {
+            let (key, public) =
+                (PrivateKey::parse(key, "s3cret").unwrap(), PublicKey::parse(public).unwrap());
             assert_eq!(key.public().id(), public.id());
             let signature = key.sign(b"text").unwrap();
             assert!(public.verifies(b"text", &signature));
@@ -134,14 +136,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_key_is_said_and_never_what_is_in_it() {
-        let wrong =
-            |pem: &str, password: &str| Private::parse(pem, password).map(|_| ()).unwrap_err().to_string();
-        assert!(wrong(COSIGN, "S3cret").contains("wrong password"));
-        assert!(wrong(PUBLIC, "").contains("public key"));
-        assert!(wrong("", "").contains("no PEM key"));
-        assert!(wrong(&KEY.replace("PRIVATE", "EC PRIVATE"), "").contains("openssl pkcs8"));
-        assert!(Public::parse(KEY).map(|_| ()).unwrap_err().to_string().contains("-pubout"));
-        assert!(Public::parse("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----").is_err());
+    fn key_errors_name_the_cause() {
+        let parse_error =
+            |pem: &str, password: &str| PrivateKey::parse(pem, password).map(|_| ()).unwrap_err().to_string();
+        assert!(parse_error(COSIGN_KEY, "S3cret").contains("wrong password"));
+        assert!(parse_error(PUBLIC, "").contains("public key"));
+        assert!(parse_error("", "").contains("no PEM key"));
+        assert!(parse_error(&KEY.replace("PRIVATE", "EC PRIVATE"), "").contains("openssl pkcs8"));
+        assert!(PublicKey::parse(KEY).map(|_| ()).unwrap_err().to_string().contains("-pubout"));
+        assert!(PublicKey::parse("-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----").is_err());
     }
 }

@@ -42,6 +42,8 @@
 //! (`invalid`); 2 invalid arguments, a wrong key or password, no such image, or access denied; 3 the
 //! registry does not answer: try again.
 
+// `key` loads the keys and `secretbox` decrypts cosign's. `payload` (simple signing) and `bundle` (cosign 3)
+// are the two signature formats. `Signatures` reads and writes them in the registry.
 mod bundle;
 mod key;
 mod payload;
@@ -57,37 +59,37 @@ use image_records::Signature;
 use oci::{Digest, Reference};
 use registry::{Permission, Registries, Repository};
 
-use crate::key::{Private, Public};
-use crate::signatures::{Signatures, Standing};
+use crate::key::{PrivateKey, PublicKey};
+use crate::signatures::{SignatureStatus, Signatures};
 
 #[derive(Parser)]
 #[command(version)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Sign an image
     Sign {
         /// Password of the key, from a variable or a file [default: `COSIGN_PASSWORD` from the environment]
         #[arg(long, value_name = "env:NAME|file:PATH")]
         password: Option<SecretRef>,
         #[command(flatten)]
-        what: What,
+        target: TargetArgs,
     },
     /// Verify the signatures of an image
     Verify {
         #[command(flatten)]
-        what: What,
+        target: TargetArgs,
     },
 }
 
 #[derive(clap::Args)]
-struct What {
+struct TargetArgs {
     /// Key: private to sign, public to verify
-    #[arg(long, value_name = "FILE|env:NAME", value_parser = place)]
+    #[arg(long, value_name = "FILE|env:NAME", value_parser = parse_key_source)]
     key: SecretRef,
     /// Image with its digest, such as registry.lan/team/app@sha256:…
     image: Reference,
@@ -95,8 +97,8 @@ struct What {
     registries: registry_options::RegistryArgs,
 }
 
-/// A file needs no `file:`.
-fn place(text: &str) -> Result<SecretRef, String> {
+/// Parses `--key`. A value without `env:` or `file:` is a file path.
+fn parse_key_source(text: &str) -> Result<SecretRef, String> {
     if text.starts_with("env:") || text.starts_with("file:") {
         text.parse()
     } else {
@@ -109,63 +111,64 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (Verb::Sign { what, .. } | Verb::Verify { what }) = &args.verb;
-    let digest = what.digest()?;
-    let text = cli::read_secret(&what.key)?;
-    let reading = match &what.key {
+    let (Command::Sign { target, .. } | Command::Verify { target }) = &args.command;
+    let digest = target.digest()?;
+    let pem = cli::read_secret(&target.key)?;
+    let context = match &target.key {
         SecretRef::File(path) => format!("reading the key {path}"),
         SecretRef::Env(name) => format!("reading the key ${name}"),
     };
-    let (key, standing) = match &args.verb {
-        Verb::Sign { password, .. } => {
+    let (key_id, status) = match &args.command {
+        Command::Sign { password, .. } => {
             let password = match password {
-                Some(place) => cli::read_secret(place)?,
+                Some(source) => cli::read_secret(source)?,
                 None => std::env::var("COSIGN_PASSWORD").unwrap_or_default(),
             };
-            let key = Private::parse(&text, &password).invalid(reading)?;
-            let signatures = Signatures::new(what.repository(Permission::Push)?, &what.image, digest);
-            let standing = signatures.add(&key).map_err(|error| what.told("signing", error))?;
-            (key.public().id(), standing)
+            let key_id = PrivateKey::parse(&pem, &password).invalid(context)?;
+            let signatures = Signatures::new(target.repository(Permission::Push)?, &target.image, digest);
+            let status = signatures.add(&key_id).map_err(|error| target.registry_error("signing", error))?;
+            (key_id.public().id(), status)
         }
-        Verb::Verify { .. } => {
-            let key = Public::parse(&text).invalid(reading)?;
-            let signatures = Signatures::new(what.repository(Permission::Pull)?, &what.image, digest);
-            let standing = signatures.judge(&key).map_err(|error| what.told("verifying", error))?;
-            (key.id(), standing)
+        Command::Verify { .. } => {
+            let key_id = PublicKey::parse(&pem).invalid(context)?;
+            let signatures = Signatures::new(target.repository(Permission::Pull)?, &target.image, digest);
+            let status =
+                signatures.verify(&key_id).map_err(|error| target.registry_error("verifying", error))?;
+            (key_id.id(), status)
         }
     };
-    let (signature_digest, error) = match standing {
-        Standing::Signed(manifest) => (Some(manifest.to_string()), None),
-        Standing::Strange(manifest) => (Some(manifest.to_string()), Some("invalid".to_owned())),
-        Standing::Unsigned => (None, Some("unsigned".to_owned())),
+    let (signature_digest, error) = match status {
+        SignatureStatus::Signed(manifest) => (Some(manifest.to_string()), None),
+        SignatureStatus::OtherKeysOnly(manifest) => (Some(manifest.to_string()), Some("invalid".to_owned())),
+        SignatureStatus::Unsigned => (None, Some("unsigned".to_owned())),
     };
     let valid = error.is_none();
     out.emit(&Signature {
-        target: what.image.with_digest(digest.clone()).to_string(),
+        target: target.image.with_digest(digest.clone()).to_string(),
         digest: digest.to_string(),
         signature_digest,
-        key_id: key,
+        key_id,
         valid,
         error,
     })?;
     Ok(Answer::from(valid))
 }
 
-impl What {
+impl TargetArgs {
     fn digest(&self) -> cli::Result<&Digest> {
         self.image.digest.as_ref().ok_or_else(|| {
-            let why = format!("{}: a tag can move to another image", self.image);
-            Error::invalid("reading arguments", why)
+            let reason = format!("{}: a tag can move to another image", self.image);
+            Error::invalid("reading arguments", reason)
                 .hint("use the digest, REPOSITORY@sha256:…, which img-push and img-build print")
         })
     }
 
-    fn repository(&self, aim: Permission) -> cli::Result<Repository> {
+    fn repository(&self, scope: Permission) -> cli::Result<Repository> {
         let registries = Registries::new(self.registries.access()?).context("reading arguments")?;
-        registries.repository(&self.image, aim).map_err(|error| self.told("asking for", error))
+        registries.repository(&self.image, scope).map_err(|error| self.registry_error("asking for", error))
     }
 
-    fn told(&self, doing: &str, error: registry::Error) -> Error {
-        registry_options::registry_error(format!("{doing} {}", self.image), error.code(), error)
+    fn registry_error(&self, action: &str, error: registry::Error) -> Error {
+        registry_options::registry_error(format!("{action} {}", self.image), error.code(), error)
     }
 }

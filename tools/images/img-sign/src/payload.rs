@@ -1,17 +1,17 @@
-//! What is signed: simple signing's claim that an image has a digest
+//! The signed payload: a simple signing claim that an image has a digest
 //! ([containers-signature(5)](https://github.com/containers/image/blob/main/docs/containers-signature.5.md#json-data-format)),
-//! with the type cosign gives it
+//! with cosign's value for `type`
 //! ([its specification](https://github.com/sigstore/cosign/blob/main/specs/SIGNATURE_SPEC.md#simple-signing)).
 
 use oci::Digest;
 use serde::{Deserialize, Serialize};
 
-const TYPE: &str = "cosign container image signature";
+const SIGNATURE_TYPE: &str = "cosign container image signature";
 
 #[derive(Serialize, Deserialize)]
 struct Payload {
     critical: Critical,
-    /// Whatever the signer adds.
+    /// Arbitrary annotations of the signer.
     #[serde(default)]
     optional: Option<serde_json::Value>,
 }
@@ -26,7 +26,7 @@ struct Critical {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct Identity {
-    /// For people: images are copied, and stay what they are.
+    /// Informational only: a signature stays valid when the image is copied to another repository.
     docker_reference: String,
 }
 
@@ -36,22 +36,23 @@ struct Image {
     docker_manifest_digest: String,
 }
 
-/// The claim that a repository has an image of this digest.
+/// Serializes the claim that a repository has an image with this digest.
 pub(crate) fn claim(repository: &str, digest: &Digest) -> serde_json::Result<Vec<u8>> {
     serde_json::to_vec(&Payload {
         critical: Critical {
             identity: Identity { docker_reference: repository.to_owned() },
             image: Image { docker_manifest_digest: digest.to_string() },
-            r#type: TYPE.to_owned(),
+            r#type: SIGNATURE_TYPE.to_owned(),
         },
         optional: None,
     })
 }
 
-/// Whether what was signed is about this image: a signature of another one may lie at its place.
-pub(crate) fn is_about(payload: &[u8], digest: &Digest) -> bool {
+/// Returns whether a signed payload refers to this digest. A signature of another image could be stored under
+/// this image's tag.
+pub(crate) fn is_for_image(payload: &[u8], digest: &Digest) -> bool {
     serde_json::from_slice::<Payload>(payload).is_ok_and(|Payload { critical, .. }| {
-        critical.r#type == TYPE && critical.image.docker_manifest_digest == digest.as_str()
+        critical.r#type == SIGNATURE_TYPE && critical.image.docker_manifest_digest == digest.as_str()
     })
 }
 
@@ -60,21 +61,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_claim_is_written_as_cosign_writes_it() {
+    fn claim_matches_the_output_of_cosign() {
         let digest = Digest::sha256(b"");
-        let wanted = format!(
+        let expected = format!(
             r#"{{"critical":{{"identity":{{"docker-reference":"r.lan/a"}},"image":{{"docker-manifest-digest":"{digest}"}},"type":"cosign container image signature"}},"optional":null}}"#
         );
-        assert_eq!(String::from_utf8(claim("r.lan/a", &digest).unwrap()).unwrap(), wanted);
+        assert_eq!(String::from_utf8(claim("r.lan/a", &digest).unwrap()).unwrap(), expected);
     }
 
     #[test]
-    fn a_claim_is_about_one_image_alone() {
+    fn claim_matches_only_its_own_image() {
         let claim = claim("r.lan/a", &Digest::sha256(b"a")).unwrap();
-        assert!(is_about(&claim, &Digest::sha256(b"a")));
-        assert!(!is_about(&claim, &Digest::sha256(b"b")));
+        assert!(is_for_image(&claim, &Digest::sha256(b"a")));
+        assert!(!is_for_image(&claim, &Digest::sha256(b"b")));
         let other = String::from_utf8(claim).unwrap().replace("cosign container", "atomic container");
-        assert!(!is_about(other.as_bytes(), &Digest::sha256(b"a")));
-        assert!(!is_about(b"{}", &Digest::sha256(b"a")));
+        assert!(!is_for_image(other.as_bytes(), &Digest::sha256(b"a")));
+        assert!(!is_for_image(b"{}", &Digest::sha256(b"a")));
     }
 }

@@ -1,4 +1,4 @@
-//! Where the signatures of an image are kept
+//! Reads and writes the signatures of an image in a registry
 //! ([cosign's specification, "Storage"](https://github.com/sigstore/cosign/blob/main/specs/SIGNATURE_SPEC.md#storage)).
 
 use std::collections::BTreeMap;
@@ -10,24 +10,24 @@ use oci::{Descriptor, Digest, Manifest, Reference, VerifyingReader, media_type, 
 use registry::{Repository, Result};
 use serde_json::json;
 
-use crate::bundle::{self, ANY_BUNDLE, BUNDLE, SIGNED};
-use crate::key::{Private, Public};
+use crate::bundle::{self, BUNDLE_MEDIA_TYPE, BUNDLE_MEDIA_TYPE_PREFIX, SIGN_PREDICATE_TYPE};
+use crate::key::{PrivateKey, PublicKey};
 use crate::payload;
 
-/// The media type of what is signed.
-const PAYLOAD: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
-/// The type of the manifest as an artifact that refers to the image.
-const ARTIFACT: &str = "application/vnd.dev.cosign.artifact.sig.v1+json";
-/// The annotation with the signature, base64.
-const SIGNATURE: &str = "dev.cosignproject.cosign/signature";
-/// What a bundle says of the image.
-const PREDICATE: &str = "dev.sigstore.bundle.predicateType";
-/// Far above any claim about an image.
-const PAYLOAD_BYTES: u64 = 64 << 10;
-/// More signatures than anybody looks through.
-const SIGNATURES: usize = 1000;
-/// How often a manifest is written if somebody else signs at the same time.
-const WRITES: usize = 5;
+/// Media type of a simple signing payload.
+const PAYLOAD_MEDIA_TYPE: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
+/// Artifact type of a signature manifest that refers to the image.
+const SIGNATURE_ARTIFACT_TYPE: &str = "application/vnd.dev.cosign.artifact.sig.v1+json";
+/// Layer annotation that holds the signature in base64.
+const SIGNATURE_ANNOTATION: &str = "dev.cosignproject.cosign/signature";
+/// Manifest annotation that holds the predicate type of a bundle.
+const PREDICATE_ANNOTATION: &str = "dev.sigstore.bundle.predicateType";
+/// Size limit of a signed payload. Larger layers are ignored.
+const MAX_PAYLOAD_BYTES: u64 = 64 << 10;
+/// Limit for the referrers of an image, and for the layers of a manifest, that are examined.
+const MAX_SIGNATURES: usize = 1000;
+/// Number of attempts to write the signature manifest while other clients sign concurrently.
+const MAX_WRITE_ATTEMPTS: usize = 5;
 
 /// The signatures of one image.
 pub(crate) struct Signatures<'a> {
@@ -36,14 +36,14 @@ pub(crate) struct Signatures<'a> {
     digest: &'a Digest,
 }
 
-/// What a key's word is worth here; each with the manifest that was looked at last.
+/// The result of verification, with the digest of the last signature manifest examined.
 #[derive(Debug)]
-pub(crate) enum Standing {
-    /// The key vouches for the image.
+pub(crate) enum SignatureStatus {
+    /// The key has signed the image.
     Signed(Digest),
-    /// There are signatures, but none of this key.
-    Strange(Digest),
-    /// There is none.
+    /// The image has signatures, but none by this key.
+    OtherKeysOnly(Digest),
+    /// The image has no signatures.
     Unsigned,
 }
 
@@ -52,55 +52,58 @@ impl<'a> Signatures<'a> {
         Self { repository, image, digest }
     }
 
-    /// Tells whether a key has signed the image.
-    pub(crate) fn judge(&self, key: &Public) -> Result<Standing> {
-        let mut standing = Standing::Unsigned;
-        if let Some((found, manifest)) = self.read(&tag(self.digest))? {
+    /// Checks whether `key` has signed the image, under the `.sig` tag or in a referrer.
+    pub(crate) fn verify(&self, key: &PublicKey) -> Result<SignatureStatus> {
+        let mut status = SignatureStatus::Unsigned;
+        if let Some((descriptor, manifest)) = self.read_manifest(&signature_tag(self.digest))? {
             if self.is_signed(&manifest, key)? {
-                return Ok(Standing::Signed(found.digest));
+                return Ok(SignatureStatus::Signed(descriptor.digest));
             }
-            standing = Standing::Strange(found.digest);
+            status = SignatureStatus::OtherKeysOnly(descriptor.digest);
         }
-        // Others keep theirs only as what refers to the image; cosign 3 does.
-        match self.referring(key)? {
-            Standing::Unsigned => Ok(standing),
-            referring => Ok(referring),
+        // Other tools, such as cosign 3, store signatures only as referrers.
+        match self.verify_referrers(key)? {
+            SignatureStatus::Unsigned => Ok(status),
+            referrer_status => Ok(referrer_status),
         }
     }
 
-    /// The same by what refers to the image alone.
-    fn referring(&self, key: &Public) -> Result<Standing> {
-        let mut standing = Standing::Unsigned;
+    /// Checks whether `key` has signed the image in one of its referrers.
+    fn verify_referrers(&self, key: &PublicKey) -> Result<SignatureStatus> {
+        let mut status = SignatureStatus::Unsigned;
         for (digest, manifest) in self.referrers()? {
             if self.is_signed(&manifest, key)? {
-                return Ok(Standing::Signed(digest));
+                return Ok(SignatureStatus::Signed(digest));
             }
-            standing = Standing::Strange(digest);
+            status = SignatureStatus::OtherKeysOnly(digest);
         }
-        Ok(standing)
+        Ok(status)
     }
 
-    /// The manifests with signatures that refer to the image.
+    /// Returns the signature manifests that refer to the image.
     fn referrers(&self) -> Result<Vec<(Digest, Manifest)>> {
-        // In an index that cosign itself keeps, a bundle is what its config is: empty.
-        let may_be =
-            |kind: &str| [ARTIFACT, media_type::EMPTY].contains(&kind) || kind.starts_with(ANY_BUNDLE);
+        // In a referrers index written by cosign, a bundle has the artifact type of its config: the empty
+        // type.
+        let may_be_signature = |kind: &str| {
+            [SIGNATURE_ARTIFACT_TYPE, media_type::EMPTY].contains(&kind)
+                || kind.starts_with(BUNDLE_MEDIA_TYPE_PREFIX)
+        };
         let mut signatures = Vec::new();
-        for referrer in self.repository.referrers(self.digest)?.into_iter().take(SIGNATURES) {
-            if referrer.artifact_type.as_deref().is_none_or(may_be)
-                && let Some((found, manifest)) = self.read(referrer.digest.as_str())?
-                && manifest.layers.iter().any(|layer| layer.media_type == PAYLOAD || is_bundle(layer))
-                // What a bundle attests otherwise is no signature.
-                && manifest.annotations.get(PREDICATE).is_none_or(|predicate| predicate == SIGNED)
+        for referrer in self.repository.referrers(self.digest)?.into_iter().take(MAX_SIGNATURES) {
+            if referrer.artifact_type.as_deref().is_none_or(may_be_signature)
+                && let Some((descriptor, manifest)) = self.read_manifest(referrer.digest.as_str())?
+                && manifest.layers.iter().any(|layer| layer.media_type == PAYLOAD_MEDIA_TYPE || is_bundle(layer))
+                // A bundle with another predicate type is an attestation, not a signature.
+                && manifest.annotations.get(PREDICATE_ANNOTATION).is_none_or(|predicate| predicate == SIGN_PREDICATE_TYPE)
             {
-                signatures.push((found.digest, manifest));
+                signatures.push((descriptor.digest, manifest));
             }
         }
         Ok(signatures)
     }
 
-    /// Whether a key has signed the image in a bundle.
-    fn has_bundle(&self, key: &Public) -> Result<bool> {
+    /// Returns whether `key` has signed the image in a bundle.
+    fn has_bundle(&self, key: &PublicKey) -> Result<bool> {
         for (_, manifest) in self.referrers()? {
             if manifest.layers.iter().any(is_bundle) && self.is_signed(&manifest, key)? {
                 return Ok(true);
@@ -109,10 +112,10 @@ impl<'a> Signatures<'a> {
         Ok(false)
     }
 
-    /// Adds the key's signature in both forms, unless it is there.
-    pub(crate) fn add(&self, key: &Private) -> Result<Standing> {
-        let missing = || oci::Error::Unreadable(format!("there is no image {}", self.digest));
-        let (image, _) = self.repository.manifest(self.digest.as_str())?.ok_or_else(missing)?;
+    /// Adds a signature by `key` in both formats, skipping a format that already has one.
+    pub(crate) fn add(&self, key: &PrivateKey) -> Result<SignatureStatus> {
+        let not_found = || oci::Error::Unreadable(format!("there is no image {}", self.digest));
+        let (image, _) = self.repository.manifest(self.digest.as_str())?.ok_or_else(not_found)?;
         if !self.has_bundle(&key.public())? {
             self.write_bundle(&image, key)?;
         }
@@ -120,27 +123,34 @@ impl<'a> Signatures<'a> {
         let claim =
             payload::claim(&name, self.digest).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
         let signature = key.sign(&claim).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
-        let mut layer = Descriptor::from_content(PAYLOAD, &claim);
-        layer.annotations.insert(SIGNATURE.to_owned(), BASE64.encode(&signature));
+        let mut layer = Descriptor::from_content(PAYLOAD_MEDIA_TYPE, &claim);
+        layer.annotations.insert(SIGNATURE_ANNOTATION.to_owned(), BASE64.encode(&signature));
         self.repository.push_bytes(&layer, &claim)?;
-        for _ in 0..WRITES {
-            let before = self.read(&tag(self.digest))?;
+        for _ in 0..MAX_WRITE_ATTEMPTS {
+            let previous = self.read_manifest(&signature_tag(self.digest))?;
             let mut layers = Vec::new();
-            if let Some((found, manifest)) = &before {
+            if let Some((descriptor, manifest)) = &previous {
                 if self.is_signed(manifest, &key.public())? {
                     if manifest.subject.is_some() {
-                        self.list_as_referrer(found)?;
+                        self.list_as_referrer(descriptor)?;
                     }
-                    return Ok(Standing::Signed(found.digest.clone()));
+                    return Ok(SignatureStatus::Signed(descriptor.digest.clone()));
                 }
                 layers.clone_from(&manifest.layers);
             }
             layers.push(layer.clone());
-            // The next round looks whether it stayed there.
-            self.write(&image, layers, before.map(|(found, _)| found.digest).as_ref())?;
+            // The next iteration checks that no concurrent writer has overwritten this write.
+            self.write_signature_manifest(
+                &image,
+                layers,
+                previous.map(|(descriptor, _)| descriptor.digest).as_ref(),
+            )?;
         }
-        Err(oci::Error::Unreadable(format!("{} keeps changing: other writers are active", tag(self.digest)))
-            .into())
+        Err(oci::Error::Unreadable(format!(
+            "{} keeps changing: other writers are active",
+            signature_tag(self.digest)
+        ))
+        .into())
     }
 
     /// Completes a run that was killed after it had pushed the manifest, and before it updated the index.
@@ -148,14 +158,16 @@ impl<'a> Signatures<'a> {
         if self.repository.referrers(self.digest)?.iter().any(|listed| listed.digest == manifest.digest) {
             return Ok(());
         }
-        let Some((found, bytes)) = self.repository.manifest(manifest.digest.as_str())? else { return Ok(()) };
-        self.repository.push_manifest(&found, &bytes, found.digest.as_str(), None)
+        let Some((descriptor, bytes)) = self.repository.manifest(manifest.digest.as_str())? else {
+            return Ok(());
+        };
+        self.repository.push_manifest(&descriptor, &bytes, descriptor.digest.as_str(), None)
     }
 
-    fn write_bundle(&self, image: &Descriptor, key: &Private) -> Result<()> {
+    fn write_bundle(&self, image: &Descriptor, key: &PrivateKey) -> Result<()> {
         let bundle =
             bundle::sign(key, self.digest).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
-        let layer = Descriptor::from_content(BUNDLE, &bundle);
+        let layer = Descriptor::from_content(BUNDLE_MEDIA_TYPE, &bundle);
         self.repository.push_bytes(&layer, &bundle)?;
         let config = Descriptor::from_content(media_type::EMPTY, b"{}");
         self.repository.push_bytes(&config, b"{}")?;
@@ -163,71 +175,82 @@ impl<'a> Signatures<'a> {
         let manifest = to_json(&Manifest {
             schema_version: 2,
             media_type: Some(media_type::MANIFEST.to_owned()),
-            artifact_type: Some(BUNDLE.to_owned()),
+            artifact_type: Some(BUNDLE_MEDIA_TYPE.to_owned()),
             config,
             layers: vec![layer],
             subject: Some(image.clone()),
-            annotations: BTreeMap::from([content, (PREDICATE.to_owned(), SIGNED.to_owned())]),
+            annotations: BTreeMap::from([
+                content,
+                (PREDICATE_ANNOTATION.to_owned(), SIGN_PREDICATE_TYPE.to_owned()),
+            ]),
         })?;
-        let described = Descriptor::from_content(media_type::MANIFEST, &manifest);
-        self.repository.push_manifest(&described, &manifest, described.digest.as_str(), None)
+        let descriptor = Descriptor::from_content(media_type::MANIFEST, &manifest);
+        self.repository.push_manifest(&descriptor, &manifest, descriptor.digest.as_str(), None)
     }
 
-    fn write(&self, image: &Descriptor, layers: Vec<Descriptor>, before: Option<&Digest>) -> Result<()> {
+    fn write_signature_manifest(
+        &self,
+        image: &Descriptor,
+        layers: Vec<Descriptor>,
+        previous: Option<&Digest>,
+    ) -> Result<()> {
         let digests: Vec<_> = layers.iter().map(|layer| layer.digest.as_str()).collect();
-        // An image that runs nowhere, of what was signed.
+        // The config of a non-runnable image whose layers are the signed payloads.
         let config = to_json(&json!({
             "architecture": "", "os": "", "created": "0001-01-01T00:00:00Z", "config": {},
             "rootfs": {"type": "layers", "diff_ids": digests},
         }))?;
-        let described = Descriptor::from_content(media_type::CONFIG, &config);
-        self.repository.push_bytes(&described, &config)?;
+        let config_descriptor = Descriptor::from_content(media_type::CONFIG, &config);
+        self.repository.push_bytes(&config_descriptor, &config)?;
         let manifest = to_json(&Manifest {
             schema_version: 2,
             media_type: Some(media_type::MANIFEST.to_owned()),
-            artifact_type: Some(ARTIFACT.to_owned()),
-            config: described,
+            artifact_type: Some(SIGNATURE_ARTIFACT_TYPE.to_owned()),
+            config: config_descriptor,
             layers,
             subject: Some(image.clone()),
             annotations: BTreeMap::new(),
         })?;
-        let described = Descriptor::from_content(media_type::MANIFEST, &manifest);
-        self.repository.push_manifest(&described, &manifest, &tag(self.digest), before)
+        let manifest_descriptor = Descriptor::from_content(media_type::MANIFEST, &manifest);
+        self.repository.push_manifest(&manifest_descriptor, &manifest, &signature_tag(self.digest), previous)
     }
 
-    fn read(&self, version: &str) -> Result<Option<(Descriptor, Manifest)>> {
-        let Some((found, bytes)) = self.repository.manifest(version)? else { return Ok(None) };
-        Ok(Some((found, Manifest::parse(&bytes)?)))
+    fn read_manifest(&self, tag_or_digest: &str) -> Result<Option<(Descriptor, Manifest)>> {
+        let Some((descriptor, bytes)) = self.repository.manifest(tag_or_digest)? else { return Ok(None) };
+        Ok(Some((descriptor, Manifest::parse(&bytes)?)))
     }
 
-    /// Whether one of the signatures is the key's, and about this image.
-    fn is_signed(&self, manifest: &Manifest, key: &Public) -> Result<bool> {
-        for layer in manifest.layers.iter().take(SIGNATURES).filter(|layer| layer.size <= PAYLOAD_BYTES) {
-            if layer.media_type != PAYLOAD && !is_bundle(layer) {
+    /// Returns whether the manifest holds a valid signature of this image by `key`.
+    fn is_signed(&self, manifest: &Manifest, key: &PublicKey) -> Result<bool> {
+        for layer in
+            manifest.layers.iter().take(MAX_SIGNATURES).filter(|layer| layer.size <= MAX_PAYLOAD_BYTES)
+        {
+            if layer.media_type != PAYLOAD_MEDIA_TYPE && !is_bundle(layer) {
                 continue;
             }
-            let payload = match self.payload(layer) {
+            let payload = match self.read_payload(layer) {
                 Ok(payload) => payload,
-                // Who may push could hide a good signature behind a broken one.
+                // Skip a broken layer, or any client with push access could use one to hide a valid
+                // signature.
                 Err(error) if error.kind() == FaultKind::Invalid => continue,
                 Err(error) => return Err(error),
             };
-            let signature = layer.annotations.get(SIGNATURE);
+            let signature = layer.annotations.get(SIGNATURE_ANNOTATION);
             let signature =
                 signature.and_then(|text| BASE64.decode(text.as_bytes()).ok()).unwrap_or_default();
-            let is_ours = if is_bundle(layer) {
+            let is_valid = if is_bundle(layer) {
                 bundle::verifies(&payload, key, self.digest)
             } else {
-                key.verifies(&payload, &signature) && payload::is_about(&payload, self.digest)
+                key.verifies(&payload, &signature) && payload::is_for_image(&payload, self.digest)
             };
-            if is_ours {
+            if is_valid {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    fn payload(&self, layer: &Descriptor) -> Result<Vec<u8>> {
+    fn read_payload(&self, layer: &Descriptor) -> Result<Vec<u8>> {
         let mut payload = Vec::new();
         let blob = self.repository.blob(layer, 0)?;
         VerifyingReader::new(blob, layer).read_to_end(&mut payload).map_err(oci::Error::from)?;
@@ -236,11 +259,11 @@ impl<'a> Signatures<'a> {
 }
 
 fn is_bundle(layer: &Descriptor) -> bool {
-    layer.media_type.starts_with(ANY_BUNDLE)
+    layer.media_type.starts_with(BUNDLE_MEDIA_TYPE_PREFIX)
 }
 
-/// Where the signatures of an image are: `sha256-….sig`.
-fn tag(image: &Digest) -> String {
+/// Returns the tag that holds an image's signatures: `sha256-….sig`.
+fn signature_tag(image: &Digest) -> String {
     format!("{}-{}.sig", image.algorithm().name(), image.hex())
 }
 
@@ -249,10 +272,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_digest_has_a_tag_for_its_signatures() {
+    fn derives_the_signature_tag_from_the_digest() {
         // The example of cosign's specification.
         let hex = "97fc222cee7991b5b061d4d4afdb5f3428fcb0c9054e1690313786befa1e4e36";
         let digest: Digest = format!("sha256:{hex}").parse().unwrap();
-        assert_eq!(tag(&digest), format!("sha256-{hex}.sig"));
+        assert_eq!(signature_tag(&digest), format!("sha256-{hex}.sig"));
     }
 }
