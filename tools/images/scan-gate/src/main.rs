@@ -62,8 +62,10 @@
 //! 0 all images pass; 1 an image fails; 2 invalid arguments, policy or record; 3 no image fails, but a
 //! scan is incomplete: scan again.
 
+// `policy` parses the policy, `evaluate` turns the findings of each image into a `Verdict`, and `cases`
+// converts verdicts into `JUnit` test cases.
 mod cases;
-mod judge;
+mod evaluate;
 mod policy;
 
 use std::process::ExitCode;
@@ -90,7 +92,7 @@ struct Args {
     junit: JunitArgs,
 }
 
-/// What a scan consists of.
+/// A record of img-scan's output.
 #[derive(Deserialize)]
 #[serde(tag = "record", rename_all = "lowercase")]
 enum Record {
@@ -114,33 +116,33 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let now = args.at.map_or_else(SystemTime::now, Into::into);
     let mut verdicts = Vec::new();
     let mut findings = Vec::new();
-    let mut is_cut = false;
+    let mut is_truncated = false;
     for record in args.scan.records::<Record>()? {
         match record {
-            Ok(Record::Finding(found)) => findings.push(*found),
+            Ok(Record::Finding(vuln)) => findings.push(*vuln),
             Ok(Record::Coverage(coverage)) => {
-                verdicts.push(judge::verdict(&policy, &findings, Some(&coverage), now));
-                warn_of_unrated(&coverage.target, judge::count_unrated(&policy, &findings, now));
+                verdicts.push(evaluate::verdict(&policy, &findings, Some(&coverage), now));
+                warn_about_unrated(&coverage.target, evaluate::count_unrated(&policy, &findings, now));
                 findings.clear();
             }
-            // What came before may still be enough for a no.
+            // The findings read so far may be enough to fail the image.
             Err(error) if error.kind() == FaultKind::Unavailable => {
                 cli::warn(error.to_string());
-                is_cut = true;
+                is_truncated = true;
                 break;
             }
             Err(error) => return Err(error),
         }
     }
-    if is_cut || !findings.is_empty() || verdicts.is_empty() {
-        verdicts.push(judge::verdict(&policy, &findings, None, now));
+    if is_truncated || !findings.is_empty() || verdicts.is_empty() {
+        verdicts.push(evaluate::verdict(&policy, &findings, None, now));
     }
-    cases.extend(verdicts.iter().flat_map(cases::of));
+    cases.extend(verdicts.iter().flat_map(cases::from_verdict));
     verdicts.iter().try_for_each(|verdict| out.emit(verdict))?;
-    answer(&verdicts)
+    exit_status(&verdicts)
 }
 
-fn warn_of_unrated(target: &str, count: usize) {
+fn warn_about_unrated(target: &str, count: usize) {
     if count > 0 {
         cli::warn_with_hint(
             format!(
@@ -151,8 +153,8 @@ fn warn_of_unrated(target: &str, count: usize) {
     }
 }
 
-/// One no is a no; without one, what is open stays open.
-fn answer(verdicts: &[Verdict]) -> cli::Result {
+/// Maps the verdicts to the exit status. A failed image takes precedence over an undecided one.
+fn exit_status(verdicts: &[Verdict]) -> cli::Result {
     for verdict in verdicts.iter().filter(|verdict| verdict.pass.is_some()) {
         if let (Some(target), Some(error)) = (&verdict.target, &verdict.error) {
             cli::warn(format!("{target}: not everything in it was judged: {error}"));
@@ -161,10 +163,12 @@ fn answer(verdicts: &[Verdict]) -> cli::Result {
     if verdicts.iter().any(|verdict| verdict.pass == Some(false)) {
         return Ok(Answer::No);
     }
-    let Some(open) = verdicts.iter().find(|verdict| verdict.pass.is_none()) else { return Ok(Answer::Yes) };
-    let target = open.target.as_deref().unwrap_or("a scan");
-    let why = open.error.as_deref().unwrap_or("unknown");
-    let hint = match why {
+    let Some(undecided) = verdicts.iter().find(|verdict| verdict.pass.is_none()) else {
+        return Ok(Answer::Yes);
+    };
+    let target = undecided.target.as_deref().unwrap_or("a scan");
+    let reason = undecided.error.as_deref().unwrap_or("unknown");
+    let hint = match reason {
         "truncated" => "the scan stopped early: its own status is ${PIPESTATUS[0]} in bash",
         "no_data" => "give img-scan a database with data for these packages, or --allow-gaps",
         "unreadable" => "the scan lists files that it could not read: repair them, or scan with --allow-gaps",
@@ -173,5 +177,5 @@ fn answer(verdicts: &[Verdict]) -> cli::Result {
         }
         _ => "run the scan again",
     };
-    Err(Error::unavailable(format!("judging {target}"), why).hint(hint))
+    Err(Error::unavailable(format!("judging {target}"), reason).hint(hint))
 }

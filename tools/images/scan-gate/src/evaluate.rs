@@ -1,0 +1,303 @@
+//! Evaluates the findings of one image against a policy.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use image_records::{Coverage, EvaluatedFinding, Verdict, Vulnerability};
+use records::{Severity, Status};
+
+use crate::policy::{Policy, Rules};
+
+/// Computes the verdict for a scan. `coverage` is the scan's last record. A truncated scan has none and never
+/// passes.
+pub(crate) fn verdict(
+    policy: &Policy,
+    findings: &[Vulnerability],
+    coverage: Option<&Coverage>,
+    now: SystemTime,
+) -> Verdict {
+    let mut verdict = Verdict {
+        target: coverage
+            .map(|coverage| coverage.target.clone())
+            .or_else(|| findings.first().map(|vuln| vuln.finding.target.clone())),
+        digest: coverage.and_then(|coverage| coverage.digest.clone()),
+        pass: None,
+        error: incomplete_reason(coverage, findings.len()),
+        violations: Vec::new(),
+        in_grace: Vec::new(),
+        waived: Vec::new(),
+        tolerated: 0,
+    };
+    let mut counted: BTreeMap<(bool, Severity), Vec<EvaluatedFinding>> = BTreeMap::new();
+    for vuln in findings.iter().filter(|vuln| vuln.finding.status != Status::Pass) {
+        let in_base = vuln.in_base == Some(true);
+        let rules = if in_base { &policy.base } else { &policy.app };
+        match classify(policy, rules, vuln, now) {
+            Disposition::Waived(entry) => verdict.waived.push(entry),
+            Disposition::Tolerated => verdict.tolerated += 1,
+            Disposition::InGrace(entry) => verdict.in_grace.push(entry),
+            Disposition::Denied(entry) => verdict.violations.push(entry),
+            Disposition::Counted(entry) => counted.entry((in_base, entry.severity)).or_default().push(entry),
+        }
+    }
+    for ((in_base, severity), mut entries) in counted {
+        let rules = if in_base { &policy.base } else { &policy.app };
+        match rules.max.iter().find(|(limited, _)| *limited == severity) {
+            Some((_, max)) if entries.len() as u64 > *max => {
+                let scope = if in_base { " in the base" } else { "" };
+                let rule = format!("{} of this severity{scope}, {max} allowed", entries.len());
+                for entry in &mut entries {
+                    entry.why =
+                        if entry.why.is_empty() { rule.clone() } else { format!("{rule}; {}", entry.why) };
+                }
+                verdict.violations.append(&mut entries);
+            }
+            _ => verdict.tolerated += entries.len() as u64,
+        }
+    }
+    verdict.violations.sort_by(|a, b| b.severity.cmp(&a.severity).then_with(|| a.cmp(b)));
+    verdict.pass = match (&verdict.error, verdict.violations.is_empty()) {
+        // Violations fail the image even if the scan is incomplete.
+        (_, false) => Some(false),
+        (None, true) => Some(true),
+        // The policy cannot accept a truncated scan, because its remaining findings are unknown.
+        (Some(error), true) if error != "truncated" => policy.allow_incomplete,
+        (Some(_), true) => None,
+    };
+    verdict
+}
+
+/// Counts the findings that escape the policy's limits only because their severity is unknown.
+pub(crate) fn count_unrated(policy: &Policy, findings: &[Vulnerability], now: SystemTime) -> usize {
+    let is_unrated = |vuln: &&Vulnerability| {
+        let rules = if vuln.in_base == Some(true) { &policy.base } else { &policy.app };
+        vuln.finding.status != Status::Pass
+            && vuln.finding.severity == Severity::Unknown
+            && !rules.max.is_empty()
+            && rules.max.iter().all(|(limited, _)| *limited != Severity::Unknown)
+            && matches!(classify(policy, rules, vuln, now), Disposition::Counted(_))
+    };
+    findings.iter().filter(is_unrated).count()
+}
+
+/// Returns the error code of an incomplete scan, or `None` if the scan is complete.
+fn incomplete_reason(coverage: Option<&Coverage>, finding_count: usize) -> Option<String> {
+    match coverage {
+        Some(coverage) if coverage.findings != finding_count as u64 => Some("truncated".to_owned()),
+        Some(coverage) => coverage.error.clone(),
+        None => Some("truncated".to_owned()),
+    }
+}
+
+/// The policy's decision on one finding.
+enum Disposition {
+    /// A waiver or the scan itself marks the finding as accepted.
+    Waived(EvaluatedFinding),
+    /// The finding has no fix, and the policy counts only fixed ones.
+    Tolerated,
+    /// The finding counts only after its grace period.
+    InGrace(EvaluatedFinding),
+    /// The finding fails the image regardless of limits.
+    Denied(EvaluatedFinding),
+    /// The finding counts toward the limit for its severity.
+    Counted(EvaluatedFinding),
+}
+
+fn classify(policy: &Policy, rules: &Rules, vuln: &Vulnerability, now: SystemTime) -> Disposition {
+    let finding = &vuln.finding;
+    // Scans by earlier releases lack the `malware` field.
+    let is_malware =
+        vuln.malware || advisories::is_malware(vuln.aliases.iter().chain([&finding.check]), &finding.why);
+    let mut entry = EvaluatedFinding {
+        check: finding.check.clone(),
+        purl: vuln.package.purl.clone(),
+        severity: if is_malware { Severity::Critical } else { finding.severity },
+        want: finding.want.clone(),
+        why: String::new(),
+        until: None,
+    };
+    if finding.status == Status::NotApplicable {
+        entry.why = vuln.waived.clone().unwrap_or_else(|| "the scan says it is not affected".to_owned());
+        return Disposition::Waived(entry);
+    }
+    if let Some(waiver) = policy.waivers.find(vuln) {
+        if waiver.is_active(now) {
+            entry.why.clone_from(&waiver.reason);
+            entry.until = Some(waiver.expires_at.to_string());
+            return Disposition::Waived(entry);
+        }
+        entry.why = format!("its waiver expired on {}", waiver.expires_at);
+    }
+    if is_malware {
+        entry.why = "malware".into();
+        return Disposition::Denied(entry);
+    }
+    if vuln.exploited == Some(true) && !rules.allow_exploited {
+        entry.why = "known to be exploited".into();
+        return Disposition::Denied(entry);
+    }
+    if rules.only_fixed && finding.want.is_none() {
+        return Disposition::Tolerated;
+    }
+    let grace = rules.grace.iter().find(|(severity, _)| *severity == finding.severity);
+    // The grace period starts with the fix, or else with publication. Without a date there is none.
+    let since = vuln.fixed_since.as_ref().or(vuln.published.as_ref());
+    let since = since.and_then(|time| time.parse::<cli::Timestamp>().ok()).map(SystemTime::from);
+    // Clamp to 9999-12-31T23:59:59Z, the last time that RFC 3339 can express.
+    let max_time = SystemTime::UNIX_EPOCH + Duration::from_secs(253_402_300_799);
+    let until = since.zip(grace).map(|(since, (_, grace))| (since + *grace).min(max_time));
+    if let Some(until) = until.filter(|until| *until > now) {
+        entry.why = "it is new".into();
+        entry.until = Some(cli::rfc3339(until).to_string());
+        return Disposition::InGrace(entry);
+    }
+    Disposition::Counted(entry)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::policy;
+
+    const NOW: &str = "2026-06-15T00:00:00Z";
+
+    /// Returns a finding in libssl3, whose source package is openssl.
+    fn finding(check: &str, severity: Severity) -> Vulnerability {
+        let scan = include_str!("../../../../tests/fixtures/examples/scan.ndjson");
+        let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
+        vuln.finding.check = check.to_owned();
+        vuln.finding.severity = severity;
+        vuln.aliases = vec![format!("GHSA-{check}")];
+        vuln.published = None;
+        vuln
+    }
+
+    fn verdict_for(rules: &str, findings: &[Vulnerability]) -> Verdict {
+        let coverage = Coverage {
+            target: "app".into(),
+            digest: None,
+            sets: Vec::new(),
+            unread: Vec::new(),
+            findings: findings.len() as u64,
+            error: None,
+        };
+        let policy = policy::parse(&format!("version: 1\n{rules}")).unwrap();
+        verdict(&policy, findings, Some(&coverage), NOW.parse::<cli::Timestamp>().unwrap().into())
+    }
+
+    #[test]
+    fn severity_limit_is_inclusive() {
+        let vulns = [finding("CVE-1", Severity::High), finding("CVE-2", Severity::High)];
+        assert_eq!(verdict_for("max: {high: 2}\n", &vulns).pass, Some(true));
+        let verdict = verdict_for("max: {high: 1}\n", &vulns);
+        assert_eq!((verdict.pass, verdict.violations.len()), (Some(false), 2));
+        assert_eq!(verdict.violations[0].why, "2 of this severity, 1 allowed");
+    }
+
+    #[test]
+    fn unknown_severity_fails_by_default() {
+        assert_eq!(verdict_for("", &[finding("CVE-1", Severity::Unknown)]).pass, Some(false));
+    }
+
+    #[test]
+    fn waiver_matches_an_alias_until_it_expires() {
+        let vulns = [finding("CVE-1", Severity::High)];
+        let waiver = |day: &str| {
+            format!(
+                "waivers: [{{id: ghsa-cve-1, package: openssl, reason: not called, expires: \"{day}\"}}]\n"
+            )
+        };
+        let active = verdict_for(&waiver("2026-06-15"), &vulns);
+        assert_eq!((active.pass, active.waived[0].why.as_str()), (Some(true), "not called"));
+        let expired = verdict_for(&waiver("2026-06-14"), &vulns);
+        assert_eq!(expired.pass, Some(false));
+        assert!(expired.violations[0].why.ends_with("its waiver expired on 2026-06-15T00:00:00Z"));
+    }
+
+    #[test]
+    fn grace_period_starts_with_the_fix_and_needs_a_date() {
+        let mut vuln = finding("CVE-1", Severity::High);
+        assert_eq!(verdict_for("grace: {high: 7d}\n", &[vuln.clone()]).pass, Some(false));
+        vuln.published = Some("2020-01-01T00:00:00Z".into());
+        vuln.fixed_since = Some("2026-06-10T00:00:00Z".into());
+        let verdict = verdict_for("grace: {high: 7d}\n", &[vuln.clone()]);
+        assert_eq!(verdict.pass, Some(true));
+        assert_eq!(verdict.in_grace[0].until.as_deref(), Some("2026-06-17T00:00:00.000Z"));
+        assert_eq!(verdict_for("grace: {high: 5d}\n", &[vuln]).pass, Some(false));
+    }
+
+    #[test]
+    fn grace_periods_and_waivers_are_clamped_to_year_9999() {
+        let mut vuln = finding("CVE-1", Severity::High);
+        vuln.fixed_since = Some("9999-12-31T00:00:00Z".into());
+        for grace in ["7d", "400000000000y"] {
+            let verdict = verdict_for(&format!("grace: {{high: {grace}}}\n"), &[vuln.clone()]);
+            assert_eq!(verdict.in_grace[0].until.as_deref(), Some("9999-12-31T23:59:59.000Z"), "{grace}");
+        }
+        let verdict =
+            verdict_for("waivers: [{id: CVE-1, reason: not called, expires: \"9999-12-31\"}]\n", &[vuln]);
+        assert_eq!(verdict.waived[0].until.as_deref(), Some("9999-12-31T23:59:59Z"));
+    }
+
+    #[test]
+    fn exploited_vulnerability_ignores_grace_periods_and_limits() {
+        let mut vuln = finding("CVE-1", Severity::Low);
+        vuln.exploited = Some(true);
+        vuln.published = Some(NOW.into());
+        assert_eq!(verdict_for("grace: {low: 90d}\n", &[vuln.clone()]).pass, Some(false));
+        assert_eq!(verdict_for("exploited: as_others\n", &[vuln]).pass, Some(true));
+    }
+
+    #[test]
+    fn only_a_waiver_excuses_malware() {
+        let mut marked = finding("GHSA-1", Severity::Critical);
+        (marked.malware, marked.finding.want, marked.published) = (true, None, Some(NOW.into()));
+        let from_old_scan = finding("MAL-2026-1", Severity::Unknown);
+        for rules in ["only_fixed: true\n", "grace: {critical: 3d, unknown: 3d}\n", "max: {high: 0}\n"] {
+            for vuln in [&marked, &from_old_scan] {
+                let verdict = verdict_for(rules, std::slice::from_ref(vuln));
+                assert_eq!(verdict.pass, Some(false), "{rules}");
+                assert_eq!(verdict.violations[0].severity, Severity::Critical);
+            }
+        }
+        let waiver = "waivers: [{id: GHSA-1, reason: our own package, expires: \"2026-07-01\"}]\n";
+        assert_eq!(verdict_for(waiver, &[marked]).pass, Some(true));
+    }
+
+    #[test]
+    fn base_image_findings_use_the_base_rules() {
+        let mut vuln = finding("CVE-1", Severity::High);
+        vuln.in_base = Some(true);
+        assert_eq!(verdict_for("base: {max: {critical: 0}}\n", &[vuln.clone()]).pass, Some(true));
+        vuln.in_base = Some(false);
+        assert_eq!(verdict_for("base: {max: {critical: 0}}\n", &[vuln]).pass, Some(false));
+    }
+
+    #[test]
+    fn truncated_scan_never_passes() {
+        let policy = policy::parse("version: 1\n").unwrap();
+        let now = SystemTime::now();
+        let truncated = verdict(&policy, &[], None, now);
+        assert_eq!((truncated.pass, truncated.error.as_deref()), (None, Some("truncated")));
+        let with_violation = verdict(&policy, &[finding("CVE-1", Severity::Critical)], None, now);
+        assert_eq!(with_violation.pass, Some(false));
+        let mut coverage = Coverage {
+            target: "app".into(),
+            digest: None,
+            sets: Vec::new(),
+            unread: Vec::new(),
+            findings: 1,
+            error: None,
+        };
+        assert_eq!(verdict(&policy, &[], Some(&coverage), now).pass, None, "a finding got lost");
+        coverage = Coverage { findings: 0, error: Some("no_data".into()), ..coverage };
+        assert_eq!(verdict(&policy, &[], Some(&coverage), now).error.as_deref(), Some("no_data"));
+        for (rule, pass) in
+            [("", None), ("incomplete_scan: warn\n", Some(true)), ("incomplete_scan: deny\n", Some(false))]
+        {
+            let policy = policy::parse(&format!("version: 1\n{rule}")).unwrap();
+            assert_eq!(verdict(&policy, &[], Some(&coverage), now).pass, pass, "{rule}");
+            assert_eq!(verdict(&policy, &[], None, now).pass, None, "cut off: {rule}");
+        }
+    }
+}
