@@ -1,4 +1,4 @@
-//! From files to entries, on all processors.
+//! Parses feed files into entries, in parallel.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -11,17 +11,17 @@ use cli::{Context, Error, Result};
 use serde_json::Value;
 use text_input::InputReader;
 
-use crate::tree::Member;
+use crate::tree::FeedFile;
 
-/// The largest entry, bytes. The longest real ones have some hundred kilobytes.
-const LONGEST: u64 = 16 << 20;
+/// Size limit of one entry. The largest real ones have a few hundred kilobytes.
+const MAX_ENTRY_BYTES: u64 = 16 << 20;
 
-/// The largest file that holds many entries and is read at once: the Debian tracker's.
-const LARGEST: u64 = 1 << 30;
+/// Size limit of a file with many entries that is read into memory, such as the Debian tracker's.
+const MAX_FILE_BYTES: u64 = 1 << 30;
 
-/// How a feed is written.
+/// The file format of a feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum FeedFormat {
     Announcements,
     Osv,
     Rustsec,
@@ -29,120 +29,129 @@ pub(crate) enum Form {
     Tracker,
 }
 
-/// A file that has been read.
-pub(crate) struct ReadFile {
+/// The entries and checksum of one file.
+pub(crate) struct ParsedFile {
     pub(crate) sha256: String,
     pub(crate) entries: Vec<Entry>,
 }
 
-/// An entry, and where it stands.
+/// A feed entry and its position in the file.
 pub(crate) struct Entry {
-    /// The member of a zip; empty for a file itself.
+    /// Name of the zip member. Empty outside a zip archive.
     pub(crate) member: String,
     pub(crate) line: u64,
-    pub(crate) read: std::result::Result<FeedEntry, Broken>,
+    pub(crate) parsed: std::result::Result<FeedEntry, InvalidEntry>,
 }
 
 impl Entry {
-    fn new(member: String, line: u64, bytes: &[u8], read: std::result::Result<FeedEntry, FeedError>) -> Self {
-        let checked = read.and_then(|mut item| {
+    fn new(
+        member: String,
+        line: u64,
+        bytes: &[u8],
+        parsed: std::result::Result<FeedEntry, FeedError>,
+    ) -> Self {
+        let checked = parsed.and_then(|mut item| {
             if let EntryContent::Advisory(advisory) = &mut item.content {
                 advisory.normalize()?;
             }
             Ok(item)
         });
-        let read = checked.map_err(|why| Broken { why: why.0, bytes: bytes.to_vec() });
-        Self { member, line, read }
+        let parsed = checked.map_err(|error| InvalidEntry { reason: error.0, bytes: bytes.to_vec() });
+        Self { member, line, parsed }
     }
 }
 
-/// An entry that is none.
-pub(crate) struct Broken {
-    pub(crate) why: String,
+/// An entry that could not be parsed or validated.
+pub(crate) struct InvalidEntry {
+    pub(crate) reason: String,
     pub(crate) bytes: Vec<u8>,
 }
 
-/// Reads all files; what comes of them stands in their order.
-pub(crate) fn read_all(form: Form, members: &[Member]) -> Result<Vec<ReadFile>> {
+/// Parses the files in parallel and returns the results in the order of `members`.
+pub(crate) fn read_all(format: FeedFormat, members: &[FeedFile]) -> Result<Vec<ParsedFile>> {
     let next = AtomicUsize::new(0);
     let work = || {
-        let mut done = Vec::new();
-        while let Some((place, member)) = {
-            let place = next.fetch_add(1, Ordering::Relaxed);
-            members.get(place).map(|member| (place, member))
+        let mut results = Vec::new();
+        while let Some((index, member)) = {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            members.get(index).map(|member| (index, member))
         } {
-            let read = read(form, &member.path);
-            let failed = read.is_err();
-            done.push((place, read));
+            let result = read_file(format, &member.path);
+            let failed = result.is_err();
+            results.push((index, result));
             if failed {
                 next.store(members.len(), Ordering::Relaxed);
             }
         }
-        done
+        results
     };
-    let workers = thread::available_parallelism().map_or(1, usize::from).min(members.len().max(1));
-    let mut done = thread::scope(|scope| {
-        let workers: Vec<_> = (0..workers).map(|_| scope.spawn(work)).collect();
+    let worker_count = thread::available_parallelism().map_or(1, usize::from).min(members.len().max(1));
+    let mut results = thread::scope(|scope| {
+        let workers: Vec<_> = (0..worker_count).map(|_| scope.spawn(work)).collect();
         workers
             .into_iter()
-            // What one has read that panics would be missing in silence.
+            // Propagate a worker's panic, or its files would be silently missing.
             .flat_map(|worker| worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
             .collect::<Vec<_>>()
     });
-    done.sort_by_key(|(place, _)| *place);
-    done.into_iter().map(|(_, read)| read).collect()
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
 }
 
-fn read(form: Form, path: &Path) -> Result<ReadFile> {
-    let doing = || format!("reading {}", path.display());
-    let ending = ending(&path.to_string_lossy());
-    // Most files hold one, and there may be hundreds of thousands.
+fn read_file(format: FeedFormat, path: &Path) -> Result<ParsedFile> {
+    let context = || format!("reading {}", path.display());
+    let extension = file_extension(&path.to_string_lossy());
+    // Most files hold one entry, and a feed may have hundreds of thousands of files.
     let mut entries = Vec::with_capacity(1);
-    if form == Form::Osv && ending == "zip" {
-        unzip(path, &mut entries).context(doing())?;
-        return Ok(ReadFile {
-            sha256: File::open(path).and_then(files::sha256_hex_reader).context(doing())?,
+    if format == FeedFormat::Osv && extension == "zip" {
+        unzip(path, &mut entries).context(context())?;
+        return Ok(ParsedFile {
+            sha256: File::open(path).and_then(files::sha256_hex_reader).context(context())?,
             entries,
         });
     }
-    let many = form != Form::Rustsec && !(form == Form::Osv && is_single(&ending));
-    let (bytes, sha256) = whole(path, if many { LARGEST } else { LONGEST })?;
-    let mut add = |line, bytes: &[u8], read| entries.push(Entry::new(String::new(), line, bytes, read));
-    match form {
-        // Some put all in one list.
-        Form::Osv if ending == "json" && bytes.starts_with(b"[") => match serde_json::from_slice(&bytes) {
-            Ok(Value::Array(all)) => all.iter().for_each(|entry| {
-                let entry = entry.to_string();
-                add(1, entry.as_bytes(), feed::parse_osv_json(entry.as_bytes()));
-            }),
-            Ok(_) => {}
-            Err(why) => add(1, &bytes[..bytes.len().min(1 << 16)], Err(why.into())),
-        },
-        Form::Osv if is_single(&ending) => add(1, &bytes, osv(&ending, &bytes)),
-        Form::Osv => {
+    let has_many_entries =
+        format != FeedFormat::Rustsec && !(format == FeedFormat::Osv && is_single_entry(&extension));
+    let (bytes, sha256) =
+        read_decoded(path, if has_many_entries { MAX_FILE_BYTES } else { MAX_ENTRY_BYTES })?;
+    let mut add = |line, bytes: &[u8], parsed| entries.push(Entry::new(String::new(), line, bytes, parsed));
+    match format {
+        // Some feeds put all entries into one JSON array.
+        FeedFormat::Osv if extension == "json" && bytes.starts_with(b"[") => {
+            match serde_json::from_slice(&bytes) {
+                Ok(Value::Array(array)) => array.iter().for_each(|entry| {
+                    let entry = entry.to_string();
+                    add(1, entry.as_bytes(), feed::parse_osv_json(entry.as_bytes()));
+                }),
+                Ok(_) => {}
+                Err(error) => add(1, &bytes[..bytes.len().min(1 << 16)], Err(error.into())),
+            }
+        }
+        FeedFormat::Osv if is_single_entry(&extension) => add(1, &bytes, parse_osv(&extension, &bytes)),
+        FeedFormat::Osv => {
             for (number, line) in bytes.split(|byte| *byte == b'\n').enumerate() {
                 if !line.trim_ascii().is_empty() {
                     add(number as u64 + 1, line, feed::parse_osv_json(line));
                 }
             }
         }
-        Form::Rustsec => add(1, &bytes, text(&bytes).and_then(feed::parse_rustsec)),
-        Form::Announcements => match text(&bytes) {
-            Ok(list) => feed::parse_dsa_list(list, |line, head, read| add(line, head.as_bytes(), read)),
-            Err(why) => add(1, &bytes, Err(why)),
+        FeedFormat::Rustsec => add(1, &bytes, decode_utf8(&bytes).and_then(feed::parse_rustsec)),
+        FeedFormat::Announcements => match decode_utf8(&bytes) {
+            Ok(list) => feed::parse_dsa_list(list, |line, head, parsed| add(line, head.as_bytes(), parsed)),
+            Err(error) => add(1, &bytes, Err(error)),
         },
-        Form::Secdb | Form::Tracker => {
+        FeedFormat::Secdb | FeedFormat::Tracker => {
             let mut items = Vec::new();
-            let read = match form {
-                Form::Tracker => feed::parse_debian_tracker(&bytes, |item| items.push(item)),
-                _ if ending == "json" => feed::parse_secdb_json(&bytes).map(|all| items = all),
-                _ => text(&bytes).and_then(feed::parse_secdb_yaml).map(|all| items = all),
+            let result = match format {
+                FeedFormat::Tracker => feed::parse_debian_tracker(&bytes, |item| items.push(item)),
+                _ if extension == "json" => feed::parse_secdb_json(&bytes).map(|parsed| items = parsed),
+                _ => decode_utf8(&bytes).and_then(feed::parse_secdb_yaml).map(|parsed| items = parsed),
             };
-            // A list that breaks off may lack what matters most: nothing of it is taken.
-            match read {
+            // Reject a truncated list entirely: the missing part may hold the most important entries.
+            match result {
                 Ok(()) => {
                     for item in items {
-                        // Its place in the list is not known, but its name is.
+                        // The entry's line is unknown, so identify it by its ID.
                         let name = match &item.content {
                             EntryContent::Advisory(advisory) => advisory.id.clone(),
                             EntryContent::Skipped(_) => String::new(),
@@ -150,81 +159,90 @@ fn read(form: Form, path: &Path) -> Result<ReadFile> {
                         add(1, name.as_bytes(), Ok(item));
                     }
                 }
-                Err(why) => add(1, &bytes[..bytes.len().min(1 << 16)], Err(why)),
+                Err(error) => add(1, &bytes[..bytes.len().min(1 << 16)], Err(error)),
             }
         }
     }
-    Ok(ReadFile { sha256, entries })
+    Ok(ParsedFile { sha256, entries })
 }
 
-/// A file's content, unpacked and as UTF-8 however it was saved, and the checksum of the file itself.
-pub(crate) fn whole(path: &Path, limit: u64) -> Result<(Vec<u8>, String)> {
-    let doing = || format!("reading {}", path.display());
-    let bytes = files::read(path, limit).context(doing())?;
+/// Returns a file's content, decompressed and converted to UTF-8, and the SHA-256 of the file as stored.
+pub(crate) fn read_decoded(path: &Path, limit: u64) -> Result<(Vec<u8>, String)> {
+    let context = || format!("reading {}", path.display());
+    let bytes = files::read(path, limit).context(context())?;
     let sha256 = files::sha256_hex(&bytes);
-    // Most are plain, which needs no second look: there may be hundreds of thousands.
+    // Fast path for plain text: a feed may have hundreds of thousands of files.
     let is_plain =
         matches!(bytes.as_slice(), [b'{' | b'[' | b'`' | b'#' | b'a'..=b'z', second, ..] if *second != 0);
     if is_plain {
         return Ok((bytes, sha256));
     }
     let mut text = Vec::new();
-    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut text).context(doing())?;
+    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut text).context(context())?;
     if text.len() as u64 > limit {
-        return Err(Error::invalid(doing(), format!("larger than {limit} bytes when unpacked")));
+        return Err(Error::invalid(context(), format!("larger than {limit} bytes when unpacked")));
     }
     if text.get(257..262) == Some(b"ustar") {
-        return Err(Error::invalid(doing(), "this is a tar archive").hint("unpack it, and pass the folder"));
+        return Err(Error::invalid(context(), "this is a tar archive").hint("unpack it, and pass the folder"));
     }
     Ok((text, sha256))
 }
 
-/// A file's name without the ending that says it is compressed.
-pub(crate) fn unpacked(name: &str) -> &str {
-    let packed = [".gz", ".zst", ".xz", ".bz2"].iter().find_map(|ending| name.strip_suffix(ending));
-    packed.unwrap_or(name)
+/// Removes a compression suffix from a file name.
+pub(crate) fn strip_compression_suffix(name: &str) -> &str {
+    let stripped = [".gz", ".zst", ".xz", ".bz2"].iter().find_map(|suffix| name.strip_suffix(suffix));
+    stripped.unwrap_or(name)
 }
 
-/// How a file's name ends, in lower case, compressed or not.
-pub(crate) fn ending(name: &str) -> String {
-    unpacked(name).rsplit_once('.').map(|(_, ending)| ending.to_lowercase()).unwrap_or_default()
+/// Returns a file's extension in lower case, ignoring a compression suffix.
+pub(crate) fn file_extension(name: &str) -> String {
+    strip_compression_suffix(name)
+        .rsplit_once('.')
+        .map(|(_, extension)| extension.to_lowercase())
+        .unwrap_or_default()
 }
 
-/// Whether a file with this ending may be part of an OSV feed.
-pub(crate) fn is_osv(ending: &str) -> bool {
-    is_single(ending) || matches!(ending, "ndjson" | "jsonl" | "zip")
+/// Returns whether a file with this extension can be part of an OSV feed.
+pub(crate) fn is_osv(extension: &str) -> bool {
+    is_single_entry(extension) || matches!(extension, "ndjson" | "jsonl" | "zip")
 }
 
-/// Whether it holds one entry.
-fn is_single(ending: &str) -> bool {
-    matches!(ending, "json" | "yaml" | "yml")
+/// Returns whether a file with this extension holds a single entry.
+fn is_single_entry(extension: &str) -> bool {
+    matches!(extension, "json" | "yaml" | "yml")
 }
 
-fn osv(ending: &str, bytes: &[u8]) -> std::result::Result<FeedEntry, FeedError> {
-    if ending == "json" { feed::parse_osv_json(bytes) } else { text(bytes).and_then(feed::parse_osv_yaml) }
+fn parse_osv(extension: &str, bytes: &[u8]) -> std::result::Result<FeedEntry, FeedError> {
+    if extension == "json" {
+        feed::parse_osv_json(bytes)
+    } else {
+        decode_utf8(bytes).and_then(feed::parse_osv_yaml)
+    }
 }
 
-fn text(bytes: &[u8]) -> std::result::Result<&str, FeedError> {
+fn decode_utf8(bytes: &[u8]) -> std::result::Result<&str, FeedError> {
     std::str::from_utf8(bytes).map_err(|_| "it is not UTF-8".into())
 }
 
-/// Reads a zip member by member, none larger than an entry may be.
+/// Parses each member of a zip archive as one entry of at most [`MAX_ENTRY_BYTES`].
 fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
     let mut archive = zip::ZipArchive::new(BufReader::new(File::open(path)?))?;
     for number in 0..archive.len() {
         let file = archive.by_index(number)?;
         let member = file.name()?.into_owned();
-        let ending = ending(&member);
-        if !is_single(&ending) {
+        let extension = file_extension(&member);
+        if !is_single_entry(&extension) {
             continue;
         }
         let mut bytes = Vec::new();
-        let read = match file.take(LONGEST + 1).read_to_end(&mut bytes) {
-            Ok(length) if length as u64 > LONGEST => Err(format!("it is larger than {LONGEST} bytes").into()),
-            Ok(_) => osv(&ending, &bytes),
-            Err(why) => Err(why.to_string().into()),
+        let parsed = match file.take(MAX_ENTRY_BYTES + 1).read_to_end(&mut bytes) {
+            Ok(length) if length as u64 > MAX_ENTRY_BYTES => {
+                Err(format!("it is larger than {MAX_ENTRY_BYTES} bytes").into())
+            }
+            Ok(_) => parse_osv(&extension, &bytes),
+            Err(error) => Err(error.to_string().into()),
         };
-        entries.push(Entry::new(member, 1, &bytes, read));
+        entries.push(Entry::new(member, 1, &bytes, parsed));
     }
     Ok(())
 }
@@ -234,32 +252,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_feed_may_be_as_it_was_downloaded() {
-        let folder = tempfile::tempdir().unwrap();
+    fn reads_compressed_files_arrays_and_byte_order_marks() {
+        let dir = tempfile::tempdir().unwrap();
         let entry =
             br#"{"id":"A-1","affected":[{"package":{"ecosystem":"npm","name":"a"},"versions":["1.0.0"]}]}"#;
-        let marked = [b"\xef\xbb\xbf".as_slice(), entry].concat();
+        let with_bom = [b"\xef\xbb\xbf".as_slice(), entry].concat();
         for (name, bytes) in [
             ("a.json", entry.to_vec()),
-            ("b.json", marked),
+            ("b.json", with_bom),
             ("list.json", [b"[", entry.as_slice(), b"]"].concat()),
             ("c.json.zst", zstd::encode_all(entry.as_slice(), 1).unwrap()),
             ("d.ndjson.zst", zstd::encode_all(entry.as_slice(), 1).unwrap()),
         ] {
-            let path = folder.path().join(name);
+            let path = dir.path().join(name);
             std::fs::write(&path, bytes).unwrap();
-            assert!(read(Form::Osv, &path).unwrap().entries[0].read.is_ok(), "{name}");
+            assert!(read_file(FeedFormat::Osv, &path).unwrap().entries[0].parsed.is_ok(), "{name}");
         }
-        for (name, start, why) in [("e.json.xz", b"\xfd7zXZ\0".to_vec(), "xz"), ("f", tar(), "tar archive")] {
-            let path = folder.path().join(name);
+        for (name, start, expected) in
+            [("e.json.xz", b"\xfd7zXZ\0".to_vec(), "xz"), ("f", tar_header(), "tar archive")]
+        {
+            let path = dir.path().join(name);
             std::fs::write(&path, start).unwrap();
-            let error = read(Form::Osv, &path).err().unwrap().to_string();
-            assert!(error.contains(why), "{error}");
+            let error = read_file(FeedFormat::Osv, &path).err().unwrap().to_string();
+            assert!(error.contains(expected), "{error}");
         }
     }
 
-    /// A file in an archive, as far as it can be told by.
-    fn tar() -> Vec<u8> {
+    /// Returns a minimal tar header that is enough for format detection.
+    fn tar_header() -> Vec<u8> {
         let mut tar = vec![0; 512];
         tar[..1].copy_from_slice(b"A");
         tar[257..262].copy_from_slice(b"ustar");
@@ -267,13 +287,13 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_entry_of_a_list_is_told_by_its_name() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("tracker.json");
+    fn invalid_entry_of_a_list_is_identified_by_its_id() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("tracker.json");
         let tracker = r#"{"openssl":{"CVE-2023-2650":{"releases":{"bookworm":{"status":"resolved","fixed_version":"one:1"}}}}}"#;
         std::fs::write(&path, tracker).unwrap();
-        let read = read(Form::Tracker, &path).unwrap();
-        let broken = read.entries[0].read.as_ref().err().unwrap();
-        assert_eq!(broken.bytes, b"CVE-2023-2650");
+        let file = read_file(FeedFormat::Tracker, &path).unwrap();
+        let invalid = file.entries[0].parsed.as_ref().err().unwrap();
+        assert_eq!(invalid.bytes, b"CVE-2023-2650");
     }
 }

@@ -1,4 +1,4 @@
-//! Which feeds there are, and what becomes of their entries.
+//! Lists the configured feeds, adds their entries to the database and counts the outcomes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,51 +12,54 @@ use image_records::VulnerabilityFeed;
 use records::Reject;
 
 use crate::Args;
-use crate::entries::{Entry, Form, ending, is_osv, read_all, unpacked, whole};
-use crate::tree::{checksum, members};
+use crate::entries::{
+    Entry, FeedFormat, file_extension, is_osv, read_all, read_decoded, strip_compression_suffix,
+};
+use crate::tree::{checksum, list_files};
 
-/// What both scores and lists of exploited vulnerabilities are far below, bytes, unpacked.
-const LARGEST_LIST: u64 = 256 << 20;
+/// Size limit of the decompressed EPSS and KEV lists.
+const MAX_LIST_BYTES: u64 = 256 << 20;
 
-/// A feed, before it is read.
+/// A configured feed that has not been read yet.
 pub(crate) struct Feed {
     name: String,
-    form: Form,
+    format: FeedFormat,
     paths: Vec<PathBuf>,
 }
 
-/// The feeds somebody asked for.
-pub(crate) fn named(args: &Args) -> Result<Vec<Feed>> {
+/// Returns the feeds named on the command line. Their names must be unique.
+pub(crate) fn from_args(args: &Args) -> Result<Vec<Feed>> {
     let mut feeds: Vec<Feed> = Vec::new();
-    for given in &args.osv {
-        let path = given.split_once('=').map_or(given.as_str(), |(_, path)| path);
-        let own = Path::new(unpacked(path)).file_stem().unwrap_or_default().to_string_lossy();
-        let name = given.split_once('=').map_or(own.as_ref(), |(name, _)| name).to_owned();
-        feeds.push(Feed { name, form: Form::Osv, paths: vec![path.into()] });
+    for spec in &args.osv {
+        let path = spec.split_once('=').map_or(spec.as_str(), |(_, path)| path);
+        let default_name =
+            Path::new(strip_compression_suffix(path)).file_stem().unwrap_or_default().to_string_lossy();
+        let name = spec.split_once('=').map_or(default_name.as_ref(), |(name, _)| name).to_owned();
+        feeds.push(Feed { name, format: FeedFormat::Osv, paths: vec![path.into()] });
     }
-    for (name, form, paths) in [
-        ("rustsec", Form::Rustsec, &args.rustsec),
-        ("alpine-secdb", Form::Secdb, &args.secdb),
-        ("debian-tracker", Form::Tracker, &args.debian_tracker),
-        ("debian-announcements", Form::Announcements, &args.dsa),
+    for (name, format, paths) in [
+        ("rustsec", FeedFormat::Rustsec, &args.rustsec),
+        ("alpine-secdb", FeedFormat::Secdb, &args.secdb),
+        ("debian-tracker", FeedFormat::Tracker, &args.debian_tracker),
+        ("debian-announcements", FeedFormat::Announcements, &args.dsa),
     ] {
         if !paths.is_empty() {
-            feeds.push(Feed { name: name.into(), form, paths: paths.clone() });
+            feeds.push(Feed { name: name.into(), format, paths: paths.clone() });
         }
     }
     let mut names: Vec<&str> = feeds.iter().map(|feed| feed.name.as_str()).collect();
     names.sort_unstable();
-    if let Some([twice, ..]) = names.windows(2).find(|pair| pair[0] == pair[1]) {
-        let error = Error::invalid("reading feeds", format!("two feeds are named {twice:?}"));
-        return Err(error.hint(format!("rename one of them: --osv NAME={twice}")));
+    if let Some([duplicate, ..]) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+        let error = Error::invalid("reading feeds", format!("two feeds are named {duplicate:?}"));
+        return Err(error.hint(format!("rename one of them: --osv NAME={duplicate}")));
     }
     Ok(feeds)
 }
 
-/// Entries by what became of them.
+/// Numbers of entries by outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
-    taken: u64,
+    added: u64,
     left_out: BTreeMap<SkipReason, u64>,
     pub(crate) rejected: u64,
     pub(crate) withdrawn_by_feed: BTreeMap<String, u64>,
@@ -64,25 +67,25 @@ pub(crate) struct Counts {
 
 impl Counts {
     pub(crate) fn left_out(&self) -> BTreeMap<String, u64> {
-        let name = |why: &SkipReason| match why {
+        let name = |reason: &SkipReason| match reason {
             SkipReason::Withdrawn => "withdrawn",
             SkipReason::NoPackage => "no_package",
             SkipReason::NoVerdict => "no_verdict",
         };
-        self.left_out.iter().map(|(why, count)| (name(why).to_owned(), *count)).collect()
+        self.left_out.iter().map(|(reason, count)| (name(reason).to_owned(), *count)).collect()
     }
 }
 
 impl fmt::Display for Counts {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let left_out = self.left_out.values().sum::<u64>();
-        let Self { taken, rejected, .. } = self;
-        let read = taken + left_out + rejected;
-        write!(to, "{read} entries = {taken} in the database + {left_out} left out + {rejected} rejected")
+        let Self { added, rejected, .. } = self;
+        let total = added + left_out + rejected;
+        write!(f, "{total} entries = {added} in the database + {left_out} left out + {rejected} rejected")
     }
 }
 
-/// Takes feeds in.
+/// Collects the entries of all feeds into a database.
 pub(crate) struct Collector {
     builder: Builder,
     counts: Counts,
@@ -96,31 +99,33 @@ impl Collector {
         Ok(Self { builder: Builder::default(), counts: Counts::default(), as_of, rejects })
     }
 
-    pub(crate) fn take(&mut self, feed: &Feed) -> Result<()> {
-        let fits = |name: &str| match (feed.form, ending(name).as_str()) {
-            (Form::Osv, ending) => is_osv(ending),
-            (Form::Rustsec, ending) => ending == "md" && name.contains('/'),
-            (Form::Secdb, ending) => ending == "json" || ending == "yaml",
-            (Form::Tracker, ending) => ending == "json",
-            (Form::Announcements, _) => name.ends_with("list") && !name.starts_with("CVE"),
+    pub(crate) fn add_feed(&mut self, feed: &Feed) -> Result<()> {
+        let is_feed_file = |name: &str| match (feed.format, file_extension(name).as_str()) {
+            (FeedFormat::Osv, extension) => is_osv(extension),
+            (FeedFormat::Rustsec, extension) => extension == "md" && name.contains('/'),
+            (FeedFormat::Secdb, extension) => extension == "json" || extension == "yaml",
+            (FeedFormat::Tracker, extension) => extension == "json",
+            (FeedFormat::Announcements, _) => name.ends_with("list") && !name.starts_with("CVE"),
         };
-        let members = members(&feed.paths, fits)?;
-        let files = read_all(feed.form, &members)?;
+        let members = list_files(&feed.paths, is_feed_file)?;
+        let files = read_all(feed.format, &members)?;
         if files.iter().all(|file| file.entries.is_empty()) {
-            let doing = format!("reading {}", feed.paths[0].display());
-            return Err(Error::invalid(doing, format!("it has no entry for {}", feed.name)));
+            let context = format!("reading {}", feed.paths[0].display());
+            return Err(Error::invalid(context, format!("it has no entry for {}", feed.name)));
         }
-        // Put aside one by one, they would leave a database that knows nothing of all this.
+        // Rejecting every entry individually would produce a database without this feed, so fail instead.
         let entries = || files.iter().flat_map(|file| &file.entries);
-        if self.rejects.is_some() && entries().all(|entry| entry.read.is_err()) {
-            let doing = format!("reading {}", feed.paths[0].display());
-            let why = entries().find_map(|entry| entry.read.as_ref().err()).map_or("", |broken| &broken.why);
-            return Err(Error::invalid(doing, format!("no valid entry in it: {why}")));
+        if self.rejects.is_some() && entries().all(|entry| entry.parsed.is_err()) {
+            let context = format!("reading {}", feed.paths[0].display());
+            let reason =
+                entries().find_map(|entry| entry.parsed.as_ref().err()).map_or("", |invalid| &invalid.reason);
+            return Err(Error::invalid(context, format!("no valid entry in it: {reason}")));
         }
         let sums =
             members.iter().zip(&files).map(|(member, file)| (member.name.as_str(), file.sha256.as_str()));
         let sha256 = checksum(sums);
-        let items = files.iter().flat_map(|file| &file.entries).filter_map(|entry| entry.read.as_ref().ok());
+        let items =
+            files.iter().flat_map(|file| &file.entries).filter_map(|entry| entry.parsed.as_ref().ok());
         let withdrawn =
             items.clone().filter(|item| item.content == EntryContent::Skipped(SkipReason::Withdrawn));
         self.counts.withdrawn_by_feed.insert(feed.name.clone(), withdrawn.count() as u64);
@@ -128,65 +133,65 @@ impl Collector {
             advisories::normalize_timestamp(&cli::rfc3339(SystemTime::now()).to_string()).unwrap_or_default();
         let modified = items.filter_map(|item| advisories::normalize_timestamp(&item.modified));
         let date = self.as_of.clone().or_else(|| newest(modified, &now));
-        let begun = VulnerabilityFeed { name: feed.name.clone(), date, sha256, records: 0 };
-        self.builder.start_feed(begun, feed.form == Form::Tracker);
+        let feed_info = VulnerabilityFeed { name: feed.name.clone(), date, sha256, records: 0 };
+        self.builder.start_feed(feed_info, feed.format == FeedFormat::Tracker);
         for (member, file) in members.iter().zip(files) {
-            // Advisories on the compiler and its library speak of no crate.
-            let is_crate = feed.form != Form::Rustsec || !member.name.starts_with("rust/");
+            // Advisories for the compiler and the standard library do not concern a crate.
+            let is_crate = feed.format != FeedFormat::Rustsec || !member.name.starts_with("rust/");
             for entry in file.entries {
-                self.entry(&member.path, entry, is_crate)?;
+                self.add_entry(&member.path, entry, is_crate)?;
             }
         }
         Ok(())
     }
 
-    fn entry(&mut self, path: &Path, entry: Entry, is_crate: bool) -> Result<()> {
-        let mut place = path.display().to_string();
+    fn add_entry(&mut self, path: &Path, entry: Entry, is_crate: bool) -> Result<()> {
+        let mut location = path.display().to_string();
         if !entry.member.is_empty() {
-            place = format!("{place}!/{}", entry.member);
+            location = format!("{location}!/{}", entry.member);
         }
-        match entry.read {
+        match entry.parsed {
             Ok(item) => match item.content {
-                EntryContent::Skipped(why) => *self.counts.left_out.entry(why).or_default() += 1,
+                EntryContent::Skipped(reason) => *self.counts.left_out.entry(reason).or_default() += 1,
                 EntryContent::Advisory(_) if !is_crate => {
                     *self.counts.left_out.entry(SkipReason::NoPackage).or_default() += 1;
                 }
                 EntryContent::Advisory(advisory) => {
-                    self.builder.add(*advisory).invalid(format_args!("reading {place}"))?;
-                    self.counts.taken += 1;
+                    self.builder.add(*advisory).invalid(format_args!("reading {location}"))?;
+                    self.counts.added += 1;
                 }
             },
-            Err(broken) => self.reject(&place, entry.line, &broken.bytes, &broken.why)?,
+            Err(invalid) => self.reject(&location, entry.line, &invalid.bytes, &invalid.reason)?,
         }
         Ok(())
     }
 
-    /// Puts an entry aside; without a place for it, the run ends here.
-    fn reject(&mut self, place: &str, line: u64, bytes: &[u8], why: &str) -> Result<()> {
+    /// Writes an invalid entry to the reject file. Fails if there is no `--reject`.
+    fn reject(&mut self, location: &str, line: u64, bytes: &[u8], reason: &str) -> Result<()> {
         let Some(rejects) = &mut self.rejects else {
-            let error = Error::invalid(format!("reading {place}"), format!("line {line}: {why}"));
+            let error = Error::invalid(format!("reading {location}"), format!("line {line}: {reason}"));
             return Err(error.hint("--reject FILE keeps broken entries"));
         };
         self.counts.rejected += 1;
         rejects.write(&Reject {
-            error: format!("{place}: {why}"),
+            error: format!("{location}: {reason}"),
             ..Reject::new(line, bytes, bytes.len() as u64)
         })
     }
 
-    pub(crate) fn kev(&mut self, path: &Path) -> Result<()> {
-        let (text, sha256) = list(path)?;
-        let known = feed::parse_kev(&text).invalid(format!("reading {}", path.display()))?;
-        if known.cves.is_empty() {
-            return Err(empty_list(path));
+    pub(crate) fn add_kev(&mut self, path: &Path) -> Result<()> {
+        let (text, sha256) = read_list(path)?;
+        let catalog = feed::parse_kev(&text).invalid(format!("reading {}", path.display()))?;
+        if catalog.cves.is_empty() {
+            return Err(empty_list_error(path));
         }
-        self.builder.start_feed(self.side("kev", &known.date, sha256), false);
-        self.builder.add_exploited(known.cves);
+        self.builder.start_feed(self.auxiliary_feed("kev", &catalog.date, sha256), false);
+        self.builder.add_exploited(catalog.cves);
         Ok(())
     }
 
-    pub(crate) fn epss(&mut self, path: &Path) -> Result<()> {
-        let (text, sha256) = list(path)?;
+    pub(crate) fn add_epss(&mut self, path: &Path) -> Result<()> {
+        let (text, sha256) = read_list(path)?;
         let mut is_empty = true;
         let date = feed::parse_epss(&text, |score| {
             is_empty = false;
@@ -194,13 +199,13 @@ impl Collector {
         });
         let date = date.invalid(format!("reading {}", path.display()))?;
         if is_empty {
-            return Err(empty_list(path));
+            return Err(empty_list_error(path));
         }
-        self.builder.start_feed(self.side("epss", &date, sha256), false);
+        self.builder.start_feed(self.auxiliary_feed("epss", &date, sha256), false);
         Ok(())
     }
 
-    fn side(&self, name: &str, date: &str, sha256: String) -> VulnerabilityFeed {
+    fn auxiliary_feed(&self, name: &str, date: &str, sha256: String) -> VulnerabilityFeed {
         let date = self.as_of.clone().or_else(|| advisories::normalize_timestamp(date));
         VulnerabilityFeed { name: name.into(), date, sha256, records: 0 }
     }
@@ -211,21 +216,21 @@ impl Collector {
     }
 }
 
-fn empty_list(path: &Path) -> Error {
+fn empty_list_error(path: &Path) -> Error {
     Error::invalid(format!("reading {}", path.display()), "it lists no CVE").hint("download it again")
 }
 
-/// The newest of these times. One that is yet to come would keep a feed young for
-/// ever: it counts only where all are, as then it is the clock that is wrong.
+/// Returns the newest time that is not in the future, since a future date would keep the feed from ever
+/// becoming stale. If all times are in the future, the local clock is wrong, and the newest is returned.
 fn newest(times: impl Iterator<Item = String>, now: &str) -> Option<String> {
     times.map(|time| (time.as_str() <= now, time)).max().map(|(_, time)| time)
 }
 
-/// The text of a list, compressed or not, and the checksum of its file.
-fn list(path: &Path) -> Result<(String, String)> {
-    let doing = || format!("reading {}", path.display());
-    let (text, sha256) = whole(path, LARGEST_LIST)?;
-    Ok((String::from_utf8(text).invalid(doing())?, sha256))
+/// Returns the decompressed text of a list and the checksum of its file.
+fn read_list(path: &Path) -> Result<(String, String)> {
+    let context = || format!("reading {}", path.display());
+    let (text, sha256) = read_decoded(path, MAX_LIST_BYTES)?;
+    Ok((String::from_utf8(text).invalid(context())?, sha256))
 }
 
 #[cfg(test)]
@@ -233,11 +238,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_that_is_yet_to_come_makes_no_feed_young() {
+    fn future_entry_does_not_set_the_feed_date() {
         let newest = |times: &[&str]| newest(times.iter().map(ToString::to_string), "2026-12-17T10:00:00Z");
-        let (old, new, ahead) = ("2026-05-01T00:00:00Z", "2026-06-01T00:00:00Z", "2062-06-01T00:00:00Z");
-        assert_eq!(newest(&[old, ahead, new]).as_deref(), Some(new));
-        assert_eq!(newest(&[ahead]).as_deref(), Some(ahead));
+        let (old, new, future) = ("2026-05-01T00:00:00Z", "2026-06-01T00:00:00Z", "2062-06-01T00:00:00Z");
+        assert_eq!(newest(&[old, future, new]).as_deref(), Some(new));
+        assert_eq!(newest(&[future]).as_deref(), Some(future));
         assert_eq!(newest(&[]), None);
     }
 }

@@ -7,7 +7,7 @@
 //! $ img-scan app.tar --db v.db
 //! ```
 //!
-//! The closing line says what became of the entries:
+//! The closing line counts the entries by outcome:
 //!
 //! ```console
 //! $ vulndb-build -o v.db --osv advisories
@@ -51,6 +51,9 @@
 //! feed has shrunk; 2 invalid arguments, or a feed or an entry is broken or missing; 3 the disk is full, or
 //! a file could not be read: try again.
 
+// `tree` lists the files of a feed and `entries` parses them in parallel. `feeds::Collector` adds the entries
+// to the database and counts them. `shrink` compares the result with the previous database before it is
+// replaced.
 mod entries;
 mod feeds;
 mod shrink;
@@ -93,7 +96,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     epss: Option<PathBuf>,
     /// When you fetched the feeds [default: the date of the newest entry of each]
-    #[arg(long, value_name = "DATE", value_parser = date)]
+    #[arg(long, value_name = "DATE", value_parser = parse_date)]
     as_of: Option<String>,
     /// Write broken entries to this file, with the reason
     #[arg(long, value_name = "FILE")]
@@ -106,7 +109,7 @@ struct Args {
     allow_shrink: bool,
 }
 
-fn date(text: &str) -> Result<String, String> {
+fn parse_date(text: &str) -> Result<String, String> {
     advisories::normalize_timestamp(text)
         .ok_or_else(|| "write a date as 2026-11-22 or 2026-11-22T09:00:00Z".into())
 }
@@ -116,35 +119,35 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
-    let feeds = feeds::named(args)?;
+    let feeds = feeds::from_args(args)?;
     if feeds.is_empty() {
         let hint = "give at least one: --osv, --rustsec, --secdb, --debian-tracker, --dsa";
         return Err(Error::invalid("reading feeds", "none found").hint(hint));
     }
     let mut collector = Collector::new(args.as_of.clone(), args.reject.as_deref())?;
     for feed in &feeds {
-        collector.take(feed)?;
+        collector.add_feed(feed)?;
     }
     if let Some(path) = &args.kev {
-        collector.kev(path)?;
+        collector.add_kev(path)?;
     }
     if let Some(path) = &args.epss {
-        collector.epss(path)?;
+        collector.add_epss(path)?;
     }
     let (built, counts) = collector.finish()?;
     cli::info(counts.to_string());
-    if let Some(most) = args.max_reject.filter(|most| counts.rejected > *most) {
-        cli::warn(format!("more than {most} entries were rejected: {} is unchanged", args.output.display()));
+    if let Some(max) = args.max_reject.filter(|max| counts.rejected > *max) {
+        cli::warn(format!("more than {max} entries were rejected: {} is unchanged", args.output.display()));
         return Ok(Answer::No);
     }
     let shrunken = shrink::shrunken_feeds(&args.output, &built.feeds, &counts.withdrawn_by_feed);
     if !shrunken.is_empty() && !args.allow_shrink {
-        let why = format!("{}: {} is unchanged", shrunken.join("; "), args.output.display());
-        cli::warn_with_hint(why, "download it again; if the entries are really gone, use --allow-shrink");
+        let warning = format!("{}: {} is unchanged", shrunken.join("; "), args.output.display());
+        cli::warn_with_hint(warning, "download it again; if the entries are really gone, use --allow-shrink");
         return Ok(Answer::No);
     }
-    let doing = format!("writing {}", args.output.display());
-    files::replace(&args.output, &built.bytes, &Attributes::mode(0o644)).context(doing)?;
+    let context = format!("writing {}", args.output.display());
+    files::replace(&args.output, &built.bytes, &Attributes::mode(0o644)).context(context)?;
     out.emit(&VulnerabilityDatabase {
         path: args.output.display().to_string(),
         sha256: files::sha256_hex(&built.bytes),

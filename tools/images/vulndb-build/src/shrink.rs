@@ -6,7 +6,7 @@ use std::path::Path;
 use advisories::Database;
 use image_records::VulnerabilityFeed;
 
-/// Feeds lose single entries in ordinary edits.
+/// Smallest loss that counts as shrinking. Ordinary edits remove a few entries.
 const MIN_LOST_ENTRIES: u64 = 10;
 
 /// Describes each feed that has lost over a tenth of its entries. `withdrawn` counts, by feed, the entries

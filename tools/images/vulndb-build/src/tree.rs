@@ -1,4 +1,4 @@
-//! The files of a feed, and one checksum of them all.
+//! Lists the files of a feed and computes their combined checksum.
 
 use std::fs;
 use std::io;
@@ -8,58 +8,58 @@ use cli::{Context, Result};
 
 /// A file of a feed.
 #[derive(Clone, Debug)]
-pub(crate) struct Member {
+pub(crate) struct FeedFile {
     pub(crate) path: PathBuf,
-    /// Its path within the feed.
+    /// Path relative to the feed's directory.
     pub(crate) name: String,
 }
 
-/// The files of a feed by name. Folders are searched for files that fit; one
-/// that was named itself is taken as it is.
-pub(crate) fn members(paths: &[PathBuf], fits: impl Fn(&str) -> bool) -> Result<Vec<Member>> {
+/// Lists the files of a feed, sorted by name. Directories are searched for files that `filter` accepts. A
+/// file named directly is always included.
+pub(crate) fn list_files(paths: &[PathBuf], filter: impl Fn(&str) -> bool) -> Result<Vec<FeedFile>> {
     let mut members = Vec::new();
     for path in paths {
-        let doing = || format!("reading {}", path.display());
-        if fs::metadata(path).context(doing())?.is_dir() {
-            walk(path, "", &fits, &mut members).context(doing())?;
+        let context = || format!("reading {}", path.display());
+        if fs::metadata(path).context(context())?.is_dir() {
+            walk(path, "", &filter, &mut members).context(context())?;
         } else {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            members.push(Member { path: path.clone(), name });
+            members.push(FeedFile { path: path.clone(), name });
         }
     }
     members.sort_by(|a, b| (&a.name, &a.path).cmp(&(&b.name, &b.path)));
     Ok(members)
 }
 
-/// Links are followed to files, not to folders, which could lead back here.
+/// Collects matching files recursively. Symbolic links to directories are not followed, to avoid cycles.
 fn walk(
-    folder: &Path,
-    below: &str,
-    fits: &impl Fn(&str) -> bool,
-    members: &mut Vec<Member>,
+    dir: &Path,
+    prefix: &str,
+    filter: &impl Fn(&str) -> bool,
+    members: &mut Vec<FeedFile>,
 ) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let file_name = entry.file_name().to_string_lossy().into_owned();
         if file_name.starts_with('.') {
             continue;
         }
-        let name = format!("{below}{file_name}");
+        let name = format!("{prefix}{file_name}");
         if entry.file_type()?.is_dir() {
-            walk(&entry.path(), &format!("{name}/"), fits, members)?;
-        } else if fits(&name) {
-            members.push(Member { path: entry.path(), name });
+            walk(&entry.path(), &format!("{name}/"), filter, members)?;
+        } else if filter(&name) {
+            members.push(FeedFile { path: entry.path(), name });
         }
     }
     Ok(())
 }
 
-/// The checksum of a single file, or that of the list `sha256sum` makes of several.
+/// Returns the checksum of a single file, or for several files the checksum of their `sha256sum` listing.
 pub(crate) fn checksum<'a>(files: impl ExactSizeIterator<Item = (&'a str, &'a str)>) -> String {
-    let alone = files.len() == 1;
+    let is_single = files.len() == 1;
     let mut list = String::new();
     for (name, sha256) in files {
-        if alone {
+        if is_single {
             return sha256.to_owned();
         }
         list.push_str(&format!("{sha256}  {name}\n"));
