@@ -1,30 +1,29 @@
-//! Healing when this process cannot: killed, out of memory, or in a panic.
+//! Repairs the fault if ha-drill itself is killed, runs out of memory or panics.
 
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
-/// A process that heals as soon as this one has gone without saying goodbye.
+/// A child process that runs the repair command if ha-drill exits without dismissing it.
 ///
-/// It waits on a pipe nobody else holds; the end of the pipe, whatever
-/// brought it about, is its call. In a group of its own, it is not ended by
-/// the keys that end this one.
+/// The child reads from a pipe whose write end only ha-drill holds, so any exit causes EOF and triggers the
+/// repair. It runs in its own process group, so terminal signals such as Ctrl-C do not reach it.
 #[derive(Debug)]
-pub(crate) struct Guard {
+pub(crate) struct RepairGuard {
     child: Child,
     pipe: Option<ChildStdin>,
 }
 
-impl Guard {
-    /// Sets up the guard with the words of the healing command.
+impl RepairGuard {
+    /// Spawns the guard process. `repair_command` is the program and its arguments.
     ///
     /// # Errors
-    /// Fails if it cannot be started.
-    pub(crate) fn arm(heal: &[String]) -> io::Result<Self> {
-        // The script is constant; the command comes as its arguments, never as text.
+    /// Fails if the process cannot be spawned.
+    pub(crate) fn spawn(repair_command: &[String]) -> io::Result<Self> {
+        // The command is passed as arguments to a constant script, so the shell never parses it.
         let mut child = Command::new("sh")
             .args(["-c", r#"read -r goodbye || exec "$@""#, "ha-drill-guard"])
-            .args(heal)
+            .args(repair_command)
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -34,7 +33,7 @@ impl Guard {
         Ok(Self { child, pipe })
     }
 
-    /// Says goodbye: it is healed, or given up.
+    /// Makes the guard exit without running the repair command, and waits for it.
     pub(crate) fn dismiss(mut self) {
         if let Some(mut pipe) = self.pipe.take() {
             let _ = pipe.write_all(b"goodbye\n");
@@ -47,24 +46,24 @@ impl Guard {
 mod tests {
     use super::*;
 
-    fn armed(dir: &std::path::Path) -> (Guard, std::path::PathBuf) {
+    fn spawn_guard(dir: &std::path::Path) -> (RepairGuard, std::path::PathBuf) {
         let file = dir.join("healed; it's");
-        (Guard::arm(&["touch".into(), file.display().to_string()]).unwrap(), file)
+        (RepairGuard::spawn(&["touch".into(), file.display().to_string()]).unwrap(), file)
     }
 
     #[test]
-    fn a_guard_left_alone_heals() {
+    fn repairs_when_the_pipe_closes() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut guard, file) = armed(dir.path());
+        let (mut guard, file) = spawn_guard(dir.path());
         drop(guard.pipe.take());
         guard.child.wait().unwrap();
         assert!(file.exists());
     }
 
     #[test]
-    fn a_guard_dismissed_does_nothing() {
+    fn does_not_repair_after_being_dismissed() {
         let dir = tempfile::tempdir().unwrap();
-        let (guard, file) = armed(dir.path());
+        let (guard, file) = spawn_guard(dir.path());
         guard.dismiss();
         assert!(!file.exists());
     }

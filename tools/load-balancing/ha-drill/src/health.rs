@@ -1,5 +1,5 @@
-//! When all is well: enough good answers in a row, one holder, and whatever
-//! else the lab calls ready.
+//! Health check before and after a run: enough consecutive good responses, exactly one holder of the VIP, and
+//! success of the lab's readiness command.
 
 use std::net::IpAddr;
 use std::process::Command;
@@ -9,122 +9,124 @@ use std::time::{Duration, Instant};
 use probe::Target;
 use process::{ProcessExit, RunOptions, StopSignal};
 
-use crate::holder::{Node, holders};
+use crate::holder::{Node, find_holders};
 
-/// Good answers in a row that count as well, and the pause between them.
-const GOOD: u32 = 8;
-const PAUSE: Duration = Duration::from_millis(200);
+/// Number of consecutive good responses that a healthy service must give.
+const MIN_GOOD_RESPONSES: u32 = 8;
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a command of the lab may take.
-const COMMAND: Duration = Duration::from_secs(30);
+/// Timeout for each lab command.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whom to ask whether all is well.
+/// The target, nodes and readiness command that decide whether the service is healthy.
 #[derive(Debug)]
-pub(crate) struct Health {
+pub(crate) struct HealthCheck {
     pub(crate) target: Target,
-    pub(crate) expect: Vec<u16>,
-    pub(crate) deadline: Duration,
+    pub(crate) expected_statuses: Vec<u16>,
+    pub(crate) request_timeout: Duration,
     pub(crate) vip: IpAddr,
     pub(crate) nodes: Vec<Node>,
-    pub(crate) ready: Option<Vec<String>>,
+    pub(crate) ready_command: Option<Vec<String>>,
 }
 
-/// The end of everything: a signal, or the time for it all is up.
+/// Cancels the drill on a termination signal or at the `--timeout` deadline.
 #[derive(Debug)]
-pub(crate) struct Curfew {
+pub(crate) struct Cancellation {
     pub(crate) stop: StopSignal,
-    pub(crate) at: Instant,
+    pub(crate) deadline: Instant,
 }
 
-impl Curfew {
-    /// Whether it has come.
-    pub(crate) fn reached(&self) -> bool {
-        self.stop.is_requested() || Instant::now() >= self.at
+impl Cancellation {
+    /// Returns whether a signal has arrived or the deadline has passed.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.stop.is_requested() || Instant::now() >= self.deadline
     }
 
-    /// Sleeps until then, or until the curfew; true if that came.
-    pub(crate) fn sleep_until(&self, then: Instant) -> bool {
-        self.stop.sleep(then.min(self.at).saturating_duration_since(Instant::now()));
-        self.reached()
+    /// Sleeps until `wake_at` or until the drill is cancelled. Returns whether it was cancelled.
+    pub(crate) fn sleep_until(&self, wake_at: Instant) -> bool {
+        self.stop.sleep(wake_at.min(self.deadline).saturating_duration_since(Instant::now()));
+        self.is_cancelled()
     }
 }
 
-impl Health {
-    /// Waits until all is well; the holders, as far as there are nodes to ask.
+impl HealthCheck {
+    /// Waits until the service is healthy. Returns the holders of the VIP, or `None` if no nodes are
+    /// configured.
     ///
     /// # Errors
-    /// Says what was not well when `limit` was over or `gives_up` said so.
-    pub(crate) fn settle(
+    /// Returns the last problem if `timeout` expires or `should_abort` returns true.
+    pub(crate) fn wait_until_healthy(
         &self,
-        limit: Duration,
-        gives_up: impl Fn() -> bool,
+        timeout: Duration,
+        should_abort: impl Fn() -> bool,
     ) -> Result<Option<Vec<String>>, String> {
-        let end = Instant::now() + limit;
-        let mut good = 0;
+        let deadline = Instant::now() + timeout;
+        let mut good_responses = 0;
         loop {
-            let reply = self.target.get(Instant::now() + self.deadline);
-            let unwell = if reply.is_success(&self.expect) {
-                good += 1;
-                if good < GOOD {
-                    format!("{good} good answers in a row, not {GOOD}")
+            let reply = self.target.get(Instant::now() + self.request_timeout);
+            let problem = if reply.is_success(&self.expected_statuses) {
+                good_responses += 1;
+                if good_responses < MIN_GOOD_RESPONSES {
+                    format!("{good_responses} good answers in a row, not {MIN_GOOD_RESPONSES}")
                 } else {
-                    match self.inspect() {
+                    match self.check_holders_and_readiness() {
                         Ok(holders) => return Ok(holders),
-                        Err(why) => why,
+                        Err(reason) => reason,
                     }
                 }
             } else {
-                good = 0;
+                good_responses = 0;
                 let status = reply.status.map(|status| format!("status {status}"));
-                let why = reply.error.map(|failure| failure.cause.as_str().to_owned()).or(status);
-                format!("the last answer was bad: {}", why.unwrap_or_default())
+                let reason = reply.error.map(|failure| failure.cause.as_str().to_owned()).or(status);
+                format!("the last answer was bad: {}", reason.unwrap_or_default())
             };
-            if gives_up() || Instant::now() + PAUSE >= end {
-                return Err(unwell);
+            if should_abort() || Instant::now() + PROBE_INTERVAL >= deadline {
+                return Err(problem);
             }
-            thread::sleep(PAUSE);
+            thread::sleep(PROBE_INTERVAL);
         }
     }
 
-    /// The holders now; `None` if there are no nodes to ask or one does not say.
+    /// Returns the current holders of the VIP, or `None` if there are no nodes or one cannot be queried.
     pub(crate) fn holders(&self) -> Option<Vec<String>> {
-        if self.nodes.is_empty() { None } else { holders(&self.nodes, self.vip).ok() }
+        if self.nodes.is_empty() { None } else { find_holders(&self.nodes, self.vip).ok() }
     }
 
-    fn inspect(&self) -> Result<Option<Vec<String>>, String> {
-        let found = if self.nodes.is_empty() {
+    fn check_holders_and_readiness(&self) -> Result<Option<Vec<String>>, String> {
+        let holder_names = if self.nodes.is_empty() {
             None
         } else {
-            let found = holders(&self.nodes, self.vip)
+            let holder_names = find_holders(&self.nodes, self.vip)
                 .map_err(|node| format!("{node} does not report its addresses"))?;
-            if found.len() != 1 {
-                return Err(format!("{} nodes hold {}, not one", found.len(), self.vip));
+            if holder_names.len() != 1 {
+                return Err(format!("{} nodes hold {}, not one", holder_names.len(), self.vip));
             }
-            Some(found)
+            Some(holder_names)
         };
-        if let Some(ready) = &self.ready {
-            command(ready).map_err(|why| format!("not ready: {why}"))?;
+        if let Some(ready) = &self.ready_command {
+            run_command(ready).map_err(|reason| format!("not ready: {reason}"))?;
         }
-        Ok(found)
+        Ok(holder_names)
     }
 }
 
-/// Runs a command of the lab to its end.
+/// Runs a lab command to completion.
 ///
 /// # Errors
-/// Says which, how it ended and what it complained of, unless it ended with 0.
-pub(crate) fn command(words: &[String]) -> Result<(), String> {
-    let Some((program, rest)) = words.split_first() else { return Ok(()) };
-    let done = process::run(Command::new(program).args(rest), &RunOptions::with_timeout(COMMAND))
+/// Fails unless the command exits with 0. The message has the command, its exit status and the last line of
+/// its standard error.
+pub(crate) fn run_command(argv: &[String]) -> Result<(), String> {
+    let Some((program, args)) = argv.split_first() else { return Ok(()) };
+    let output = process::run(Command::new(program).args(args), &RunOptions::with_timeout(COMMAND_TIMEOUT))
         .map_err(|error| error.to_string())?;
-    let how = match done.exit {
+    let exit_reason = match output.exit {
         ProcessExit::Code(0) => return Ok(()),
         ProcessExit::Code(status) => format!("status {status}"),
         ProcessExit::Signal(number) => format!("signal {number}"),
-        ProcessExit::TimedOut => format!("still running after {} s", COMMAND.as_secs()),
+        ProcessExit::TimedOut => format!("still running after {} s", COMMAND_TIMEOUT.as_secs()),
     };
-    let complaint = String::from_utf8_lossy(&done.stderr);
-    let last = complaint.lines().rfind(|line| !line.trim().is_empty());
-    let last = last.map(|line| format!(": {}", line.trim())).unwrap_or_default();
-    Err(format!("`{}`: {how}{last}", words.join(" ")))
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let last_line = stderr.lines().rfind(|line| !line.trim().is_empty());
+    let last_line = last_line.map(|line| format!(": {}", line.trim())).unwrap_or_default();
+    Err(format!("`{}`: {exit_reason}{last_line}", argv.join(" ")))
 }

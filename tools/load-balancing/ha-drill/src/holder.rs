@@ -1,4 +1,4 @@
-//! Which nodes hold the address, now and over time.
+//! Finds the nodes that hold the virtual IP (VIP), and tracks them during a run.
 
 use std::net::IpAddr;
 use std::process::Command;
@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 use process::RunOptions;
 use serde::Deserialize;
 
-/// How long a node may take to say what addresses it has.
-const ASK: Duration = Duration::from_secs(3);
+/// Timeout for the command that lists a node's addresses.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A node, and the command that prints its addresses.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub(crate) name: String,
-    pub(crate) ask: Vec<String>,
+    pub(crate) address_command: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -31,185 +31,188 @@ struct Address {
     local: Option<String>,
 }
 
-/// Whether one of a node's addresses, as `ip -json address` prints them, is the virtual one.
-fn carries(addresses: &[u8], vip: IpAddr) -> Option<bool> {
-    let links: Vec<Link> = serde_json::from_slice(addresses).ok()?;
-    let mut local = links.iter().flat_map(|link| &link.addr_info).filter_map(|one| one.local.as_deref());
-    Some(local.any(|text| text.parse() == Ok(vip)))
+/// Returns whether the output of `ip -json address` contains `vip`, or `None` if it cannot be parsed.
+fn contains_vip(ip_output: &[u8], vip: IpAddr) -> Option<bool> {
+    let links: Vec<Link> = serde_json::from_slice(ip_output).ok()?;
+    let mut local_addresses =
+        links.iter().flat_map(|link| &link.addr_info).filter_map(|address| address.local.as_deref());
+    Some(local_addresses.any(|text| text.parse() == Ok(vip)))
 }
 
-/// Whether a node holds the address; `None` if it does not say.
-fn holds(node: &Node, vip: IpAddr) -> Option<bool> {
-    let (program, words) = node.ask.split_first()?;
-    let done = process::run(Command::new(program).args(words), &RunOptions::with_timeout(ASK)).ok()?;
-    if done.exit.success() { carries(&done.stdout, vip) } else { None }
+/// Returns whether `node` holds `vip`, or `None` if the query fails.
+fn holds_vip(node: &Node, vip: IpAddr) -> Option<bool> {
+    let (program, args) = node.address_command.split_first()?;
+    let output =
+        process::run(Command::new(program).args(args), &RunOptions::with_timeout(QUERY_TIMEOUT)).ok()?;
+    if output.exit.success() { contains_vip(&output.stdout, vip) } else { None }
 }
 
-/// The nodes that hold the address, in order; `Err` names the first that does not say.
-pub(crate) fn holders(nodes: &[Node], vip: IpAddr) -> Result<Vec<String>, String> {
-    let mut found = Vec::new();
+/// Returns the names of the nodes that hold `vip`, in order. `Err` names the first node that cannot be
+/// queried.
+pub(crate) fn find_holders(nodes: &[Node], vip: IpAddr) -> Result<Vec<String>, String> {
+    let mut holders = Vec::new();
     for node in nodes {
-        match holds(node, vip) {
-            Some(true) => found.push(node.name.clone()),
+        match holds_vip(node, vip) {
+            Some(true) => holders.push(node.name.clone()),
             Some(false) => {}
             None => return Err(node.name.clone()),
         }
     }
-    Ok(found)
+    Ok(holders)
 }
 
-/// When a node was asked, counted from the start of the watch, and whether it held the address.
-pub(crate) type Sighting = (Duration, Option<bool>);
+/// One poll of a node: the time since polling started, and whether the node held the VIP (`None` if the query
+/// failed).
+pub(crate) type Observation = (Duration, Option<bool>);
 
-/// Asks every node again and again.
+/// Polls every node for the VIP, with one thread per node.
 #[derive(Debug)]
-pub(crate) struct Watch {
+pub(crate) struct HolderWatcher {
     stop: Arc<AtomicBool>,
-    nodes: Vec<JoinHandle<Vec<Sighting>>>,
+    threads: Vec<JoinHandle<Vec<Observation>>>,
 }
 
-impl Watch {
-    /// Starts asking, each node every `interval`.
+impl HolderWatcher {
+    /// Starts polling each node once per `interval`.
     pub(crate) fn start(nodes: &[Node], vip: IpAddr, interval: Duration) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
-        let started = Instant::now();
-        let watch = |node: &Node| {
+        let started_at = Instant::now();
+        let spawn_poller = |node: &Node| {
             let (node, stop) = (node.clone(), Arc::clone(&stop));
             thread::spawn(move || {
-                let mut seen = Vec::new();
+                let mut observations = Vec::new();
                 while !stop.load(Ordering::SeqCst) {
-                    let asked = Instant::now();
-                    let held = holds(&node, vip);
-                    // The answer is true of some moment in between.
-                    seen.push((asked - started + asked.elapsed() / 2, held));
-                    thread::sleep(interval.saturating_sub(asked.elapsed()));
+                    let queried_at = Instant::now();
+                    let has_vip = holds_vip(&node, vip);
+                    // The node read its addresses at some point during the query, so record the midpoint.
+                    observations.push((queried_at - started_at + queried_at.elapsed() / 2, has_vip));
+                    thread::sleep(interval.saturating_sub(queried_at.elapsed()));
                 }
-                seen
+                observations
             })
         };
-        let nodes = nodes.iter().map(watch).collect();
-        Self { stop, nodes }
+        let threads = nodes.iter().map(spawn_poller).collect();
+        Self { stop, threads }
     }
 
-    /// Ends it; what was seen, node by node.
-    pub(crate) fn finish(self) -> Vec<Vec<Sighting>> {
+    /// Stops polling and returns each node's observations.
+    pub(crate) fn finish(self) -> Vec<Vec<Observation>> {
         self.stop.store(true, Ordering::SeqCst);
-        self.nodes.into_iter().map(|node| node.join().unwrap_or_default()).collect()
+        self.threads.into_iter().map(|poller| poller.join().unwrap_or_default()).collect()
     }
 }
 
-/// The times during which a node is known to have held the address: between
-/// two sightings in a row that both say so. A handover between two sightings
-/// is so never taken for a duplicate.
-fn spells(seen: &[Sighting]) -> impl Iterator<Item = (Duration, Duration)> {
-    seen.windows(2).filter_map(|pair| match pair {
+/// Returns the intervals in which a node certainly held the VIP: those between two consecutive positive
+/// observations. A handover between two observations therefore never counts as a duplicate.
+fn holding_intervals(observations: &[Observation]) -> impl Iterator<Item = (Duration, Duration)> {
+    observations.windows(2).filter_map(|pair| match pair {
         [(from, Some(true)), (to, Some(true))] => Some((*from, *to)),
         _ => None,
     })
 }
 
-/// How long two or more nodes are known to have held the address at once.
-pub(crate) fn duplicate(nodes: &[Vec<Sighting>]) -> Duration {
+/// Returns the total time for which two or more nodes certainly held the VIP at once.
+pub(crate) fn duplicate_time(nodes: &[Vec<Observation>]) -> Duration {
     let mut edges: Vec<(Duration, i32)> = Vec::new();
-    for (from, to) in nodes.iter().flat_map(|seen| spells(seen)) {
+    for (from, to) in nodes.iter().flat_map(|observations| holding_intervals(observations)) {
         edges.extend([(from, 1), (to, -1)]);
     }
-    // At one moment ends come before beginnings, or neighbours would overlap.
+    // At equal times, ends sort before starts, so adjacent intervals do not overlap.
     edges.sort_unstable();
-    let (mut held, mut since, mut total) = (0, Duration::ZERO, Duration::ZERO);
-    for (at, step) in edges {
-        if held > 1 {
+    let (mut holder_count, mut since, mut total) = (0, Duration::ZERO, Duration::ZERO);
+    for (at, delta) in edges {
+        if holder_count > 1 {
             total += at.saturating_sub(since);
         }
-        (held, since) = (held + step, at);
+        (holder_count, since) = (holder_count + delta, at);
     }
     total
 }
 
-/// Which of the nodes is the only one of these holders.
-pub(crate) fn sole(nodes: &[Node], holders: Option<&[String]>) -> Option<usize> {
+/// Returns the holder's index in `nodes` if there is exactly one holder.
+pub(crate) fn sole_holder_index(nodes: &[Node], holders: Option<&[String]>) -> Option<usize> {
     let [holder] = holders? else { return None };
     nodes.iter().position(|node| node.name == *holder)
 }
 
-/// How often the address went from one sole holder to another. Those `before` and `after` the
-/// watch count too: a node may have given no answer during it.
-pub(crate) fn moves(before: Option<usize>, nodes: &[Vec<Sighting>], after: Option<usize>) -> u32 {
-    let mut all: Vec<_> = nodes
+/// Counts how often the VIP moved from one sole holder to another. The holders `before` and `after` the run
+/// count too, because a node may have been unreachable during it.
+pub(crate) fn count_moves(before: Option<usize>, nodes: &[Vec<Observation>], after: Option<usize>) -> u32 {
+    let mut timeline: Vec<_> = nodes
         .iter()
         .enumerate()
-        .flat_map(|(node, seen)| seen.iter().map(move |(at, held)| (*at, node, *held)))
+        .flat_map(|(node, observations)| observations.iter().map(move |(at, has_vip)| (*at, node, *has_vip)))
         .collect();
-    all.sort_unstable();
-    let mut holds = vec![None; nodes.len()];
-    let (mut last, mut count) = (before, 0);
-    for (_, node, held) in all {
-        holds[node] = held;
-        let mut holding = holds.iter().enumerate().filter(|(_, held)| **held == Some(true));
-        if let (Some((sole, _)), None) = (holding.next(), holding.next()) {
-            count += u32::from(last.is_some_and(|last| last != sole));
-            last = Some(sole);
+    timeline.sort_unstable();
+    let mut node_states = vec![None; nodes.len()];
+    let (mut last_holder, mut count) = (before, 0);
+    for (_, node, has_vip) in timeline {
+        node_states[node] = has_vip;
+        let mut holders = node_states.iter().enumerate().filter(|(_, has_vip)| **has_vip == Some(true));
+        if let (Some((sole_holder, _)), None) = (holders.next(), holders.next()) {
+            count += u32::from(last_holder.is_some_and(|last_holder| last_holder != sole_holder));
+            last_holder = Some(sole_holder);
         }
     }
-    count + u32::from(last.zip(after).is_some_and(|(last, after)| last != after))
+    count + u32::from(last_holder.zip(after).is_some_and(|(last_holder, after)| last_holder != after))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Sightings every 100 ms from `offset`: `1` held, `0` not, `?` no answer.
-    fn seen(offset: u64, states: &str) -> Vec<Sighting> {
-        let one = |(n, state): (u64, char)| {
-            let held = match state {
+    /// Builds observations 100 ms apart from `offset`: `1` holds the VIP, `0` does not, `?` query failed.
+    fn observations(offset: u64, states: &str) -> Vec<Observation> {
+        let observation = |(n, state): (u64, char)| {
+            let has_vip = match state {
                 '1' => Some(true),
                 '0' => Some(false),
                 _ => None,
             };
-            (Duration::from_millis(offset + 100 * n), held)
+            (Duration::from_millis(offset + 100 * n), has_vip)
         };
-        (0..).zip(states.chars()).map(one).collect()
+        (0..).zip(states.chars()).map(observation).collect()
     }
 
     #[test]
-    fn an_address_is_compared_whole() {
+    fn does_not_match_an_address_prefix() {
         let links = br#"[{},{"ifname":"eth0","addr_info":[{"family":"inet","local":"10.77.0.11"}]}]"#;
-        assert_eq!(carries(links, "10.77.0.1".parse().unwrap()), Some(false));
-        assert_eq!(carries(links, "10.77.0.11".parse().unwrap()), Some(true));
-        assert_eq!(carries(b"ssh: no route", "10.77.0.11".parse().unwrap()), None);
+        assert_eq!(contains_vip(links, "10.77.0.1".parse().unwrap()), Some(false));
+        assert_eq!(contains_vip(links, "10.77.0.11".parse().unwrap()), Some(true));
+        assert_eq!(contains_vip(b"ssh: no route", "10.77.0.11".parse().unwrap()), None);
     }
 
     #[test]
-    fn two_holders_for_half_a_second_are_that_long_a_duplicate() {
-        let both = [seen(0, "11111111"), seen(0, "00111111")];
-        assert_eq!(duplicate(&both), Duration::from_millis(500));
+    fn measures_the_overlap_of_two_holders() {
+        let nodes = [observations(0, "11111111"), observations(0, "00111111")];
+        assert_eq!(duplicate_time(&nodes), Duration::from_millis(500));
     }
 
     #[test]
-    fn a_handover_between_two_sightings_is_no_duplicate() {
-        let handover = [seen(0, "1111000"), seen(50, "0001111")];
-        assert_eq!(duplicate(&handover), Duration::ZERO);
-        assert_eq!(moves(Some(0), &handover, Some(1)), 1);
+    fn handover_between_observations_is_not_a_duplicate() {
+        let handover = [observations(0, "1111000"), observations(50, "0001111")];
+        assert_eq!(duplicate_time(&handover), Duration::ZERO);
+        assert_eq!(count_moves(Some(0), &handover, Some(1)), 1);
     }
 
     #[test]
-    fn a_node_that_does_not_answer_is_no_proof() {
-        assert_eq!(duplicate(&[seen(0, "1?1?1"), seen(0, "11111")]), Duration::ZERO);
+    fn failed_queries_do_not_count_as_duplicates() {
+        assert_eq!(duplicate_time(&[observations(0, "1?1?1"), observations(0, "11111")]), Duration::ZERO);
     }
 
     #[test]
-    fn a_spell_without_any_holder_is_part_of_one_move() {
-        assert_eq!(moves(None, &[seen(0, "110000"), seen(0, "000011")], None), 1);
-        assert_eq!(moves(None, &[seen(0, "110011"), seen(0, "000000")], None), 0);
-        assert_eq!(moves(None, &[seen(0, "110011"), seen(0, "001100")], None), 2);
+    fn gap_without_a_holder_is_not_an_extra_move() {
+        assert_eq!(count_moves(None, &[observations(0, "110000"), observations(0, "000011")], None), 1);
+        assert_eq!(count_moves(None, &[observations(0, "110011"), observations(0, "000000")], None), 0);
+        assert_eq!(count_moves(None, &[observations(0, "110011"), observations(0, "001100")], None), 2);
     }
 
     #[test]
-    fn a_holder_that_gave_no_answer_during_the_watch_is_known_from_before_and_after() {
-        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "0011")], None), 1);
-        assert_eq!(moves(Some(0), &[seen(0, "1100"), seen(0, "????")], Some(1)), 1);
-        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "????")], Some(1)), 1);
-        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "0110")], Some(0)), 2);
-        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "0000")], Some(0)), 0);
+    fn counts_moves_of_unreachable_nodes_from_holders_before_and_after() {
+        assert_eq!(count_moves(Some(0), &[observations(0, "????"), observations(0, "0011")], None), 1);
+        assert_eq!(count_moves(Some(0), &[observations(0, "1100"), observations(0, "????")], Some(1)), 1);
+        assert_eq!(count_moves(Some(0), &[observations(0, "????"), observations(0, "????")], Some(1)), 1);
+        assert_eq!(count_moves(Some(0), &[observations(0, "????"), observations(0, "0110")], Some(0)), 2);
+        assert_eq!(count_moves(Some(0), &[observations(0, "????"), observations(0, "0000")], Some(0)), 0);
     }
 }

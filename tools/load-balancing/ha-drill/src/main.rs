@@ -104,6 +104,10 @@
 //! `plan`: 0 exactly one node holds the address, so that `run` can start; 1
 //! otherwise.
 
+// `options` builds a `Drill` from the arguments and the lab file. Each run (`run`) waits until the service is
+// healthy (`health`), starts the clients and a `HolderWatcher`, injects the scenario's fault and repairs it.
+// `measure` computes the outage from the clients' samples. `guard` repairs the fault if this process dies.
+mod argv;
 mod guard;
 mod health;
 mod holder;
@@ -112,7 +116,6 @@ mod measure;
 mod options;
 mod run;
 mod scenario;
-mod words;
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -123,19 +126,19 @@ use cli::{Answer, Context, Error, Out};
 use load_balancing_records::{DrillPlan, DrillRequest, DrillRun, PredictedMs};
 use options::Options;
 use probe::Sample;
-use run::{Drill, Outcome, Trouble};
+use run::{Drill, RunError, RunOutcome};
 
-/// A client later than this puts the figures in doubt, milliseconds.
-const LATE_MS: f64 = 20.0;
+/// A run's results are unreliable if a client started more than this many milliseconds late.
+const MAX_CLIENT_DELAY_MS: f64 = 20.0;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(clap::Subcommand)]
-enum Verb {
+enum Command {
     /// Print the commands that would run, and the prediction
     Plan(Box<Options>),
     /// Break something, measure the outage, repair it
@@ -147,59 +150,64 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (Verb::Plan(options) | Verb::Run(options)) = &args.verb;
-    let predicted = options.predicted()?;
-    let drill = options.drill()?;
-    match args.verb {
-        Verb::Plan(_) => plan(&drill, predicted, out),
-        Verb::Run(_) => drill_all(&drill, options, predicted, out),
+    let (Command::Plan(options) | Command::Run(options)) = &args.command;
+    let predicted = options.read_prediction()?;
+    let drill = options.build_drill()?;
+    match args.command {
+        Command::Plan(_) => plan(&drill, predicted, out),
+        Command::Run(_) => run_drills(&drill, options, predicted, out),
     }
 }
 
 fn plan(drill: &Drill, predicted: Option<PredictedMs>, out: &mut Out) -> cli::Result {
     let holders = drill.health.holders();
-    let filled = drill.fill(holders.as_deref());
-    let can_begin = filled.is_ok()
+    let commands = drill.expand_commands(holders.as_deref());
+    let can_start = commands.is_ok()
         && (drill.health.nodes.is_empty() || holders.as_ref().is_some_and(|holders| holders.len() == 1));
-    // Without a node the commands are shown as they were written.
-    let filled = filled.unwrap_or_else(|_| run::Filled::unfilled(&drill.commands));
+    // If no node can be selected, print the commands with their placeholders.
+    let commands = commands.unwrap_or_else(|_| run::ExpandedCommands::unexpanded(&drill.commands));
     out.emit(&DrillPlan {
         scenario: drill.scenario.clone(),
         vip: drill.health.vip.to_string(),
         holders,
-        node: filled.node,
-        prepare: filled.prepare,
-        inject: filled.inject,
-        heal: filled.heal,
+        node: commands.node,
+        prepare: commands.prepare,
+        inject: commands.inject,
+        heal: commands.heal,
         predicted_ms: predicted,
     })?;
-    Ok(Answer::from(can_begin))
+    Ok(Answer::from(can_start))
 }
 
-fn drill_all(drill: &Drill, options: &Options, predicted: Option<PredictedMs>, out: &mut Out) -> cli::Result {
-    let mut raw = Raw::create(options)?;
-    let mut done: Vec<DrillRun> = Vec::new();
+fn run_drills(
+    drill: &Drill,
+    options: &Options,
+    predicted: Option<PredictedMs>,
+    out: &mut Out,
+) -> cli::Result {
+    let mut request_log = RequestLog::create(options)?;
+    let mut completed_runs: Vec<DrillRun> = Vec::new();
     let mut failure = None;
-    for number in 1..=options.runs {
-        let Outcome { figures, healed } = drill.once(number);
-        match figures {
+    for run_number in 1..=options.runs {
+        let RunOutcome { measurement, repair } = drill.run_once(run_number);
+        match measurement {
             Ok((record, samples)) => {
-                doubt(&record);
+                warn_if_clients_were_late(&record);
                 out.emit(&record)?;
                 out.flush()?;
-                raw.write(number, &samples)?;
-                done.push(record);
+                request_log.write(run_number, &samples)?;
+                completed_runs.push(record);
             }
-            Err(trouble) => {
-                if let Trouble::NotInjected(why) = &trouble {
-                    cli::warn(format!("breaking: {why}"));
+            Err(error) => {
+                if let RunError::NotInjected(reason) = &error {
+                    cli::warn(format!("breaking: {reason}"));
                 }
-                failure = Some(trouble);
+                failure = Some(error);
             }
         }
-        if let Err(why) = &healed {
-            cli::warn(format!("healing {}: {why}", drill.scenario));
-            return finish(options, drill, predicted, &done, Some("not-healed"), out);
+        if let Err(reason) = &repair {
+            cli::warn(format!("healing {}: {reason}", drill.scenario));
+            return report_summary(options, drill, predicted, &completed_runs, Some("not-healed"), out);
         }
         if failure.is_some() {
             break;
@@ -207,23 +215,23 @@ fn drill_all(drill: &Drill, options: &Options, predicted: Option<PredictedMs>, o
     }
     let error = match &failure {
         None => None,
-        Some(Trouble::Interrupted) => Some("interrupted"),
-        Some(Trouble::NotInjected(_)) => Some("not-injected"),
-        Some(Trouble::Unsettled(why)) if !done.is_empty() => {
-            cli::warn(format!("waiting for all to be well: {why}"));
+        Some(RunError::Interrupted) => Some("interrupted"),
+        Some(RunError::NotInjected(_)) => Some("not-injected"),
+        Some(RunError::NotSettled(reason)) if !completed_runs.is_empty() => {
+            cli::warn(format!("waiting for all to be well: {reason}"));
             Some("not-settled")
         }
-        Some(Trouble::Unsettled(why)) => {
-            finish(options, drill, predicted, &done, Some("not-settled"), out)?;
-            return Err(Error::unavailable("waiting for all to be well", why)
+        Some(RunError::NotSettled(reason)) => {
+            report_summary(options, drill, predicted, &completed_runs, Some("not-settled"), out)?;
+            return Err(Error::unavailable("waiting for all to be well", reason)
                 .hint("nothing was broken; `ha-drill plan` shows the holders"));
         }
     };
-    finish(options, drill, predicted, &done, error, out)
+    report_summary(options, drill, predicted, &completed_runs, error, out)
 }
 
-fn doubt(run: &DrillRun) {
-    if run.client_late_ms_max > LATE_MS {
+fn warn_if_clients_were_late(run: &DrillRun) {
+    if run.client_late_ms_max > MAX_CLIENT_DELAY_MS {
         cli::warn(format!(
             "run {}: clients came up to {} ms late: this machine is too busy for its figures to be trusted",
             run.run, run.client_late_ms_max
@@ -231,15 +239,15 @@ fn doubt(run: &DrillRun) {
     }
 }
 
-fn finish(
+fn report_summary(
     options: &Options,
     drill: &Drill,
     predicted: Option<PredictedMs>,
-    done: &[DrillRun],
+    completed_runs: &[DrillRun],
     error: Option<&str>,
     out: &mut Out,
 ) -> cli::Result {
-    let summary = options.summary(&drill.scenario, predicted, done, error);
+    let summary = options.summary(&drill.scenario, predicted, completed_runs, error);
     out.emit(&summary)?;
     options.metrics.write(&[
         ("bareplane_drill_runs_total", "Runs finished.", f64::from(summary.runs)),
@@ -253,14 +261,15 @@ fn finish(
     Ok(Answer::from(summary.error.is_none()))
 }
 
-/// The file of every client's record, if one is asked for.
-struct Raw(Option<BufWriter<File>>, String);
+/// Writer for the `--raw` file, which gets one record per client request. Holds the file, if the option is
+/// set, and the context for error messages.
+struct RequestLog(Option<BufWriter<File>>, String);
 
-impl Raw {
+impl RequestLog {
     fn create(options: &Options) -> cli::Result<Self> {
         let Some(path) = &options.raw else { return Ok(Self(None, String::new())) };
-        let doing = format!("writing {}", path.display());
-        Ok(Self(Some(BufWriter::new(File::create(path).context(&doing)?)), doing))
+        let context = format!("writing {}", path.display());
+        Ok(Self(Some(BufWriter::new(File::create(path).context(&context)?)), context))
     }
 
     fn write(&mut self, run: u32, samples: &[Sample]) -> cli::Result<()> {

@@ -1,26 +1,24 @@
-//! The options both verbs share, and the drill they make.
+//! Options of `plan` and `run`, and construction of a [`Drill`] from them.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Input, MetricsArgs, Result};
-use load_balancing_records::{Drill as Drilled, DrillRun, PredictedMs, Prediction};
+use load_balancing_records::{Drill as DrillSummary, DrillRun, PredictedMs, Prediction};
 use probe::{LoadConfig, Target, Trust};
 use process::StopSignal;
 
-use crate::health::{Curfew, Health};
+use crate::argv::Argv;
+use crate::health::{Cancellation, HealthCheck};
 use crate::holder::Node;
-use crate::lab::{Lab, Via, ip_address, names_a_node};
-use crate::measure::{ms, spread, within};
+use crate::lab::{Lab, NodePrefix, has_node_placeholder, ip_address};
+use crate::measure::{matches_prediction, ms, spread};
 use crate::run::Drill;
 use crate::scenario::{Commands, Scenario};
-use crate::words::Words;
 
-/// The longest lab file.
-const LAB_BYTES: u64 = 1 << 20;
+const MAX_LAB_FILE_BYTES: u64 = 1 << 20;
 
-/// The most clients that may be under way at once.
-const WORKERS: u32 = 1024;
+const MAX_CONCURRENT_CLIENTS: u32 = 1024;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
@@ -48,25 +46,25 @@ pub(crate) struct Options {
     lab: Option<Input>,
     /// Run commands on NODE with PREFIX, such as lb1='ssh lb1'; may be repeated
     #[arg(long, value_name = "NODE=PREFIX", help_heading = "Where")]
-    via: Vec<Via>,
+    via: Vec<NodePrefix>,
     /// Break NODE instead of the holder of the address
     #[arg(long, value_name = "NODE", help_heading = "Where")]
     node: Option<String>,
     /// Command that prints a node's addresses [default: {via} ip -json address]
     #[arg(long, value_name = "CMD", help_heading = "Where")]
-    holder_cmd: Option<Words>,
+    holder_cmd: Option<Argv>,
     /// Command that must succeed before and after each run
     #[arg(long, value_name = "CMD", help_heading = "Where")]
-    ready_cmd: Option<Words>,
+    ready_cmd: Option<Argv>,
     /// Command to run before the measurement
     #[arg(long, value_name = "CMD", requires = "inject", help_heading = "Where")]
-    prepare: Option<Words>,
+    prepare: Option<Argv>,
     /// Command that breaks something; runs here unless it starts with {via}
     #[arg(long, value_name = "CMD", requires = "heal", help_heading = "Where")]
-    inject: Option<Words>,
+    inject: Option<Argv>,
     /// Command that repairs it, harmless if nothing is broken; `true` if none is needed
     #[arg(long, value_name = "CMD", requires = "inject", help_heading = "Where")]
-    heal: Option<Words>,
+    heal: Option<Argv>,
 
     /// New clients per second
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000), help_heading = "How")]
@@ -122,37 +120,37 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// The drill they describe.
-    pub(crate) fn drill(&self) -> Result<Drill> {
+    /// Validates the options and builds the drill.
+    pub(crate) fn build_drill(&self) -> Result<Drill> {
         let pace = self.pace()?;
         let target = self.target()?;
         let vip = target.addresses()[0].ip();
         let lab = self.lab()?;
         if self.max_duplicate.is_some() && lab.nodes.is_empty() {
-            return Err(usage("--max-duplicate needs nodes to ask: --via or --lab"));
+            return Err(usage_error("--max-duplicate needs nodes to ask: --via or --lab"));
         }
         let commands = self.commands(&lab)?;
-        if lab.nodes.is_empty() && names_a_node(&commands) {
-            let why = format!("{} needs a node, and none is given", self.scenario.name());
-            return Err(usage(why).hint("name the nodes: --via lb1='ssh lb1', or --lab"));
+        if lab.nodes.is_empty() && has_node_placeholder(&commands) {
+            let message = format!("{} needs a node, and none is given", self.scenario.name());
+            return Err(usage_error(message).hint("name the nodes: --via lb1='ssh lb1', or --lab"));
         }
         let nodes = lab.nodes.keys().map(|name| {
-            let ask = lab.fill(&lab.address, Some(name)).map_err(usage)?;
-            Ok(Node { name: name.clone(), ask })
+            let address_command = lab.expand(&lab.address, Some(name)).map_err(usage_error)?;
+            Ok(Node { name: name.clone(), address_command })
         });
         let nodes = nodes.collect::<Result<Vec<_>>>()?;
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let health = Health {
+        let health = HealthCheck {
             target,
-            expect: self.expect.clone(),
-            deadline: pace.timeout,
+            expected_statuses: self.expect.clone(),
+            request_timeout: pace.timeout,
             vip,
             nodes,
-            ready: lab.ready.clone(),
+            ready_command: lab.ready.clone(),
         };
-        let curfew = Curfew {
+        let cancellation = Cancellation {
             stop: StopSignal::on_signals().unavailable("watching for signals")?,
-            at: Instant::now() + *self.timeout,
+            deadline: Instant::now() + *self.timeout,
         };
         Ok(Drill {
             scenario: self.scenario.name(),
@@ -160,73 +158,79 @@ impl Options {
             lab,
             node: self.node.clone(),
             health,
-            curfew,
-            settle: *self.settle_timeout,
+            cancellation,
+            settle_timeout: *self.settle_timeout,
             pace,
-            at: *self.at,
+            inject_after: *self.at,
             duration: *self.duration,
-            sample: (*self.sample).max(Duration::from_millis(10)),
-            long_lived: self.long_lived,
-            stress: if self.stress { u32::try_from(cores).unwrap_or(1) } else { 0 },
+            holder_poll_interval: (*self.sample).max(Duration::from_millis(10)),
+            long_lived_connections: self.long_lived,
+            stress_threads: if self.stress { u32::try_from(cores).unwrap_or(1) } else { 0 },
         })
     }
 
-    /// The prediction for this scenario; `None` if there is none.
-    pub(crate) fn predicted(&self) -> Result<Option<PredictedMs>> {
+    /// Reads this scenario's prediction from `--predictions`, if there is one.
+    pub(crate) fn read_prediction(&self) -> Result<Option<PredictedMs>> {
         let Some(input) = &self.predictions else { return Ok(None) };
         for record in input.records::<serde_json::Value>()? {
             let record = record?;
             if record["record"] != "prediction" || record["case"] != self.scenario.name() {
                 continue;
             }
-            let found: Prediction = serde_json::from_value(record)
+            let prediction: Prediction = serde_json::from_value(record)
                 .invalid(format!("reading {input}: prediction of {}", self.scenario.name()))?;
-            // It may be about another address.
-            if found.fate.is_some_and(|fate| !fate.vips.iter().any(|vip| self.target.contains(vip))) {
+            // Skip predictions for other VIPs.
+            if prediction
+                .fate
+                .is_some_and(|outcome| !outcome.vips.iter().any(|vip| self.target.contains(vip)))
+            {
                 continue;
             }
-            if found.unknown {
-                cli::warn(format!("{input} does not predict {}: {}", self.scenario.name(), found.why));
+            if prediction.unknown {
+                cli::warn(format!("{input} does not predict {}: {}", self.scenario.name(), prediction.why));
                 return Ok(None);
             }
-            return Ok(Some(PredictedMs { min: found.min_ms, max: found.max_ms }));
+            return Ok(Some(PredictedMs { min: prediction.min_ms, max: prediction.max_ms }));
         }
         cli::verbose(format!("{input} has no prediction for {}", self.scenario.name()));
         Ok(None)
     }
 
-    /// Whether a run met every objective; `None` if there is none.
-    fn met(&self, run: &DrillRun) -> Option<bool> {
-        let ended = run.recover_ms.is_some() || run.failed == run.failed_before;
-        let outage = self.max_outage.map(|max| ended && run.outage_ms <= ms(*max));
+    /// Returns whether `run` met every objective, or `None` if none is set.
+    fn meets_objectives(&self, run: &DrillRun) -> Option<bool> {
+        let has_recovered = run.recover_ms.is_some() || run.failed == run.failed_before;
+        let outage = self.max_outage.map(|max| has_recovered && run.outage_ms <= ms(*max));
         let duplicate = self.max_duplicate.map(|max| run.duplicate_ms.is_some_and(|time| time <= ms(*max)));
         let failed = self.max_failed.map(|max| run.failed <= max);
-        [outage, duplicate, failed].into_iter().flatten().reduce(|all, one| all && one)
+        [outage, duplicate, failed].into_iter().flatten().reduce(|all_met, is_met| all_met && is_met)
     }
 
-    /// All runs together. What went wrong on the way outweighs a missed objective.
+    /// Summarizes all runs. `error` takes precedence over a missed objective.
     pub(crate) fn summary(
         &self,
         scenario: &str,
         predicted: Option<PredictedMs>,
-        done: &[DrillRun],
+        completed_runs: &[DrillRun],
         error: Option<&str>,
-    ) -> Drilled {
-        let outage = spread(done.iter().map(|run| run.outage_ms));
-        let met = done.iter().filter_map(|run| self.met(run)).reduce(|all, one| all && one);
-        Drilled {
+    ) -> DrillSummary {
+        let outage = spread(completed_runs.iter().map(|run| run.outage_ms));
+        let objective_met = completed_runs
+            .iter()
+            .filter_map(|run| self.meets_objectives(run))
+            .reduce(|all_met, is_met| all_met && is_met);
+        DrillSummary {
             scenario: scenario.to_owned(),
-            runs: u32::try_from(done.len()).unwrap_or(u32::MAX),
+            runs: u32::try_from(completed_runs.len()).unwrap_or(u32::MAX),
             outage_ms: outage,
             #[expect(clippy::cast_precision_loss, reason = "clients of a run are fewer than 2^52")]
-            failed: spread(done.iter().map(|run| run.failed as f64)),
-            duplicate_ms_max: done.iter().filter_map(|run| run.duplicate_ms).max_by(f64::total_cmp),
+            failed: spread(completed_runs.iter().map(|run| run.failed as f64)),
+            duplicate_ms_max: completed_runs.iter().filter_map(|run| run.duplicate_ms).max_by(f64::total_cmp),
             predicted_ms: predicted,
             prediction_met: outage
                 .zip(predicted)
-                .map(|(outage, predicted)| within(outage.median, predicted, *self.tolerance)),
-            objective_met: met,
-            error: error.or((met == Some(false)).then_some("objective")).map(str::to_owned),
+                .map(|(outage, predicted)| matches_prediction(outage.median, predicted, *self.tolerance)),
+            objective_met,
+            error: error.or((objective_met == Some(false)).then_some("objective")).map(str::to_owned),
         }
     }
 
@@ -234,11 +238,11 @@ impl Options {
         let pace =
             LoadConfig { rate: self.rate, timeout: *self.deadline, expected_statuses: self.expect.clone() };
         if *self.at >= *self.duration {
-            return Err(usage("--at is after --duration: the fault would come after the measurement"));
+            return Err(usage_error("--at is after --duration: the fault would come after the measurement"));
         }
-        if pace.workers() > WORKERS || self.deadline.is_zero() {
-            return Err(usage(format!(
-                "--rate {} with --deadline {} is 0 or more than {WORKERS} clients at once",
+        if pace.workers() > MAX_CONCURRENT_CLIENTS || self.deadline.is_zero() {
+            return Err(usage_error(format!(
+                "--rate {} with --deadline {} is 0 or more than {MAX_CONCURRENT_CLIENTS} clients at once",
                 self.rate, self.deadline
             )));
         }
@@ -251,7 +255,7 @@ impl Options {
             None if self.insecure || !self.target.starts_with("https:") => Trust::Insecure,
             None => {
                 let hint = "the cluster's CA is in /etc/kubernetes/pki/ca.crt on a control plane";
-                return Err(usage("an https --target needs --cacert FILE (or --insecure)").hint(hint));
+                return Err(usage_error("an https --target needs --cacert FILE (or --insecure)").hint(hint));
             }
         };
         let deadline = Instant::now() + *self.timeout;
@@ -260,40 +264,41 @@ impl Options {
 
     fn lab(&self) -> Result<Lab> {
         let mut lab = match &self.lab {
-            Some(input) => input.parse_json(LAB_BYTES, |text| serde_json::from_slice(text))?,
+            Some(input) => input.parse_json(MAX_LAB_FILE_BYTES, |text| serde_json::from_slice(text))?,
             None => Lab { address: ip_address(), ..Lab::default() },
         };
         lab.nodes.extend(self.via.iter().map(|via| (via.node.clone(), via.prefix.clone())));
-        let mut wrong = lab.faults();
-        let named = self.node.iter().filter(|node| !lab.nodes.contains_key(*node));
-        wrong.extend(named.map(|node| format!("--node {node}: no --via and no lab file names it")));
-        if !wrong.is_empty() {
-            return Err(Error::invalid_all("reading nodes and commands", wrong));
+        let mut errors = lab.validation_errors();
+        let unknown_node = self.node.iter().filter(|node| !lab.nodes.contains_key(*node));
+        errors.extend(unknown_node.map(|node| format!("--node {node}: no --via and no lab file names it")));
+        if !errors.is_empty() {
+            return Err(Error::invalid_all("reading nodes and commands", errors));
         }
-        if let Some(Words(words)) = &self.holder_cmd {
-            lab.address.clone_from(words);
+        if let Some(Argv(argv)) = &self.holder_cmd {
+            lab.address.clone_from(argv);
         }
-        if let Some(Words(words)) = &self.ready_cmd {
-            lab.ready = Some(words.clone());
+        if let Some(Argv(argv)) = &self.ready_cmd {
+            lab.ready = Some(argv.clone());
         }
         Ok(lab)
     }
 
     fn commands(&self, lab: &Lab) -> Result<Commands> {
-        let words = |option: &Option<Words>| option.clone().map(|Words(words)| words);
+        let argv = |option: &Option<Argv>| option.clone().map(|Argv(argv)| argv);
         if self.inject.is_some() {
-            let (prepare, inject, heal) = (words(&self.prepare), words(&self.inject), words(&self.heal));
+            let (prepare, inject, heal) = (argv(&self.prepare), argv(&self.inject), argv(&self.heal));
             return Ok(Commands { prepare, inject, heal });
         }
-        let known = lab.scenarios.get(&self.scenario).cloned().or_else(|| self.scenario.by_systemd());
-        known.ok_or_else(|| {
+        let commands =
+            lab.scenarios.get(&self.scenario).cloned().or_else(|| self.scenario.systemd_commands());
+        commands.ok_or_else(|| {
             let name = self.scenario.name();
-            usage(format!("no commands given to break and heal {name}"))
+            usage_error(format!("no commands given to break and heal {name}"))
                 .hint("give --inject and --heal, or a --lab file that has the scenario")
         })
     }
 }
 
-fn usage(why: impl std::fmt::Display) -> Error {
-    Error::invalid("reading arguments", why)
+fn usage_error(message: impl std::fmt::Display) -> Error {
+    Error::invalid("reading arguments", message)
 }

@@ -1,4 +1,5 @@
-//! One run: settle, come as clients, break, watch, heal, see that it healed.
+//! One run of a drill: wait until healthy, start the clients, inject the fault, measure, repair, and check
+//! health again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,24 +9,24 @@ use std::time::{Duration, Instant};
 use load_balancing_records::{DrillRun, LongLivedConnections};
 use probe::{ConnectionOutcome, LoadConfig, LoadGenerator, PersistentConnections, Sample};
 
-use crate::guard::Guard;
-use crate::health::{Curfew, Health, command};
-use crate::holder::{Watch, duplicate, moves, sole};
-use crate::lab::{Lab, names_a_node};
-use crate::measure::{judge, ms, ms_since};
+use crate::guard::RepairGuard;
+use crate::health::{Cancellation, HealthCheck, run_command};
+use crate::holder::{HolderWatcher, count_moves, duplicate_time, sole_holder_index};
+use crate::lab::{Lab, has_node_placeholder};
+use crate::measure::{analyze, ms, ms_since};
 use crate::scenario::Commands;
 
-/// How often a kept connection asks.
-const KEPT_ASKS_EVERY: Duration = Duration::from_millis(250);
+/// Interval between requests on each long-lived connection.
+const LONG_LIVED_REQUEST_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long after a signal the wait for good health may take.
-const LAST_LOOK: Duration = Duration::from_secs(5);
+/// Timeout for the health check after the repair, once the drill is cancelled.
+const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How often healing is tried, and the pause between.
-const HEALINGS: u32 = 3;
-const BREATH: Duration = Duration::from_millis(500);
+/// Maximum number of attempts to run the repair command.
+const MAX_REPAIR_ATTEMPTS: u32 = 3;
+const REPAIR_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// A drill: what all its runs share.
+/// Configuration shared by all runs of a drill.
 #[derive(Debug)]
 pub(crate) struct Drill {
     pub(crate) scenario: String,
@@ -33,256 +34,279 @@ pub(crate) struct Drill {
     pub(crate) commands: Commands,
     /// The node to break; `None` for the holder.
     pub(crate) node: Option<String>,
-    pub(crate) health: Health,
-    pub(crate) curfew: Curfew,
-    pub(crate) settle: Duration,
+    pub(crate) health: HealthCheck,
+    pub(crate) cancellation: Cancellation,
+    pub(crate) settle_timeout: Duration,
     pub(crate) pace: LoadConfig,
-    /// When the fault comes, and when the run ends, after the first client.
-    pub(crate) at: Duration,
+    /// Time from the first request until the fault is injected.
+    pub(crate) inject_after: Duration,
     pub(crate) duration: Duration,
-    pub(crate) sample: Duration,
-    pub(crate) long_lived: u32,
-    pub(crate) stress: u32,
+    pub(crate) holder_poll_interval: Duration,
+    pub(crate) long_lived_connections: u32,
+    pub(crate) stress_threads: u32,
 }
 
-/// Why a run has no figures.
+/// Reason why a run produced no measurement.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    /// It did not get well beforehand; nothing was broken.
-    Unsettled(String),
-    /// What should break something failed, or what comes before it.
+pub(crate) enum RunError {
+    /// The service was not healthy beforehand, or setup failed. No fault was injected.
+    NotSettled(String),
+    /// The inject command or the preparation for it failed.
     NotInjected(String),
-    /// A signal or the end of the time.
+    /// A signal arrived or `--timeout` expired.
     Interrupted,
 }
 
-/// What came of a run: its figures if it has any, and whether it healed.
+/// Result of one run: its measurement, and whether the repair succeeded.
 #[derive(Debug)]
-pub(crate) struct Outcome {
-    pub(crate) figures: Result<(DrillRun, Vec<Sample>), Trouble>,
-    /// What was not well after healing.
-    pub(crate) healed: Result<(), String>,
+pub(crate) struct RunOutcome {
+    pub(crate) measurement: Result<(DrillRun, Vec<Sample>), RunError>,
+    /// `Err` describes why the repair, or the health check after it, failed.
+    pub(crate) repair: Result<(), String>,
 }
 
-/// The commands of one run, word by word.
+/// The commands of one run, with placeholders expanded for the selected node.
 #[derive(Debug, Default)]
-pub(crate) struct Filled {
+pub(crate) struct ExpandedCommands {
     pub(crate) node: Option<String>,
     pub(crate) prepare: Option<Vec<String>>,
     pub(crate) inject: Option<Vec<String>>,
     pub(crate) heal: Option<Vec<String>>,
 }
 
-impl Filled {
-    /// As they were written, for no node.
-    pub(crate) fn unfilled(commands: &Commands) -> Self {
+impl ExpandedCommands {
+    /// Returns the commands with their placeholders intact, and no node.
+    pub(crate) fn unexpanded(commands: &Commands) -> Self {
         let Commands { prepare, inject, heal } = commands.clone();
         Self { node: None, prepare, inject, heal }
     }
 }
 
-struct Figures {
+struct Measurement {
     samples: Vec<Sample>,
-    fault: Duration,
-    inject: Duration,
+    fault_at: Duration,
+    inject_duration: Duration,
     moves: u32,
-    duplicate: Duration,
+    duplicate_time: Duration,
     long_lived: Option<LongLivedConnections>,
     holders_before: Option<Vec<String>>,
     holders_after: Option<Vec<String>>,
 }
 
 impl Drill {
-    /// One run, healed whatever happens.
-    pub(crate) fn once(&self, number: u32) -> Outcome {
-        let unharmed = |trouble| Outcome { figures: Err(trouble), healed: Ok(()) };
-        let holders = match self.health.settle(self.settle, || self.curfew.reached()) {
+    /// Performs one run. The repair is attempted even if the measurement fails.
+    pub(crate) fn run_once(&self, run_number: u32) -> RunOutcome {
+        let abort_before_fault = |error| RunOutcome { measurement: Err(error), repair: Ok(()) };
+        let holders = match self
+            .health
+            .wait_until_healthy(self.settle_timeout, || self.cancellation.is_cancelled())
+        {
             Ok(holders) => holders,
-            Err(_) if self.curfew.reached() => return unharmed(Trouble::Interrupted),
-            Err(why) => return unharmed(Trouble::Unsettled(why)),
+            Err(_) if self.cancellation.is_cancelled() => return abort_before_fault(RunError::Interrupted),
+            Err(reason) => return abort_before_fault(RunError::NotSettled(reason)),
         };
-        let filled = match self.fill(holders.as_deref()) {
-            Ok(filled) => filled,
-            Err(why) => return unharmed(Trouble::Unsettled(why)),
+        let commands = match self.expand_commands(holders.as_deref()) {
+            Ok(commands) => commands,
+            Err(reason) => return abort_before_fault(RunError::NotSettled(reason)),
         };
-        let guard = match filled.heal.as_deref().map(Guard::arm).transpose() {
+        let guard = match commands.heal.as_deref().map(RepairGuard::spawn).transpose() {
             Ok(guard) => guard,
-            Err(why) => return unharmed(Trouble::Unsettled(format!("no guard: {why}"))),
+            Err(reason) => return abort_before_fault(RunError::NotSettled(format!("no guard: {reason}"))),
         };
-        let figures = self.measure(&filled, holders);
-        let healed = self.heal(filled.heal.as_deref());
+        let measurement = self.measure(&commands, holders);
+        let repair = self.heal(commands.heal.as_deref());
         if let Some(guard) = guard {
             guard.dismiss();
         }
-        let figures = figures.map(|figures| self.record(number, filled.node, healed.is_ok(), figures));
-        Outcome { figures, healed }
+        let measurement = measurement
+            .map(|measurement| self.build_record(run_number, commands.node, repair.is_ok(), measurement));
+        RunOutcome { measurement, repair }
     }
 
-    /// The commands for the node to break: the one named, or the sole holder.
-    pub(crate) fn fill(&self, holders: Option<&[String]>) -> Result<Filled, String> {
-        let sole = match holders {
-            Some([sole]) => Some(sole.clone()),
+    /// Expands the commands for the node to break: `--node`, or else the sole holder of the VIP.
+    pub(crate) fn expand_commands(&self, holders: Option<&[String]>) -> Result<ExpandedCommands, String> {
+        let sole_holder = match holders {
+            Some([sole_holder]) => Some(sole_holder.clone()),
             _ => None,
         };
-        let node = if names_a_node(&self.commands) { self.node.clone().or(sole) } else { None };
-        let fill = |command: &Option<Vec<String>>| {
-            command.as_deref().map(|words| self.lab.fill(words, node.as_deref())).transpose()
+        let node =
+            if has_node_placeholder(&self.commands) { self.node.clone().or(sole_holder) } else { None };
+        let expand = |command: &Option<Vec<String>>| {
+            command.as_deref().map(|argv| self.lab.expand(argv, node.as_deref())).transpose()
         };
         let (prepare, inject, heal) =
-            (fill(&self.commands.prepare)?, fill(&self.commands.inject)?, fill(&self.commands.heal)?);
-        Ok(Filled { node, prepare, inject, heal })
+            (expand(&self.commands.prepare)?, expand(&self.commands.inject)?, expand(&self.commands.heal)?);
+        Ok(ExpandedCommands { node, prepare, inject, heal })
     }
 
-    fn measure(&self, filled: &Filled, holders: Option<Vec<String>>) -> Result<Figures, Trouble> {
-        let holders_before = match &filled.prepare {
+    fn measure(
+        &self,
+        commands: &ExpandedCommands,
+        holders: Option<Vec<String>>,
+    ) -> Result<Measurement, RunError> {
+        let holders_before = match &commands.prepare {
             Some(prepare) => self.prepare(prepare)?,
             None => holders,
         };
-        let fresh = self.health.target.clone().without_resumption();
-        let kept =
-            PersistentConnections::open(&fresh, self.long_lived, KEPT_ASKS_EVERY, Duration::from_secs(2))
-                .map_err(|why| Trouble::Unsettled(format!("opening long-lived connections: {why}")))?;
-        let stress = Stress::start(self.stress);
-        let watch = Watch::start(&self.health.nodes, self.health.vip, self.sample);
-        let load = LoadGenerator::start(&fresh, &self.pace)
-            .map_err(|why| Trouble::Unsettled(format!("starting clients: {why}")))?;
-        let started = load.started_at();
-        let mut ended = self.curfew.sleep_until(started + self.at);
-        let fault = Instant::now();
-        let injected = match &filled.inject {
-            Some(inject) if !ended => command(inject),
+        let target = self.health.target.clone().without_resumption();
+        let connections = PersistentConnections::open(
+            &target,
+            self.long_lived_connections,
+            LONG_LIVED_REQUEST_INTERVAL,
+            Duration::from_secs(2),
+        )
+        .map_err(|error| RunError::NotSettled(format!("opening long-lived connections: {error}")))?;
+        let stress = CpuStress::start(self.stress_threads);
+        let watcher = HolderWatcher::start(&self.health.nodes, self.health.vip, self.holder_poll_interval);
+        let load = LoadGenerator::start(&target, &self.pace)
+            .map_err(|error| RunError::NotSettled(format!("starting clients: {error}")))?;
+        let started_at = load.started_at();
+        let mut is_cancelled = self.cancellation.sleep_until(started_at + self.inject_after);
+        let fault_at = Instant::now();
+        let inject_result = match &commands.inject {
+            Some(inject) if !is_cancelled => run_command(inject),
             _ => Ok(()),
         };
-        let inject = fault.elapsed();
-        if injected.is_ok() {
-            ended |= self.curfew.sleep_until(started + self.duration);
+        let inject_duration = fault_at.elapsed();
+        if inject_result.is_ok() {
+            is_cancelled |= self.cancellation.sleep_until(started_at + self.duration);
         }
         let samples = load.finish();
-        let seen = watch.finish();
-        let long_lived = (self.long_lived > 0).then(|| tell(&kept.finish(), fault));
+        let observations = watcher.finish();
+        let long_lived =
+            (self.long_lived_connections > 0).then(|| summarize_connections(&connections.finish(), fault_at));
         drop(stress);
-        injected.map_err(Trouble::NotInjected)?;
-        if ended {
-            return Err(Trouble::Interrupted);
+        inject_result.map_err(RunError::NotInjected)?;
+        if is_cancelled {
+            return Err(RunError::Interrupted);
         }
         let holders_after = self.health.holders();
-        let [before, after] =
-            [&holders_before, &holders_after].map(|holders| sole(&self.health.nodes, holders.as_deref()));
-        Ok(Figures {
+        let [before, after] = [&holders_before, &holders_after]
+            .map(|holders| sole_holder_index(&self.health.nodes, holders.as_deref()));
+        Ok(Measurement {
             samples,
-            fault: fault.saturating_duration_since(started),
-            inject,
-            moves: moves(before, &seen, after),
-            duplicate: duplicate(&seen),
+            fault_at: fault_at.saturating_duration_since(started_at),
+            inject_duration,
+            moves: count_moves(before, &observations, after),
+            duplicate_time: duplicate_time(&observations),
             long_lived,
             holders_before,
             holders_after,
         })
     }
 
-    /// Brings about the state in which something is broken; the holders in it.
-    fn prepare(&self, prepare: &[String]) -> Result<Option<Vec<String>>, Trouble> {
-        command(prepare).map_err(Trouble::NotInjected)?;
-        self.health.settle(self.settle, || self.curfew.reached()).map_err(|why| {
-            if self.curfew.reached() { Trouble::Interrupted } else { Trouble::NotInjected(why) }
-        })
+    /// Runs the scenario's `prepare` command, waits until the service is healthy, and returns the holders.
+    fn prepare(&self, prepare: &[String]) -> Result<Option<Vec<String>>, RunError> {
+        run_command(prepare).map_err(RunError::NotInjected)?;
+        self.health.wait_until_healthy(self.settle_timeout, || self.cancellation.is_cancelled()).map_err(
+            |reason| {
+                if self.cancellation.is_cancelled() {
+                    RunError::Interrupted
+                } else {
+                    RunError::NotInjected(reason)
+                }
+            },
+        )
     }
 
     fn heal(&self, heal: Option<&[String]>) -> Result<(), String> {
-        let mut tries = 1;
+        let mut attempt = 1;
         while let Some(heal) = heal {
-            match command(heal) {
+            match run_command(heal) {
                 Ok(()) => break,
-                Err(why) if tries >= HEALINGS => return Err(why),
-                Err(_) => thread::sleep(BREATH),
+                Err(error) if attempt >= MAX_REPAIR_ATTEMPTS => return Err(error),
+                Err(_) => thread::sleep(REPAIR_RETRY_DELAY),
             }
-            tries += 1;
+            attempt += 1;
         }
-        let well = self.health.settle(self.settle, || self.curfew.reached());
-        // Who ends a drill early still wants to know, but not to wait long.
-        well.or_else(
-            |why| {
-                if self.curfew.reached() { self.health.settle(LAST_LOOK, || false) } else { Err(why) }
-            },
-        )
-        .map(|_| ())
+        let health = self.health.wait_until_healthy(self.settle_timeout, || self.cancellation.is_cancelled());
+        // After a cancellation, still check that the repair worked, but with a short timeout.
+        health
+            .or_else(|reason| {
+                if self.cancellation.is_cancelled() {
+                    self.health.wait_until_healthy(FINAL_CHECK_TIMEOUT, || false)
+                } else {
+                    Err(reason)
+                }
+            })
+            .map(|_| ())
     }
 
-    fn record(
+    fn build_record(
         &self,
         run: u32,
         node: Option<String>,
-        healed: bool,
-        figures: Figures,
+        is_healed: bool,
+        measurement: Measurement,
     ) -> (DrillRun, Vec<Sample>) {
-        let seen = judge(&figures.samples, figures.fault);
-        let watched = !self.health.nodes.is_empty();
+        let stats = analyze(&measurement.samples, measurement.fault_at);
+        let has_nodes = !self.health.nodes.is_empty();
         let record = DrillRun {
             scenario: self.scenario.clone(),
             run,
             node,
-            outage_ms: ms(seen.outage),
-            baseline_gap_ms: ms(seen.baseline),
-            first_fail_ms: seen.first_fail.map(|at| ms_since(at, figures.fault)),
-            recover_ms: seen.recovered.map(|at| ms_since(at, figures.fault)),
-            requests: figures.samples.len() as u64,
-            failed: seen.failed,
-            failed_before: seen.failed_before,
-            errors: seen.errors,
-            holders_before: figures.holders_before,
-            holders_after: figures.holders_after,
-            moves: watched.then_some(figures.moves),
-            duplicate_ms: watched.then(|| ms(figures.duplicate)),
-            long_lived: figures.long_lived,
-            client_late_ms_max: ms(seen.late_max),
-            inject_ms: ms(figures.inject),
-            healed,
+            outage_ms: ms(stats.outage),
+            baseline_gap_ms: ms(stats.baseline),
+            first_fail_ms: stats.first_failure_at.map(|at| ms_since(at, measurement.fault_at)),
+            recover_ms: stats.recovered_at.map(|at| ms_since(at, measurement.fault_at)),
+            requests: measurement.samples.len() as u64,
+            failed: stats.failed,
+            failed_before: stats.failed_before_fault,
+            errors: stats.errors,
+            holders_before: measurement.holders_before,
+            holders_after: measurement.holders_after,
+            moves: has_nodes.then_some(measurement.moves),
+            duplicate_ms: has_nodes.then(|| ms(measurement.duplicate_time)),
+            long_lived: measurement.long_lived,
+            client_late_ms_max: ms(stats.max_client_delay),
+            inject_ms: ms(measurement.inject_duration),
+            healed: is_healed,
         };
-        (record, figures.samples)
+        (record, measurement.samples)
     }
 }
 
-fn tell(kept: &[ConnectionOutcome], fault: Instant) -> LongLivedConnections {
-    let count = |is: fn(&ConnectionOutcome) -> bool| {
-        u32::try_from(kept.iter().filter(|one| is(one)).count()).unwrap_or(u32::MAX)
+fn summarize_connections(connections: &[ConnectionOutcome], fault_at: Instant) -> LongLivedConnections {
+    let count = |predicate: fn(&ConnectionOutcome) -> bool| {
+        u32::try_from(connections.iter().filter(|state| predicate(state)).count()).unwrap_or(u32::MAX)
     };
-    let noticed = kept.iter().filter_map(|one| match one {
-        ConnectionOutcome::Closed(at) => Some(at.saturating_duration_since(fault)),
+    let detection_delays = connections.iter().filter_map(|state| match state {
+        ConnectionOutcome::Closed(at) => Some(at.saturating_duration_since(fault_at)),
         ConnectionOutcome::Alive | ConnectionOutcome::Hung => None,
     });
     LongLivedConnections {
-        alive: count(|one| *one == ConnectionOutcome::Alive),
-        reset: count(|one| matches!(one, ConnectionOutcome::Closed(_))),
-        hung: count(|one| *one == ConnectionOutcome::Hung),
-        notice_ms_max: noticed.max().map(ms),
+        alive: count(|state| *state == ConnectionOutcome::Alive),
+        reset: count(|state| matches!(state, ConnectionOutcome::Closed(_))),
+        hung: count(|state| *state == ConnectionOutcome::Hung),
+        notice_ms_max: detection_delays.max().map(ms),
     }
 }
 
-/// Threads that do nothing, as fast as they can.
-struct Stress {
+/// Threads that spin to keep the CPUs busy until this value is dropped (`--stress`).
+struct CpuStress {
     stop: Arc<AtomicBool>,
-    burners: Vec<JoinHandle<()>>,
+    threads: Vec<JoinHandle<()>>,
 }
 
-impl Stress {
+impl CpuStress {
     fn start(count: u32) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
-        let burn = |stop: Arc<AtomicBool>| {
+        let busy_loop = |stop: Arc<AtomicBool>| {
             move || {
                 while !stop.load(Ordering::Relaxed) {
                     std::hint::spin_loop();
                 }
             }
         };
-        let burners = (0..count).map(|_| thread::spawn(burn(Arc::clone(&stop)))).collect();
-        Self { stop, burners }
+        let threads = (0..count).map(|_| thread::spawn(busy_loop(Arc::clone(&stop)))).collect();
+        Self { stop, threads }
     }
 }
 
-impl Drop for Stress {
+impl Drop for CpuStress {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        self.burners.drain(..).for_each(|burner| drop(burner.join()));
+        self.threads.drain(..).for_each(|handle| drop(handle.join()));
     }
 }
 

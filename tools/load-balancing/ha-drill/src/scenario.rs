@@ -1,9 +1,9 @@
-//! The faults there are words for, and how hosts with systemd get them.
+//! Fault scenarios, and their default commands for hosts with systemd.
 
 use clap::ValueEnum;
 use serde::Deserialize;
 
-/// What is broken. The same words name the cases of `lb-render`'s predictions.
+/// The fault to inject. `lb-render` uses the same names for the cases of its predictions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Scenario {
@@ -39,32 +39,32 @@ pub(crate) enum Scenario {
     Custom,
 }
 
-/// The commands of a scenario, their words still with `{via}` and `{node}`.
+/// The commands of a scenario, with `{via}` and `{node}` not yet expanded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Commands {
-    /// What comes before all measuring: how failback gets its node down.
+    /// Command that runs before the measurement. `failback` uses it to stop keepalived.
     #[serde(default)]
     pub(crate) prepare: Option<Vec<String>>,
-    /// What breaks.
+    /// Command that injects the fault.
     pub(crate) inject: Option<Vec<String>>,
-    /// What puts it right; must do no harm where nothing is broken.
+    /// Command that repairs the fault. It must be harmless if nothing is broken.
     #[serde(default)]
     pub(crate) heal: Option<Vec<String>>,
 }
 
 impl Scenario {
-    /// Its word.
+    /// Returns the scenario's name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The commands of a host whose haproxy and keepalived belong to systemd;
-    /// `None` where none would be right everywhere (whose switch, which API server).
-    pub(crate) fn by_systemd(self) -> Option<Commands> {
-        let systemctl = |words: &str| {
-            let words = ["{via}", "systemctl"].into_iter().chain(words.split(' '));
-            Some(words.map(str::to_owned).collect())
+    /// Returns the commands for hosts where systemd manages haproxy and keepalived, or `None` if they depend
+    /// on the site (which switch, which API server).
+    pub(crate) fn systemd_commands(self) -> Option<Commands> {
+        let systemctl = |args: &str| {
+            let args = ["{via}", "systemctl"].into_iter().chain(args.split(' '));
+            Some(args.map(str::to_owned).collect())
         };
         let commands = |inject, heal| Commands { prepare: None, inject, heal };
         Some(match self {
@@ -101,19 +101,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lab_file_and_the_command_line_know_the_same_words() {
+    fn lab_file_and_command_line_use_the_same_scenario_names() {
         for scenario in Scenario::value_variants() {
-            let word = serde_json::from_value(scenario.name().into());
-            assert_eq!(word.ok(), Some(*scenario));
+            let parsed = serde_json::from_value(scenario.name().into());
+            assert_eq!(parsed.ok(), Some(*scenario));
         }
     }
 
     #[test]
-    fn whatever_systemd_breaks_it_heals_unless_nothing_stays_broken() {
-        let healed = |scenario: &Scenario| {
-            scenario.by_systemd().is_none_or(|commands| commands.inject.is_some() == commands.heal.is_some())
+    fn every_systemd_fault_except_reload_has_a_repair_command() {
+        let has_repair = |scenario: &Scenario| {
+            scenario
+                .systemd_commands()
+                .is_none_or(|commands| commands.inject.is_some() == commands.heal.is_some())
         };
-        let open: Vec<_> = Scenario::value_variants().iter().filter(|one| !healed(one)).collect();
-        assert_eq!(open, [&Scenario::Reload]);
+        let without_repair: Vec<_> =
+            Scenario::value_variants().iter().filter(|scenario| !has_repair(scenario)).collect();
+        assert_eq!(without_repair, [&Scenario::Reload]);
     }
 }
