@@ -1,4 +1,4 @@
-//! Commands run at events.
+//! Hooks: commands that run on VRRP events.
 
 use std::process::Command;
 use std::str::FromStr;
@@ -7,54 +7,54 @@ use std::time::Duration;
 use load_balancing_records::{VrrpEvent, VrrpState};
 use process::{ProcessExit, RunOptions};
 
-/// A command and the state it is for.
+/// A command, and the VRRP state that triggers it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hook {
-    /// `None` is every state.
-    on: Option<VrrpState>,
-    words: Vec<String>,
+    /// The triggering state; `None` matches every state.
+    trigger: Option<VrrpState>,
+    argv: Vec<String>,
 }
 
 impl FromStr for Hook {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is not STATE=COMMAND, such as MASTER=/etc/keepalived/master");
-        let (state, command) = text.split_once('=').ok_or_else(wrong)?;
-        let on = match state {
+        let syntax_error = || format!("`{text}` is not STATE=COMMAND, such as MASTER=/etc/keepalived/master");
+        let (state, command) = text.split_once('=').ok_or_else(syntax_error)?;
+        let trigger = match state {
             "ANY" => None,
             state => Some(
                 keepalived::parse_state(state)
                     .ok_or_else(|| format!("`{state}` is not a keepalived state"))?,
             ),
         };
-        let words: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
-        if words.is_empty() { Err(wrong()) } else { Ok(Self { on, words }) }
+        let argv: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
+        if argv.is_empty() { Err(syntax_error()) } else { Ok(Self { trigger, argv }) }
     }
 }
 
 impl Hook {
-    /// Whether it is for this event.
-    pub(crate) fn is_for(&self, event: &VrrpEvent) -> bool {
-        self.on.is_none_or(|on| on == event.to)
+    /// Returns whether `event` triggers this hook.
+    pub(crate) fn matches(&self, event: &VrrpEvent) -> bool {
+        self.trigger.is_none_or(|trigger| trigger == event.to)
     }
 
-    /// Runs it; says why if it failed.
+    /// Runs the command with `event` in its environment. `Err` describes the failure.
     pub(crate) fn run(&self, event: &VrrpEvent, timeout: Duration) -> Result<(), String> {
-        let [program, arguments @ ..] = &self.words[..] else { return Ok(()) };
-        let done = process::run(
+        let [program, arguments @ ..] = &self.argv[..] else { return Ok(()) };
+        let output = process::run(
             Command::new(program).args(arguments).envs(environment(event)),
             &RunOptions { max_output_bytes: 4096, ..RunOptions::with_timeout(timeout) },
         );
-        let done = done.map_err(|error| error.to_string())?;
-        let said = String::from_utf8_lossy(&done.stderr);
-        let said = said.lines().next().map(|line| format!(": {line}")).unwrap_or_default();
-        match done.exit {
+        let output = output.map_err(|error| error.to_string())?;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let stderr = stderr.lines().next().map(|line| format!(": {line}")).unwrap_or_default();
+        match output.exit {
             ProcessExit::Code(0) => Ok(()),
-            ProcessExit::Code(code) => Err(format!("{program}: status {code}{said}")),
-            ProcessExit::Signal(signal) => Err(format!("{program}: ended by signal {signal}{said}")),
+            ProcessExit::Code(code) => Err(format!("{program}: status {code}{stderr}")),
+            ProcessExit::Signal(signal) => Err(format!("{program}: ended by signal {signal}{stderr}")),
             ProcessExit::TimedOut => {
-                Err(format!("{program}: still running after {} ms{said}", timeout.as_millis()))
+                Err(format!("{program}: still running after {} ms{stderr}", timeout.as_millis()))
             }
         }
     }
@@ -78,14 +78,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_split_at_blanks_and_nothing_else() {
+    fn splits_the_command_only_at_whitespace() {
         let hook: Hook = "MASTER=/bin/x  -a 'b c'\t$(d)".parse().unwrap();
-        assert_eq!(hook.on, Some(VrrpState::Master));
-        assert_eq!(hook.words, ["/bin/x", "-a", "'b", "c'", "$(d)"]);
+        assert_eq!(hook.trigger, Some(VrrpState::Master));
+        assert_eq!(hook.argv, ["/bin/x", "-a", "'b", "c'", "$(d)"]);
     }
 
     #[test]
-    fn what_is_no_hook_is_refused() {
+    fn rejects_malformed_hooks() {
         for text in ["", "MASTER", "MASTER=", "MASTER= ", "master=/bin/x", "=/bin/x"] {
             assert!(text.parse::<Hook>().is_err(), "{text}");
         }

@@ -1,4 +1,4 @@
-//! Lines of a FIFO or of standard input, with an eye on signals.
+//! Reads lines from a FIFO or standard input. A signal or a deadline interrupts the wait.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Read};
@@ -14,30 +14,30 @@ use nix::fcntl::{Flock, FlockArg, OFlag};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 
-/// keepalived writes no longer lines: what is longer is cut here.
-const LINE_BYTES: usize = 64 << 10;
+/// Longer input is split at this size. keepalived never writes lines this long.
+const MAX_LINE_BYTES: usize = 64 << 10;
 
-/// What came next.
+/// Result of waiting for the next line.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Next {
-    /// A line, without its end.
+pub(crate) enum ReadOutcome {
+    /// A line without its newline.
     Line(Vec<u8>),
-    /// The writer has left.
-    End,
-    /// Nothing came until the deadline, or until a signal.
-    Quiet,
+    /// The writer closed its end.
+    Eof,
+    /// The deadline passed or a signal arrived before a line did.
+    Interrupted,
 }
 
-/// A source of lines.
-pub(crate) struct Lines {
+/// Line reader for a FIFO or standard input.
+pub(crate) struct LineReader {
     source: Source,
-    read: Vec<u8>,
-    ended: bool,
+    buffer: Vec<u8>,
+    is_eof: bool,
 }
 
 enum Source {
     Fifo(Flock<File>),
-    /// Without a buffer of its own: poll(2) would not see what waits there.
+    /// Unbuffered, because poll(2) cannot see data in the buffer of `io::Stdin`.
     Stdin(File),
 }
 
@@ -50,86 +50,90 @@ impl Source {
     }
 }
 
-impl Lines {
-    /// Standard input.
+impl LineReader {
+    /// Reads from standard input.
     pub(crate) fn stdin() -> Result<Self> {
         let stdin = io::stdin().as_fd().try_clone_to_owned().context("reading standard input")?;
-        Ok(Self::of(Source::Stdin(stdin.into())))
+        Ok(Self::new(Source::Stdin(stdin.into())))
     }
 
-    /// A FIFO, held against other readers: two would share out the bytes of
-    /// one line. Waits for it and for them.
+    /// Opens and locks a FIFO, waiting for it to appear and for other readers to release it. Without the
+    /// lock, two readers could each get part of a line.
     pub(crate) fn fifo(path: &Path, timeout: cli::Duration) -> Result<Self> {
-        let doing = format!("reading {}", path.display());
+        let context = format!("reading {}", path.display());
         let file =
-            crate::patiently(timeout, &doing, || open(path, &doing), "no such file").map_err(|error| {
-                match error.kind() {
+            crate::retry_until_timeout(timeout, &context, || open_fifo(path, &context), "no such file")
+                .map_err(|error| match error.kind() {
                     FaultKind::Unavailable => error.hint("keepalived creates it: vrrp_notify_fifo"),
                     FaultKind::Invalid => error,
-                }
-            })?;
+                })?;
         let mut file = Some(file);
         let lock = || match file.take().map(|file| Flock::lock(file, FlockArg::LockExclusiveNonblock)) {
             Some(Ok(lock)) => Ok(Some(lock)),
-            Some(Err((free, Errno::EWOULDBLOCK))) => {
-                file = Some(free);
+            Some(Err((unlocked_file, Errno::EWOULDBLOCK))) => {
+                file = Some(unlocked_file);
                 Ok(None)
             }
-            Some(Err((_, errno))) => Err(Error::unavailable(&doing, errno)),
+            Some(Err((_, errno))) => Err(Error::unavailable(&context, errno)),
             None => Ok(None),
         };
-        crate::patiently(timeout, &doing, lock, "locked: another reader holds it")
-            .map(|lock| Self::of(Source::Fifo(lock)))
+        crate::retry_until_timeout(timeout, &context, lock, "locked: another reader holds it")
+            .map(|lock| Self::new(Source::Fifo(lock)))
     }
 
-    fn of(source: Source) -> Self {
-        Self { source, read: Vec::new(), ended: false }
+    fn new(source: Source) -> Self {
+        Self { source, buffer: Vec::new(), is_eof: false }
     }
 
-    /// The next line. Without a deadline a signal ends the waiting as well.
-    pub(crate) fn next(&mut self, stop: &StopSignal, deadline: Option<Instant>) -> io::Result<Next> {
+    /// Waits for the next line until `deadline`, or until a signal if there is no deadline.
+    pub(crate) fn next_line(
+        &mut self,
+        stop: &StopSignal,
+        deadline: Option<Instant>,
+    ) -> io::Result<ReadOutcome> {
         loop {
-            if let Some(line) = cut(&mut self.read, self.ended) {
-                return Ok(Next::Line(line));
+            if let Some(line) = take_line(&mut self.buffer, self.is_eof) {
+                return Ok(ReadOutcome::Line(line));
             }
-            if self.ended {
-                return Ok(Next::End);
+            if self.is_eof {
+                return Ok(ReadOutcome::Eof);
             }
-            if !self.wait(stop, deadline)? {
-                return Ok(Next::Quiet);
+            if !self.wait_readable(stop, deadline)? {
+                return Ok(ReadOutcome::Interrupted);
             }
             let mut bytes = [0; 4096];
             match self.source.file().read(&mut bytes) {
-                Ok(0) => self.ended = true,
-                Ok(count) => self.read.extend(&bytes[..count]),
+                Ok(0) => self.is_eof = true,
+                Ok(count) => self.buffer.extend(&bytes[..count]),
                 Err(error) if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
                 Err(error) => return Err(error),
             }
         }
     }
 
-    /// Waits until there is something to read; false if a signal or the deadline came first.
+    /// Waits until the source is readable. Returns false if a signal or the deadline comes first.
     ///
-    /// A FIFO that had no writer yet has not ended: only poll(2) tells the two apart.
-    fn wait(&self, stop: &StopSignal, deadline: Option<Instant>) -> io::Result<bool> {
+    /// read(2) returns 0 both before a FIFO's first writer and after its last; only poll(2) tells the two
+    /// apart.
+    fn wait_readable(&self, stop: &StopSignal, deadline: Option<Instant>) -> io::Result<bool> {
         loop {
-            let mut ready = vec![PollFd::new(self.source.file().as_fd(), PollFlags::POLLIN)];
-            let mut time = PollTimeout::NONE;
+            let mut fds = vec![PollFd::new(self.source.file().as_fd(), PollFlags::POLLIN)];
+            let mut timeout = PollTimeout::NONE;
             if let Some(deadline) = deadline {
-                let left = deadline.saturating_duration_since(Instant::now());
-                if left.is_zero() {
+                let remaining = deadline.saturating_duration_since(Instant::now());
+                if remaining.is_zero() {
                     return Ok(false);
                 }
-                time = PollTimeout::try_from(left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+                timeout = PollTimeout::try_from(remaining.as_millis() + 1).unwrap_or(PollTimeout::MAX);
             } else {
-                ready.push(PollFd::new(stop.as_fd(), PollFlags::POLLIN));
+                fds.push(PollFd::new(stop.as_fd(), PollFlags::POLLIN));
             }
-            match poll(&mut ready, time) {
+            match poll(&mut fds, timeout) {
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(errno) => return Err(errno.into()),
             }
-            // What is already written counts, signal or not.
-            if ready[0].any() == Some(true) {
+            // Pending data takes precedence over a signal.
+            if fds[0].any() == Some(true) {
                 return Ok(true);
             }
             if deadline.is_none() && stop.is_requested() {
@@ -139,26 +143,27 @@ impl Lines {
     }
 }
 
-/// Opens the FIFO without waiting for its writer; `None` if it is not there yet.
-fn open(path: &Path, doing: &str) -> Result<Option<File>> {
+/// Opens the FIFO without waiting for a writer. Returns `None` if it does not exist yet.
+fn open_fifo(path: &Path, context: &str) -> Result<Option<File>> {
     let file = match OpenOptions::new().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        opened => opened.context(doing)?,
+        opened => opened.context(context)?,
     };
-    if file.metadata().context(doing)?.file_type().is_fifo() {
+    if file.metadata().context(context)?.file_type().is_fifo() {
         return Ok(Some(file));
     }
-    Err(Error::invalid(doing, "not a FIFO").hint("lines of a file are read from standard input"))
+    Err(Error::invalid(context, "not a FIFO").hint("lines of a file are read from standard input"))
 }
 
-/// Takes the first whole line, or what is left at the end, or what is too long for one.
-fn cut(read: &mut Vec<u8>, ended: bool) -> Option<Vec<u8>> {
-    let end = match read.iter().position(|byte| *byte == b'\n') {
+/// Removes and returns the first line of `buffer`. Data without a newline counts as a line at EOF, or once it
+/// reaches `MAX_LINE_BYTES`.
+fn take_line(buffer: &mut Vec<u8>, is_eof: bool) -> Option<Vec<u8>> {
+    let end = match buffer.iter().position(|byte| *byte == b'\n') {
         Some(end) => end + 1,
-        None if read.len() >= LINE_BYTES || (ended && !read.is_empty()) => read.len(),
+        None if buffer.len() >= MAX_LINE_BYTES || (is_eof && !buffer.is_empty()) => buffer.len(),
         None => return None,
     };
-    let mut line: Vec<u8> = read.drain(..end).collect();
+    let mut line: Vec<u8> = buffer.drain(..end).collect();
     if line.last() == Some(&b'\n') {
         line.pop();
     }
@@ -173,30 +178,30 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn every_line_that_has_come_is_read_while_the_writer_stays() {
+    fn reads_all_pending_lines_while_the_writer_is_open() {
         let (reader, mut writer) = io::pipe().unwrap();
         writer.write_all(&b"a line\n".repeat(1000)).unwrap();
-        let mut lines = Lines::of(Source::Stdin(OwnedFd::from(reader).into()));
-        let (stop, soon) = (StopSignal::on_signals().unwrap(), Instant::now() + Duration::from_secs(2));
+        let mut lines = LineReader::new(Source::Stdin(OwnedFd::from(reader).into()));
+        let (stop, deadline) = (StopSignal::on_signals().unwrap(), Instant::now() + Duration::from_secs(2));
         for number in 0..1000 {
-            let next = lines.next(&stop, Some(soon)).unwrap();
-            assert_eq!(next, Next::Line(b"a line".to_vec()), "{number}");
+            let next = lines.next_line(&stop, Some(deadline)).unwrap();
+            assert_eq!(next, ReadOutcome::Line(b"a line".to_vec()), "{number}");
         }
     }
 
     #[test]
-    fn lines_are_cut_at_their_ends_and_the_last_one_needs_none() {
-        let mut read = b"a\n\nb".to_vec();
-        assert_eq!(cut(&mut read, false), Some(b"a".to_vec()));
-        assert_eq!(cut(&mut read, false), Some(b"".to_vec()));
-        assert_eq!(cut(&mut read, false), None);
-        assert_eq!(cut(&mut read, true), Some(b"b".to_vec()));
-        assert_eq!(cut(&mut read, true), None);
+    fn splits_at_newlines_and_returns_the_remainder_at_eof() {
+        let mut buffer = b"a\n\nb".to_vec();
+        assert_eq!(take_line(&mut buffer, false), Some(b"a".to_vec()));
+        assert_eq!(take_line(&mut buffer, false), Some(b"".to_vec()));
+        assert_eq!(take_line(&mut buffer, false), None);
+        assert_eq!(take_line(&mut buffer, true), Some(b"b".to_vec()));
+        assert_eq!(take_line(&mut buffer, true), None);
     }
 
     #[test]
-    fn a_line_without_end_is_cut_before_it_fills_the_memory() {
-        let mut read = vec![b'x'; LINE_BYTES];
-        assert_eq!(cut(&mut read, false).map(|line| line.len()), Some(LINE_BYTES));
+    fn splits_an_unterminated_line_at_the_size_limit() {
+        let mut buffer = vec![b'x'; MAX_LINE_BYTES];
+        assert_eq!(take_line(&mut buffer, false).map(|line| line.len()), Some(MAX_LINE_BYTES));
     }
 }

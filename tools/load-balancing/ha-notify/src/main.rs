@@ -68,10 +68,13 @@
 //! Prefer the FIFO. As a notify script, it cannot know the order of events that
 //! happen at the same time. Runs that share a state file wait for each other.
 
+// `LineReader` yields lines from the FIFO or standard input. `EventProcessor` parses each into an event,
+// applies it to the instances' states (`state`), prints it, saves the state file and runs the matching
+// `Hook`s.
 mod hook;
-mod ledger;
 mod lines;
-mod reader;
+mod processor;
+mod state;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -102,7 +105,7 @@ struct Args {
     strict: bool,
     /// Report flapping at COUNT changes within TIME
     #[arg(long, value_name = "COUNT/TIME", default_value = "4/60s")]
-    flap: ledger::Flap,
+    flap: state::FlapThreshold,
     /// Write invalid lines to FILE, and continue
     #[arg(long, value_name = "FILE")]
     reject: Option<PathBuf>,
@@ -118,35 +121,36 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut reader = reader::Reader::new(args)?;
-    let ended = match args.event.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+    let mut processor = processor::EventProcessor::new(args)?;
+    let result = match args.event.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [kind, name, state, priority] => {
-            let doing = "reading keepalived's arguments";
-            let event = Event::from_arguments([kind, name, state, priority]).invalid(doing)?;
-            reader.only(&event, out)
+            let context = "reading keepalived's arguments";
+            let event = Event::from_arguments([kind, name, state, priority]).invalid(context)?;
+            processor.process_single(&event, out)
         }
-        _ => reader.read(args, out),
+        _ => processor.process_stream(args, out),
     };
-    reader.close(&args.metrics)?;
-    ended?;
-    reader.failure.take().map_or(Ok(()), Err)?;
-    Ok(Answer::from(!args.strict || reader.failed_hooks == 0))
+    processor.report_counts(&args.metrics)?;
+    result?;
+    processor.output_error.take().map_or(Ok(()), Err)?;
+    Ok(Answer::from(!args.strict || processor.failed_hooks == 0))
 }
 
-/// Tries until it is done or the time is up; the last failure is told then.
-fn patiently<T>(
+/// Calls `attempt` every 5 ms until it returns a value or an error. Fails with `timeout_message` once
+/// `timeout` has passed.
+fn retry_until_timeout<T>(
     timeout: cli::Duration,
-    doing: &str,
+    context: &str,
     mut attempt: impl FnMut() -> std::result::Result<Option<T>, Error>,
-    why: &str,
+    timeout_message: &str,
 ) -> cli::Result<T> {
-    let until = std::time::Instant::now() + *timeout;
+    let deadline = std::time::Instant::now() + *timeout;
     loop {
-        if let Some(done) = attempt()? {
-            return Ok(done);
+        if let Some(value) = attempt()? {
+            return Ok(value);
         }
-        if std::time::Instant::now() >= until {
-            return Err(Error::unavailable(doing, why));
+        if std::time::Instant::now() >= deadline {
+            return Err(Error::unavailable(context, timeout_message));
         }
         std::thread::sleep(std::time::Duration::from_millis(5));
     }
