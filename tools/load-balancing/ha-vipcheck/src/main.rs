@@ -81,11 +81,14 @@
 //! balancers therefore removes the address from all of them: run the command by
 //! hand before you install it.
 
-mod asked;
-mod haproxies;
+// `Checker` runs one round of all configured checks, and `verdict` combines their results. With `--watch`,
+// `watch` repeats the rounds, smooths their results with a `Debouncer`, and writes the verdict to the
+// `TrackFile`.
+mod debounce;
+mod outcome;
 mod pids;
 mod round;
-mod steady;
+mod stats_socket;
 mod track;
 mod urls;
 mod verdict;
@@ -99,11 +102,11 @@ use std::time::{Duration, Instant};
 use clap::{ArgGroup, Parser, ValueEnum};
 use cli::Answer;
 
-use crate::round::Round;
+use crate::round::Checker;
 
 #[derive(Debug, Parser)]
 #[command(group = ArgGroup::new("checks").required(true).multiple(true).args(["urls", "haproxy_socket", "pidfile", "maintenance_file", "track_age"]))]
-#[expect(clippy::struct_excessive_bools, reason = "each is a switch of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent command-line flag")]
 struct Args {
     /// URL to check; may be repeated
     #[arg(long = "url", value_name = "URL")]
@@ -149,7 +152,7 @@ struct Args {
     maintenance_file: Option<PathBuf>,
     /// Result if haproxy works but the API behind it does not
     #[arg(long, value_name = "VERDICT", default_value = "fail")]
-    api_down_is: ApiDown,
+    api_down_is: ApiDownPolicy,
     /// Warn if a certificate expires within this time
     #[arg(long, value_name = "DURATION")]
     cert_warn: Option<cli::Duration>,
@@ -184,16 +187,16 @@ struct Args {
     metrics: cli::MetricsArgs,
 }
 
-/// What it means if the balancer lives and the API behind it does not.
+/// Verdict for a node whose haproxy works while the API behind it does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ApiDown {
+enum ApiDownPolicy {
     /// Healthy: another node would not do better
     Ok,
     /// Not healthy: this node may be cut off
     Fail,
 }
 
-/// What a watcher leaves behind.
+/// Value that `--watch` leaves in the track file when it exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum OnExit {
     /// 1, because nothing checks this node any more
@@ -208,21 +211,21 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let deadline = Instant::now() + *args.timeout;
-    let round = Round::of(args, deadline)?;
+    let checker = Checker::new(args, deadline)?;
     if let Some(file) = &args.track_file {
-        return watch::run(args, round, file, out);
+        return watch::run(args, checker, file, out);
     }
-    let asked = round.ask(deadline)?;
+    let result = checker.run_round(deadline)?;
     if let Some(limit) = args.cert_warn {
-        warn_of_expiry(&asked.verdict, *limit);
+        warn_about_expiring_certs(&result.verdict, *limit);
     }
     if !args.quiet {
-        out.emit(&asked.verdict)?;
+        out.emit(&result.verdict)?;
     }
-    Ok(Answer::from(asked.verdict.ok))
+    Ok(Answer::from(result.verdict.ok))
 }
 
-fn warn_of_expiry(verdict: &load_balancing_records::VipCheck, limit: Duration) {
+fn warn_about_expiring_certs(verdict: &load_balancing_records::VipCheck, limit: Duration) {
     let limit_days = i64::try_from(limit.as_secs() / 86_400).unwrap_or(i64::MAX);
     for check in &verdict.checks {
         if let (Some(days), Some(url)) = (check.cert_days_left, &check.url)

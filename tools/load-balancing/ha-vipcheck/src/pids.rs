@@ -1,5 +1,4 @@
-//! Processes held by pidfds: they tell at once when they end, and a number
-//! that is given to another process is not mistaken for the old one.
+//! Tracks processes through pidfds, which report an exit at once and are not affected by PID reuse.
 
 use std::fs;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -8,81 +7,81 @@ use std::path::{Path, PathBuf};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
-/// A pidfile holds a few numbers.
-const PIDFILE_BYTES: u64 = 4096;
+/// Size limit for a PID file, which holds only a few numbers.
+const MAX_PIDFILE_BYTES: u64 = 4096;
 
-/// The processes a pidfile names, and their children.
+/// The processes listed in a PID file, and their children.
 #[derive(Debug)]
-pub(crate) struct Processes {
+pub(crate) struct ProcessTracker {
     pidfile: PathBuf,
-    held: Vec<Held>,
+    tracked: Vec<TrackedProcess>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct TrackedProcess {
     pid: i32,
     fd: OwnedFd,
-    /// Named by the file, not a child.
-    named: bool,
+    /// True if the PID file lists the process; false for a child of such a process.
+    is_listed: bool,
 }
 
-impl Processes {
-    pub(crate) fn of(pidfile: &Path) -> Self {
-        let mut processes = Self { pidfile: pidfile.to_owned(), held: Vec::new() };
+impl ProcessTracker {
+    pub(crate) fn new(pidfile: &Path) -> Self {
+        let mut processes = Self { pidfile: pidfile.to_owned(), tracked: Vec::new() };
         processes.refresh();
         processes
     }
 
-    /// Lets go of those that ended and takes hold of those that are new;
-    /// true if one had ended.
+    /// Drops processes that have exited and starts tracking new ones. Returns whether any had exited.
     pub(crate) fn refresh(&mut self) -> bool {
-        let before = self.held.len();
-        self.held.retain(|process| lives(&process.fd));
-        let ended = self.held.len() < before;
-        let text = files::read(&self.pidfile, PIDFILE_BYTES).unwrap_or_default();
-        for pid in numbers(&String::from_utf8_lossy(&text)) {
-            self.hold(pid, true);
+        let previous_count = self.tracked.len();
+        self.tracked.retain(|process| is_running(&process.fd));
+        let any_exited = self.tracked.len() < previous_count;
+        let text = files::read(&self.pidfile, MAX_PIDFILE_BYTES).unwrap_or_default();
+        for pid in parse_pids(&String::from_utf8_lossy(&text)) {
+            self.track(pid, true);
         }
-        // A worker's end is news long before the master has reacted to it.
-        let masters: Vec<_> = self.held.iter().filter(|held| held.named).map(|held| held.pid).collect();
+        // Track the workers too: a worker's exit is visible long before the master reacts to it.
+        let masters: Vec<_> =
+            self.tracked.iter().filter(|process| process.is_listed).map(|process| process.pid).collect();
         for master in masters {
             let children = fs::read_to_string(format!("/proc/{master}/task/{master}/children"));
-            for child in numbers(&children.unwrap_or_default()) {
-                self.hold(child, false);
+            for child in parse_pids(&children.unwrap_or_default()) {
+                self.track(child, false);
             }
         }
-        ended
+        any_exited
     }
 
-    /// Whether a process of the file lives.
-    pub(crate) fn alive(&self) -> bool {
-        self.held.iter().any(|process| process.named)
+    /// Returns whether any process listed in the PID file is running.
+    pub(crate) fn is_alive(&self) -> bool {
+        self.tracked.iter().any(|process| process.is_listed)
     }
 
-    /// What becomes readable when a process ends.
+    /// Returns the pidfds. Each becomes readable when its process exits.
     pub(crate) fn fds(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
-        self.held.iter().map(|process| process.fd.as_fd())
+        self.tracked.iter().map(|process| process.fd.as_fd())
     }
 
-    fn hold(&mut self, pid: i32, named: bool) {
-        if let Some(held) = self.held.iter_mut().find(|held| held.pid == pid) {
-            held.named |= named;
+    fn track(&mut self, pid: i32, is_listed: bool) {
+        if let Some(process) = self.tracked.iter_mut().find(|process| process.pid == pid) {
+            process.is_listed |= is_listed;
             return;
         }
         let fd = Pid::from_raw(pid).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
-        if let Some(fd) = fd.filter(lives) {
-            self.held.push(Held { pid, fd, named });
+        if let Some(fd) = fd.filter(is_running) {
+            self.tracked.push(TrackedProcess { pid, fd, is_listed });
         }
     }
 }
 
-/// A pidfd is readable once its process has ended.
-fn lives(fd: &OwnedFd) -> bool {
+/// Returns whether the process is running. A pidfd becomes readable when its process exits.
+fn is_running(fd: &OwnedFd) -> bool {
     poll(&mut [PollFd::new(fd.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO) == Ok(0)
 }
 
-fn numbers(text: &str) -> impl Iterator<Item = i32> {
-    text.split_whitespace().filter_map(|word| word.parse().ok()).filter(|pid| *pid > 0)
+fn parse_pids(text: &str) -> impl Iterator<Item = i32> {
+    text.split_whitespace().filter_map(|field| field.parse().ok()).filter(|pid| *pid > 0)
 }
 
 #[cfg(test)]
@@ -91,43 +90,43 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn one_of_several_processes_is_enough_and_the_last_ones_end_is_seen() {
+    fn is_alive_until_the_last_listed_process_exits() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("pid");
         let mut sleepers: Vec<_> = (0..2).map(|_| Command::new("sleep").arg("60").spawn().unwrap()).collect();
         fs::write(&file, sleepers.iter().map(|child| format!("{}\n", child.id())).collect::<String>())
             .unwrap();
-        let mut processes = Processes::of(&file);
+        let mut processes = ProcessTracker::new(&file);
         assert_eq!(processes.fds().count(), 2);
         for (n, sleeper) in sleepers.iter_mut().enumerate() {
             sleeper.kill().unwrap();
             sleeper.wait().unwrap();
             assert!(processes.refresh());
-            assert_eq!(processes.alive(), n == 0);
+            assert_eq!(processes.is_alive(), n == 0);
         }
-        assert!(!processes.refresh(), "nothing is left to end");
+        assert!(!processes.refresh(), "no process is left to exit");
     }
 
     #[test]
-    fn a_pidfile_that_is_missing_or_garbled_names_nobody() {
+    fn missing_or_malformed_pidfile_is_not_alive() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("pid");
-        assert!(!Processes::of(&file).alive());
+        assert!(!ProcessTracker::new(&file).is_alive());
         fs::write(&file, "-1 0 x 99999999999").unwrap();
-        assert!(!Processes::of(&file).alive());
+        assert!(!ProcessTracker::new(&file).is_alive());
     }
 
     #[test]
-    fn the_workers_of_a_master_are_held_too() {
+    fn tracks_the_children_of_a_listed_process() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("pid");
         fs::write(&file, std::process::id().to_string()).unwrap();
         let mut worker = Command::new("sleep").arg("60").spawn().unwrap();
-        // Children are listed with the thread that started them: only the
-        // main thread's are looked at, and tests run in others.
+        // /proc lists children under the thread that spawned them. The tracker reads only the main thread's
+        // list, and tests run on other threads.
         let listed = fs::read_to_string(format!("/proc/{0}/task/{0}/children", std::process::id()));
-        let expected = 1 + numbers(&listed.unwrap_or_default()).count();
-        assert_eq!(Processes::of(&file).fds().count(), expected);
+        let expected = 1 + parse_pids(&listed.unwrap_or_default()).count();
+        assert_eq!(ProcessTracker::new(&file).fds().count(), expected);
         worker.kill().unwrap();
         worker.wait().unwrap();
     }

@@ -1,4 +1,4 @@
-//! One round: everything asked once.
+//! Runs one round, in which every configured check is performed once.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -7,99 +7,107 @@ use std::time::{Duration, Instant, SystemTime};
 use load_balancing_records::{Check, CheckedVip, VipCheck};
 use probe::Cause;
 
-use crate::asked::{Asked, check, failed, millis};
-use crate::haproxies::Haproxy;
-use crate::pids::Processes;
-use crate::urls::{Urls, is_here};
-use crate::{ApiDown, Args, track, verdict};
+use crate::outcome::{RoundResult, mark_failed, millis, passed_check};
+use crate::pids::ProcessTracker;
+use crate::stats_socket::HaproxyCheck;
+use crate::urls::{UrlChecker, is_local_address};
+use crate::{ApiDownPolicy, Args, track, verdict};
 
-/// Everything there is to ask.
+/// All configured checks.
 #[derive(Debug)]
-pub(crate) struct Round {
-    urls: Urls,
-    any: bool,
+pub(crate) struct Checker {
+    urls: UrlChecker,
+    accept_any_url: bool,
     vip: Option<IpAddr>,
-    haproxy: Option<Haproxy>,
-    /// Not asked by a watcher, who holds the processes all the time.
+    haproxy: Option<HaproxyCheck>,
+    /// `None` with `--watch`, where the watcher tracks the processes continuously.
     pidfile: Option<PathBuf>,
-    maintenance: Option<PathBuf>,
-    track: Option<(PathBuf, Duration)>,
-    api_down: ApiDown,
+    maintenance_file: Option<PathBuf>,
+    track_age: Option<(PathBuf, Duration)>,
+    api_down: ApiDownPolicy,
 }
 
-impl Round {
-    /// Looks up the names of what is to be asked, by the deadline.
-    pub(crate) fn of(args: &Args, deadline: Instant) -> cli::Result<Self> {
+impl Checker {
+    /// Builds the checks from the arguments. Host names must resolve by `deadline`.
+    pub(crate) fn new(args: &Args, deadline: Instant) -> cli::Result<Self> {
         Ok(Self {
-            urls: Urls::of(args, deadline)?,
-            any: args.any,
+            urls: UrlChecker::new(args, deadline)?,
+            accept_any_url: args.any,
             vip: args.vip,
-            haproxy: args.haproxy_socket.as_ref().map(|path| Haproxy::of(args, path)),
+            haproxy: args.haproxy_socket.as_ref().map(|path| HaproxyCheck::new(args, path)),
             pidfile: args.pidfile.clone().filter(|_| !args.watch),
-            maintenance: args.maintenance_file.clone(),
-            track: args.track_age.clone().map(|file| (file, *args.max_age)),
+            maintenance_file: args.maintenance_file.clone(),
+            track_age: args.track_age.clone().map(|file| (file, *args.max_age)),
             api_down: args.api_down_is,
         })
     }
 
-    /// Asks everything; fails only if this node itself cannot ask.
-    pub(crate) fn ask(&self, deadline: Instant) -> cli::Result<Asked> {
-        let started = Instant::now();
+    /// Runs every check once. Fails only if a local error prevents a check from running.
+    pub(crate) fn run_round(&self, deadline: Instant) -> cli::Result<RoundResult> {
+        let started_at = Instant::now();
         let vip = match self.vip {
-            Some(addr) => Some(CheckedVip { addr, local: is_here(addr)? }),
+            Some(addr) => Some(CheckedVip { addr, local: is_local_address(addr)? }),
             None => None,
         };
         let mut checks = Vec::new();
-        let maintenance = self.maintenance.as_ref().map(|file| maintenance(file));
-        let certain = maintenance.as_ref().is_some_and(|check| !check.ok);
+        let maintenance = self.maintenance_file.as_ref().map(|file| check_maintenance(file));
+        let is_conclusive = maintenance.as_ref().is_some_and(|check| !check.ok);
         checks.extend(maintenance);
         checks.extend(self.pidfile.as_ref().map(|file| {
-            let started = Instant::now();
-            let alive = Processes::of(file).alive();
-            process(started, alive)
+            let started_at = Instant::now();
+            let is_alive = ProcessTracker::new(file).is_alive();
+            process_check(started_at, is_alive)
         }));
-        checks.extend(self.track.as_ref().map(|(file, max)| track::fresh(file, *max, deadline)));
-        let haproxy = self.haproxy.as_ref().map(|haproxy| haproxy.ask(deadline));
-        let answers = self.urls.ask(vip.as_ref().is_some_and(|vip| vip.local), deadline);
-        if let Some(local) = answers.iter().find(|answer| answer.cause == Some(Cause::Local)) {
-            let url = local.check.url.clone().unwrap_or_default();
-            let why = local.check.error_text.clone().unwrap_or_default();
-            return Err(cli::Error::unavailable(format!("asking {url}"), why));
+        checks.extend(
+            self.track_age.as_ref().map(|(file, max_age)| track::check_freshness(file, *max_age, deadline)),
+        );
+        let haproxy = self.haproxy.as_ref().map(|haproxy| haproxy.run(deadline));
+        let url_results = self.urls.run(vip.as_ref().is_some_and(|vip| vip.local), deadline);
+        if let Some(local_failure) = url_results.iter().find(|result| result.cause == Some(Cause::Local)) {
+            let url = local_failure.check.url.clone().unwrap_or_default();
+            let reason = local_failure.check.error_text.clone().unwrap_or_default();
+            return Err(cli::Error::unavailable(format!("asking {url}"), reason));
         }
-        let decided = verdict::of(&checks, haproxy.as_ref(), &answers, self.any, self.api_down);
+        let failure = verdict::first_failure(
+            &checks,
+            haproxy.as_ref(),
+            &url_results,
+            self.accept_any_url,
+            self.api_down,
+        );
         checks.extend(haproxy);
-        checks.extend(answers.into_iter().map(|answer| answer.check));
+        checks.extend(url_results.into_iter().map(|result| result.check));
         let timed_out = checks.iter().any(|check| check.error.as_deref() == Some("timeout"));
         let verdict = VipCheck {
             time: cli::rfc3339(SystemTime::now()).to_string(),
-            ok: decided.is_none(),
-            reason: decided.as_ref().map(|decided| decided.reason.clone()),
-            error: decided.map(|decided| decided.error),
+            ok: failure.is_none(),
+            reason: failure.as_ref().map(|failure| failure.reason.clone()),
+            error: failure.map(|failure| failure.error),
             vip,
             checks,
-            elapsed_ms: millis(started.elapsed()),
+            elapsed_ms: millis(started_at.elapsed()),
         };
         let overrun = timed_out.then(|| Instant::now().saturating_duration_since(deadline));
-        Ok(Asked { verdict, started, overrun, certain })
+        Ok(RoundResult { verdict, started_at, overrun, is_conclusive })
     }
 }
 
-fn maintenance(file: &std::path::Path) -> Check {
-    let check = check("maintenance", Instant::now());
+fn check_maintenance(file: &std::path::Path) -> Check {
+    let check = passed_check("maintenance", Instant::now());
     if file.exists() {
         let text = format!("{} exists", file.display());
-        failed(check, None, "maintenance", Some(text))
+        mark_failed(check, None, "maintenance", Some(text))
     } else {
         check
     }
 }
 
-/// The check of a pidfile whose processes live or do not.
-pub(crate) fn process(started: Instant, alive: bool) -> Check {
-    let check = check("process", started);
-    if alive {
+/// Builds the `process` check, which fails if no process of the PID file is running.
+pub(crate) fn process_check(started_at: Instant, is_alive: bool) -> Check {
+    let check = passed_check("process", started_at);
+    if is_alive {
         check
     } else {
-        failed(check, None, "dead", Some("the process in the pid file is not running".into()))
+        mark_failed(check, None, "dead", Some("the process in the pid file is not running".into()))
     }
 }

@@ -1,4 +1,4 @@
-//! The file keepalived follows.
+//! Writes the track file that keepalived watches, and checks its age.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -12,34 +12,34 @@ use nix::fcntl::AT_FDCWD;
 use nix::sys::stat::{UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
 
-use crate::asked::{check, failed};
+use crate::outcome::{mark_failed, passed_check};
 
-/// keepalived reads one integer.
-const TRACK_BYTES: u64 = 64;
+/// Size limit for the track file, which holds one integer.
+const MAX_TRACK_FILE_BYTES: u64 = 64;
 
-/// How long a file that seems stale is looked at again.
-const SECOND_LOOK: Duration = Duration::from_millis(300);
+/// Time to wait for an update of a file that appears stale.
+const STALE_RECHECK_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The file a watcher writes.
+/// The file to which `--watch` writes 0 (healthy) or 1 (not healthy).
 #[derive(Debug)]
-pub(crate) struct Track {
+pub(crate) struct TrackFile {
     path: PathBuf,
 }
 
-impl Track {
+impl TrackFile {
     pub(crate) fn new(path: &Path) -> Self {
         Self { path: path.to_owned() }
     }
 
-    /// What an earlier watcher left; `None` if nothing usable.
-    pub(crate) fn left(&self) -> Option<bool> {
-        number(&self.path).ok().map(|value| value == 0)
+    /// Returns the verdict that is in the file, or `None` if the file is missing or malformed.
+    pub(crate) fn read_verdict(&self) -> Option<bool> {
+        read_value(&self.path).ok().map(|value| value == 0)
     }
 
-    /// Writes 0 or 1 by rename. On a full disk an old file of the same
-    /// length can still be overwritten.
+    /// Writes 0 or 1 by an atomic rename. If that fails, as on a full disk, overwrites the existing file in
+    /// place.
     pub(crate) fn write(&self, ok: bool) -> files::Result<()> {
-        let content = text(ok);
+        let content = file_content(ok);
         files::replace_with(&self.path, content, &Attributes::mode(0o644), Durability::ProcessCrash).or_else(
             |error| {
                 let file = OpenOptions::new().write(true).open(&self.path);
@@ -48,62 +48,62 @@ impl Track {
         )
     }
 
-    /// Touches the file, and writes it again if it no longer says what it should.
-    pub(crate) fn beat(&self, ok: bool) -> files::Result<()> {
-        // Opening it to read wakes nobody; closing a written file would make
-        // keepalived read it at every beat.
-        let same = fs::read(&self.path).is_ok_and(|found| found == text(ok));
+    /// Updates the modification time, or rewrites the file if it is missing or has other content.
+    pub(crate) fn heartbeat(&self, ok: bool) -> files::Result<()> {
+        // Write only if needed: keepalived rereads the file whenever a writer closes it, but ignores readers.
+        let is_current = fs::read(&self.path).is_ok_and(|content| content == file_content(ok));
         let (now, follow) = (TimeSpec::UTIME_NOW, UtimensatFlags::FollowSymlink);
-        if same && utimensat(AT_FDCWD, &self.path, &now, &now, follow).is_ok() {
+        if is_current && utimensat(AT_FDCWD, &self.path, &now, &now, follow).is_ok() {
             return Ok(());
         }
         self.write(ok)
     }
 }
 
-fn text(ok: bool) -> &'static [u8] {
+fn file_content(ok: bool) -> &'static [u8] {
     if ok { b"0\n" } else { b"1\n" }
 }
 
-fn number(path: &Path) -> Result<i64, &'static str> {
-    let content = files::read(path, TRACK_BYTES).map_err(|_| "missing")?;
+fn read_value(path: &Path) -> Result<i64, &'static str> {
+    let content = files::read(path, MAX_TRACK_FILE_BYTES).map_err(|_| "missing")?;
     std::str::from_utf8(&content).ok().and_then(|text| text.trim().parse().ok()).ok_or("garbled")
 }
 
-/// Whether somebody has touched the file lately.
-pub(crate) fn fresh(path: &Path, max: Duration, deadline: Instant) -> Check {
-    let started = Instant::now();
-    let verdict = number(path).and_then(|_| {
-        let first = touched(path).ok_or("missing")?;
-        if young(first, SystemTime::now(), max) {
+/// Checks that the track file is valid and was modified within `max_age`.
+pub(crate) fn check_freshness(path: &Path, max_age: Duration, deadline: Instant) -> Check {
+    let started_at = Instant::now();
+    let verdict = read_value(path).and_then(|_| {
+        let initial_mtime = modified_at(path).ok_or("missing")?;
+        if is_recent(initial_mtime, SystemTime::now(), max_age) {
             return Ok(());
         }
-        // The wall clock may have stepped: whoever touches it now is alive.
-        let end = deadline.min(started + SECOND_LOOK);
-        while Instant::now() < end {
+        // The system clock may have stepped. Any change of the modification time proves that the writer is
+        // alive.
+        let recheck_deadline = deadline.min(started_at + STALE_RECHECK_TIMEOUT);
+        while Instant::now() < recheck_deadline {
             thread::sleep(Duration::from_millis(10));
-            if touched(path).is_some_and(|again| again != first) {
+            if modified_at(path).is_some_and(|mtime| mtime != initial_mtime) {
                 return Ok(());
             }
         }
         Err("stale")
     });
-    let check = check("track-file", started);
+    let check = passed_check("track-file", started_at);
     match verdict {
         Ok(()) => check,
-        Err(error) => failed(check, None, error, Some(path.display().to_string())),
+        Err(error) => mark_failed(check, None, error, Some(path.display().to_string())),
     }
 }
 
-fn touched(path: &Path) -> Option<SystemTime> {
-    fs::metadata(path).and_then(|found| found.modified()).ok()
+fn modified_at(path: &Path) -> Option<SystemTime> {
+    fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
 }
 
-/// Younger than `max`, and not from the future; file systems keep time to a
-/// timer tick, so a file just touched may seem a little ahead.
-fn young(touched: SystemTime, now: SystemTime, max: Duration) -> bool {
-    match now.duration_since(touched) {
-        Ok(age) => age <= max,
+/// Returns whether `mtime` is at most `max_age` old and not in the future. File timestamps have timer-tick
+/// precision, so up to 20 ms ahead is accepted.
+fn is_recent(mtime: SystemTime, now: SystemTime, max_age: Duration) -> bool {
+    match now.duration_since(mtime) {
+        Ok(age) => age <= max_age,
         Err(ahead) => ahead.duration() < Duration::from_millis(20),
     }
 }
@@ -112,58 +112,58 @@ fn young(touched: SystemTime, now: SystemTime, max: Duration) -> bool {
 mod tests {
     use super::*;
 
-    fn soon() -> Instant {
+    fn deadline() -> Instant {
         Instant::now() + Duration::from_secs(1)
     }
 
-    fn set_back(path: &Path, by: Duration) {
-        fs::File::open(path).unwrap().set_modified(SystemTime::now() - by).unwrap();
+    fn backdate(path: &Path, age: Duration) {
+        fs::File::open(path).unwrap().set_modified(SystemTime::now() - age).unwrap();
     }
 
     #[test]
-    fn a_beat_mends_what_was_deleted_truncated_or_overwritten() {
+    fn heartbeat_restores_a_deleted_truncated_or_overwritten_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("t");
-        let track = Track::new(&path);
-        track.beat(true).unwrap();
+        let track = TrackFile::new(&path);
+        track.heartbeat(true).unwrap();
         for damage in ["", "garbage", "1\n"] {
             fs::write(&path, damage).unwrap();
-            track.beat(true).unwrap();
-            assert_eq!(track.left(), Some(true));
+            track.heartbeat(true).unwrap();
+            assert_eq!(track.read_verdict(), Some(true));
         }
         fs::remove_file(&path).unwrap();
-        track.beat(false).unwrap();
-        assert_eq!(track.left(), Some(false));
+        track.heartbeat(false).unwrap();
+        assert_eq!(track.read_verdict(), Some(false));
         assert_eq!(fs::read(&path).unwrap(), b"1\n");
     }
 
     #[test]
-    fn a_beat_keeps_the_file_young() {
+    fn heartbeat_updates_the_modification_time() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("t");
-        let track = Track::new(&path);
+        let track = TrackFile::new(&path);
         track.write(true).unwrap();
-        set_back(&path, Duration::from_mins(1));
-        track.beat(true).unwrap();
-        assert!(fresh(&path, Duration::from_secs(3), soon()).ok);
+        backdate(&path, Duration::from_mins(1));
+        track.heartbeat(true).unwrap();
+        assert!(check_freshness(&path, Duration::from_secs(3), deadline()).ok);
     }
 
     #[test]
-    fn missing_garbled_and_stale_files_are_told_apart() {
+    fn distinguishes_missing_garbled_and_stale_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("t");
-        let error = || fresh(&path, Duration::from_secs(3), soon()).error;
+        let error = || check_freshness(&path, Duration::from_secs(3), deadline()).error;
         assert_eq!(error().as_deref(), Some("missing"));
         fs::write(&path, "").unwrap();
         assert_eq!(error().as_deref(), Some("garbled"));
         fs::write(&path, "0\n").unwrap();
         assert_eq!(error(), None);
-        set_back(&path, Duration::from_secs(4));
+        backdate(&path, Duration::from_secs(4));
         assert_eq!(error().as_deref(), Some("stale"));
     }
 
     #[test]
-    fn after_a_step_of_the_clock_a_living_writer_is_still_believed_and_a_dead_one_is_not() {
+    fn accepts_only_a_live_writer_after_a_clock_step() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("t");
         for ahead in [false, true] {
@@ -171,16 +171,19 @@ mod tests {
             let hour = Duration::from_hours(1);
             let stepped = if ahead { SystemTime::now() + hour } else { SystemTime::now() - hour };
             fs::File::open(&path).unwrap().set_modified(stepped).unwrap();
-            assert_eq!(fresh(&path, Duration::from_secs(3), soon()).error.as_deref(), Some("stale"));
+            assert_eq!(
+                check_freshness(&path, Duration::from_secs(3), deadline()).error.as_deref(),
+                Some("stale")
+            );
             let writer = thread::spawn({
                 let path = path.clone();
                 move || {
                     thread::sleep(Duration::from_millis(60));
-                    // Still by the stepped clock.
+                    // The writer's timestamps are still off by an hour.
                     fs::File::open(&path).unwrap().set_modified(stepped + Duration::from_millis(60)).unwrap();
                 }
             });
-            assert!(fresh(&path, Duration::from_secs(3), soon()).ok);
+            assert!(check_freshness(&path, Duration::from_secs(3), deadline()).ok);
             writer.join().unwrap();
         }
     }

@@ -1,60 +1,62 @@
-//! What several checks amount to.
+//! Combines the checks of a round into one verdict.
 
 use load_balancing_records::Check;
 use probe::Cause;
 
-use crate::ApiDown;
-use crate::urls::Answered;
+use crate::ApiDownPolicy;
+use crate::urls::UrlResult;
 
-/// Why a node is not healthy.
+/// The reason (`CHECK` or `CHECK:PHASE`) and error code of an unhealthy node.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Unhealthy {
+pub(crate) struct FailureReason {
     pub(crate) reason: String,
     pub(crate) error: String,
 }
 
-/// The first reason why the node is not healthy; `None` if it is.
-pub(crate) fn of(
-    own: &[Check],
+/// Returns the first failure that makes the node unhealthy, or `None` if it is healthy.
+pub(crate) fn first_failure(
+    local_checks: &[Check],
     haproxy: Option<&Check>,
-    urls: &[Answered],
-    any: bool,
-    api_down: ApiDown,
-) -> Option<Unhealthy> {
-    let forgiving = api_down == ApiDown::Ok;
-    let failed = own.iter().find(|check| !check.ok);
+    urls: &[UrlResult],
+    accept_any_url: bool,
+    api_down: ApiDownPolicy,
+) -> Option<FailureReason> {
+    let tolerate_api_down = api_down == ApiDownPolicy::Ok;
+    let failed = local_checks.iter().find(|check| !check.ok);
     let failed = failed.or_else(|| {
         haproxy.filter(|check| {
-            let forgiven = forgiving && check.phase.as_deref() == Some("servers");
-            !(check.ok || forgiven)
+            let is_tolerated = tolerate_api_down && check.phase.as_deref() == Some("servers");
+            !(check.ok || is_tolerated)
         })
     });
     if failed.is_some() {
-        return failed.map(because);
+        return failed.map(failure_reason);
     }
-    let bad = |answer: &&Answered| !(answer.check.ok || forgiving && behind(answer, haproxy.is_some()));
-    let (vip, local): (Vec<_>, Vec<_>) = urls.iter().partition(|answer| answer.check.name == "vip");
-    let enough = any && local.iter().any(|answer| !bad(answer));
-    let failed = local.into_iter().filter(|_| !enough).chain(vip).find(bad);
-    failed.map(|answer| because(&answer.check))
+    let is_failure = |result: &&UrlResult| {
+        !(result.check.ok || tolerate_api_down && is_backend_failure(result, haproxy.is_some()))
+    };
+    let (vip, local): (Vec<_>, Vec<_>) = urls.iter().partition(|result| result.check.name == "vip");
+    let any_url_passed = accept_any_url && local.iter().any(|result| !is_failure(result));
+    let failed = local.into_iter().filter(|_| !any_url_passed).chain(vip).find(is_failure);
+    failed.map(|result| failure_reason(&result.check))
 }
 
-/// Whether a failure lies behind a balancer that is itself alive.
+/// Returns whether a URL failed because of the API servers while the balancer itself works.
 ///
-/// Its port is answered by the kernel even while it hangs, so silence after
-/// that proves life only if its socket was answered.
-fn behind(answer: &Answered, balancer_answered: bool) -> bool {
-    answer.check.phase.as_deref() != Some("connect")
-        && (balancer_answered || answer.cause != Some(Cause::Timeout))
-        && answer.cause != Some(Cause::Certificate)
+/// The kernel accepts connections even while haproxy hangs, so a timeout after connecting is attributed to
+/// the API servers only if haproxy's stats socket responded.
+fn is_backend_failure(result: &UrlResult, haproxy_responded: bool) -> bool {
+    result.check.phase.as_deref() != Some("connect")
+        && (haproxy_responded || result.cause != Some(Cause::Timeout))
+        && result.cause != Some(Cause::Certificate)
 }
 
-pub(crate) fn because(check: &Check) -> Unhealthy {
+pub(crate) fn failure_reason(check: &Check) -> FailureReason {
     let reason = match &check.phase {
         Some(phase) => format!("{}:{phase}", check.name),
         None => check.name.clone(),
     };
-    Unhealthy { reason, error: check.error.clone().unwrap_or_default() }
+    FailureReason { reason, error: check.error.clone().unwrap_or_default() }
 }
 
 #[cfg(test)]
@@ -71,30 +73,30 @@ mod tests {
         }
     }
 
-    fn url(name: &str, phase: &str, cause: Option<Cause>) -> Answered {
-        Answered { check: check(name, phase, cause.map(Cause::as_str)), cause }
+    fn url(name: &str, phase: &str, cause: Option<Cause>) -> UrlResult {
+        UrlResult { check: check(name, phase, cause.map(Cause::as_str)), cause }
     }
 
-    fn reason(urls: &[Answered], any: bool, api_down: ApiDown) -> Option<String> {
-        of(&[], None, urls, any, api_down).map(|unhealthy| unhealthy.reason)
+    fn reason(urls: &[UrlResult], accept_any_url: bool, api_down: ApiDownPolicy) -> Option<String> {
+        first_failure(&[], None, urls, accept_any_url, api_down).map(|failure| failure.reason)
     }
 
     #[test]
-    fn all_must_do_well_unless_any_is_enough() {
+    fn all_urls_must_pass_unless_any_is_set() {
         let urls = [url("local", "body", None), url("url-2", "connect", Some(Cause::Refused))];
-        assert_eq!(reason(&urls, false, ApiDown::Fail).as_deref(), Some("url-2:connect"));
-        assert_eq!(reason(&urls, true, ApiDown::Fail), None);
+        assert_eq!(reason(&urls, false, ApiDownPolicy::Fail).as_deref(), Some("url-2:connect"));
+        assert_eq!(reason(&urls, true, ApiDownPolicy::Fail), None);
     }
 
     #[test]
-    fn the_virtual_address_must_answer_whatever_else_does() {
+    fn vip_must_pass_even_with_any() {
         let urls = [url("local", "body", None), url("vip", "tls", Some(Cause::Timeout))];
-        assert_eq!(reason(&urls, true, ApiDown::Fail).as_deref(), Some("vip:tls"));
+        assert_eq!(reason(&urls, true, ApiDownPolicy::Fail).as_deref(), Some("vip:tls"));
     }
 
     #[test]
-    fn an_api_that_is_down_everywhere_is_forgiven_but_not_a_balancer_that_is_dead_or_silent() {
-        for (phase, cause, forgiven) in [
+    fn api_down_ok_tolerates_backend_failures_but_not_a_dead_or_hung_balancer() {
+        for (phase, cause, is_tolerated) in [
             ("tls", Cause::Eof, true),
             ("tls", Cause::Reset, true),
             ("connect", Cause::Refused, false),
@@ -103,12 +105,15 @@ mod tests {
             ("tls", Cause::Certificate, false),
         ] {
             let urls = [url("local", phase, Some(cause))];
-            assert_eq!(reason(&urls, false, ApiDown::Ok).is_none(), forgiven, "{phase} {cause:?}");
+            assert_eq!(reason(&urls, false, ApiDownPolicy::Ok).is_none(), is_tolerated, "{phase} {cause:?}");
         }
         let (alive, silent) =
             (check("haproxy", "servers", Some("too-few")), [url("local", "tls", Some(Cause::Timeout))]);
-        assert_eq!(of(&[], Some(&alive), &silent, false, ApiDown::Ok), None);
+        assert_eq!(first_failure(&[], Some(&alive), &silent, false, ApiDownPolicy::Ok), None);
         let dead = check("haproxy", "connect", Some("missing"));
-        assert_eq!(of(&[], Some(&dead), &[], false, ApiDown::Ok).unwrap().reason, "haproxy:connect");
+        assert_eq!(
+            first_failure(&[], Some(&dead), &[], false, ApiDownPolicy::Ok).unwrap().reason,
+            "haproxy:connect"
+        );
     }
 }

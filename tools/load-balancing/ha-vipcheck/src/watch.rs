@@ -1,4 +1,4 @@
-//! The watcher: asks on and on, and writes what it finds.
+//! The `--watch` loop: runs rounds of checks and writes the verdict to the track file.
 
 use std::io::{Read, Write};
 use std::os::fd::AsFd;
@@ -14,34 +14,34 @@ use load_balancing_records::{Check, VipCheck};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 
-use crate::asked::{Asked, check, failed};
-use crate::pids::Processes;
-use crate::round::{Round, process};
-use crate::steady::{Next, Outcome, Steady};
-use crate::track::Track;
+use crate::debounce::{Debouncer, Decision, Observation};
+use crate::outcome::{RoundResult, mark_failed, passed_check};
+use crate::pids::ProcessTracker;
+use crate::round::{Checker, process_check};
+use crate::track::TrackFile;
 use crate::{Args, OnExit, verdict};
 
-/// How many rounds may wait for answers at a time.
-const WAITING: usize = 16;
+/// Maximum number of rounds that run concurrently.
+const MAX_ROUNDS_IN_FLIGHT: usize = 16;
 
-/// The pause before a round that is asked out of turn.
-const AGAIN: Duration = Duration::from_millis(10);
+/// Delay before a round is retried ahead of the regular interval.
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Between two looks for new processes.
-const REFRESH: Duration = Duration::from_secs(1);
+/// Interval between scans for new processes.
+const PROCESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-struct Watch<'a> {
+struct Watcher<'a> {
     args: &'a Args,
-    round: Arc<Round>,
-    track: Track,
-    /// Whether the last write of the file failed, and was told.
-    unwritable: bool,
-    processes: Option<Processes>,
-    refreshed: Instant,
-    steady: Steady,
-    send: Sender<cli::Result<Asked>>,
-    ring: UnixStream,
-    waiting: usize,
+    checker: Arc<Checker>,
+    track_file: TrackFile,
+    /// Set while writes to the track file fail, so that the warning is logged only once.
+    is_write_failing: bool,
+    processes: Option<ProcessTracker>,
+    processes_refreshed_at: Instant,
+    debouncer: Debouncer,
+    result_sender: Sender<cli::Result<RoundResult>>,
+    wake_writer: UnixStream,
+    rounds_in_flight: usize,
     counts: Counts,
 }
 
@@ -53,203 +53,227 @@ struct Counts {
     changes: u64,
 }
 
-/// Watches until it is asked to end.
-pub(crate) fn run(args: &Args, round: Round, file: &Path, out: &mut cli::Out) -> cli::Result {
+/// Runs the watch loop until a termination signal arrives.
+pub(crate) fn run(args: &Args, checker: Checker, file: &Path, out: &mut cli::Out) -> cli::Result {
     if args.interval.is_zero() {
         return Err(cli::Error::invalid("reading arguments", "--interval must be longer than 0"));
     }
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    let (wake, ring) = UnixStream::pair().unavailable("making a pipe")?;
-    for end in [&wake, &ring] {
-        end.set_nonblocking(true).unavailable("making a pipe")?;
+    let (wake_reader, wake_writer) = UnixStream::pair().unavailable("making a pipe")?;
+    for socket in [&wake_reader, &wake_writer] {
+        socket.set_nonblocking(true).unavailable("making a pipe")?;
     }
-    let track = Track::new(file);
-    let left = track.left();
-    // Now, not when it matters: can it be written at all?
-    track.write(left.unwrap_or(false)).unavailable("writing the track file")?;
-    let (send, results) = channel();
-    let mut watch = Watch {
+    let track_file = TrackFile::new(file);
+    let previous_verdict = track_file.read_verdict();
+    // Write once at startup, so that an unwritable file is found before a failover depends on it.
+    track_file.write(previous_verdict.unwrap_or(false)).unavailable("writing the track file")?;
+    let (result_sender, results) = channel();
+    let mut watcher = Watcher {
         args,
-        round: Arc::new(round),
-        track,
-        unwritable: false,
-        processes: args.pidfile.as_deref().map(Processes::of),
-        refreshed: Instant::now(),
-        steady: Steady::new(args.rise, args.fall, (*args.interval / 4).max(Duration::from_millis(20)), left),
-        send,
-        ring,
-        waiting: 0,
+        checker: Arc::new(checker),
+        track_file,
+        is_write_failing: false,
+        processes: args.pidfile.as_deref().map(ProcessTracker::new),
+        processes_refreshed_at: Instant::now(),
+        debouncer: Debouncer::new(
+            args.rise,
+            args.fall,
+            (*args.interval / 4).max(Duration::from_millis(20)),
+            previous_verdict,
+        ),
+        result_sender,
+        wake_writer,
+        rounds_in_flight: 0,
         counts: Counts::default(),
     };
-    watch.until_stopped(&stop, &wake, &results, out);
+    watcher.run_until_stopped(&stop, &wake_reader, &results, out);
     if args.on_exit == OnExit::Fail {
-        watch.track.write(false).unavailable("writing the track file")?;
+        watcher.track_file.write(false).unavailable("writing the track file")?;
     }
-    watch.tell_counts()?;
+    watcher.report_counts()?;
     Ok(Answer::Yes)
 }
 
-impl Watch<'_> {
-    fn until_stopped(
+impl Watcher<'_> {
+    fn run_until_stopped(
         &mut self,
         stop: &StopSignal,
-        mut wake: &UnixStream,
-        results: &Receiver<cli::Result<Asked>>,
+        mut wake_reader: &UnixStream,
+        results: &Receiver<cli::Result<RoundResult>>,
         out: &mut cli::Out,
     ) {
-        let mut next = Instant::now();
-        // When to ask out of turn: after a failure that says little ...
-        let mut again: Option<Instant> = None;
-        // ... or halfway to the next turn, while an answer is still out.
-        let mut halfway: Option<Instant> = None;
+        let mut next_round_at = Instant::now();
+        // An extra round runs after an inconclusive failure or a process exit.
+        let mut retry_at: Option<Instant> = None;
+        // Another runs halfway to the next regular round if a result is still pending.
+        let mut halfway_at: Option<Instant> = None;
         while !stop.is_requested() {
-            let ended = self.sleep(stop, wake, again.into_iter().chain(halfway).fold(next, Instant::min));
+            let any_exited = self.wait_for_event(
+                stop,
+                wake_reader,
+                retry_at.into_iter().chain(halfway_at).fold(next_round_at, Instant::min),
+            );
             let now = Instant::now();
-            if ended || now >= self.refreshed + REFRESH || self.is_dead() {
-                again = self.look_at_processes(ended, now, out).then_some(now).or(again);
+            if any_exited
+                || now >= self.processes_refreshed_at + PROCESS_REFRESH_INTERVAL
+                || self.all_processes_exited()
+            {
+                retry_at = self.refresh_processes(any_exited, now, out).then_some(now).or(retry_at);
             }
-            while wake.read(&mut [0; 64]).is_ok_and(|read| read > 0) {}
-            if now >= next {
-                // Before the answers, which are judged by it.
-                self.steady.woke(now, now - next);
+            while wake_reader.read(&mut [0; 64]).is_ok_and(|read| read > 0) {}
+            if now >= next_round_at {
+                // Record the delay first, because it decides whether the timeouts below count.
+                self.debouncer.record_wakeup(now, now - next_round_at);
             }
-            for asked in results.try_iter().collect::<Vec<_>>() {
-                if self.judge(asked, out) {
-                    again = Some(Instant::now() + AGAIN);
+            for result in results.try_iter().collect::<Vec<_>>() {
+                if self.handle_result(result, out) {
+                    retry_at = Some(Instant::now() + RETRY_DELAY);
                 }
             }
-            halfway = halfway.filter(|_| self.waiting > 0);
-            for due in [&mut again, &mut halfway] {
+            halfway_at = halfway_at.filter(|_| self.rounds_in_flight > 0);
+            for due in [&mut retry_at, &mut halfway_at] {
                 if due.take_if(|due| now >= *due).is_some() {
-                    self.ask();
+                    self.start_round();
                 }
             }
-            if now >= next {
-                self.ask();
-                halfway = (self.steady.verdict() == Some(true)).then(|| now + *self.args.interval / 2);
-                self.beat();
-                // Missed beats are not made up for.
-                next = (next + *self.args.interval).max(now);
+            if now >= next_round_at {
+                self.start_round();
+                halfway_at = (self.debouncer.verdict() == Some(true)).then(|| now + *self.args.interval / 2);
+                self.heartbeat();
+                // Skip missed intervals instead of catching up.
+                next_round_at = (next_round_at + *self.args.interval).max(now);
             }
         }
     }
 
-    /// Sleeps until then, or until something happens; true if a process has ended.
-    fn sleep(&self, stop: &StopSignal, wake: &UnixStream, until: Instant) -> bool {
-        let mut fds =
-            vec![PollFd::new(stop.as_fd(), PollFlags::POLLIN), PollFd::new(wake.as_fd(), PollFlags::POLLIN)];
-        let held = self.processes.iter().flat_map(Processes::fds);
-        fds.extend(held.map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
-        let left = until.saturating_duration_since(Instant::now());
-        // Rounded up, or the last millisecond would be spun through.
-        let wait = if left.is_zero() { 0 } else { left.as_millis() + 1 };
-        let _ = poll(&mut fds, PollTimeout::try_from(wait).unwrap_or(PollTimeout::MAX));
+    /// Sleeps until `until`, a signal, a finished round or a process exit. Returns whether a process has
+    /// exited.
+    fn wait_for_event(&self, stop: &StopSignal, wake_reader: &UnixStream, until: Instant) -> bool {
+        let mut fds = vec![
+            PollFd::new(stop.as_fd(), PollFlags::POLLIN),
+            PollFd::new(wake_reader.as_fd(), PollFlags::POLLIN),
+        ];
+        let pidfds = self.processes.iter().flat_map(ProcessTracker::fds);
+        fds.extend(pidfds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
+        let remaining = until.saturating_duration_since(Instant::now());
+        // Round up to avoid busy-looping through the last millisecond.
+        let timeout_ms = if remaining.is_zero() { 0 } else { remaining.as_millis() + 1 };
+        let _ = poll(&mut fds, PollTimeout::try_from(timeout_ms).unwrap_or(PollTimeout::MAX));
         fds[2..].iter().any(|fd| fd.any().unwrap_or(false))
     }
 
-    /// Takes stock of the processes; true if the next question should not wait.
-    fn look_at_processes(&mut self, ended: bool, now: Instant, out: &mut cli::Out) -> bool {
-        self.refreshed = now;
+    /// Refreshes the tracked processes. Returns true if one has exited, so that a round should start at once.
+    fn refresh_processes(&mut self, any_exited: bool, now: Instant, out: &mut cli::Out) -> bool {
+        self.processes_refreshed_at = now;
         let Some(processes) = &mut self.processes else { return false };
-        let ended = processes.refresh() || ended;
-        if self.is_dead() && self.steady.verdict() != Some(false) {
-            self.dead(now, out);
+        let any_exited = processes.refresh() || any_exited;
+        if self.all_processes_exited() && self.debouncer.verdict() != Some(false) {
+            self.report_processes_exited(now, out);
         }
-        ended
+        any_exited
     }
 
-    fn is_dead(&self) -> bool {
-        self.processes.as_ref().is_some_and(|processes| !processes.alive())
+    fn all_processes_exited(&self) -> bool {
+        self.processes.as_ref().is_some_and(|processes| !processes.is_alive())
     }
 
-    /// No process of the pidfile is left.
-    fn dead(&mut self, started: Instant, out: &mut cli::Out) {
-        let verdict = failure(process(started, false));
-        self.judge(Ok(Asked { verdict, started, overrun: None, certain: true }), out);
+    /// Fails the verdict at once because no process of the PID file is running.
+    fn report_processes_exited(&mut self, started_at: Instant, out: &mut cli::Out) {
+        let verdict = unhealthy_verdict(process_check(started_at, false));
+        self.handle_result(Ok(RoundResult { verdict, started_at, overrun: None, is_conclusive: true }), out);
     }
 
-    /// Starts a round in a thread of its own.
-    fn ask(&mut self) {
-        if self.waiting >= WAITING || self.is_dead() {
+    /// Starts a round on a new thread.
+    fn start_round(&mut self) {
+        if self.rounds_in_flight >= MAX_ROUNDS_IN_FLIGHT || self.all_processes_exited() {
             return;
         }
-        let (round, send, timeout) = (Arc::clone(&self.round), self.send.clone(), *self.args.timeout);
-        let Ok(mut ring) = self.ring.try_clone() else { return };
-        let started = thread::Builder::new().stack_size(256 << 10).spawn(move || {
-            let _ = send.send(round.ask(Instant::now() + timeout));
-            let _ = ring.write_all(b"!");
+        let (checker, result_sender, timeout) =
+            (Arc::clone(&self.checker), self.result_sender.clone(), *self.args.timeout);
+        let Ok(mut wake_writer) = self.wake_writer.try_clone() else { return };
+        let spawn_result = thread::Builder::new().stack_size(256 << 10).spawn(move || {
+            let _ = result_sender.send(checker.run_round(Instant::now() + timeout));
+            let _ = wake_writer.write_all(b"!");
         });
-        self.waiting += usize::from(started.is_ok());
+        self.rounds_in_flight += usize::from(spawn_result.is_ok());
     }
 
-    /// Judges an answer; true if it must be asked again at once.
-    fn judge(&mut self, asked: cli::Result<Asked>, out: &mut cli::Out) -> bool {
-        let Asked { verdict, started, overrun, certain } = match asked {
-            Ok(asked) => asked,
+    /// Passes a round's result to the debouncer and publishes a changed verdict. Returns whether to retry at
+    /// once.
+    fn handle_result(&mut self, result: cli::Result<RoundResult>, out: &mut cli::Out) -> bool {
+        let RoundResult { verdict, started_at, overrun, is_conclusive } = match result {
+            Ok(result) => result,
             Err(error) => {
-                // This node cannot even ask: unknown is never a pass.
-                let started = Instant::now();
-                let check = failed(check("self", started), None, "local", Some(error.to_string()));
-                Asked { verdict: failure(check), started, overrun: None, certain: false }
+                // The checks could not run. An unknown state counts as a failure.
+                let started_at = Instant::now();
+                let check =
+                    mark_failed(passed_check("self", started_at), None, "local", Some(error.to_string()));
+                RoundResult {
+                    verdict: unhealthy_verdict(check),
+                    started_at,
+                    overrun: None,
+                    is_conclusive: false,
+                }
             }
         };
-        let dead = certain && verdict.checks.iter().any(|check| check.name == "process");
-        if !dead {
-            self.waiting = self.waiting.saturating_sub(1);
+        let is_process_exit = is_conclusive && verdict.checks.iter().any(|check| check.name == "process");
+        if !is_process_exit {
+            self.rounds_in_flight = self.rounds_in_flight.saturating_sub(1);
             self.counts.rounds += 1;
             self.counts.failed += u64::from(!verdict.ok);
         }
-        let outcome = Outcome { ok: verdict.ok, started, overrun, certain };
+        let observation = Observation { ok: verdict.ok, started_at, overrun, is_conclusive };
         let (ok, reason) = (verdict.ok, verdict.reason.clone());
-        let next = self.steady.feed(outcome);
-        match next {
-            Next::Same => {}
-            Next::AskAgain => self.counts.late += 1,
-            Next::Change(ok) => {
+        let decision = self.debouncer.observe(observation);
+        match decision {
+            Decision::Unchanged => {}
+            Decision::Retry => self.counts.late += 1,
+            Decision::Change(ok) => {
                 self.counts.changes += 1;
-                self.write(ok);
+                self.write_verdict(ok);
                 if !self.args.quiet {
-                    // A full disk under the log is no reason to stop watching.
+                    // Keep watching even if the output cannot be written, as on a full disk.
                     if let Err(error) = out.emit(&verdict).and_then(|()| out.flush()) {
                         cli::warn(error.to_string());
                     }
                 }
             }
         }
-        // Nobody listens: no need to wait before the next knock.
-        let refused =
-            !ok && self.steady.verdict() == Some(true) && reason.is_some_and(|r| r.ends_with(":connect"));
-        next == Next::AskAgain || refused
+        // The connection failed while the verdict is still healthy: confirm it without waiting for the
+        // interval.
+        let connect_failed =
+            !ok && self.debouncer.verdict() == Some(true) && reason.is_some_and(|r| r.ends_with(":connect"));
+        decision == Decision::Retry || connect_failed
     }
 
-    fn write(&mut self, ok: bool) {
-        let written = self.track.write(ok);
-        self.told(&written);
+    fn write_verdict(&mut self, ok: bool) {
+        let result = self.track_file.write(ok);
+        self.warn_once_on_error(&result);
     }
 
-    fn beat(&mut self) {
-        if let Some(ok) = self.steady.verdict() {
-            let written = self.track.beat(ok);
-            self.told(&written);
+    fn heartbeat(&mut self) {
+        if let Some(ok) = self.debouncer.verdict() {
+            let result = self.track_file.heartbeat(ok);
+            self.warn_once_on_error(&result);
         }
     }
 
-    /// A file that cannot be written is tried again at every beat, and told once.
-    fn told(&mut self, written: &files::Result<()>) {
-        if let Err(error) = written
-            && !self.unwritable
+    /// Warns about the first of consecutive write errors. Every heartbeat retries the write.
+    fn warn_once_on_error(&mut self, result: &files::Result<()>) {
+        if let Err(error) = result
+            && !self.is_write_failing
         {
             cli::warn(format!("writing the track file: {error}"));
         }
-        self.unwritable = written.is_err();
+        self.is_write_failing = result.is_err();
     }
 
-    fn tell_counts(&self) -> cli::Result<()> {
+    fn report_counts(&self) -> cli::Result<()> {
         let Counts { rounds, failed, late, changes } = self.counts;
         cli::verbose(format!(
             "{rounds} rounds, {failed} failed, {late} of them while kept from running, {changes} changes"
         ));
-        #[expect(clippy::cast_precision_loss, reason = "Prometheus knows no integers")]
+        #[expect(clippy::cast_precision_loss, reason = "Prometheus values are floats")]
         self.args.metrics.write(&[
             ("bareplane_vipcheck_rounds_total", "Rounds of checks made", rounds as f64),
             ("bareplane_vipcheck_failed_total", "Rounds that failed", failed as f64),
@@ -259,14 +283,14 @@ impl Watch<'_> {
     }
 }
 
-/// A verdict that rests on one bad check.
-fn failure(check: Check) -> VipCheck {
-    let because = verdict::because(&check);
+/// Builds an unhealthy verdict from one failed check.
+fn unhealthy_verdict(check: Check) -> VipCheck {
+    let failure = verdict::failure_reason(&check);
     VipCheck {
         time: cli::rfc3339(SystemTime::now()).to_string(),
         ok: false,
-        reason: Some(because.reason),
-        error: Some(because.error),
+        reason: Some(failure.reason),
+        error: Some(failure.error),
         vip: None,
         elapsed_ms: check.elapsed_ms,
         checks: vec![check],

@@ -1,4 +1,4 @@
-//! What haproxy says of its servers.
+//! Checks the number of available servers through haproxy's stats socket.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -7,30 +7,30 @@ use haproxy::Socket;
 use load_balancing_records::Check;
 
 use crate::Args;
-use crate::asked::{check, failed};
+use crate::outcome::{mark_failed, passed_check};
 
-/// A stats socket and what it must say.
+/// Check that at least `min_up` servers of a backend, or of all backends, are up.
 #[derive(Debug)]
-pub(crate) struct Haproxy {
+pub(crate) struct HaproxyCheck {
     socket: Socket,
     backend: Option<String>,
     min_up: u32,
 }
 
-impl Haproxy {
-    pub(crate) fn of(args: &Args, path: &PathBuf) -> Self {
+impl HaproxyCheck {
+    pub(crate) fn new(args: &Args, path: &PathBuf) -> Self {
         Self { socket: Socket::new(path), backend: args.backend.clone(), min_up: args.min_up }
     }
 
-    pub(crate) fn ask(&self, deadline: Instant) -> Check {
-        let started = Instant::now();
-        let answer = self.socket.servers(self.backend.as_deref(), deadline);
-        let check = check("haproxy", started);
-        let servers = match answer {
+    pub(crate) fn run(&self, deadline: Instant) -> Check {
+        let started_at = Instant::now();
+        let response = self.socket.servers(self.backend.as_deref(), deadline);
+        let check = passed_check("haproxy", started_at);
+        let servers = match response {
             Ok(servers) => servers,
             Err(error) => {
                 let phase = if matches!(error, haproxy::Error::Connect(_)) { "connect" } else { "answer" };
-                return failed(check, Some(phase), error.as_str(), Some(error.to_string()));
+                return mark_failed(check, Some(phase), error.as_str(), Some(error.to_string()));
             }
         };
         let serving = servers.iter().filter(|server| server.status.accepts_sessions()).count();
@@ -40,6 +40,6 @@ impl Haproxy {
             return check;
         }
         let text = format!("{up} of {} servers are up, {} must be", servers.len(), self.min_up);
-        failed(check, Some("servers"), "too-few", Some(text))
+        mark_failed(check, Some("servers"), "too-few", Some(text))
     }
 }
