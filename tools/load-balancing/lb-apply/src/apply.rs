@@ -1,4 +1,4 @@
-//! From a plan to a service that was seen to work, or back.
+//! `lb-apply apply`: validates, installs, reloads and verifies, and rolls back on failure.
 
 use std::path::{Path, PathBuf};
 
@@ -7,34 +7,41 @@ use file_transaction::{Plan, RevertedChange};
 use files::Attributes;
 use process::StopSignal;
 
-use crate::input::Set;
+use crate::input::FileSet;
 use crate::job::Job;
-use crate::validate::{self, Daemon, Refusal};
-use crate::{Apply, guard, input, rendered};
+use crate::validate::{self, Daemon, ValidationError};
+use crate::{ApplyArgs, guard, input, rendered};
 
-pub(crate) fn run(args: &Apply, stop: &StopSignal, out: &mut Out) -> cli::Result {
-    let mut set = input::read(&args.what.input, args.what.node.as_deref())?;
-    let tree = args.place.tree(&set.node)?;
-    let mut job = Job::open(tree, &args.place, &args.service, stop, out)?;
+pub(crate) fn run(args: &ApplyArgs, stop: &StopSignal, out: &mut Out) -> cli::Result {
+    let mut file_set = input::read(&args.input.input, args.input.node.as_deref())?;
+    let tree = args.location.tree(&file_set.node)?;
+    let mut job = Job::open(tree, &args.location, &args.service, stop, out)?;
     let recovered = job.recover()?;
-    let refused = if args.what.force { Vec::new() } else { rendered::of_other_nodes(&job.tree, &set)? };
-    if !refused.is_empty() {
-        recovered.iter().try_for_each(|taken| job.tell(taken))?;
-        return job.steps.out.emit_findings(refused);
+    let other_node_findings =
+        if args.input.force { Vec::new() } else { rendered::other_node_findings(&job.tree, &file_set)? };
+    if !other_node_findings.is_empty() {
+        recovered.iter().try_for_each(|rollback| job.report_rollback(rollback))?;
+        return job.steps.out.emit_findings(other_node_findings);
     }
-    let stale = rendered::stale(&job.tree, &mut set, args.what.prune)?;
-    let plan = job.tree.plan(&set.files).context("comparing")?;
-    if install(&mut job, args, &set, &plan, &recovered)? == Answer::No {
+    let stale = rendered::find_stale_files(&job.tree, &mut file_set, args.input.prune)?;
+    let plan = job.tree.plan(&file_set.files).context("comparing")?;
+    if install(&mut job, args, &file_set, &plan, &recovered)? == Answer::No {
         return Ok(Answer::No);
     }
     job.pending.set(false);
     plan_apply::report_remaining(plan.changes().count(), &stale, job.steps.out)
 }
 
-fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[RevertedChange]) -> cli::Result {
-    let all = set.files.iter().map(|file| file.path().to_owned());
+fn install(
+    job: &mut Job,
+    args: &ApplyArgs,
+    file_set: &FileSet,
+    plan: &Plan,
+    recovered: &[RevertedChange],
+) -> cli::Result {
+    let all_paths = file_set.files.iter().map(|file| file.path().to_owned());
     let outdated: Vec<PathBuf> =
-        all.filter(|path| job.pending.is_set() || job.service.is_outdated(&job.tree, path)).collect();
+        all_paths.filter(|path| job.pending.is_set() || job.service.is_outdated(&job.tree, path)).collect();
     if job.pending.is_set() && !job.service.can_reload() {
         cli::warn_with_hint(
             "an earlier run restored files without a reload",
@@ -47,29 +54,30 @@ fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Rev
     job.steps.done("lock")?;
     let mut paths: Vec<PathBuf> = plan.contents().map(|(path, _)| path.to_owned()).collect();
     paths.extend(outdated);
-    for taken in recovered {
-        job.tell(taken)?;
-        paths.extend(taken.paths.iter().cloned());
+    for rollback in recovered {
+        job.report_rollback(rollback)?;
+        paths.extend(rollback.paths.iter().cloned());
         job.steps.done("recover")?;
     }
-    if job.service.has_to_reload(&paths) {
-        let reached = job.service.reach(&paths);
-        if reached.is_err() {
+    if job.service.needs_reload(&paths) {
+        let reachability = job.service.check_reachable(&paths);
+        if reachability.is_err() {
             job.steps.failed("reach", "unreachable")?;
         }
-        reached?;
+        reachability?;
         job.steps.done("reach")?;
     }
     if plan.is_empty() {
-        // The files are right, but whoever died may have left the daemons with others.
-        return job.serve(&paths).map(Answer::from);
+        // The files are current, but an interrupted run may have left the daemons with an older
+        // configuration.
+        return job.reload_and_verify(&paths).map(Answer::from);
     }
-    check(job, plan)?;
+    stage_and_validate(job, plan)?;
     if job.stop.is_requested() {
         return Err(Error::unavailable("applying", "stopped by a signal; nothing was changed"));
     }
     let id = job.writer.begin(plan).context("writing the journal")?;
-    match carry_out(job, args, id, plan, &paths) {
+    match install_and_verify(job, args, id, plan, &paths) {
         Ok(true) => Ok(Answer::Yes),
         Ok(false) => job.roll_back(id),
         Err(error) => {
@@ -79,64 +87,72 @@ fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Rev
     }
 }
 
-/// Lets each daemon look at its new file, in a private place.
-fn check(job: &mut Job, plan: &Plan) -> cli::Result<()> {
+/// Copies each new configuration to a private directory and has its daemon validate it.
+fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
     let scratch = job.writer.create_scratch_dir().context("staging")?;
     let mut staged = Vec::new();
     for (number, (path, content)) in plan.contents().enumerate() {
-        if let (Some(daemon), Some(content)) = (Daemon::of(path), content) {
-            let copy = scratch.join(format!("{number}-{}", daemon.file()));
+        if let (Some(daemon), Some(content)) = (Daemon::for_config(path), content) {
+            let copy = scratch.join(format!("{number}-{}", daemon.config_file_name()));
             files::replace(&copy, content, &Attributes::mode(0o600)).context("staging")?;
             staged.push((daemon, path, copy));
         }
     }
     job.steps.done("stage")?;
-    let mut wrong: Vec<String> = Vec::new();
+    let mut errors: Vec<String> = Vec::new();
     for (daemon, path, copy) in &staged {
         match validate::check(*daemon, copy) {
             Ok(()) => {}
-            Err(Refusal::Mute(error)) => {
-                let missing = error.source.kind() == std::io::ErrorKind::NotFound;
+            Err(ValidationError::CannotRun(error)) => {
+                let is_not_installed = error.source.kind() == std::io::ErrorKind::NotFound;
                 let program = error.program.clone();
-                let refused = Err(error).context("validating");
-                return refused.map_err(|refused: Error| {
-                    if missing {
-                        refused.hint(format!(
+                let result = Err(error).context("validating");
+                return result.map_err(|error: Error| {
+                    if is_not_installed {
+                        error.hint(format!(
                             "{program} checks the files before they are installed: install it first"
                         ))
                     } else {
-                        refused
+                        error
                     }
                 });
             }
-            Err(Refusal::Says(reasons)) => wrong.extend(reasons.iter().map(|why| named(why, copy, path))),
+            Err(ValidationError::Rejected(reasons)) => {
+                errors.extend(reasons.iter().map(|reason| with_real_path(reason, copy, path)));
+            }
         }
     }
     let _ = std::fs::remove_dir_all(&scratch);
-    if !wrong.is_empty() {
+    if !errors.is_empty() {
         job.steps.failed("validate", "validate")?;
-        let lacks_ca = wrong.iter().any(|why| why.contains("ca-file"));
-        let refused = Error::invalid_all("validating", wrong);
+        let lacks_ca = errors.iter().any(|reason| reason.contains("ca-file"));
+        let error = Error::invalid_all("validating", errors);
         return Err(if lacks_ca {
-            refused.hint("copy the cluster's ca.crt there first; bareplane-recipes(7) has the first balancer")
+            error.hint("copy the cluster's ca.crt there first; bareplane-recipes(7) has the first balancer")
         } else {
-            refused
+            error
         });
     }
     job.steps.done("validate")?;
     job.steps.done("diff")
 }
 
-/// A daemon's reason, about the file's real name instead of its copy's.
-fn named(why: &str, copy: &Path, path: &Path) -> String {
+/// Makes a validation message refer to the file's real path instead of the staged copy.
+fn with_real_path(message: &str, copy: &Path, path: &Path) -> String {
     let (copy, path) = (copy.display().to_string(), path.display().to_string());
-    if why.contains(&copy) { why.replace(&copy, &path) } else { format!("{path}: {why}") }
+    if message.contains(&copy) { message.replace(&copy, &path) } else { format!("{path}: {message}") }
 }
 
-/// Installs, reloads and verifies; false if the service does not work with it.
-fn carry_out(job: &mut Job, args: &Apply, id: u64, plan: &Plan, paths: &[PathBuf]) -> cli::Result<bool> {
-    if let Some(time) = args.confirm_within {
-        guard::start(id, time, args, &job.writer)?;
+/// Installs the files, reloads and verifies. Returns false if the reload or the verification fails.
+fn install_and_verify(
+    job: &mut Job,
+    args: &ApplyArgs,
+    id: u64,
+    plan: &Plan,
+    paths: &[PathBuf],
+) -> cli::Result<bool> {
+    if let Some(timeout) = args.confirm_within {
+        guard::start(id, timeout, args, &job.writer)?;
         job.steps.done("guard")?;
     }
     let installed = job.writer.install(id, plan);
@@ -146,7 +162,7 @@ fn carry_out(job: &mut Job, args: &Apply, id: u64, plan: &Plan, paths: &[PathBuf
     installed.context("installing")?;
     plan.changes().try_for_each(|change| job.steps.out.emit(change))?;
     job.steps.done("install")?;
-    if !job.serve(paths)? {
+    if !job.reload_and_verify(paths)? {
         return Ok(false);
     }
     match args.confirm_within {

@@ -1,9 +1,8 @@
-//! Changes that go away by themselves unless they are confirmed.
+//! Rolls back a change that is not confirmed in time (`--confirm-within`).
 //!
-//! The guard is this program again, in a session of its own. While it holds
-//! the lock `guard` of the change's journal, an unconfirmed change stays;
-//! once its time is up it takes the tree's lock like everybody else and takes
-//! the change back. Its clock is the monotonic one of its own process.
+//! The guard is a second `lb-apply` process in its own session. An unconfirmed change stays in place as long
+//! as the guard holds the `guard` lock of its journal. When the time expires, the guard acquires the tree's
+//! lock like any other run and rolls the change back. It uses its own monotonic clock.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -17,125 +16,131 @@ use process::StopSignal;
 use crate::job::{self, Job};
 use crate::pending::PendingReload;
 use crate::service::Service;
-use crate::{Apply, Place};
+use crate::{ApplyArgs, LocationArgs};
 
-/// How long the guard may take to stand.
-const START: Duration = Duration::from_secs(5);
-/// How long it waits for a lock somebody else holds, besides what the service may take.
-const LOCK: Duration = Duration::from_mins(2);
-/// Between two looks at the journal.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Timeout for the guard process to report that it is running.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for acquiring the tree's lock, in addition to the time for reloads and verification.
+const LOCK_TIMEOUT: Duration = Duration::from_mins(2);
+/// Interval between polls of the journal or the lock.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Starts the guard of a change and waits until it stands.
-pub(crate) fn start(id: u64, time: cli::Duration, args: &Apply, writer: &TreeWriter) -> cli::Result<()> {
-    let doing = "starting the guard";
+/// Spawns the guard process for change `id` and waits until it is running.
+pub(crate) fn start(
+    id: u64,
+    timeout: cli::Duration,
+    args: &ApplyArgs,
+    writer: &TreeWriter,
+) -> cli::Result<()> {
+    let context = "starting the guard";
     let path = writer.journal_path(id).join("guard.log");
-    let log = OpenOptions::new().create(true).append(true).mode(0o600).open(&path).context(doing)?;
-    let program = std::env::current_exe().context(doing)?;
+    let log = OpenOptions::new().create(true).append(true).mode(0o600).open(&path).context(context)?;
+    let program = std::env::current_exe().context(context)?;
     let mut child = Command::new(program)
-        .args(["guard", &id.to_string(), "--confirm-within", &time.to_string()])
-        .args(args.place.arguments())
-        .args(args.service.arguments())
+        .args(["guard", &id.to_string(), "--confirm-within", &timeout.to_string()])
+        .args(args.location.to_args())
+        .args(args.service.to_args())
         .stdin(Stdio::null())
-        .stdout(log.try_clone().context(doing)?)
+        .stdout(log.try_clone().context(context)?)
         .stderr(log)
         .spawn()
-        .context(doing)?;
-    let end = Instant::now() + START;
-    while !fs::read_to_string(&path).is_ok_and(|log| stands(&log)) {
-        if child.try_wait().context(doing)?.is_some() || Instant::now() > end {
+        .context(context)?;
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
+    while !fs::read_to_string(&path).is_ok_and(|log| has_started(&log)) {
+        if child.try_wait().context(context)?.is_some() || Instant::now() > deadline {
             let _ = child.kill();
             let hint = format!("see {}", path.display());
-            return Err(Error::unavailable(doing, "it is not running").hint(hint));
+            return Err(Error::unavailable(context, "it is not running").hint(hint));
         }
         std::thread::sleep(Duration::from_millis(2));
     }
     Ok(())
 }
 
-/// Whether its first record is there; what it complains of is in the same file.
-fn stands(log: &str) -> bool {
+/// Returns whether the guard's log has its startup record. The log also holds its error messages.
+fn has_started(log: &str) -> bool {
     log.lines().any(|line| line.contains(r#""step":"guard","ok":true"#))
 }
 
-/// Waits for the confirmation; takes the change back if it does not come.
+/// Runs in the guard process: waits for the confirmation, and rolls the change back if it does not come in
+/// time.
 pub(crate) fn watch(
     id: u64,
-    time: Duration,
-    place: &Place,
+    timeout: Duration,
+    location: &LocationArgs,
     service: &Service,
     stop: &StopSignal,
     out: &mut Out,
 ) -> cli::Result {
-    // Fails only for the leader of a group, which is in nobody's way either.
+    // setsid(2) fails only for a process group leader, which is already outside its parent's group.
     let _ = nix::unistd::setsid();
-    let tree = place.tree("localhost")?;
-    let _standing = tree.guard(id).context("guarding")?;
+    let tree = location.tree("localhost")?;
+    let _guard_lock = tree.guard(id).context("guarding")?;
     StepReporter::new(out).done("guard")?;
-    let mut respite = Respite { time, end: Instant::now() + time, verified: false };
-    let open = || {
+    let mut window = ConfirmationWindow { timeout, deadline: Instant::now() + timeout, is_verified: false };
+    let pending_state = || {
         let state = tree.state(id).context("reading the journal")?;
         Ok::<_, Error>(
             state.filter(|state| matches!(state, JournalState::Prepared | JournalState::Unconfirmed)),
         )
     };
     let writer = loop {
-        stop.sleep(PAUSE);
-        let Some(state) = open()? else { return Ok(Answer::Yes) };
-        if !stop.is_requested() && !respite.is_over(state, Instant::now()) {
+        stop.sleep(POLL_INTERVAL);
+        let Some(state) = pending_state()? else { return Ok(Answer::Yes) };
+        if !stop.is_requested() && !window.has_expired(state, Instant::now()) {
             continue;
         }
-        // An apply reloads and verifies, and perhaps does both again to go back.
-        let writer = wait_for_lock(&tree, place, LOCK + 4 * service.patience())?;
-        // It may have verified just now: then the time only begins.
-        let Some(state) = open()? else { return Ok(Answer::Yes) };
-        if stop.is_requested() || respite.is_over(state, Instant::now()) {
+        // The apply may hold the lock for four steps: reload and verify, then both again for a rollback.
+        let writer = wait_for_lock(&tree, location, LOCK_TIMEOUT + 4 * service.step_timeout())?;
+        // Check again: if the apply has just finished verifying, the window only starts now.
+        let Some(state) = pending_state()? else { return Ok(Answer::Yes) };
+        if stop.is_requested() || window.has_expired(state, Instant::now()) {
             break writer;
         }
     };
     if stop.is_requested() {
         cli::warn(format!("stopped by a signal before change {id} was confirmed"));
     } else {
-        cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(time)));
+        cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(timeout)));
     }
-    let pending = PendingReload::new(&tree, place)?;
+    let pending = PendingReload::new(&tree, location)?;
     Job { tree, writer, service, stop, steps: StepReporter::new(out), pending }.roll_back(id)
 }
 
-/// The time a change has to be confirmed. It runs from the end of the
-/// verification; until then it is for an apply that dies.
-struct Respite {
-    time: Duration,
-    end: Instant,
-    verified: bool,
+/// The period in which a change must be confirmed. It restarts when the verification ends; before that, it
+/// bounds the wait for an apply that was killed.
+struct ConfirmationWindow {
+    timeout: Duration,
+    deadline: Instant,
+    is_verified: bool,
 }
 
-impl Respite {
-    fn is_over(&mut self, state: JournalState, now: Instant) -> bool {
-        if state == JournalState::Unconfirmed && !self.verified {
-            (self.verified, self.end) = (true, now + self.time);
+impl ConfirmationWindow {
+    fn has_expired(&mut self, state: JournalState, now: Instant) -> bool {
+        if state == JournalState::Unconfirmed && !self.is_verified {
+            (self.is_verified, self.deadline) = (true, now + self.timeout);
         }
-        now >= self.end
+        now >= self.deadline
     }
 }
 
-/// Whoever holds the lock may be the apply we guard, or a confirmation that just made it.
-fn wait_for_lock(tree: &FileTree, place: &Place, time: Duration) -> cli::Result<TreeWriter> {
-    let end = Instant::now() + time;
+/// Waits up to `timeout` for the tree's lock, which the guarded apply or a last-moment `confirm` may hold.
+fn wait_for_lock(tree: &FileTree, location: &LocationArgs, timeout: Duration) -> cli::Result<TreeWriter> {
+    let deadline = Instant::now() + timeout;
     loop {
-        match place.open(tree) {
-            Err(file_transaction::Error::Files(files::Error::Locked { .. })) if Instant::now() < end => {
-                std::thread::sleep(PAUSE);
+        match location.open(tree) {
+            Err(file_transaction::Error::Files(files::Error::Locked { .. })) if Instant::now() < deadline => {
+                std::thread::sleep(POLL_INTERVAL);
             }
             opened => return opened.context("locking"),
         }
     }
 }
 
-/// Keeps the change that waits.
-pub(crate) fn confirm(place: &Place, keep: usize, out: &mut Out) -> cli::Result {
+/// Commits the change that awaits confirmation.
+pub(crate) fn confirm(location: &LocationArgs, keep: usize, out: &mut Out) -> cli::Result {
     let mut steps = StepReporter::new(out);
-    let mut writer = job::lock(&place.tree("localhost")?, place, &mut steps)?;
+    let mut writer = job::lock(&location.tree("localhost")?, location, &mut steps)?;
     let Some(id) = writer.unconfirmed().context("reading the journals")? else {
         cli::warn("confirming: no change is waiting for confirmation");
         return Ok(Answer::No);
@@ -150,20 +155,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_guard_that_only_complains_does_not_stand() {
-        assert!(!stands("lb-apply: guarding: too many open files\n"));
+    fn log_with_only_errors_means_not_started() {
+        assert!(!has_started("lb-apply: guarding: too many open files\n"));
         let step = records::Step { step: "guard".into(), ok: true, elapsed_ms: 1, error: None };
-        assert!(stands(&serde_json::to_string(&step).unwrap()));
+        assert!(has_started(&serde_json::to_string(&step).unwrap()));
     }
 
     #[test]
-    fn a_verification_longer_than_the_time_leaves_all_of_it_to_confirm() {
+    fn confirmation_window_restarts_after_a_long_verification() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
-        let mut respite = Respite { time: 5 * second, end: start + 5 * second, verified: false };
-        assert!(!respite.is_over(JournalState::Prepared, start + 4 * second));
-        assert!(respite.is_over(JournalState::Prepared, start + 8 * second), "the apply may have died");
-        assert!(!respite.is_over(JournalState::Unconfirmed, start + 9 * second), "it has just verified");
-        assert!(!respite.is_over(JournalState::Unconfirmed, start + 13 * second));
-        assert!(respite.is_over(JournalState::Unconfirmed, start + 14 * second));
+        let mut window =
+            ConfirmationWindow { timeout: 5 * second, deadline: start + 5 * second, is_verified: false };
+        assert!(!window.has_expired(JournalState::Prepared, start + 4 * second));
+        assert!(window.has_expired(JournalState::Prepared, start + 8 * second), "the apply may have died");
+        assert!(!window.has_expired(JournalState::Unconfirmed, start + 9 * second), "it has just verified");
+        assert!(!window.has_expired(JournalState::Unconfirmed, start + 13 * second));
+        assert!(window.has_expired(JournalState::Unconfirmed, start + 14 * second));
     }
 }

@@ -1,4 +1,4 @@
-//! The wanted files, from `file` records on standard input.
+//! Reads the desired files from `file` records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
@@ -7,65 +7,68 @@ use cli::{Context, Error, Input};
 use file_transaction::DesiredEntry;
 use records::FileRecord;
 
-/// What to install, and on which node.
-pub(crate) struct Set {
+/// The files to install on one node.
+pub(crate) struct FileSet {
     pub(crate) node: String,
     pub(crate) files: Vec<DesiredEntry>,
-    /// The paths of lb-render's files, each with the node in its header.
-    pub(crate) rendered: BTreeMap<String, String>,
+    /// Node name from the header of each file that lb-render generated, by path.
+    pub(crate) rendered_for: BTreeMap<String, String>,
 }
 
-/// Reads the files of one node; records of other types are passed over.
+/// Reads the files of one node and skips records of other types.
 ///
-/// Anything wrong with any record refuses the whole stream: a set that came
-/// through damaged in part is not installed in part.
-pub(crate) fn read(input: &Input, node: Option<&str>) -> cli::Result<Set> {
-    let doing = format!("reading {input}");
+/// One invalid record rejects the whole input, so that a partly corrupt set is never partly installed.
+pub(crate) fn read(input: &Input, node: Option<&str>) -> cli::Result<FileSet> {
+    let context = format!("reading {input}");
     let mut records = Vec::new();
     for record in input.records::<serde_json::Value>()? {
         let record = record?;
         if record["record"] == "file" {
-            records.push(serde_json::from_value::<FileRecord>(record).invalid(&doing)?);
+            records.push(serde_json::from_value::<FileRecord>(record).invalid(&context)?);
         }
     }
-    let wrong: Vec<_> =
-        records.iter().filter_map(|file| fault(file).map(|why| format!("{}: {why}", file.path))).collect();
-    if !wrong.is_empty() {
-        return Err(Error::invalid_all(doing, wrong));
+    let errors: Vec<_> = records
+        .iter()
+        .filter_map(|file| validation_error(file).map(|reason| format!("{}: {reason}", file.path)))
+        .collect();
+    if !errors.is_empty() {
+        return Err(Error::invalid_all(context, errors));
     }
-    choose(&records, node).map_err(|(why, hint)| Error::invalid(doing, why).hint(hint))
+    select_node_files(&records, node).map_err(|(reason, hint)| Error::invalid(context, reason).hint(hint))
 }
 
-/// The records of one node as wanted files; or why it cannot be told which, and what helps.
-fn choose(records: &[FileRecord], node: Option<&str>) -> Result<Set, (String, String)> {
+/// Selects the files of one node. `Err` holds a message and a hint.
+fn select_node_files(records: &[FileRecord], node: Option<&str>) -> Result<FileSet, (String, String)> {
     let nodes: BTreeSet<_> = records.iter().filter_map(|file| file.node.as_deref()).collect();
     let names = nodes.iter().copied().collect::<Vec<_>>().join(", ");
     if node.is_none() && nodes.len() > 1 {
         let hint = "choose one with --node NAME".to_owned();
         return Err((format!("files of several nodes: {names}"), hint));
     }
-    let ours = |file: &&FileRecord| node.is_none() || file.node.is_none() || file.node.as_deref() == node;
+    let is_for_node =
+        |file: &&FileRecord| node.is_none() || file.node.is_none() || file.node.as_deref() == node;
     let mode = |file: &FileRecord| u32::from_str_radix(&file.mode, 8).unwrap_or(0o600);
     let files: Vec<_> = records
         .iter()
-        .filter(ours)
+        .filter(is_for_node)
         .map(|file| DesiredEntry::file(&file.path, file.content.as_str(), mode(file)))
         .collect();
-    let header =
-        |file: &FileRecord| Some((file.path.clone(), crate::rendered::node_of(&file.content)?.to_owned()));
-    let rendered = records.iter().filter(ours).filter_map(header).collect();
+    let header = |file: &FileRecord| {
+        Some((file.path.clone(), crate::rendered::header_node(&file.content)?.to_owned()))
+    };
+    let rendered_for = records.iter().filter(is_for_node).filter_map(header).collect();
     let node = node.or(nodes.first().copied()).unwrap_or("localhost").to_owned();
     match (files.is_empty(), nodes.is_empty()) {
-        (false, _) => Ok(Set { node, files, rendered }),
+        (false, _) => Ok(FileSet { node, files, rendered_for }),
         (true, true) => Err(("no file records".to_owned(), "`lb-render --json` prints them".to_owned())),
         (true, false) => Err((format!("no file records for {node}"), format!("there are some for {names}"))),
     }
 }
 
-/// What is wrong with a record, if anything is.
-fn fault(file: &FileRecord) -> Option<String> {
+/// Returns why a record is invalid, or `None` if it is valid.
+fn validation_error(file: &FileRecord) -> Option<String> {
     let path = Path::new(&file.path);
-    if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
+    if !path.is_absolute() || path.components().any(|component| component == Component::ParentDir) {
         return Some("not an absolute path without `..`".to_owned());
     }
     match u32::from_str_radix(&file.mode, 8) {
@@ -91,36 +94,36 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_is_as_it_says_has_no_fault() {
-        assert_eq!(fault(&file(None, "/etc/f", "x")), None);
+    fn accepts_a_valid_record() {
+        assert_eq!(validation_error(&file(None, "/etc/f", "x")), None);
     }
 
     #[test]
-    fn a_damaged_content_a_strange_mode_and_a_path_that_wanders_are_faults() {
+    fn rejects_a_wrong_checksum_an_invalid_mode_and_an_unsafe_path() {
         let mut damaged = file(None, "/etc/f", "x");
         damaged.content.push('y');
-        assert!(fault(&damaged).unwrap().contains("SHA-256"));
+        assert!(validation_error(&damaged).unwrap().contains("SHA-256"));
         for mode in ["rw", "", "0o644", "17777"] {
-            let strange = FileRecord { mode: mode.to_owned(), ..file(None, "/etc/f", "x") };
-            assert!(fault(&strange).unwrap().contains("octal"), "{mode}");
+            let invalid = FileRecord { mode: mode.to_owned(), ..file(None, "/etc/f", "x") };
+            assert!(validation_error(&invalid).unwrap().contains("octal"), "{mode}");
         }
         for path in ["etc/f", "", "/etc/../f"] {
-            assert!(fault(&file(None, path, "x")).unwrap().contains("absolute"), "{path}");
+            assert!(validation_error(&file(None, path, "x")).unwrap().contains("absolute"), "{path}");
         }
     }
 
     #[test]
-    fn files_of_two_nodes_need_a_choice() {
+    fn files_of_several_nodes_require_a_node_name() {
         let records = [file(Some("lb1"), "/f", "1"), file(Some("lb2"), "/f", "2"), file(None, "/g", "3")];
-        assert!(choose(&records, None).is_err());
-        let set = choose(&records, Some("lb2")).unwrap_or_else(|(why, _)| panic!("{why}"));
+        assert!(select_node_files(&records, None).is_err());
+        let set = select_node_files(&records, Some("lb2")).unwrap_or_else(|(reason, _)| panic!("{reason}"));
         assert_eq!((set.node.as_str(), set.files.len()), ("lb2", 2));
-        assert!(choose(&records[..2], Some("lb3")).is_err());
+        assert!(select_node_files(&records[..2], Some("lb3")).is_err());
     }
 
     #[test]
-    fn an_empty_stream_is_refused() {
-        assert!(choose(&[], None).is_err());
-        assert!(choose(&[], Some("lb1")).is_err());
+    fn rejects_empty_input() {
+        assert!(select_node_files(&[], None).is_err());
+        assert!(select_node_files(&[], Some("lb1")).is_err());
     }
 }

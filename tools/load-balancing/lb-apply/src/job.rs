@@ -1,4 +1,4 @@
-//! The work on one tree: what apply, undo and the guard share.
+//! Steps that `apply`, `undo` and the guard share: locking, recovery, reload and rollback.
 
 use std::path::PathBuf;
 
@@ -6,12 +6,12 @@ use cli::{Answer, Context, Error, Out, StepReporter};
 use file_transaction::{FileTree, RevertedChange, TreeWriter};
 use process::StopSignal;
 
-use crate::Place;
-use crate::patience::Patience;
+use crate::LocationArgs;
+use crate::deadline::StepDeadline;
 use crate::pending::PendingReload;
 use crate::service::Service;
 
-/// The right to change a tree, and whom to tell.
+/// A locked file tree, with the service that uses it and the output for step records.
 pub(crate) struct Job<'a> {
     pub(crate) tree: FileTree,
     pub(crate) writer: TreeWriter,
@@ -21,9 +21,13 @@ pub(crate) struct Job<'a> {
     pub(crate) pending: PendingReload,
 }
 
-/// Takes the lock, or says that somebody else has it.
-pub(crate) fn lock(tree: &FileTree, place: &Place, steps: &mut StepReporter) -> cli::Result<TreeWriter> {
-    let opened = place.open(tree);
+/// Acquires the tree's lock. Reports a failed `lock` step if another process holds it.
+pub(crate) fn lock(
+    tree: &FileTree,
+    location: &LocationArgs,
+    steps: &mut StepReporter,
+) -> cli::Result<TreeWriter> {
+    let opened = location.open(tree);
     if let Err(file_transaction::Error::Files(files::Error::Locked { .. })) = &opened {
         steps.failed("lock", "locked")?;
     }
@@ -31,35 +35,35 @@ pub(crate) fn lock(tree: &FileTree, place: &Place, steps: &mut StepReporter) -> 
 }
 
 impl<'a> Job<'a> {
-    /// Takes the lock.
+    /// Locks `tree` and creates the job.
     pub(crate) fn open(
         tree: FileTree,
-        place: &Place,
+        location: &LocationArgs,
         service: &'a Service,
         stop: &'a StopSignal,
         out: &'a mut Out,
     ) -> cli::Result<Self> {
         let mut steps = StepReporter::new(out);
-        let writer = lock(&tree, place, &mut steps)?;
-        let pending = PendingReload::new(&tree, place)?;
+        let writer = lock(&tree, location, &mut steps)?;
+        let pending = PendingReload::new(&tree, location)?;
         Ok(Self { tree, writer, service, stop, steps, pending })
     }
 
     /// Records that the daemons have to reload, before their files are restored.
-    pub(crate) fn expect_reload(&self) {
+    pub(crate) fn mark_reload_pending(&self) {
         if self.service.can_reload() {
             self.pending.set(true);
         }
     }
 
-    /// Takes back what an earlier run left unfinished.
+    /// Rolls back the changes that an earlier run left unfinished.
     pub(crate) fn recover(&mut self) -> cli::Result<Vec<RevertedChange>> {
         if self.tree.unfinished().is_ok_and(|id| id.is_some()) {
-            self.expect_reload();
+            self.mark_reload_pending();
         }
         let recovered = self.writer.recover();
-        if recovered.as_ref().is_ok_and(|taken| !taken.is_empty()) {
-            self.expect_reload();
+        if recovered.as_ref().is_ok_and(|rollbacks| !rollbacks.is_empty()) {
+            self.mark_reload_pending();
         }
         if let Err(error @ file_transaction::Error::Unconfirmed(_)) = &recovered {
             self.steps.failed("lock", "unconfirmed")?;
@@ -69,61 +73,66 @@ impl<'a> Job<'a> {
         recovered.context("recovering")
     }
 
-    /// Prints what was taken back.
-    pub(crate) fn tell(&mut self, taken: &RevertedChange) -> cli::Result<()> {
-        for path in &taken.conflicts {
+    /// Prints the changes of a rollback, and warns about files that were skipped because another program
+    /// changed them.
+    pub(crate) fn report_rollback(&mut self, rollback: &RevertedChange) -> cli::Result<()> {
+        for path in &rollback.conflicts {
             cli::warn(format!("undoing {}: changed since by another program, left alone", path.display()));
         }
-        taken.changes.iter().try_for_each(|change| self.steps.out.emit(change))
+        rollback.changes.iter().try_for_each(|change| self.steps.out.emit(change))
     }
 
-    /// Makes the daemons read their files again and asks whether the service
-    /// works. A step that fails is told and answered with false.
-    pub(crate) fn serve(&mut self, paths: &[PathBuf]) -> cli::Result<bool> {
-        if self.service.has_to_reload(paths) {
-            let mut patience = Patience::new(self.service.patience(), self.stop);
-            let wrong = self.service.reload(&self.tree, paths, &mut patience);
-            if !self.judge("reload", "reloading", &wrong)? {
+    /// Reloads the daemons that use `paths` and verifies the service. Reports a failed step and returns false
+    /// if either fails.
+    pub(crate) fn reload_and_verify(&mut self, paths: &[PathBuf]) -> cli::Result<bool> {
+        if self.service.needs_reload(paths) {
+            let mut deadline = StepDeadline::new(self.service.step_timeout(), self.stop);
+            let errors = self.service.reload(&self.tree, paths, &mut deadline);
+            if !self.report_step("reload", "reloading", &errors)? {
                 return Ok(false);
             }
         }
         if self.service.can_verify() {
-            let mut patience = Patience::new(self.service.patience(), self.stop);
-            let wrong = self.service.verify(&mut patience);
-            return self.judge("verify", "verifying", &wrong);
+            let mut deadline = StepDeadline::new(self.service.step_timeout(), self.stop);
+            let errors = self.service.verify(&mut deadline);
+            return self.report_step("verify", "verifying", &errors);
         }
         Ok(true)
     }
 
-    fn judge(&mut self, step: &str, doing: &str, wrong: &[String]) -> cli::Result<bool> {
-        wrong.iter().for_each(|why| cli::warn(format!("{doing}: {why}")));
-        let told = if wrong.is_empty() { self.steps.done(step) } else { self.steps.failed(step, step) };
-        told.map(|()| wrong.is_empty())
+    fn report_step(&mut self, step: &str, context: &str, errors: &[String]) -> cli::Result<bool> {
+        errors.iter().for_each(|error| cli::warn(format!("{context}: {error}")));
+        let result = if errors.is_empty() { self.steps.done(step) } else { self.steps.failed(step, step) };
+        result.map(|()| errors.is_empty())
     }
 
-    /// Puts the old files back and sees that they serve. Everything is done
-    /// first and told then: a full standard output must not stop it half-way.
+    /// Restores the old files, reloads and verifies. Output comes last, so that a failing standard output
+    /// cannot interrupt the rollback.
     pub(crate) fn roll_back(&mut self, id: u64) -> cli::Result {
         let was_pending = self.pending.is_set();
-        self.expect_reload();
-        let taken = self.writer.roll_back(id);
-        let mut wrong = Vec::new();
-        match &taken {
-            Err(error) => wrong.push(error.to_string()),
-            Ok(taken) => {
-                let mut patience = Patience::to_the_last(self.service.patience(), self.stop);
-                // Two questions: a reload that fails leaves the old worker, which may serve well.
-                wrong.extend(self.service.reload(&self.tree, &taken.paths, &mut patience));
-                self.pending.set(was_pending || !wrong.is_empty());
-                wrong.extend(self.service.verify(&mut patience));
+        self.mark_reload_pending();
+        let rollback = self.writer.roll_back(id);
+        let mut errors = Vec::new();
+        match &rollback {
+            Err(error) => errors.push(error.to_string()),
+            Ok(rollback) => {
+                let mut deadline = StepDeadline::for_rollback(self.service.step_timeout(), self.stop);
+                // Verify even if the reload fails: the old worker keeps running and may still serve.
+                errors.extend(self.service.reload(&self.tree, &rollback.paths, &mut deadline));
+                self.pending.set(was_pending || !errors.is_empty());
+                errors.extend(self.service.verify(&mut deadline));
             }
         }
-        if let Ok(taken) = &taken {
-            self.tell(taken)?;
+        if let Ok(rollback) = &rollback {
+            self.report_rollback(rollback)?;
         }
-        wrong.iter().for_each(|why| cli::warn(format!("rolling back: {why}")));
-        let back = wrong.is_empty() && taken.is_ok_and(|taken| taken.conflicts.is_empty());
-        self.steps.report("rollback", back, Some(if back { "rolled-back" } else { "rollback-failed" }))?;
+        errors.iter().for_each(|error| cli::warn(format!("rolling back: {error}")));
+        let is_restored = errors.is_empty() && rollback.is_ok_and(|rollback| rollback.conflicts.is_empty());
+        self.steps.report(
+            "rollback",
+            is_restored,
+            Some(if is_restored { "rolled-back" } else { "rollback-failed" }),
+        )?;
         Ok(Answer::No)
     }
 }

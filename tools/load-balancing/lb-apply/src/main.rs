@@ -94,11 +94,14 @@
 //! `--root` installs into another directory. The files are still validated by this
 //! machine's daemons, with its interfaces and certificates.
 
+// `input` reads a `FileSet` from `file` records. `apply` validates the changed files (`validate`) and
+// installs them through a `Job`, which holds the lock and the undo journal. `Service` reloads and verifies
+// the daemons; if that fails, the `Job` rolls back. `guard` implements `--confirm-within`.
 mod apply;
+mod deadline;
 mod guard;
 mod input;
 mod job;
-mod patience;
 mod pending;
 mod rendered;
 mod service;
@@ -115,22 +118,22 @@ use file_transaction::{FileTree, TreeWriter};
 use process::StopSignal;
 
 #[derive(Parser)]
-struct Command {
+struct Cli {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Show what would change
     Plan {
         #[command(flatten)]
-        what: What,
+        input: InputArgs,
         #[command(flatten)]
-        place: Place,
+        location: LocationArgs,
     },
     /// Install the files, reload and verify; restore the old files if that fails
-    Apply(Apply),
+    Apply(ApplyArgs),
     /// Undo the last apply, or the one with this number
     Undo {
         /// Number of the journal
@@ -139,14 +142,14 @@ enum Verb {
         #[arg(long, value_name = "NAME")]
         node: Option<String>,
         #[command(flatten)]
-        place: Place,
+        location: LocationArgs,
         #[command(flatten)]
         service: service::Service,
     },
     /// Confirm a change, so that it is kept
     Confirm {
         #[command(flatten)]
-        place: Place,
+        location: LocationArgs,
         /// Keep the undo journals of the last N changes
         #[arg(long, value_name = "N", default_value_t = 5)]
         keep: usize,
@@ -160,18 +163,18 @@ enum Verb {
         #[arg(long, value_name = "TIME")]
         confirm_within: cli::Duration,
         #[command(flatten)]
-        place: Place,
+        location: LocationArgs,
         #[command(flatten)]
         service: service::Service,
     },
 }
 
 #[derive(Args)]
-struct Apply {
+struct ApplyArgs {
     #[command(flatten)]
-    what: What,
+    input: InputArgs,
     #[command(flatten)]
-    place: Place,
+    location: LocationArgs,
     #[command(flatten)]
     service: service::Service,
     /// Keep the undo journals of the last N changes
@@ -183,7 +186,7 @@ struct Apply {
 }
 
 #[derive(Args)]
-struct What {
+struct InputArgs {
     /// File records to read, `-` for standard input
     #[arg(default_value = "-", value_name = "FILE")]
     input: Input,
@@ -198,9 +201,9 @@ struct What {
     force: bool,
 }
 
-/// Where files, journals and the lock are.
+/// Locations of the root directory, the undo journals and the lock file.
 #[derive(Args, Clone)]
-struct Place {
+struct LocationArgs {
     /// Use DIR as the root directory
     #[arg(long, value_name = "DIR", default_value = "/")]
     root: PathBuf,
@@ -212,7 +215,7 @@ struct Place {
     lock: Option<PathBuf>,
 }
 
-impl Place {
+impl LocationArgs {
     fn tree(&self, node: &str) -> cli::Result<FileTree> {
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         Ok(FileTree::new(root, "lb-apply", node).with_journal_dir(&self.journal))
@@ -225,12 +228,12 @@ impl Place {
         }
     }
 
-    /// The same place on another command line.
-    fn arguments(&self) -> Vec<OsString> {
-        let mut words = vec!["--root".into(), self.root.clone().into(), "--journal".into()];
-        words.push(self.journal.clone().into());
-        words.extend(self.lock.iter().flat_map(|lock| ["--lock".into(), lock.clone().into()]));
-        words
+    /// Returns these options as command-line arguments for the guard process.
+    fn to_args(&self) -> Vec<OsString> {
+        let mut args = vec!["--root".into(), self.root.clone().into(), "--journal".into()];
+        args.push(self.journal.clone().into());
+        args.extend(self.lock.iter().flat_map(|lock| ["--lock".into(), lock.clone().into()]));
+        args
     }
 }
 
@@ -238,27 +241,28 @@ fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
-fn run(args: &Command, out: &mut cli::Out) -> cli::Result {
+fn run(args: &Cli, out: &mut cli::Out) -> cli::Result {
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    match &args.verb {
-        Verb::Plan { what, place } => plan(what, place, out),
-        Verb::Apply(args) => apply::run(args, &stop, out),
-        Verb::Undo { id, node, place, service } => {
-            undo::run(*id, node.as_deref(), place, service, &stop, out)
+    match &args.command {
+        Command::Plan { input, location } => plan(input, location, out),
+        Command::Apply(args) => apply::run(args, &stop, out),
+        Command::Undo { id, node, location, service } => {
+            undo::run(*id, node.as_deref(), location, service, &stop, out)
         }
-        Verb::Confirm { place, keep } => guard::confirm(place, *keep, out),
-        Verb::Guard { id, confirm_within, place, service } => {
-            guard::watch(*id, **confirm_within, place, service, &stop, out)
+        Command::Confirm { location, keep } => guard::confirm(location, *keep, out),
+        Command::Guard { id, confirm_within, location, service } => {
+            guard::watch(*id, **confirm_within, location, service, &stop, out)
         }
     }
 }
 
-fn plan(what: &What, place: &Place, out: &mut cli::Out) -> cli::Result {
-    let mut set = input::read(&what.input, what.node.as_deref())?;
-    let tree = place.tree(&set.node)?;
-    let mut findings = if what.force { Vec::new() } else { rendered::of_other_nodes(&tree, &set)? };
-    findings.extend(rendered::stale(&tree, &mut set, what.prune)?);
-    findings.extend(pending::findings(&tree, place)?);
-    let planned = plan_apply::plan(&tree, &set.files, out)?;
+fn plan(input_args: &InputArgs, location: &LocationArgs, out: &mut cli::Out) -> cli::Result {
+    let mut file_set = input::read(&input_args.input, input_args.node.as_deref())?;
+    let tree = location.tree(&file_set.node)?;
+    let mut findings =
+        if input_args.force { Vec::new() } else { rendered::other_node_findings(&tree, &file_set)? };
+    findings.extend(rendered::find_stale_files(&tree, &mut file_set, input_args.prune)?);
+    findings.extend(pending::findings(&tree, location)?);
+    let planned = plan_apply::plan(&tree, &file_set.files, out)?;
     Ok(if out.emit_findings(findings)? == Answer::Yes { planned } else { Answer::No })
 }

@@ -6,22 +6,22 @@ use cli::Context;
 use file_transaction::{DesiredEntry, FileTree};
 use records::{Finding, Rule, Severity};
 
-use crate::input::Set;
+use crate::input::FileSet;
 
 const HEADER: &str = "# Rendered by lb-render for ";
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
-/// Every render starts with this file, and ends with one of those.
-const FIRST: &str = "/haproxy/haproxy.cfg";
-const LAST: [&str; 2] =
+/// First file of every render. A complete render also has one of `LAST_FILES`.
+const FIRST_FILE: &str = "/haproxy/haproxy.cfg";
+const LAST_FILES: [&str; 2] =
     ["/systemd/system/keepalived.service.d/50-bareplane.conf", "/kubernetes/manifests/keepalived.yaml"];
 /// The files that only some renders have.
-const OPTIONAL: [&str; 5] = [
+const OPTIONAL_FILES: [&str; 5] = [
     "/systemd/system/bareplane-vipcheck.service",
     "/systemd/system/haproxy.service.d/50-bareplane.conf",
     "/kubernetes/manifests/haproxy.yaml",
-    LAST[0],
-    LAST[1],
+    LAST_FILES[0],
+    LAST_FILES[1],
 ];
 
 const STALE: Rule = Rule::new(
@@ -35,26 +35,28 @@ const OTHER_NODE: Rule =
         .fix("check --node; if the machine was renamed or cloned, add --force");
 
 /// Returns the node in a file's header.
-pub(crate) fn node_of(content: &str) -> Option<&str> {
+pub(crate) fn header_node(content: &str) -> Option<&str> {
     Some(content.lines().next()?.strip_prefix(HEADER)?.split_once(':')?.0)
 }
 
 fn installed_node(tree: &FileTree, path: &str) -> cli::Result<Option<String>> {
-    let doing = format!("reading {path}");
-    let place = tree.resolve(Path::new(path)).context(&doing)?;
-    if !place.is_file() {
+    let context = format!("reading {path}");
+    let real_path = tree.resolve(Path::new(path)).context(&context)?;
+    if !real_path.is_file() {
         return Ok(None);
     }
-    let content = files::read(&place, MAX_FILE_BYTES).context(doing)?;
-    Ok(node_of(&String::from_utf8_lossy(&content)).map(str::to_owned))
+    let content = files::read(&real_path, MAX_FILE_BYTES).context(context)?;
+    Ok(header_node(&String::from_utf8_lossy(&content)).map(str::to_owned))
 }
 
 /// Returns a finding for each file that the set would take over from another node.
-pub(crate) fn of_other_nodes(tree: &FileTree, set: &Set) -> cli::Result<Vec<Finding>> {
+pub(crate) fn other_node_findings(tree: &FileTree, file_set: &FileSet) -> cli::Result<Vec<Finding>> {
     let mut findings = Vec::new();
-    for (path, node) in &set.rendered {
-        if let Some(other) = installed_node(tree, path)?.filter(|other| other != node) {
-            let mut finding = OTHER_NODE.pass_if(&set.node, false).with_current(other).with_expected(node);
+    for (path, node) in &file_set.rendered_for {
+        if let Some(installed_for) = installed_node(tree, path)?.filter(|installed_for| installed_for != node)
+        {
+            let mut finding =
+                OTHER_NODE.pass_if(&file_set.node, false).with_current(installed_for).with_expected(node);
             finding.file(path);
             findings.push(finding);
         }
@@ -64,21 +66,27 @@ pub(crate) fn of_other_nodes(tree: &FileTree, set: &Set) -> cli::Result<Vec<Find
 
 /// Finds the files that a complete render no longer has. With `prune` it adds their removal to the
 /// set; otherwise it returns a finding for each.
-pub(crate) fn stale(tree: &FileTree, set: &mut Set, prune: bool) -> cli::Result<Vec<Finding>> {
-    let etc = set.rendered.keys().find_map(|path| path.strip_suffix(FIRST));
-    let is_complete = |etc: &&str| LAST.iter().any(|last| set.rendered.contains_key(&format!("{etc}{last}")));
+pub(crate) fn find_stale_files(
+    tree: &FileTree,
+    file_set: &mut FileSet,
+    prune: bool,
+) -> cli::Result<Vec<Finding>> {
+    let etc = file_set.rendered_for.keys().find_map(|path| path.strip_suffix(FIRST_FILE));
+    let is_complete = |etc: &&str| {
+        LAST_FILES.iter().any(|last| file_set.rendered_for.contains_key(&format!("{etc}{last}")))
+    };
     let Some(etc) = etc.filter(is_complete) else { return Ok(Vec::new()) };
     let mut findings = Vec::new();
-    for path in OPTIONAL.map(|name| format!("{etc}{name}")) {
-        let is_wanted = set.files.iter().any(|file| file.path() == Path::new(&path));
+    for path in OPTIONAL_FILES.map(|name| format!("{etc}{name}")) {
+        let is_wanted = file_set.files.iter().any(|file| file.path() == Path::new(&path));
         if is_wanted || installed_node(tree, &path)?.is_none() {
             continue;
         }
         if prune {
-            set.files.push(DesiredEntry::absent(path));
+            file_set.files.push(DesiredEntry::absent(path));
             continue;
         }
-        let mut finding = STALE.pass_if(&set.node, false);
+        let mut finding = STALE.pass_if(&file_set.node, false);
         finding.fix(
             match path.split("/systemd/system/").nth(1).and_then(|unit| unit.split_once(".service")) {
                 Some((unit, _)) => format!("`systemctl disable --now {unit}`, then apply with --prune"),

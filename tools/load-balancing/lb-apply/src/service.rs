@@ -1,4 +1,4 @@
-//! The daemons that serve: are they there, did they reload, do they work.
+//! Reloads haproxy and keepalived, and verifies that the service works.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,18 +16,18 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use probe::{Target, Trust};
 
-use crate::patience::Patience;
-use crate::validate::{self, Daemon, Refusal};
+use crate::deadline::StepDeadline;
+use crate::validate::{self, Daemon, ValidationError};
 
-/// How long a keepalived that cannot live with its file takes to end.
-const SETTLE: Duration = Duration::from_millis(500);
-/// The deadline of one look at a verify URL.
-const LOOK: Duration = Duration::from_secs(2);
+/// Wait after SIGHUP, in which keepalived exits if it cannot use the new configuration.
+const KEEPALIVED_RELOAD_WAIT: Duration = Duration::from_millis(500);
+/// Timeout for one request to the verify URL or to haproxy's socket.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// However little time is left, one look gets this much.
-const LEAST: Duration = Duration::from_millis(100);
+/// Minimum timeout for a request, even if the step's deadline is closer.
+const MIN_PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// How to reach the daemons, and how to tell that they serve.
+/// Options for reloading the daemons and verifying the service.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Service {
     /// haproxy's master socket, for reloads
@@ -54,17 +54,16 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// The time each of reload and verification has.
-    pub(crate) fn patience(&self) -> Duration {
+    /// Returns the timeout that applies separately to the reload and to the verification.
+    pub(crate) fn step_timeout(&self) -> Duration {
         *self.verify_timeout
     }
 
-    /// The same service on another command line.
-    pub(crate) fn arguments(&self) -> Vec<OsString> {
-        let mut words: Vec<OsString> =
-            vec!["--verify-timeout".into(), self.verify_timeout.to_string().into()];
+    /// Returns these options as command-line arguments for the guard process.
+    pub(crate) fn to_args(&self) -> Vec<OsString> {
+        let mut args: Vec<OsString> = vec!["--verify-timeout".into(), self.verify_timeout.to_string().into()];
         let mut add = |name: &str, value: Option<OsString>| {
-            words.extend(value.into_iter().flat_map(|value| [name.into(), value]));
+            args.extend(value.into_iter().flat_map(|value| [name.into(), value]));
         };
         add("--haproxy-master", self.haproxy_master.clone().map(Into::into));
         add("--keepalived-pid", self.keepalived_pid.clone().map(Into::into));
@@ -72,22 +71,23 @@ impl Service {
         add("--cacert", self.cacert.clone().map(Into::into));
         add("--min-up", self.min_up.map(|count| count.to_string().into()));
         self.vip.iter().for_each(|vip| add("--vip", Some(vip.to_string().into())));
-        words
+        args
     }
 
     fn socket_for(&self, paths: &[PathBuf]) -> Option<&Path> {
-        let ours = paths.iter().any(|path| Daemon::of(path) == Some(Daemon::Haproxy));
-        self.haproxy_master.as_deref().filter(|_| ours)
+        let has_haproxy_config = paths.iter().any(|path| Daemon::for_config(path) == Some(Daemon::Haproxy));
+        self.haproxy_master.as_deref().filter(|_| has_haproxy_config)
     }
 
-    /// keepalived's pid file with its configuration.
+    /// Returns keepalived's PID file and configuration path, if the PID file is set and `paths` has the
+    /// configuration.
     fn keepalived_for<'p>(&self, paths: &'p [PathBuf]) -> Option<(&Path, &'p Path)> {
-        let config = paths.iter().find(|path| Daemon::of(path) == Some(Daemon::Keepalived))?;
+        let config = paths.iter().find(|path| Daemon::for_config(path) == Some(Daemon::Keepalived))?;
         Some((self.keepalived_pid.as_deref()?, config))
     }
 
-    /// Whether a daemon we can reach reads one of these files.
-    pub(crate) fn has_to_reload(&self, paths: &[PathBuf]) -> bool {
+    /// Returns whether one of `paths` belongs to a daemon that the options allow reloading.
+    pub(crate) fn needs_reload(&self, paths: &[PathBuf]) -> bool {
         self.socket_for(paths).is_some() || self.keepalived_for(paths).is_some()
     }
 
@@ -99,8 +99,8 @@ impl Service {
     pub(crate) fn is_outdated(&self, tree: &FileTree, path: &Path) -> bool {
         let is_older = || {
             let socket =
-                self.haproxy_master.as_ref().filter(|_| Daemon::of(path) == Some(Daemon::Haproxy))?;
-            let processes = Socket::new(socket).processes(Instant::now() + LOOK).ok()?;
+                self.haproxy_master.as_ref().filter(|_| Daemon::for_config(path) == Some(Daemon::Haproxy))?;
+            let processes = Socket::new(socket).processes(Instant::now() + PROBE_TIMEOUT).ok()?;
             let uptime_s = processes.iter().map(|process| process.uptime_s).min()?;
             let age = tree.resolve(path).ok()?.metadata().ok()?.modified().ok()?.elapsed().ok()?;
             // haproxy subtracts whole seconds, so its figure may be one too high.
@@ -109,48 +109,55 @@ impl Service {
         is_older().unwrap_or(false)
     }
 
-    /// Whether there is anything to ask.
+    /// Returns whether any verification is configured.
     pub(crate) fn can_verify(&self) -> bool {
         self.verify_url.is_some() || self.min_up.is_some() || !self.vip.is_empty()
     }
 
-    /// Whether the daemons that will have to reload are there.
-    pub(crate) fn reach(&self, paths: &[PathBuf]) -> cli::Result<()> {
+    /// Checks that the daemons that must reload for `paths` are running.
+    pub(crate) fn check_reachable(&self, paths: &[PathBuf]) -> cli::Result<()> {
         if let Some(socket) = self.socket_for(paths) {
-            let asked = Socket::new(socket).processes(Instant::now() + LOOK);
-            asked.unavailable(format!("asking {}", socket.display()))?;
+            let response = Socket::new(socket).processes(Instant::now() + PROBE_TIMEOUT);
+            response.unavailable(format!("asking {}", socket.display()))?;
         }
         if let Some((pid_file, _)) = self.keepalived_for(paths) {
-            let doing = format!("looking for the keepalived of {}", pid_file.display());
-            let daemon = keepalived::Daemon::from_pid_file(pid_file).context(&doing)?;
-            daemon.ok_or_else(|| Error::unavailable(doing, "it is not running"))?;
+            let context = format!("looking for the keepalived of {}", pid_file.display());
+            let daemon = keepalived::Daemon::from_pid_file(pid_file).context(&context)?;
+            daemon.ok_or_else(|| Error::unavailable(context, "it is not running"))?;
         }
         Ok(())
     }
 
-    /// Makes the daemons of these files read them again; what went wrong, if anything did.
-    pub(crate) fn reload(&self, tree: &FileTree, paths: &[PathBuf], patience: &mut Patience) -> Vec<String> {
-        let mut wrong = Vec::new();
+    /// Reloads the daemons that use `paths`. Returns a message for each failure.
+    pub(crate) fn reload(
+        &self,
+        tree: &FileTree,
+        paths: &[PathBuf],
+        deadline: &mut StepDeadline,
+    ) -> Vec<String> {
+        let mut errors = Vec::new();
         if let Some(socket) = self.socket_for(paths) {
-            wrong.extend(reload_haproxy(socket, patience).err().map(|why| format!("haproxy: {why}")));
+            errors.extend(reload_haproxy(socket, deadline).err().map(|error| format!("haproxy: {error}")));
         }
         if let Some((pid_file, config)) = self.keepalived_for(paths) {
             let reloaded = reload_keepalived(tree, pid_file, config);
-            wrong.extend(reloaded.err().map(|why| format!("keepalived: {why}")));
+            errors.extend(reloaded.err().map(|error| format!("keepalived: {error}")));
         }
-        wrong
+        errors
     }
 
-    /// Waits until everything asked for holds; what does not, if time is up.
-    pub(crate) fn verify(&self, patience: &mut Patience) -> Vec<String> {
-        let url = match self.target(Instant::now() + LOOK.min(patience.left().max(LEAST))) {
+    /// Polls until every configured check passes or the deadline expires. Returns the remaining failures.
+    pub(crate) fn verify(&self, deadline: &mut StepDeadline) -> Vec<String> {
+        let url = match self
+            .target(Instant::now() + PROBE_TIMEOUT.min(deadline.remaining().max(MIN_PROBE_TIMEOUT)))
+        {
             Ok(url) => url,
             Err(error) => return vec![error.to_string()],
         };
         loop {
-            let wrong = self.look(url.as_ref(), patience.left());
-            if wrong.is_empty() || !patience.pause() {
-                return wrong;
+            let errors = self.verify_once(url.as_ref(), deadline.remaining());
+            if errors.is_empty() || !deadline.wait_for_next_poll() {
+                return errors;
             }
         }
     }
@@ -160,95 +167,97 @@ impl Service {
         Target::new(url, &Trust::ca_file(ca)?, None, deadline).map(Some)
     }
 
-    /// One look at everything: what does not hold.
-    fn look(&self, url: Option<&Target>, left: Duration) -> Vec<String> {
-        let deadline = || Instant::now() + LOOK.min(left.max(LEAST));
-        let mut wrong = Vec::new();
+    /// Runs every configured check once and returns the failures.
+    fn verify_once(&self, url: Option<&Target>, remaining: Duration) -> Vec<String> {
+        let deadline = || Instant::now() + PROBE_TIMEOUT.min(remaining.max(MIN_PROBE_TIMEOUT));
+        let mut errors = Vec::new();
         if let (Some(socket), Some(min)) = (&self.haproxy_master, self.min_up) {
-            match up(socket, deadline()) {
-                Ok(up) if up.is_empty() => wrong.push("haproxy has no server".to_owned()),
+            match count_servers_up(socket, deadline()) {
+                Ok(up) if up.is_empty() => errors.push("haproxy has no server".to_owned()),
                 Ok(up) => {
-                    let few = up.iter().filter(|(_, count)| **count < min);
-                    wrong.extend(few.map(|(backend, count)| format!("{backend}: {count} up, not {min}")));
+                    let below_minimum = up.iter().filter(|(_, count)| **count < min);
+                    errors.extend(
+                        below_minimum.map(|(backend, count)| format!("{backend}: {count} up, not {min}")),
+                    );
                 }
-                Err(error) => wrong.push(format!("{}: {error}", socket.display())),
+                Err(error) => errors.push(format!("{}: {error}", socket.display())),
             }
         }
         if let (Some(target), Some(url)) = (url, &self.verify_url) {
             let reply = target.get(deadline());
             if !reply.is_success(&[200]) {
-                let why = reply.error.map(|error| error.to_string());
+                let reason = reply.error.map(|error| error.to_string());
                 let status = reply.status.map(|status| format!("status {status}"));
-                wrong.push(format!("{url}: {}", why.or(status).unwrap_or_default()));
+                errors.push(format!("{url}: {}", reason.or(status).unwrap_or_default()));
             }
         }
         for vip in &self.vip {
-            match holders(*vip) {
+            match count_holders(*vip) {
                 Ok(1) => {}
-                Ok(count) => wrong.push(format!("{vip}: {count} holders")),
-                Err(error) => wrong.push(format!("{vip}: {error}")),
+                Ok(count) => errors.push(format!("{vip}: {count} holders")),
+                Err(error) => errors.push(format!("{vip}: {error}")),
             }
         }
         if let Some(pid_file) = &self.keepalived_pid
             && !keepalived::Daemon::from_pid_file(pid_file).is_ok_and(|daemon| daemon.is_some())
         {
-            wrong.push("keepalived is not running".to_owned());
+            errors.push("keepalived is not running".to_owned());
         }
-        wrong
+        errors
     }
 }
 
-/// How many stations hold an address on the link it belongs to.
-fn holders(vip: IpAddr) -> Result<usize, arp_ndp::Error> {
+/// Counts the hosts that answer for `vip` on its link, by ARP or NDP.
+fn count_holders(vip: IpAddr) -> Result<usize, arp_ndp::Error> {
     let Some(interface) = arp_ndp::interface_for(vip)? else {
         return Err(arp_ndp::Error::NoInterface(format!("for {vip}")));
     };
     Ok(arp_ndp::holders(&interface, vip, &arp_ndp::ProbeOptions::default())?.len())
 }
 
-/// The reload goes on in a thread of its own, so that a signal ends our waiting for it.
-fn reload_haproxy(socket: &Path, patience: &mut Patience) -> Result<(), String> {
-    let (send, receive) = mpsc::channel();
-    let (master, deadline) = (Socket::new(socket), Instant::now() + patience.left());
-    thread::spawn(move || send.send(master.reload(deadline)));
+/// Reloads haproxy through its master socket. The request runs on another thread, so that a signal can end
+/// the wait.
+fn reload_haproxy(socket: &Path, step_deadline: &mut StepDeadline) -> Result<(), String> {
+    let (sender, receiver) = mpsc::channel();
+    let (master, deadline) = (Socket::new(socket), Instant::now() + step_deadline.remaining());
+    thread::spawn(move || sender.send(master.reload(deadline)));
     loop {
-        match receive.try_recv() {
+        match receiver.try_recv() {
             Ok(reloaded) => return reloaded.map_err(|error| error.to_string()),
-            Err(_) if patience.pause() => {}
+            Err(_) if step_deadline.wait_for_next_poll() => {}
             Err(_) => return Err("no new worker within the time limit".to_owned()),
         }
     }
 }
 
-/// How many servers of each backend serve, as the current worker's checks see
-/// it. A new worker takes every server for up until its first check: only a
-/// check that passed counts, or that there is none.
-fn up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String, usize>, haproxy::Error> {
-    let answer = Socket::new(socket).execute("@1 show stat -1 4 -1 typed", deadline)?;
+/// Counts the available servers of each backend, as the current worker sees them. A new worker reports every
+/// server as up until its first health check, so a server counts only if its check passed or it has none.
+fn count_servers_up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String, usize>, haproxy::Error> {
+    let response = Socket::new(socket).execute("@1 show stat -1 4 -1 typed", deadline)?;
     let mut up = BTreeMap::new();
-    for server in haproxy::parse_servers(&answer)? {
+    for server in haproxy::parse_servers(&response)? {
         let passed = server.check.is_some_and(|check| check.ends_with("OK"));
-        let counts = match server.status {
+        let is_available = match server.status {
             ServerStatus::Unchecked => true,
             ServerStatus::Up => passed,
             _ => false,
         };
-        *up.entry(server.backend).or_default() += usize::from(counts);
+        *up.entry(server.backend).or_default() += usize::from(is_available);
     }
     Ok(up)
 }
 
-/// A keepalived that reads a broken file drops the address, or ends and
-/// leaves it behind: it is asked to read only what it would accept.
+/// Sends keepalived SIGHUP, but only if it accepts the file. With an invalid file, it would drop the VIP, or
+/// exit and leave the VIP on the interface.
 fn reload_keepalived(tree: &FileTree, pid_file: &Path, config: &Path) -> Result<(), String> {
-    let place = tree.resolve(config).map_err(|error| error.to_string())?;
-    validate::check(Daemon::Keepalived, &place).map_err(|refusal| match refusal {
-        Refusal::Says(reasons) => format!("not asked to reload: {}", reasons.join("; ")),
-        Refusal::Mute(error) => error.to_string(),
+    let real_path = tree.resolve(config).map_err(|error| error.to_string())?;
+    validate::check(Daemon::Keepalived, &real_path).map_err(|failure| match failure {
+        ValidationError::Rejected(reasons) => format!("not asked to reload: {}", reasons.join("; ")),
+        ValidationError::CannotRun(error) => error.to_string(),
     })?;
-    let found = keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
-    let daemon = found.ok_or("it is not running")?;
+    let running = keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
+    let daemon = running.ok_or("it is not running")?;
     kill(Pid::from_raw(daemon.pid()), Signal::SIGHUP).map_err(|error| error.to_string())?;
-    thread::sleep(SETTLE);
+    thread::sleep(KEEPALIVED_RELOAD_WAIT);
     if daemon.is_alive() { Ok(()) } else { Err("it exited instead of reloading".to_owned()) }
 }

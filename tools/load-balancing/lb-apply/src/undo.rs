@@ -1,49 +1,49 @@
-//! Putting back what an apply replaced.
+//! `lb-apply undo`: restores the files that an apply replaced.
 
 use cli::{Answer, Context, Out};
 use file_transaction::Error;
 use process::StopSignal;
 
-use crate::Place;
+use crate::LocationArgs;
 use crate::job::Job;
 use crate::service::Service;
 
 pub(crate) fn run(
     id: Option<u64>,
     node: Option<&str>,
-    place: &Place,
+    location: &LocationArgs,
     service: &Service,
     stop: &StopSignal,
     out: &mut Out,
 ) -> cli::Result {
-    let tree = place.tree(node.unwrap_or("localhost"))?;
+    let tree = location.tree(node.unwrap_or("localhost"))?;
     let tree = if node.is_some() { tree.explicit_target() } else { tree };
-    let mut job = Job::open(tree, place, service, stop, out)?;
+    let mut job = Job::open(tree, location, service, stop, out)?;
     let was_pending = job.pending.is_set();
-    // What waits to be confirmed need not wait for its end.
-    let waiting = job.writer.unconfirmed().context("reading the journals")?;
-    let waiting = waiting.filter(|waiting| id.is_none_or(|id| id == *waiting));
-    // What a killed run left is not the change to undo.
-    let recovered = if waiting.is_none() { job.recover()? } else { Vec::new() };
+    // An unconfirmed change can be undone before its confirmation window ends.
+    let unconfirmed = job.writer.unconfirmed().context("reading the journals")?;
+    let unconfirmed = unconfirmed.filter(|unconfirmed| id.is_none_or(|id| id == *unconfirmed));
+    // Recover from a killed run first: its partial change is not the one to undo.
+    let recovered = if unconfirmed.is_none() { job.recover()? } else { Vec::new() };
     let mut paths = Vec::new();
-    for taken in recovered {
-        job.tell(&taken)?;
+    for rollback in recovered {
+        job.report_rollback(&rollback)?;
         job.steps.done("recover")?;
-        paths.extend(taken.paths);
+        paths.extend(rollback.paths);
     }
-    job.expect_reload();
-    let undone = match waiting {
-        Some(waiting) => job.writer.roll_back(waiting).map(Some),
+    job.mark_reload_pending();
+    let undone = match unconfirmed {
+        Some(unconfirmed) => job.writer.roll_back(unconfirmed).map(Some),
         None => job.writer.undo(id),
     };
-    if let Ok(Some(taken)) = &undone {
-        job.tell(taken)?;
+    if let Ok(Some(rollback)) = &undone {
+        job.report_rollback(rollback)?;
         // Roll back an unconfirmed change, except for files that were edited since.
-        let whole = taken.conflicts.is_empty();
-        job.steps.report("undo", whole, (!whole).then_some("changed-since"))?;
-        paths.extend(taken.paths.iter().cloned());
+        let is_complete = rollback.conflicts.is_empty();
+        job.steps.report("undo", is_complete, (!is_complete).then_some("changed-since"))?;
+        paths.extend(rollback.paths.iter().cloned());
     }
-    let is_serving = paths.is_empty() || job.serve(&paths)?;
+    let is_serving = paths.is_empty() || job.reload_and_verify(&paths)?;
     if is_serving {
         job.pending.set(was_pending);
     }
@@ -59,8 +59,8 @@ pub(crate) fn run(
             Ok(Answer::No)
         }
         undone => {
-            let taken = undone.context("undoing")?;
-            Ok(Answer::from(is_serving && taken.is_none_or(|taken| taken.conflicts.is_empty())))
+            let rollback = undone.context("undoing")?;
+            Ok(Answer::from(is_serving && rollback.is_none_or(|rollback| rollback.conflicts.is_empty())))
         }
     }
 }
