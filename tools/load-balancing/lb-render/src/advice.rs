@@ -1,37 +1,37 @@
-//! What a document means for those who wait for the address.
+//! Findings and failover timing for a platform document.
 
 use failover::Timing;
 use records::{Finding, Severity, Status};
 
-use crate::setup::Setup;
+use crate::setup::BalancerSetup;
 
-/// Which interval to take where.
-const ADVERTS: &str = "100 ms; 50 ms on hardware of their own, 30 ms if they share a switch as well; \
+/// Recommended VRRP advertisement intervals.
+const RECOMMENDED_ADVERT_INTERVALS: &str = "100 ms; 50 ms on hardware of their own, 30 ms if they share a switch as well; \
                        300 ms and more where machines are paused";
 
-/// The timers of the slowest failover there can be: to the lowest priority of
-/// all balancers, of which there is at least one.
-pub(crate) fn timing(setups: &[Setup]) -> Timing {
-    let lowest = setups.iter().map(|setup| setup.priority).min();
-    setups[0].timing(lowest.unwrap_or(u8::MAX))
+/// Returns the timers of the slowest possible failover: that to the balancer with the lowest priority.
+/// `setups` must not be empty.
+pub(crate) fn worst_case_timing(setups: &[BalancerSetup]) -> Timing {
+    let lowest_priority = setups.iter().map(|setup| setup.priority).min();
+    setups[0].timing(lowest_priority.unwrap_or(u8::MAX))
 }
 
-/// What to think about before relying on it.
-pub(crate) fn findings(document: &str, setups: &[Setup]) -> Vec<Finding> {
-    let timing = timing(setups);
-    let slow = !(30..=300).contains(&timing.advert_ms);
+/// Returns findings about settings that slow down a failover.
+pub(crate) fn findings(document: &str, setups: &[BalancerSetup]) -> Vec<Finding> {
+    let timing = worst_case_timing(setups);
+    let is_unusual = !(30..=300).contains(&timing.advert_ms);
     let advert = Finding {
         tool: "lb-render".into(),
         target: document.into(),
         check: "advert-interval".into(),
-        status: if slow { Status::Warn } else { Status::Pass },
+        status: if is_unusual { Status::Warn } else { Status::Pass },
         severity: Severity::Info,
         file: Some(document.into()),
         line: None,
         current: Some(format!("{} ms", timing.advert_ms)),
-        want: Some(ADVERTS.into()),
-        why: format!("a silent holder is missed for {}", silences(&timing)),
-        fix: slow.then(|| "set load_balancing.advert_ms".into()),
+        want: Some(RECOMMENDED_ADVERT_INTERVALS.into()),
+        why: format!("a silent holder is missed for {}", format_detection_times(&timing)),
+        fix: is_unusual.then(|| "set load_balancing.advert_ms".into()),
         reference: Some("RFC 5798 section 6.1".into()),
     };
     if setups[0].watch {
@@ -51,12 +51,12 @@ pub(crate) fn findings(document: &str, setups: &[Setup]) -> Vec<Finding> {
     vec![advert, script]
 }
 
-/// The span of a silent failover at each interval worth thinking about.
-fn silences(timing: &Timing) -> String {
-    let mut adverts = vec![timing.advert_ms, 100, 50, 30];
-    adverts.sort_unstable_by(|a, b| b.cmp(a));
-    adverts.dedup();
-    let one = |advert_ms: u32| {
+/// Formats the time to detect a silent VIP holder, for the configured and the recommended intervals.
+fn format_detection_times(timing: &Timing) -> String {
+    let mut intervals = vec![timing.advert_ms, 100, 50, 30];
+    intervals.sort_unstable_by(|a, b| b.cmp(a));
+    intervals.dedup();
+    let format_range = |advert_ms: u32| {
         let timing = Timing { advert_ms, ..*timing };
         format!(
             "{:.0}-{:.0} ms at {advert_ms}",
@@ -64,5 +64,5 @@ fn silences(timing: &Timing) -> String {
             timing.master_down_ms()
         )
     };
-    adverts.into_iter().map(one).collect::<Vec<_>>().join(", ")
+    intervals.into_iter().map(format_range).collect::<Vec<_>>().join(", ")
 }

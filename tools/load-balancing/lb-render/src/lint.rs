@@ -1,16 +1,14 @@
-//! `lb-render lint`: judges configurations that others wrote, and tells what they do when
-//! something breaks.
+//! `lb-render lint`: checks existing configurations and predicts their behaviour in each failure.
 
 use cli::{Answer, Context, Error, Input, Out};
 use failover::lint::{SourceFile, lint_files, predict};
 use records::Status;
 
-use crate::{drawing, include};
+use crate::{diagram, include};
 
-/// The longest file that is read: 4 MiB.
-const FILE_BYTES: u64 = 4 << 20;
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
-/// What to judge.
+/// Arguments of `lint`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// haproxy.cfg, keepalived.conf, check scripts and ha-vipcheck units, of one or more nodes
@@ -23,36 +21,36 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let files = args.files.iter().map(read).collect::<cli::Result<Vec<_>>>()?;
-    let findings = lint_files("lb-render", &files).map_err(|wrong| Error::invalid_all("reading", wrong))?;
-    let warned = findings.iter().any(|finding| finding.status == Status::Warn);
+    let findings = lint_files("lb-render", &files).map_err(|errors| Error::invalid_all("reading", errors))?;
+    let has_warnings = findings.iter().any(|finding| finding.status == Status::Warn);
     let answer = out.emit_findings(findings)?;
-    let predictions = predict(&files).map_err(|wrong| Error::invalid_all("reading", wrong))?;
+    let predictions = predict(&files).map_err(|errors| Error::invalid_all("reading", errors))?;
     if out.is_json() {
         predictions.iter().try_for_each(|prediction| out.emit(prediction))?;
     } else {
-        // What the table still holds comes first.
+        // Flush the buffered findings table, so that it precedes the diagram.
         out.flush()?;
-        out.write(drawing::of(&predictions).as_bytes())?;
+        out.write(diagram::draw(&predictions).as_bytes())?;
     }
     if predictions.is_empty() && files.iter().any(SourceFile::is_keepalived) {
-        let alone = "no two nodes in these files share an address, so no failover is predicted";
+        let message = "no two nodes in these files share an address, so no failover is predicted";
         if out.is_json() {
-            cli::verbose(alone);
+            cli::verbose(message);
         } else {
-            cli::warn_with_hint(alone, "give the keepalived.conf of every node");
+            cli::warn_with_hint(message, "give the keepalived.conf of every node");
         }
     }
-    Ok(if args.strict && warned { Answer::No } else { answer })
+    Ok(if args.strict && has_warnings { Answer::No } else { answer })
 }
 
-/// A file as the daemons read it, byte for byte.
+/// Reads a file unchanged, as the daemons would, and expands keepalived's includes.
 fn read(input: &Input) -> cli::Result<SourceFile> {
-    let doing = format!("reading {input}");
-    let text = String::from_utf8(input.read(FILE_BYTES)?).invalid(&doing)?;
+    let context = format!("reading {input}");
+    let text = String::from_utf8(input.read(MAX_FILE_BYTES)?).invalid(&context)?;
     if text.starts_with('\u{feff}') {
-        let why = "it begins with a byte order mark, which haproxy and keepalived reject";
-        return Err(Error::invalid(doing, why).hint("sed -i '1s/^\\xef\\xbb\\xbf//' FILE"));
+        let message = "it begins with a byte order mark, which haproxy and keepalived reject";
+        return Err(Error::invalid(context, message).hint("sed -i '1s/^\\xef\\xbb\\xbf//' FILE"));
     }
     let file = SourceFile::new(&input.to_string(), &text);
-    Ok(if file.is_keepalived() { include::followed(&file) } else { file })
+    Ok(if file.is_keepalived() { include::expand_includes(&file) } else { file })
 }

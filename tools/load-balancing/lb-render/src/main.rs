@@ -91,8 +91,11 @@
 //! 0 rendered, or no problems found (`lint`; warnings are allowed without
 //! `--strict`); 1 findings (`lint`); 2 invalid arguments, document or file.
 
+// `setup` derives a `BalancerSetup` for each balancer from the platform document, and `Renderer` fills the
+// templates with it. `advice` adds findings and failover timing. The `lint` subcommand passes existing files
+// to the `failover` crate, and `diagram` draws its predictions.
 mod advice;
-mod drawing;
+mod diagram;
 mod include;
 mod lint;
 mod render;
@@ -107,14 +110,14 @@ use files::Attributes;
 use platform::Platform;
 use records::FileRecord;
 
-use crate::render::{Kind, Renderer};
-use crate::setup::Setup;
+use crate::render::{FileKind, Renderer};
+use crate::setup::BalancerSetup;
 
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<Verb>,
+    command: Option<Command>,
     /// The platform document; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-")]
     document: Input,
@@ -123,7 +126,7 @@ struct Args {
     node: Option<String>,
     /// Print one file instead of records
     #[arg(long, value_name = "KIND", requires = "node", conflicts_with_all = ["out", "json"])]
-    file: Option<Kind>,
+    file: Option<FileKind>,
     /// Write all files to DIR/NODE instead of printing records
     #[arg(long, value_name = "DIR", conflicts_with = "json")]
     out: Option<PathBuf>,
@@ -135,7 +138,7 @@ struct Args {
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Check existing configurations
     Lint(lint::Args),
 }
@@ -145,23 +148,23 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    if let Some(Verb::Lint(args)) = &args.verb {
+    if let Some(Command::Lint(args)) = &args.command {
         return lint::run(args, out);
     }
     let platform = args.document.parse_document(platform::parse)?;
-    let setups = setups(args, &platform)?;
-    let wanted = setups.iter().filter(|setup| args.node.as_ref().is_none_or(|node| *node == setup.node));
+    let setups = build_setups(args, &platform)?;
+    let selected = setups.iter().filter(|setup| args.node.as_ref().is_none_or(|node| *node == setup.node));
     let renderer = Renderer::new().invalid("reading the templates")?;
-    for setup in wanted {
-        let doing = format!("rendering for {}", setup.node);
+    for setup in selected {
+        let context = format!("rendering for {}", setup.node);
         if let Some(kind) = args.file {
-            let file = renderer.file(setup, kind).invalid(doing)?;
+            let file = renderer.render_file(setup, kind).invalid(context)?;
             out.write(file.content.as_bytes())?;
             return Ok(Answer::Yes);
         }
-        for file in renderer.files(setup).invalid(doing)? {
+        for file in renderer.render_all(setup).invalid(context)? {
             match &args.out {
-                Some(directory) => write(directory, &file)?,
+                Some(directory) => write_file(directory, &file)?,
                 None => out.emit(&file)?,
             }
         }
@@ -170,36 +173,41 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         advice::findings(&args.document.to_string(), &setups)
             .iter()
             .try_for_each(|finding| out.emit(finding))?;
-        advice::timing(&setups).predictions().iter().try_for_each(|prediction| out.emit(prediction))?;
+        advice::worst_case_timing(&setups)
+            .predictions()
+            .iter()
+            .try_for_each(|prediction| out.emit(prediction))?;
     }
     Ok(Answer::Yes)
 }
 
-/// What every balancer needs, in the order of the document.
-fn setups(args: &Args, platform: &Platform) -> cli::Result<Vec<Setup>> {
-    let doing = format!("reading {}", args.document);
+/// Builds the setup of every balancer, in document order. Fails if there is none, or if `--node` is not one
+/// of them.
+fn build_setups(args: &Args, platform: &Platform) -> cli::Result<Vec<BalancerSetup>> {
+    let context = format!("reading {}", args.document);
     let names: Vec<_> = platform.balancers().map(|host| host.name.as_str()).collect();
     match &args.node {
-        _ if names.is_empty() => Err(Error::invalid(doing, "no host has the role lb")),
+        _ if names.is_empty() => Err(Error::invalid(context, "no host has the role lb")),
         Some(node) if !names.contains(&node.as_str()) => {
-            let why = format!("{node} is not a load balancer");
-            Err(Error::invalid(doing, why).hint(format!("hosts with the role lb: {}", names.join(", "))))
+            let message = format!("{node} is not a load balancer");
+            Err(Error::invalid(context, message)
+                .hint(format!("hosts with the role lb: {}", names.join(", "))))
         }
         _ => names
             .iter()
-            .map(|name| Setup::new(platform, name, &args.options))
+            .map(|name| BalancerSetup::new(platform, name, &args.options))
             .collect::<Result<_, _>>()
-            .invalid(doing),
+            .invalid(context),
     }
 }
 
-fn write(directory: &std::path::Path, file: &FileRecord) -> cli::Result<()> {
+fn write_file(directory: &std::path::Path, file: &FileRecord) -> cli::Result<()> {
     let path =
         directory.join(file.node.as_deref().unwrap_or_default()).join(file.path.trim_start_matches('/'));
-    let doing = format!("writing {}", path.display());
+    let context = format!("writing {}", path.display());
     if let Some(parent) = path.parent() {
-        std::fs::create_dir_all(parent).context(&doing)?;
+        std::fs::create_dir_all(parent).context(&context)?;
     }
     let mode = u32::from_str_radix(&file.mode, 8).unwrap_or(0o644);
-    files::replace(&path, file.content.as_bytes(), &Attributes::mode(mode)).context(doing)
+    files::replace(&path, file.content.as_bytes(), &Attributes::mode(mode)).context(context)
 }

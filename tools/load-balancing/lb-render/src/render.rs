@@ -1,14 +1,14 @@
-//! The files of a balancer, from templates.
+//! Renders a balancer's files from templates.
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, Error, UndefinedBehavior};
 use records::FileRecord;
 
-use crate::setup::Setup;
+use crate::setup::BalancerSetup;
 
-/// What `--file` can print.
+/// The files that `--file` can print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Kind {
+pub(crate) enum FileKind {
     /// haproxy.cfg
     Haproxy,
     /// keepalived.conf
@@ -17,7 +17,7 @@ pub(crate) enum Kind {
     Sysctl,
 }
 
-/// A template, what it is called in messages, and where its file goes below /etc.
+/// A template's source, its name in messages, and its output path relative to /etc.
 struct Template {
     source: &'static str,
     name: &'static str,
@@ -45,7 +45,7 @@ const PODS: [Template; 2] = [
     template!("keepalived.pod.yaml", "kubernetes/manifests/keepalived.yaml"),
 ];
 
-/// Fills templates; a value that is missing is an error.
+/// Renders templates. An undefined variable is an error.
 pub(crate) struct Renderer(Environment<'static>);
 
 impl Renderer {
@@ -59,43 +59,44 @@ impl Renderer {
                 .keep_trailing_newline(true)
                 .build()?,
         );
-        // Configurations are no HTML: nothing is escaped, whatever the file is called.
+        // Disable HTML escaping, whatever the template's extension.
         environment.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
         environment.set_formatter(|out, state, value| {
             if !state.name().contains(".service") {
                 return minijinja::escape_formatter(out, state, value);
             }
-            // systemd has a meaning of its own for these (systemd.service(5), COMMAND LINES).
+            // Escape the characters that systemd interprets (systemd.service(5), COMMAND LINES).
             let text = value.to_string().replace('\\', r"\\").replace('%', "%%").replace('$', "$$");
             Ok(out.write_str(&text)?)
         });
-        let all = [HAPROXY, KEEPALIVED, SYSCTL, VIPCHECK, NOTIFY].into_iter().chain(SERVICES).chain(PODS);
-        for template in all {
+        let templates =
+            [HAPROXY, KEEPALIVED, SYSCTL, VIPCHECK, NOTIFY].into_iter().chain(SERVICES).chain(PODS);
+        for template in templates {
             environment.add_template(template.name, template.source)?;
         }
         Ok(Self(environment))
     }
 
-    /// One file.
-    pub(crate) fn file(&self, setup: &Setup, kind: Kind) -> Result<FileRecord, Error> {
+    /// Renders the file of one kind.
+    pub(crate) fn render_file(&self, setup: &BalancerSetup, kind: FileKind) -> Result<FileRecord, Error> {
         let template = match kind {
-            Kind::Haproxy => &HAPROXY,
-            Kind::Keepalived => &KEEPALIVED,
-            Kind::Sysctl => &SYSCTL,
+            FileKind::Haproxy => &HAPROXY,
+            FileKind::Keepalived => &KEEPALIVED,
+            FileKind::Sysctl => &SYSCTL,
         };
         self.render(setup, template)
     }
 
-    /// All files a balancer needs.
-    pub(crate) fn files(&self, setup: &Setup) -> Result<Vec<FileRecord>, Error> {
-        let around = if setup.static_pod { &PODS } else { &SERVICES };
+    /// Renders all files of a balancer.
+    pub(crate) fn render_all(&self, setup: &BalancerSetup) -> Result<Vec<FileRecord>, Error> {
+        let launchers = if setup.static_pod { &PODS } else { &SERVICES };
         let watcher = setup.watch.then_some(&VIPCHECK);
         let templates =
-            [&HAPROXY, &KEEPALIVED, &SYSCTL].into_iter().chain(watcher).chain([&NOTIFY]).chain(around);
+            [&HAPROXY, &KEEPALIVED, &SYSCTL].into_iter().chain(watcher).chain([&NOTIFY]).chain(launchers);
         templates.map(|template| self.render(setup, template)).collect()
     }
 
-    fn render(&self, setup: &Setup, template: &Template) -> Result<FileRecord, Error> {
+    fn render(&self, setup: &BalancerSetup, template: &Template) -> Result<FileRecord, Error> {
         let content = self.0.get_template(template.name)?.render(minijinja::value::Serde(setup))?;
         Ok(FileRecord {
             node: Some(setup.node.clone()),
@@ -112,43 +113,50 @@ mod tests {
     use failover::lint::{SourceFile, lint_files};
 
     use super::*;
-    use crate::setup::options;
+    use crate::setup::parse_options;
 
     const EXAMPLE: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 
-    fn changed(changes: &[(&str, &str)]) -> String {
+    fn edited_example(changes: &[(&str, &str)]) -> String {
         changes.iter().fold(EXAMPLE.to_owned(), |text, (from, to)| {
             assert!(text.contains(from), "{from}");
             text.replace(from, to)
         })
     }
 
-    fn rendered(document: &str, words: &[&str]) -> Vec<FileRecord> {
+    fn rendered(document: &str, args: &[&str]) -> Vec<FileRecord> {
         let platform = platform::parse(document).unwrap();
         let renderer = Renderer::new().unwrap();
-        let setups =
-            platform.balancers().map(|host| Setup::new(&platform, &host.name, &options(words)).unwrap());
-        setups.flat_map(|setup| renderer.files(&setup).unwrap()).collect()
+        let setups = platform
+            .balancers()
+            .map(|host| BalancerSetup::new(&platform, &host.name, &parse_options(args)).unwrap());
+        setups.flat_map(|setup| renderer.render_all(&setup).unwrap()).collect()
     }
 
     fn content<'a>(files: &'a [FileRecord], path: &str) -> &'a str {
         &files.iter().find(|file| file.path.ends_with(path)).unwrap().content
     }
 
-    const DUAL: [(&str, &str); 5] = [
+    const DUAL_STACK: [(&str, &str); 5] = [
         ("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]"),
         ("vips: [10.77.0.100]", "vips: [10.77.0.100, \"fd77::100\"]"),
         ("ip: 10.77.0.11}", "ip: 10.77.0.11, ip6: \"fd77::11\"}"),
         ("ip: 10.77.0.12}", "ip: 10.77.0.12, ip6: \"fd77::12\"}"),
         ("advert_ms: 100", "advert_ms: 50"),
     ];
-    const SCRIPT: (&str, &str) =
+    const SCRIPT_MODE: (&str, &str) =
         ("  advert_ms: 100", "  check: {mode: script, interval_ms: 1000}\n  preempt: true\n  advert_ms: 100");
 
     #[test]
-    fn what_we_render_passes_our_own_judgement() {
-        let three = [("  - {name: cp1", "  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n  - {name: cp1")];
-        for document in [changed(&[]), changed(&DUAL), changed(&[SCRIPT]), changed(&three)] {
+    fn rendered_files_pass_lint() {
+        let third_balancer =
+            [("  - {name: cp1", "  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n  - {name: cp1")];
+        for document in [
+            edited_example(&[]),
+            edited_example(&DUAL_STACK),
+            edited_example(&[SCRIPT_MODE]),
+            edited_example(&third_balancer),
+        ] {
             let files: Vec<_> = rendered(&document, &[])
                 .into_iter()
                 .filter(|file| file.path.ends_with("haproxy.cfg") || file.path.ends_with("keepalived.conf"))
@@ -161,41 +169,44 @@ mod tests {
     }
 
     #[test]
-    fn lint_predicts_of_our_files_what_the_document_promises() {
-        for document in [changed(&[]), changed(&DUAL)] {
+    fn lint_of_rendered_files_predicts_the_same_as_the_document() {
+        for document in [edited_example(&[]), edited_example(&DUAL_STACK)] {
             let platform = platform::parse(&document).unwrap();
             let setups: Vec<_> = platform
                 .balancers()
-                .map(|host| Setup::new(&platform, &host.name, &options(&[])).unwrap())
+                .map(|host| BalancerSetup::new(&platform, &host.name, &parse_options(&[])).unwrap())
                 .collect();
-            let promised = crate::advice::timing(&setups).predictions();
-            let wanted = ["haproxy.cfg", "keepalived.conf", "vipcheck.service"];
+            let from_document = crate::advice::worst_case_timing(&setups).predictions();
+            let file_names = ["haproxy.cfg", "keepalived.conf", "vipcheck.service"];
             let files: Vec<_> = rendered(&document, &[])
                 .into_iter()
-                .filter(|file| wanted.iter().any(|name| file.path.ends_with(name)))
+                .filter(|file| file_names.iter().any(|name| file.path.ends_with(name)))
                 .map(|file| {
                     SourceFile::new(&format!("{}{}", file.node.unwrap_or_default(), file.path), &file.content)
                 })
                 .collect();
-            let said = failover::lint::predict(&files).unwrap();
+            let from_lint = failover::lint::predict(&files).unwrap();
             for case in
                 ["haproxy-killed", "haproxy-hung", "keepalived-stopped", "carrier", "failback", "api-killed"]
             {
-                let span = |of: &[load_balancing_records::Prediction]| {
-                    of.iter().find(|one| one.case == case).map(|one| (one.min_ms, one.max_ms))
+                let range_ms = |predictions: &[load_balancing_records::Prediction]| {
+                    predictions
+                        .iter()
+                        .find(|prediction| prediction.case == case)
+                        .map(|prediction| (prediction.min_ms, prediction.max_ms))
                 };
-                assert_eq!(span(&said), span(&promised), "{case}");
+                assert_eq!(range_ms(&from_lint), range_ms(&from_document), "{case}");
             }
         }
     }
 
     #[test]
-    fn the_rhel_family_gets_what_its_unit_lacks() {
-        let files = rendered(&changed(&[("os: debian-12", "os: almalinux-9")]), &[]);
+    fn rhel_drop_in_adds_the_runtime_directory_and_master_socket() {
+        let files = rendered(&edited_example(&[("os: debian-12", "os: almalinux-9")]), &[]);
         let unit = content(&files, "haproxy.service.d/50-bareplane.conf");
         assert!(
             unit.contains("\nRuntimeDirectory=haproxy\n"),
-            "nobody else makes the socket's folder: {unit}"
+            "only the unit creates the socket's directory: {unit}"
         );
         assert!(unit.lines().any(|line| line.starts_with("ExecStart=/") && line.contains(" -S /")), "{unit}");
         let debian = rendered(EXAMPLE, &[]);
@@ -203,20 +214,20 @@ mod tests {
     }
 
     #[test]
-    fn a_path_means_the_same_to_haproxy_and_to_systemd() {
-        let files = rendered(&changed(&[("  advert_ms: 100", "  stats_socket: /run/9%a.sock")]), &[]);
+    fn escapes_percent_signs_only_in_systemd_units() {
+        let files = rendered(&edited_example(&[("  advert_ms: 100", "  stats_socket: /run/9%a.sock")]), &[]);
         assert!(content(&files, "haproxy.cfg").contains("stats socket /run/9%a.sock "));
         assert!(content(&files, "vipcheck.service").contains("--haproxy-socket /run/9%%a.sock "));
     }
 
     #[test]
-    fn the_same_document_gives_the_same_bytes() {
-        assert_eq!(rendered(&changed(&DUAL), &[]), rendered(&changed(&DUAL), &[]));
+    fn rendering_is_deterministic() {
+        assert_eq!(rendered(&edited_example(&DUAL_STACK), &[]), rendered(&edited_example(&DUAL_STACK), &[]));
     }
 
     #[test]
-    fn two_families_share_one_fate() {
-        let files = rendered(&changed(&DUAL), &[]);
+    fn dual_stack_instances_share_one_health_check() {
+        let files = rendered(&edited_example(&DUAL_STACK), &[]);
         let config = content(&files, "keepalived.conf");
         assert_eq!(config.matches("vrrp_instance ").count(), 2);
         assert_eq!(config.matches("track_script {").count(), 1);
@@ -225,21 +236,21 @@ mod tests {
     }
 
     #[test]
-    fn paths_move_with_their_folders() {
+    fn directory_options_relocate_all_paths() {
         let files = rendered(
             EXAMPLE,
             &["--etc-dir", "/lab/lb1/etc", "--run-dir", "/lab/lb1/run", "--tools-dir", "/opt/t"],
         );
         assert!(files.iter().all(|file| file.path.starts_with("/lab/lb1/etc/")));
-        let all: String = files.iter().map(|file| file.content.as_str()).collect();
-        for stray in [" /run/", "\"/run/", "=/run/", " /etc/", "=/etc/", "/usr/local/bin/"] {
-            assert!(!all.contains(stray), "{stray}");
+        let all_content: String = files.iter().map(|file| file.content.as_str()).collect();
+        for default_path in [" /run/", "\"/run/", "=/run/", " /etc/", "=/etc/", "/usr/local/bin/"] {
+            assert!(!all_content.contains(default_path), "{default_path}");
         }
-        assert!(all.contains("/opt/t/ha-vipcheck --track-age /lab/lb1/run/bareplane/vip.track"));
+        assert!(all_content.contains("/opt/t/ha-vipcheck --track-age /lab/lb1/run/bareplane/vip.track"));
     }
 
     #[test]
-    fn an_old_haproxy_is_told_only_what_it_knows() {
+    fn omits_options_that_an_old_haproxy_lacks() {
         assert!(content(&rendered(EXAMPLE, &[]), "haproxy.cfg").contains("clitcpka-idle"));
         assert!(
             !content(&rendered(EXAMPLE, &["--haproxy-version", "2.2"]), "haproxy.cfg")
@@ -257,10 +268,10 @@ mod tests {
     }
 
     #[test]
-    fn the_watcher_finds_the_socket_of_a_pod_wherever_it_is() {
+    fn mounts_the_stats_socket_directory_into_the_pod() {
         let mounts = |socket: &str| {
             let socket = format!("  stats_socket: {socket}\n  advert_ms: 100");
-            let document = changed(&[("  advert_ms: 100", socket.as_str())]);
+            let document = edited_example(&[("  advert_ms: 100", socket.as_str())]);
             let files = rendered(&document, &["--static-pod", "--keepalived-image", "k"]);
             content(&files, "manifests/haproxy.yaml").matches("\"/var/lib/haproxy\"").count()
         };

@@ -1,4 +1,4 @@
-//! One balancer's setup: what the templates fill in.
+//! Derives the template variables of one balancer from the platform document and the options.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -9,7 +9,7 @@ use failover::{Detection, Timing, VrrpVersion};
 use platform::{CheckMode, Host, LoadBalancing, Platform};
 use serde::Serialize;
 
-/// What the document does not say.
+/// Rendering options that are not in the platform document.
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Render static pods for the kubelet instead of systemd drop-ins
@@ -25,34 +25,36 @@ pub(crate) struct Options {
     #[arg(long, value_name = "VERSION", default_value = "2.6")]
     haproxy_version: HaproxyVersion,
     /// Directory to use instead of /etc on the balancers
-    #[arg(long, value_name = "DIR", default_value = "/etc", value_parser = absolute)]
+    #[arg(long, value_name = "DIR", default_value = "/etc", value_parser = parse_absolute_path)]
     etc_dir: String,
     /// Directory to use instead of /run on the balancers
-    #[arg(long, value_name = "DIR", default_value = "/run", value_parser = absolute)]
+    #[arg(long, value_name = "DIR", default_value = "/run", value_parser = parse_absolute_path)]
     run_dir: String,
     /// Directory of ha-vipcheck and ha-notify on the balancers
-    #[arg(long, value_name = "DIR", default_value = installed(), value_parser = absolute)]
+    #[arg(long, value_name = "DIR", default_value = default_tools_dir(), value_parser = parse_absolute_path)]
     tools_dir: String,
 }
 
-/// The balancers have what this machine has: Debian's package, or what `just install` brings.
-fn installed() -> &'static str {
-    let packaged = std::env::current_exe().is_ok_and(|program| program.parent() == Some("/usr/bin".as_ref()));
-    if packaged { "/usr/bin" } else { "/usr/local/bin" }
+/// Returns the default of `--tools-dir`, assuming that the balancers were installed like this machine: from
+/// the Debian package or by `just install`.
+fn default_tools_dir() -> &'static str {
+    let is_packaged =
+        std::env::current_exe().is_ok_and(|program| program.parent() == Some("/usr/bin".as_ref()));
+    if is_packaged { "/usr/bin" } else { "/usr/local/bin" }
 }
 
-/// A path that every program understands the same, unquoted.
-fn absolute(text: &str) -> Result<String, String> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@".contains(c);
+/// Accepts only absolute paths that need no quoting in any of the rendered files.
+fn parse_absolute_path(text: &str) -> Result<String, String> {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "/._-+:@".contains(c);
     match text.strip_suffix('/').unwrap_or(text) {
-        path if path.starts_with('/') && path.chars().all(plain) && !path.contains("..") => {
+        path if path.starts_with('/') && path.chars().all(is_safe) && !path.contains("..") => {
             Ok(path.to_owned())
         }
         _ => Err("must be an absolute path of letters, digits and ._-+:@".to_owned()),
     }
 }
 
-/// A version of haproxy that can be rendered for.
+/// Major and minor version of haproxy; 2.2 or later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HaproxyVersion(u32, u32);
 
@@ -69,32 +71,32 @@ impl FromStr for HaproxyVersion {
     }
 }
 
-/// Why a balancer cannot be rendered for.
+/// Reason why a balancer's files cannot be rendered.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Trouble {
-    /// The document has no `load_balancing` block, no such balancer, or no address.
+pub(crate) enum SetupError {
+    /// The document lacks the named value, such as `load_balancing` or a host's address.
     Missing(String),
-    /// A host has no address of a family that a virtual address has.
-    Address(String, Family),
+    /// A host has no address in the IP family of one of the VIPs.
+    NoAddressInFamily(String, Family),
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for SetupError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Missing(what) => write!(f, "{what} is missing"),
-            Self::Address(host, family) => {
+            Self::Missing(name) => write!(f, "{name} is missing"),
+            Self::NoAddressInFamily(host, family) => {
                 write!(f, "{host} has no {family:?} address, but a virtual address is {family:?}")
             }
         }
     }
 }
 
-impl std::error::Error for Trouble {}
+impl std::error::Error for SetupError {}
 
-/// One balancer's setup.
+/// The template variables of one balancer. The templates refer to the fields by name.
 #[derive(Debug, Serialize)]
-#[expect(clippy::struct_excessive_bools, reason = "a template asks yes or no")]
-pub(crate) struct Setup {
+#[expect(clippy::struct_excessive_bools, reason = "each is a condition in a template")]
+pub(crate) struct BalancerSetup {
     pub(crate) node: String,
     pub(crate) static_pod: bool,
     pub(crate) watch: bool,
@@ -106,22 +108,22 @@ pub(crate) struct Setup {
     pub(crate) advert_ms: u32,
     advert_s: String,
     pub(crate) preempt: bool,
-    /// Whether there are two families.
+    /// Whether there are both IPv4 and IPv6 VIPs.
     dual: bool,
     families: Vec<FamilySetup>,
     servers: Vec<Server>,
-    /// The loopback address haproxy listens on, as it stands in a URL.
+    /// The loopback address that haproxy listens on, in URL form.
     loopback: &'static str,
     check: Check,
     pub(crate) paths: Paths,
     images: Images,
-    /// Whether haproxy knows the times of TCP keep-alives (2.4).
+    /// Whether haproxy supports TCP keep-alive timers (2.4 and later).
     keepalive_times: bool,
-    /// Whether its system is of the RHEL family, whose units are others.
+    /// Whether the host is of the RHEL family, whose systemd units differ.
     el: bool,
 }
 
-/// A virtual address and the instance that moves it.
+/// The VIP of one IP family, and its VRRP instance.
 #[derive(Debug, Serialize)]
 struct FamilySetup {
     instance: &'static str,
@@ -154,7 +156,7 @@ struct Images {
     keepalived: Option<String>,
 }
 
-/// Where things are on the balancer.
+/// Paths of files and directories on the balancer.
 #[derive(Debug, Serialize)]
 pub(crate) struct Paths {
     pub(crate) etc: String,
@@ -164,7 +166,7 @@ pub(crate) struct Paths {
     track: String,
     fifo: String,
     socket: String,
-    /// The folder of the socket; `None` if it is below `run`.
+    /// Directory of the stats socket; `None` if it is under `run`.
     socket_dir: Option<String>,
     master: String,
     pidfile: String,
@@ -175,10 +177,10 @@ pub(crate) struct Paths {
     pub(crate) keepalived: String,
 }
 
-impl Setup {
-    /// The setup of one balancer of a platform.
-    pub(crate) fn new(platform: &Platform, name: &str, options: &Options) -> Result<Self, Trouble> {
-        let missing = |what: &str| Trouble::Missing(what.to_owned());
+impl BalancerSetup {
+    /// Builds the setup of the balancer called `name`.
+    pub(crate) fn new(platform: &Platform, name: &str, options: &Options) -> Result<Self, SetupError> {
+        let missing = |field: &str| SetupError::Missing(field.to_owned());
         let balancing = platform.load_balancing.as_ref().ok_or_else(|| missing("load_balancing"))?;
         let host = platform.host(name).ok_or_else(|| missing(name))?;
         let families = families(platform, host)?;
@@ -201,18 +203,18 @@ impl Setup {
             loopback: if first.v6 { "[::1]" } else { "127.0.0.1" },
             families,
             servers: servers(platform)?,
-            check: Check::of(balancing),
+            check: Check::new(balancing),
             paths: Paths::new(balancing, options),
             images: Images {
                 haproxy: options.haproxy_image.clone(),
                 keepalived: options.keepalived_image.clone(),
             },
             keepalive_times: options.haproxy_version >= HaproxyVersion(2, 4),
-            el: host.os.as_deref().is_some_and(is_el),
+            el: host.os.as_deref().is_some_and(is_rhel_family),
         })
     }
 
-    /// The timers of a failover to a balancer of this priority.
+    /// Returns the timers of a failover to a balancer with `priority`.
     pub(crate) fn timing(&self, priority: u8) -> Timing {
         let Check { interval_ms, timeout_ms, interval_s, fall, .. } = self.check;
         let detection = if self.watch {
@@ -230,20 +232,21 @@ impl Setup {
     }
 }
 
-/// `rhel-9`, `rocky-9.4`, `AlmaLinux 9`.
-fn is_el(os: &str) -> bool {
+/// Returns whether `os` is of the RHEL family, such as `rhel-9`, `rocky-9.4` or `AlmaLinux 9`.
+fn is_rhel_family(os: &str) -> bool {
     let os = os.to_ascii_lowercase();
     ["rhel", "red", "rocky", "alma", "centos", "oracle", "ol-", "fedora"]
         .iter()
         .any(|name| os.starts_with(name))
 }
 
-fn families(platform: &Platform, host: &Host) -> Result<Vec<FamilySetup>, Trouble> {
-    let one = |vip: &IpAddr| {
+fn families(platform: &Platform, host: &Host) -> Result<Vec<FamilySetup>, SetupError> {
+    let setup_for = |vip: &IpAddr| {
         let family = Family::from_address(*vip);
-        let address =
-            |host: &Host| host.address(family).ok_or_else(|| Trouble::Address(host.name.clone(), family));
-        let others = platform.balancers().filter(|other| other.name != host.name);
+        let address = |host: &Host| {
+            host.address(family).ok_or_else(|| SetupError::NoAddressInFamily(host.name.clone(), family))
+        };
+        let peer_hosts = platform.balancers().filter(|peer| peer.name != host.name);
         let v6 = vip.is_ipv6();
         Ok(FamilySetup {
             instance: if v6 { "VI_6" } else { "VI_4" },
@@ -252,29 +255,28 @@ fn families(platform: &Platform, host: &Host) -> Result<Vec<FamilySetup>, Troubl
             vip: *vip,
             bits: if v6 { 128 } else { 32 },
             source: address(host)?,
-            peers: others.map(address).collect::<Result<_, _>>()?,
+            peers: peer_hosts.map(address).collect::<Result<_, _>>()?,
         })
     };
-    platform.network.vips.iter().map(one).collect()
+    platform.network.vips.iter().map(setup_for).collect()
 }
 
-/// The API servers, asked over IPv4 where they have both.
-fn servers(platform: &Platform) -> Result<Vec<Server>, Trouble> {
-    let one = |host: &Host| {
+/// Returns the API servers, with the IPv4 address of those that have both families.
+fn servers(platform: &Platform) -> Result<Vec<Server>, SetupError> {
+    let server_for = |host: &Host| {
         let address =
-            host.addresses().next().ok_or_else(|| Trouble::Missing(format!("{}'s address", host.name)))?;
+            host.addresses().next().ok_or_else(|| SetupError::Missing(format!("{}'s address", host.name)))?;
         Ok(Server { name: host.name.clone(), address: (address, platform.network.api_port).into() })
     };
-    platform.control_planes().map(one).collect()
+    platform.control_planes().map(server_for).collect()
 }
 
 impl Check {
-    fn of(balancing: &LoadBalancing) -> Self {
+    fn new(balancing: &LoadBalancing) -> Self {
         let platform::Check { interval_ms, rise, fall, .. } = balancing.check;
         Self {
             interval_ms,
-            // Longer than the pause between two questions: one late answer on a
-            // busy machine is no failure.
+            // Twice the interval, so that one late response on a busy machine is not a failure.
             timeout_ms: 2 * interval_ms,
             interval_s: interval_ms.div_ceil(1000),
             rise,
@@ -286,14 +288,14 @@ impl Check {
 impl Paths {
     fn new(balancing: &LoadBalancing, options: &Options) -> Self {
         let Options { etc_dir: etc, run_dir: run, tools_dir: tools, .. } = options;
-        // What the document places below /etc or /run moves with them.
-        let moved = |path: &str| match path.strip_prefix("/run/") {
+        // Paths from the document under /etc or /run follow `--etc-dir` and `--run-dir`.
+        let relocate = |path: &str| match path.strip_prefix("/run/") {
             Some(rest) => format!("{run}/{rest}"),
             None => {
                 path.strip_prefix("/etc/").map_or_else(|| path.to_owned(), |rest| format!("{etc}/{rest}"))
             }
         };
-        let socket = moved(&balancing.stats_socket);
+        let socket = relocate(&balancing.stats_socket);
         let dir = if socket.starts_with(&format!("{run}/")) { None } else { socket.rsplit_once('/') };
         Self {
             etc: etc.clone(),
@@ -306,7 +308,7 @@ impl Paths {
             socket,
             master: format!("{run}/haproxy-master.sock"),
             pidfile: format!("{run}/haproxy.pid"),
-            ca: moved(&balancing.ca_file),
+            ca: relocate(&balancing.ca_file),
             haproxy_dir: format!("{etc}/haproxy"),
             haproxy: format!("{etc}/haproxy/haproxy.cfg"),
             keepalived_dir: format!("{etc}/keepalived"),
@@ -315,16 +317,16 @@ impl Paths {
     }
 }
 
-/// For tests of other modules: what the command line says when it says nothing.
+/// Parses `args` as rendering options, for tests.
 #[cfg(test)]
-pub(crate) fn options(words: &[&str]) -> Options {
+pub(crate) fn parse_options(args: &[&str]) -> Options {
     use clap::Parser;
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         options: Options,
     }
-    Line::parse_from(std::iter::once(&"lb-render").chain(words)).options
+    TestCli::parse_from(std::iter::once(&"lb-render").chain(args)).options
 }
 
 #[cfg(test)]
@@ -341,9 +343,9 @@ mod tests {
 
     #[test]
     fn paths_that_would_need_quotes_are_refused() {
-        assert_eq!(absolute("/tmp/lab/lb1/").unwrap(), "/tmp/lab/lb1");
+        assert_eq!(parse_absolute_path("/tmp/lab/lb1/").unwrap(), "/tmp/lab/lb1");
         for path in ["run", "/a b", "/a\"", "/a/../b", "/a#"] {
-            assert!(absolute(path).is_err(), "{path}");
+            assert!(parse_absolute_path(path).is_err(), "{path}");
         }
     }
 }
