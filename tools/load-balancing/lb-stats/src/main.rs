@@ -68,9 +68,12 @@
 //! reach its state, or sessions remained at the time limit; 2 invalid arguments, assertion or name; 3 the socket
 //! does not exist, or haproxy does not answer properly in time: try again.
 
+// `Haproxy` fetches servers and processes from the sockets or from a saved response. `expression` parses and
+// evaluates `--assert`, `metrics` converts the data to metrics, and `server_state` implements `drain`,
+// `maint` and `ready`.
 mod expression;
 mod metrics;
-mod switch;
+mod server_state;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -80,8 +83,8 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error};
 use haproxy::{LbServer, LbWorker, Socket, State};
 
-use crate::expression::{Expression, Known};
-use crate::switch::Name;
+use crate::expression::{Expression, Snapshot};
+use crate::server_state::ServerName;
 
 #[derive(Debug, Parser)]
 struct Args {
@@ -104,11 +107,11 @@ struct Args {
     #[arg(long = "metrics", value_name = "FILE", global = true)]
     metrics_file: Option<PathBuf>,
     #[command(subcommand)]
-    verb: Option<Verb>,
+    command: Option<Command>,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Command {
     /// Print a record for each server
     Show {
         /// Only the servers of this backend
@@ -120,18 +123,18 @@ enum Verb {
     /// Print a record for each metric
     Metrics,
     /// Send a server no new sessions
-    Drain(Switch),
+    Drain(SetStateArgs),
     /// Take a server out of service
-    Maint(Switch),
+    Maint(SetStateArgs),
     /// Put a server back into service
-    Ready(Switch),
+    Ready(SetStateArgs),
 }
 
 #[derive(Debug, clap::Args)]
-struct Switch {
+struct SetStateArgs {
     /// The server, as BACKEND/SERVER
     #[arg(value_name = "BACKEND/SERVER")]
-    name: Name,
+    name: ServerName,
     /// Wait until the server has at most COUNT sessions
     #[arg(long, value_name = "COUNT")]
     wait_sessions: Option<u64>,
@@ -142,23 +145,23 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
-    let haproxy = Haproxy::of(args)?;
-    let answer = match &args.verb {
-        Some(Verb::Show { backend }) => {
+    let haproxy = Haproxy::new(args)?;
+    let answer = match &args.command {
+        Some(Command::Show { backend }) => {
             haproxy.servers(backend.as_deref())?.iter().try_for_each(|server| out.emit(server))?;
             Answer::Yes
         }
-        Some(Verb::Workers) => {
+        Some(Command::Workers) => {
             haproxy.workers()?.iter().try_for_each(|worker| out.emit(worker))?;
             Answer::Yes
         }
-        Some(Verb::Metrics) => {
-            haproxy.measure()?.iter().try_for_each(|metric| out.emit(metric))?;
+        Some(Command::Metrics) => {
+            haproxy.collect_metrics()?.iter().try_for_each(|metric| out.emit(metric))?;
             Answer::Yes
         }
-        Some(Verb::Drain(switch)) => switch::to(&haproxy, State::Drain, switch, out)?,
-        Some(Verb::Maint(switch)) => switch::to(&haproxy, State::Maint, switch, out)?,
-        Some(Verb::Ready(switch)) => switch::to(&haproxy, State::Ready, switch, out)?,
+        Some(Command::Drain(state_args)) => server_state::set_state(&haproxy, State::Drain, state_args, out)?,
+        Some(Command::Maint(state_args)) => server_state::set_state(&haproxy, State::Maint, state_args, out)?,
+        Some(Command::Ready(state_args)) => server_state::set_state(&haproxy, State::Ready, state_args, out)?,
         None if args.assertions.is_empty() && args.metrics_file.is_none() => {
             haproxy.servers(None)?.iter().try_for_each(|server| out.emit(server))?;
             Answer::Yes
@@ -166,45 +169,46 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         None => Answer::Yes,
     };
     if let Some(file) = &args.metrics_file {
-        metrics::write(file, &haproxy.measure()?)?;
+        metrics::write(file, &haproxy.collect_metrics()?)?;
     }
-    let holds = assert(&args.assertions, &haproxy, out)?;
-    Ok(if holds { answer } else { Answer::No })
+    let all_passed = check_assertions(&args.assertions, &haproxy, out)?;
+    Ok(if all_passed { answer } else { Answer::No })
 }
 
-fn assert(assertions: &[Expression], haproxy: &Haproxy, out: &mut cli::Out) -> cli::Result<bool> {
+fn check_assertions(assertions: &[Expression], haproxy: &Haproxy, out: &mut cli::Out) -> cli::Result<bool> {
     if assertions.is_empty() {
         return Ok(true);
     }
     let servers =
-        if assertions.iter().any(Expression::asks_servers) { haproxy.servers(None)? } else { vec![] };
-    let workers = if assertions.iter().any(Expression::asks_workers) { haproxy.workers()? } else { vec![] };
-    let known = Known { servers: &servers, workers: &workers };
-    let mut all = true;
+        if assertions.iter().any(Expression::needs_servers) { haproxy.servers(None)? } else { vec![] };
+    let workers = if assertions.iter().any(Expression::needs_workers) { haproxy.workers()? } else { vec![] };
+    let snapshot = Snapshot { servers: &servers, workers: &workers };
+    let mut all_passed = true;
     for assertion in assertions {
-        let judged = assertion.judge(&known).invalid(format!("judging `{assertion}`"))?;
-        all &= judged.status == records::Status::Pass;
-        out.emit(&records::Finding { target: haproxy.name(), ..judged })?;
+        let finding = assertion.evaluate(&snapshot).invalid(format!("judging `{assertion}`"))?;
+        all_passed &= finding.status == records::Status::Pass;
+        out.emit(&records::Finding { target: haproxy.name(), ..finding })?;
     }
-    Ok(all)
+    Ok(all_passed)
 }
 
-/// Whom to ask, and until when.
+/// The sources of haproxy's state, and the deadline for all requests.
 #[derive(Debug)]
 struct Haproxy {
-    /// The stats socket; `None` if an answer was saved.
+    /// The stats socket; `None` with `--stats-file`.
     stats: Option<Socket>,
-    /// The saved answer's name and its servers, read once: standard input has no second time.
-    typed: Option<(cli::Input, Vec<LbServer>)>,
+    /// The `--stats-file` input and its servers. They are parsed once, because standard input cannot be
+    /// reread.
+    saved_stats: Option<(cli::Input, Vec<LbServer>)>,
     master: Option<Socket>,
     deadline: Instant,
 }
 
-/// Far above the typed form of a thousand servers.
-const TYPED_BYTES: u64 = 16 << 20;
+/// Size limit for `--stats-file`; far above the output for a thousand servers.
+const MAX_SAVED_STATS_BYTES: u64 = 16 << 20;
 
 impl Haproxy {
-    fn of(args: &Args) -> cli::Result<Self> {
+    fn new(args: &Args) -> cli::Result<Self> {
         let master = args.master.clone().map(Socket::new);
         let stats = match &args.stats_file {
             Some(_) => None,
@@ -218,29 +222,34 @@ impl Haproxy {
             return Err(Error::invalid("reading arguments", "no haproxy socket given")
                 .hint("use --socket /run/haproxy/admin.sock, or --master for the master socket"));
         }
-        let typed =
-            args.stats_file.clone().map(|input| saved(&input).map(|servers| (input, servers))).transpose()?;
-        Ok(Self { stats, typed, master, deadline: Instant::now() + *args.timeout })
+        let saved_stats = args
+            .stats_file
+            .clone()
+            .map(|input| read_saved_stats(&input).map(|servers| (input, servers)))
+            .transpose()?;
+        Ok(Self { stats, saved_stats, master, deadline: Instant::now() + *args.timeout })
     }
 
     fn name(&self) -> String {
-        match (&self.stats, &self.typed) {
+        match (&self.stats, &self.saved_stats) {
             (Some(stats), _) => stats.path().display().to_string(),
             (None, typed) => typed.as_ref().map(|(input, _)| input.to_string()).unwrap_or_default(),
         }
     }
 
     fn stats(&self) -> cli::Result<&Socket> {
-        let why = "a saved answer cannot be changed";
-        self.stats.as_ref().ok_or_else(|| Error::invalid("reading arguments", why).hint("name the --socket"))
+        let message = "a saved answer cannot be changed";
+        self.stats
+            .as_ref()
+            .ok_or_else(|| Error::invalid("reading arguments", message).hint("name the --socket"))
     }
 
     fn servers(&self, backend: Option<&str>) -> cli::Result<Vec<LbServer>> {
-        let Some((_, servers)) = &self.typed else {
+        let Some((_, servers)) = &self.saved_stats else {
             return self.stats()?.servers(backend, self.deadline).context(format!("asking {}", self.name()));
         };
-        let of_backend = |server: &&LbServer| backend.is_none_or(|backend| backend == server.backend);
-        Ok(servers.iter().filter(of_backend).cloned().collect())
+        let is_in_backend = |server: &&LbServer| backend.is_none_or(|backend| backend == server.backend);
+        Ok(servers.iter().filter(is_in_backend).cloned().collect())
     }
 
     fn workers(&self) -> cli::Result<Vec<LbWorker>> {
@@ -251,13 +260,13 @@ impl Haproxy {
         master.processes(self.deadline).context(format!("asking {}", master.path().display()))
     }
 
-    fn measure(&self) -> cli::Result<Vec<monitoring_records::Metric>> {
+    fn collect_metrics(&self) -> cli::Result<Vec<monitoring_records::Metric>> {
         let workers = if self.master.is_some() { self.workers()? } else { Vec::new() };
-        Ok(metrics::of(&self.servers(None)?, &workers))
+        Ok(metrics::collect(&self.servers(None)?, &workers))
     }
 }
 
-/// The servers of a saved answer.
-fn saved(input: &cli::Input) -> cli::Result<Vec<LbServer>> {
-    haproxy::parse_servers(&input.read_text(TYPED_BYTES)?).invalid(format!("reading {input}"))
+/// Reads the servers from saved `show stat` output.
+fn read_saved_stats(input: &cli::Input) -> cli::Result<Vec<LbServer>> {
+    haproxy::parse_servers(&input.read_text(MAX_SAVED_STATS_BYTES)?).invalid(format!("reading {input}"))
 }

@@ -1,4 +1,4 @@
-//! The same as numbers, for whoever stores numbers.
+//! Converts haproxy's servers and processes to metric records and a Prometheus textfile.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,7 +9,7 @@ use files::Attributes;
 use haproxy::{LbServer, LbWorker, WorkerRole};
 use monitoring_records::Metric;
 
-/// Name, unit and meaning of every metric.
+/// Name, unit and help text of every metric.
 const METRICS: [(&str, Option<&str>, &str); 9] = [
     ("lb_server_up", None, "1 if the server gets new sessions, else 0"),
     ("lb_server_sessions", None, "Sessions the server has now"),
@@ -22,15 +22,15 @@ const METRICS: [(&str, Option<&str>, &str); 9] = [
     ("lb_failed_reloads", None, "Reloads in a row that failed"),
 ];
 
-/// What servers and processes amount to in numbers; unknown ones are left out.
-pub(crate) fn of(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric> {
+/// Builds the metrics of the servers and processes. Values that haproxy did not report are omitted.
+pub(crate) fn collect(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric> {
     let time = cli::rfc3339(SystemTime::now()).to_string();
     let metric = |name: &str, target: String, labels: &[(&str, &str)], value: u64| Metric {
         name: name.to_owned(),
         target,
         #[expect(clippy::cast_precision_loss, reason = "counts stay below 2^53")]
         value: Some(value as f64),
-        unit: METRICS.iter().find(|one| one.0 == name).and_then(|one| one.1).map(str::to_owned),
+        unit: METRICS.iter().find(|entry| entry.0 == name).and_then(|entry| entry.1).map(str::to_owned),
         labels: labels.iter().map(|(label, value)| ((*label).to_owned(), (*value).to_owned())).collect(),
         time: time.clone(),
         ..Metric::default()
@@ -58,8 +58,8 @@ pub(crate) fn of(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric> {
         metrics.push(metric("lb_backend_up", backend.to_owned(), &[("backend", backend)], up.count() as u64));
     }
     if let Some(master) = workers.iter().find(|process| process.role == WorkerRole::Master) {
-        let old = workers.iter().filter(|process| process.role == WorkerRole::OldWorker).count();
-        metrics.push(metric("lb_old_workers", "haproxy".into(), &[], old as u64));
+        let old_workers = workers.iter().filter(|process| process.role == WorkerRole::OldWorker).count();
+        metrics.push(metric("lb_old_workers", "haproxy".into(), &[], old_workers as u64));
         let failed = master.failed_reloads.unwrap_or_default();
         metrics.push(metric("lb_failed_reloads", "haproxy".into(), &[], failed));
     }
@@ -86,12 +86,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_known_is_left_out_and_the_textfile_groups_by_name() {
+    fn omits_unknown_values_and_groups_the_textfile_by_name() {
         let text = "S.3.1.0.pxname.1:K:str:api\nS.3.1.1.svname.1:K:str:cp1\nS.3.1.4.scur.1:M:u32:2\nS.3.1.17.status.1:S:str:UP\n";
         let text =
             format!("{text}{}", text.replace(".3.1.", ".3.2.").replace("cp1", "cp2").replace("UP", "DOWN"));
         let servers = haproxy::parse_servers(&text).unwrap();
-        let metrics = of(&servers, &[]);
+        let metrics = collect(&servers, &[]);
         assert!(metrics.iter().all(|metric| metric.name != "lb_server_rate"));
         assert_eq!(
             textfile(&metrics),

@@ -1,25 +1,25 @@
-//! The functions of an assertion.
+//! Functions that assertions can call, such as `up(BACKEND)`.
 
 use std::fmt;
 
 use load_balancing_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 
-use super::NoSuch;
+use super::UnknownName;
 
-/// What haproxy told.
+/// The servers and processes that haproxy reported.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Known<'a> {
+pub(crate) struct Snapshot<'a> {
     pub(crate) servers: &'a [LbServer],
     pub(crate) workers: &'a [LbWorker],
 }
 
-/// A function and what it is asked of.
+/// A function call with its argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Call {
     pub(super) function: Function,
     /// The backend; `None` for all.
     pub(super) backend: Option<String>,
-    /// The server; `None` for all of the backend.
+    /// The server; `None` for all servers of the backend.
     pub(super) server: Option<String>,
 }
 
@@ -41,10 +41,10 @@ pub(super) enum Function {
     FailedReloads,
 }
 
-/// What a call may name between its parentheses.
+/// The kind of argument that a function accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Takes {
-    Nothing,
+pub(super) enum ArgumentKind {
+    None,
     Backend,
     BackendOrServer,
     Server,
@@ -53,51 +53,53 @@ pub(super) enum Takes {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Value {
     Number(u64),
-    Word(String),
+    Status(String),
 }
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(number) => number.fmt(f),
-            Self::Word(word) => word.fmt(f),
+            Self::Status(status) => status.fmt(f),
         }
     }
 }
 
-/// Every function with its name and what it takes.
-pub(super) const FUNCTIONS: [(&str, Function, Takes); 14] = [
-    ("up", Function::Up, Takes::Backend),
-    ("down", Function::Down, Takes::Backend),
-    ("drain", Function::Drain, Takes::Backend),
-    ("maint", Function::Maint, Takes::Backend),
-    ("total", Function::Total, Takes::Backend),
-    ("sessions", Function::Sessions, Takes::BackendOrServer),
-    ("rate", Function::Rate, Takes::BackendOrServer),
-    ("failures", Function::Failures, Takes::BackendOrServer),
-    ("downtime", Function::Downtime, Takes::BackendOrServer),
-    ("status", Function::Status, Takes::Server),
-    ("workers", Function::Workers, Takes::Nothing),
-    ("old_workers", Function::OldWorkers, Takes::Nothing),
-    ("oldest", Function::Oldest, Takes::Nothing),
-    ("failed_reloads", Function::FailedReloads, Takes::Nothing),
+/// Name, function and argument kind of every function.
+pub(super) const FUNCTIONS: [(&str, Function, ArgumentKind); 14] = [
+    ("up", Function::Up, ArgumentKind::Backend),
+    ("down", Function::Down, ArgumentKind::Backend),
+    ("drain", Function::Drain, ArgumentKind::Backend),
+    ("maint", Function::Maint, ArgumentKind::Backend),
+    ("total", Function::Total, ArgumentKind::Backend),
+    ("sessions", Function::Sessions, ArgumentKind::BackendOrServer),
+    ("rate", Function::Rate, ArgumentKind::BackendOrServer),
+    ("failures", Function::Failures, ArgumentKind::BackendOrServer),
+    ("downtime", Function::Downtime, ArgumentKind::BackendOrServer),
+    ("status", Function::Status, ArgumentKind::Server),
+    ("workers", Function::Workers, ArgumentKind::None),
+    ("old_workers", Function::OldWorkers, ArgumentKind::None),
+    ("oldest", Function::Oldest, ArgumentKind::None),
+    ("failed_reloads", Function::FailedReloads, ArgumentKind::None),
 ];
 
 impl Call {
-    pub(super) fn of_workers(&self) -> bool {
-        FUNCTIONS.iter().any(|(_, function, takes)| *function == self.function && *takes == Takes::Nothing)
+    pub(super) fn is_about_workers(&self) -> bool {
+        FUNCTIONS
+            .iter()
+            .any(|(_, function, argument)| *function == self.function && *argument == ArgumentKind::None)
     }
 
-    pub(super) fn is_word(&self) -> bool {
+    pub(super) fn is_status(&self) -> bool {
         self.function == Function::Status
     }
 
-    pub(super) fn value(&self, known: &Known) -> Result<Value, NoSuch> {
-        let servers = self.servers(known)?;
+    pub(super) fn evaluate(&self, snapshot: &Snapshot) -> Result<Value, UnknownName> {
+        let servers = self.matching_servers(snapshot)?;
         let count = |status| servers.iter().filter(|server| server.status == status).count() as u64;
         let sum =
             |field: fn(&LbServer) -> Option<u64>| servers.iter().filter_map(|server| field(server)).sum();
-        let role = |role| known.workers.iter().filter(move |worker| worker.role == role);
+        let with_role = |with_role| snapshot.workers.iter().filter(move |worker| worker.role == with_role);
         Ok(Value::Number(match self.function {
             Function::Up => servers.iter().filter(|server| server.status.accepts_sessions()).count() as u64,
             Function::Down => count(ServerStatus::Down),
@@ -110,27 +112,32 @@ impl Call {
             Function::Downtime => sum(|server| server.downtime_s),
             Function::Status => {
                 let status = servers.first().map_or(ServerStatus::Unknown, |server| server.status);
-                return Ok(Value::Word(status.as_str().to_owned()));
+                return Ok(Value::Status(status.as_str().to_owned()));
             }
-            Function::Workers => role(WorkerRole::Worker).count() as u64,
-            Function::OldWorkers => role(WorkerRole::OldWorker).count() as u64,
-            Function::Oldest => role(WorkerRole::OldWorker).map(|worker| worker.uptime_s).max().unwrap_or(0),
+            Function::Workers => with_role(WorkerRole::Worker).count() as u64,
+            Function::OldWorkers => with_role(WorkerRole::OldWorker).count() as u64,
+            Function::Oldest => {
+                with_role(WorkerRole::OldWorker).map(|worker| worker.uptime_s).max().unwrap_or(0)
+            }
             Function::FailedReloads => {
-                role(WorkerRole::Master).filter_map(|master| master.failed_reloads).sum()
+                with_role(WorkerRole::Master).filter_map(|master| master.failed_reloads).sum()
             }
         }))
     }
 
-    fn servers<'a>(&self, known: &Known<'a>) -> Result<Vec<&'a LbServer>, NoSuch> {
-        let named = |name: &Option<String>, own: &str| name.as_deref().is_none_or(|name| name == own);
-        let of_backend = known.servers.iter().filter(|server| named(&self.backend, &server.backend));
-        let all: Vec<_> = of_backend.filter(|server| named(&self.server, &server.server)).collect();
+    fn matching_servers<'a>(&self, snapshot: &Snapshot<'a>) -> Result<Vec<&'a LbServer>, UnknownName> {
+        let is_selected =
+            |filter: &Option<String>, actual: &str| filter.as_deref().is_none_or(|filter| filter == actual);
+        let in_backend = snapshot.servers.iter().filter(|server| is_selected(&self.backend, &server.backend));
+        let servers: Vec<_> = in_backend.filter(|server| is_selected(&self.server, &server.server)).collect();
         match (&self.backend, &self.server) {
-            (Some(backend), Some(server)) if all.is_empty() => {
-                Err(NoSuch(format!("server {backend}/{server}")))
+            (Some(backend), Some(server)) if servers.is_empty() => {
+                Err(UnknownName(format!("server {backend}/{server}")))
             }
-            (Some(backend), None) if all.is_empty() => Err(NoSuch(format!("server in a backend {backend}"))),
-            _ => Ok(all),
+            (Some(backend), None) if servers.is_empty() => {
+                Err(UnknownName(format!("server in a backend {backend}")))
+            }
+            _ => Ok(servers),
         }
     }
 }

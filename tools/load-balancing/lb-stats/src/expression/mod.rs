@@ -1,4 +1,4 @@
-//! What `--assert` says: comparisons of what haproxy tells with what it should.
+//! Expressions of `--assert`: their syntax tree and evaluation.
 
 mod call;
 mod parse;
@@ -8,10 +8,10 @@ use std::str::FromStr;
 
 use records::{Finding, Severity, Status};
 
-pub(crate) use call::Known;
+pub(crate) use call::Snapshot;
 use call::{Call, Value};
 
-/// An assertion.
+/// A parsed assertion, with its source text.
 #[derive(Clone, Debug)]
 pub(crate) struct Expression {
     text: String,
@@ -29,7 +29,7 @@ enum Node {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Term {
     Number(u64),
-    Word(String),
+    Status(String),
     Call(Call),
 }
 
@@ -43,17 +43,17 @@ enum Operator {
     Greater,
 }
 
-/// A name that haproxy does not know.
+/// Error for a backend or server that haproxy does not have.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct NoSuch(String);
+pub(crate) struct UnknownName(String);
 
-impl fmt::Display for NoSuch {
+impl fmt::Display for UnknownName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "haproxy has no {}", self.0)
     }
 }
 
-impl std::error::Error for NoSuch {}
+impl std::error::Error for UnknownName {}
 
 impl FromStr for Expression {
     type Err = String;
@@ -70,30 +70,30 @@ impl fmt::Display for Expression {
 }
 
 impl Expression {
-    pub(crate) fn asks_servers(&self) -> bool {
-        self.root.calls().iter().any(|call| !call.of_workers())
+    pub(crate) fn needs_servers(&self) -> bool {
+        self.root.calls().iter().any(|call| !call.is_about_workers())
     }
 
-    pub(crate) fn asks_workers(&self) -> bool {
-        self.root.calls().iter().any(|call| call.of_workers())
+    pub(crate) fn needs_workers(&self) -> bool {
+        self.root.calls().iter().any(|call| call.is_about_workers())
     }
 
-    /// Whether it holds, as a finding whose target is still to be named.
-    pub(crate) fn judge(&self, known: &Known) -> Result<Finding, NoSuch> {
-        let holds = self.root.holds(known)?;
-        let mut seen = Vec::new();
+    /// Evaluates the assertion into a finding. The caller sets the finding's `target`.
+    pub(crate) fn evaluate(&self, snapshot: &Snapshot) -> Result<Finding, UnknownName> {
+        let is_true = self.root.evaluate(snapshot)?;
+        let mut call_values = Vec::new();
         for call in self.root.calls() {
-            let one = format!("{call} = {}", call.value(known)?);
-            if !seen.contains(&one) {
-                seen.push(one);
+            let call_value = format!("{call} = {}", call.evaluate(snapshot)?);
+            if !call_values.contains(&call_value) {
+                call_values.push(call_value);
             }
         }
         Ok(Finding {
             tool: "lb-stats".into(),
             check: "assert".into(),
-            status: if holds { Status::Pass } else { Status::Fail },
+            status: if is_true { Status::Pass } else { Status::Fail },
             severity: Severity::High,
-            current: Some(seen.join(", ")),
+            current: Some(call_values.join(", ")),
             want: Some(self.text.clone()),
             why: "it was asserted".into(),
             ..Finding::default()
@@ -102,13 +102,13 @@ impl Expression {
 }
 
 impl Node {
-    fn holds(&self, known: &Known) -> Result<bool, NoSuch> {
+    fn evaluate(&self, snapshot: &Snapshot) -> Result<bool, UnknownName> {
         Ok(match self {
-            // Both sides are asked: a name that does not exist never hides behind the other.
-            Self::Or(a, b) => a.holds(known)? | b.holds(known)?,
-            Self::And(a, b) => a.holds(known)? & b.holds(known)?,
-            Self::Not(a) => !a.holds(known)?,
-            Self::Compare(a, operator, b) => operator.compare(&a.value(known)?, &b.value(known)?),
+            // No short-circuiting, so that an unknown name on either side is always an error.
+            Self::Or(a, b) => a.evaluate(snapshot)? | b.evaluate(snapshot)?,
+            Self::And(a, b) => a.evaluate(snapshot)? & b.evaluate(snapshot)?,
+            Self::Not(a) => !a.evaluate(snapshot)?,
+            Self::Compare(a, operator, b) => operator.compare(&a.evaluate(snapshot)?, &b.evaluate(snapshot)?),
         })
     }
 
@@ -128,19 +128,19 @@ impl Node {
 }
 
 impl Term {
-    fn value(&self, known: &Known) -> Result<Value, NoSuch> {
+    fn evaluate(&self, snapshot: &Snapshot) -> Result<Value, UnknownName> {
         match self {
             Self::Number(number) => Ok(Value::Number(*number)),
-            Self::Word(word) => Ok(Value::Word(word.clone())),
-            Self::Call(call) => call.value(known),
+            Self::Status(status) => Ok(Value::Status(status.clone())),
+            Self::Call(call) => call.evaluate(snapshot),
         }
     }
 
-    fn is_word(&self) -> bool {
+    fn is_status(&self) -> bool {
         match self {
             Self::Number(_) => false,
-            Self::Word(_) => true,
-            Self::Call(call) => call.is_word(),
+            Self::Status(_) => true,
+            Self::Call(call) => call.is_status(),
         }
     }
 }
@@ -163,29 +163,29 @@ mod tests {
     use super::*;
 
     fn servers() -> Vec<load_balancing_records::LbServer> {
-        let one = |backend, server, status, sessions| {
+        let stat_rows = |backend, server, status, sessions| {
             let rows = [("pxname", backend), ("svname", server), ("status", status), ("scur", sessions)];
             rows.map(|(name, value)| format!("S.{backend}.{server}.0.{name}.1:K:str:{value}\n")).concat()
         };
         let text = [
-            one("api", "cp1", "UP", "3"),
-            one("api", "cp2", "DOWN", "0"),
-            one("api", "cp3", "DRAIN", "4"),
-            one("web", "w1", "no check", "1"),
+            stat_rows("api", "cp1", "UP", "3"),
+            stat_rows("api", "cp2", "DOWN", "0"),
+            stat_rows("api", "cp3", "DRAIN", "4"),
+            stat_rows("web", "w1", "no check", "1"),
         ];
         haproxy::parse_servers(&text.concat()).unwrap()
     }
 
-    fn holds(text: &str) -> Result<bool, NoSuch> {
+    fn evaluate(text: &str) -> Result<bool, UnknownName> {
         let workers = haproxy::parse_processes(
             "1 master 2 [failed: 1] 0d00h00m09s 2.6\n# workers\n2 worker 0 0d00h00m01s 2.6\n# old workers\n3 worker 1 0d00h01m01s 2.6\n",
         );
-        let known = Known { servers: &servers(), workers: &workers.unwrap() };
-        text.parse::<Expression>().unwrap().judge(&known).map(|finding| finding.status == Status::Pass)
+        let snapshot = Snapshot { servers: &servers(), workers: &workers.unwrap() };
+        text.parse::<Expression>().unwrap().evaluate(&snapshot).map(|finding| finding.status == Status::Pass)
     }
 
     #[test]
-    fn functions_count_what_they_say() {
+    fn evaluates_every_function() {
         for text in [
             "up(api) = 1",
             "up() == 2",
@@ -201,13 +201,13 @@ mod tests {
             "oldest() > 60 && oldest() < 62",
             "failed_reloads() == 1",
         ] {
-            assert_eq!(holds(text), Ok(true), "{text}");
+            assert_eq!(evaluate(text), Ok(true), "{text}");
         }
     }
 
     #[test]
-    fn comparisons_are_joined_as_in_c() {
-        for (text, want) in [
+    fn operators_have_c_precedence() {
+        for (text, expected) in [
             ("up(api) >= 2", false),
             ("!(up(api) >= 2)", true),
             ("up(api) >= 2 || up(web) == 1 && total(web) == 1", true),
@@ -215,20 +215,20 @@ mod tests {
             ("2 > up(api)", true),
             ("up(api) < total(api)", true),
         ] {
-            assert_eq!(holds(text), Ok(want), "{text}");
+            assert_eq!(evaluate(text), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn a_name_that_does_not_exist_is_never_a_pass() {
-        assert!(holds("up(nosuch) == 0").is_err());
-        assert!(holds("up(api) == 1 || status(api/cp9) = up").is_err());
+    fn unknown_backend_or_server_is_an_error() {
+        assert!(evaluate("up(nosuch) == 0").is_err());
+        assert!(evaluate("up(api) == 1 || status(api/cp9) = up").is_err());
     }
 
     #[test]
     fn the_finding_shows_each_value_once() {
-        let known = Known { servers: &servers(), workers: &[] };
-        let finding = "up(api)>=2||up(api)<1".parse::<Expression>().unwrap().judge(&known).unwrap();
+        let snapshot = Snapshot { servers: &servers(), workers: &[] };
+        let finding = "up(api)>=2||up(api)<1".parse::<Expression>().unwrap().evaluate(&snapshot).unwrap();
         assert_eq!(finding.current.as_deref(), Some("up(api) = 1"));
         assert_eq!(finding.want.as_deref(), Some("up(api)>=2||up(api)<1"));
     }

@@ -1,22 +1,22 @@
-//! Reading an assertion.
+//! Recursive descent parser for assertions.
 //!
 //! ```text
-//! either     = both { "||" both }
-//! both       = one { "&&" one }
-//! one        = "!" one | "(" either ")" | term operator term
+//! or         = and { "||" and }
+//! and        = unary { "&&" unary }
+//! unary      = "!" unary | "(" or ")" | term operator term
 //! term       = number | status | function "(" [ backend [ "/" server ] ] ")"
 //! operator   = ">=" | "<=" | "==" | "=" | "!=" | ">" | "<"
 //! ```
 
 use load_balancing_records::ServerStatus;
 
-use super::call::{Call, FUNCTIONS, Takes};
+use super::call::{ArgumentKind, Call, FUNCTIONS};
 use super::{Node, Operator, Term};
 
-/// Parentheses and negations one inside another: more are a mistake, and would exhaust the stack.
-const DEPTH: u32 = 64;
+/// Maximum nesting of parentheses and negations, to prevent a stack overflow.
+const MAX_DEPTH: u32 = 64;
 
-/// Longest first, or `>` would hide `>=`.
+/// Ordered longest first, so that `>` does not match the start of `>=`.
 const OPERATORS: [(&str, Operator); 7] = [
     (">=", Operator::GreaterOrEqual),
     ("<=", Operator::LessOrEqual),
@@ -37,138 +37,144 @@ const STATUSES: [ServerStatus; 7] = [
     ServerStatus::Unknown,
 ];
 
-/// Reads a whole assertion.
+/// Parses a complete assertion.
 pub(super) fn parse(text: &str) -> Result<Node, String> {
-    let mut reader = Reader { text, at: 0, depth: 0 };
-    let node = reader.either()?;
-    match reader.rest() {
+    let mut parser = Parser { text, offset: 0, depth: 0 };
+    let node = parser.parse_or()?;
+    match parser.rest() {
         "" => Ok(node),
-        _ => Err(reader.wrong("`&&`, `||` or the end")),
+        _ => Err(parser.syntax_error("`&&`, `||` or the end")),
     }
 }
 
-struct Reader<'a> {
+struct Parser<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
     depth: u32,
 }
 
-impl<'a> Reader<'a> {
-    fn either(&mut self) -> Result<Node, String> {
-        let mut node = self.both()?;
-        while self.take("||") {
-            node = Node::Or(Box::new(node), Box::new(self.both()?));
+impl<'a> Parser<'a> {
+    fn parse_or(&mut self) -> Result<Node, String> {
+        let mut node = self.parse_and()?;
+        while self.eat("||") {
+            node = Node::Or(Box::new(node), Box::new(self.parse_and()?));
         }
         Ok(node)
     }
 
-    fn both(&mut self) -> Result<Node, String> {
-        let mut node = self.one()?;
-        while self.take("&&") {
-            node = Node::And(Box::new(node), Box::new(self.one()?));
+    fn parse_and(&mut self) -> Result<Node, String> {
+        let mut node = self.parse_unary()?;
+        while self.eat("&&") {
+            node = Node::And(Box::new(node), Box::new(self.parse_unary()?));
         }
         Ok(node)
     }
 
-    fn one(&mut self) -> Result<Node, String> {
+    fn parse_unary(&mut self) -> Result<Node, String> {
         self.depth += 1;
-        if self.depth > DEPTH {
-            return Err(format!("nested more than {DEPTH} levels deep"));
+        if self.depth > MAX_DEPTH {
+            return Err(format!("nested more than {MAX_DEPTH} levels deep"));
         }
-        let node = if self.take("!") {
-            Node::Not(Box::new(self.one()?))
-        } else if self.take("(") {
-            let node = self.either()?;
-            self.need(")")?;
+        let node = if self.eat("!") {
+            Node::Not(Box::new(self.parse_unary()?))
+        } else if self.eat("(") {
+            let node = self.parse_or()?;
+            self.require(")")?;
             node
         } else {
-            self.comparison()?
+            self.parse_comparison()?
         };
         self.depth -= 1;
         Ok(node)
     }
 
-    fn comparison(&mut self) -> Result<Node, String> {
-        let left = self.term()?;
-        let found = OPERATORS.iter().find(|(sign, _)| self.take(sign));
-        let (sign, operator) = *found.ok_or_else(|| self.wrong("a comparison such as `>=`"))?;
-        let right = self.term()?;
-        if left.is_word() != right.is_word() {
+    fn parse_comparison(&mut self) -> Result<Node, String> {
+        let left = self.parse_term()?;
+        let matched = OPERATORS.iter().find(|(symbol, _)| self.eat(symbol));
+        let (symbol, operator) = *matched.ok_or_else(|| self.syntax_error("a comparison such as `>=`"))?;
+        let right = self.parse_term()?;
+        if left.is_status() != right.is_status() {
             return Err("a number is compared with a status".into());
         }
-        if left.is_word() && !matches!(operator, Operator::Equal | Operator::NotEqual) {
-            return Err(format!("statuses have no order: `{sign}` compares numbers"));
+        if left.is_status() && !matches!(operator, Operator::Equal | Operator::NotEqual) {
+            return Err(format!("statuses have no order: `{symbol}` compares numbers"));
         }
         Ok(Node::Compare(left, operator, right))
     }
 
-    fn term(&mut self) -> Result<Term, String> {
+    fn parse_term(&mut self) -> Result<Term, String> {
         let start = self.rest();
-        let word = self.word(|c| c.is_ascii_alphanumeric() || c == '_');
-        if word.is_empty() {
-            return Err(self.wrong("a number, a status or a function"));
+        let token = self.take_while(|c| c.is_ascii_alphanumeric() || c == '_');
+        if token.is_empty() {
+            return Err(self.syntax_error("a number, a status or a function"));
         }
-        if word.starts_with(|c: char| c.is_ascii_digit()) {
-            return word.parse().map(Term::Number).map_err(|_| format!("`{word}` is not a number"));
+        if token.starts_with(|c: char| c.is_ascii_digit()) {
+            return token.parse().map(Term::Number).map_err(|_| format!("`{token}` is not a number"));
         }
-        if !self.take("(") {
-            let known = STATUSES.iter().any(|status| status.as_str() == word);
-            return if known { Ok(Term::Word(word.to_owned())) } else { Err(unknown(word)) };
+        if !self.eat("(") {
+            let is_status = STATUSES.iter().any(|status| status.as_str() == token);
+            return if is_status {
+                Ok(Term::Status(token.to_owned()))
+            } else {
+                Err(unknown_identifier(token))
+            };
         }
-        let (_, function, takes) =
-            *FUNCTIONS.iter().find(|one| one.0 == word).ok_or_else(|| unknown(word))?;
-        let name = |reader: &mut Self| {
-            let name = reader.word(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
+        let (_, function, argument) =
+            *FUNCTIONS.iter().find(|entry| entry.0 == token).ok_or_else(|| unknown_identifier(token))?;
+        let name = |parser: &mut Self| {
+            let name = parser.take_while(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
             Some(name.to_owned()).filter(|name| !name.is_empty())
         };
         let backend = name(self);
-        let server = if self.take("/") { name(self) } else { None };
-        self.need(")")?;
-        let shown = start[..start.len() - self.rest().len()].trim_end();
-        match (takes, &backend, &server) {
-            (Takes::Nothing, Some(_), _) => Err(format!("`{word}()` takes no argument")),
-            (Takes::Backend, _, Some(_)) => Err(format!("`{shown}`: `{word}` takes a backend, not a server")),
-            (Takes::Server, _, None) => Err(format!("`{shown}`: `{word}` takes BACKEND/SERVER")),
-            (_, None, Some(_)) => Err(format!("`{shown}` lacks the backend")),
+        let server = if self.eat("/") { name(self) } else { None };
+        self.require(")")?;
+        let call_text = start[..start.len() - self.rest().len()].trim_end();
+        match (argument, &backend, &server) {
+            (ArgumentKind::None, Some(_), _) => Err(format!("`{token}()` takes no argument")),
+            (ArgumentKind::Backend, _, Some(_)) => {
+                Err(format!("`{call_text}`: `{token}` takes a backend, not a server"))
+            }
+            (ArgumentKind::Server, _, None) => Err(format!("`{call_text}`: `{token}` takes BACKEND/SERVER")),
+            (_, None, Some(_)) => Err(format!("`{call_text}` lacks the backend")),
             _ => Ok(Term::Call(Call { function, backend, server })),
         }
     }
 
     fn rest(&mut self) -> &'a str {
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.offset..];
         let trimmed = rest.trim_start();
-        self.at += rest.len() - trimmed.len();
+        self.offset += rest.len() - trimmed.len();
         trimmed
     }
 
-    fn take(&mut self, sign: &str) -> bool {
-        let found = self.rest().starts_with(sign);
-        self.at += if found { sign.len() } else { 0 };
-        found
+    fn eat(&mut self, symbol: &str) -> bool {
+        let is_match = self.rest().starts_with(symbol);
+        self.offset += if is_match { symbol.len() } else { 0 };
+        is_match
     }
 
-    fn need(&mut self, sign: &str) -> Result<(), String> {
-        if self.take(sign) { Ok(()) } else { Err(self.wrong(&format!("`{sign}`"))) }
+    fn require(&mut self, symbol: &str) -> Result<(), String> {
+        if self.eat(symbol) { Ok(()) } else { Err(self.syntax_error(&format!("`{symbol}`"))) }
     }
 
-    fn word(&mut self, of: impl Fn(char) -> bool) -> &'a str {
+    fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> &'a str {
         let rest = self.rest();
-        let end = rest.find(|c| !of(c)).unwrap_or(rest.len());
-        self.at += end;
+        let end = rest.find(|c| !predicate(c)).unwrap_or(rest.len());
+        self.offset += end;
         &rest[..end]
     }
 
-    fn wrong(&mut self, wanted: &str) -> String {
+    fn syntax_error(&mut self, expected: &str) -> String {
         match self.rest() {
-            "" => format!("it ends where {wanted} is expected"),
-            rest => format!("expected {wanted} before `{rest}`"),
+            "" => format!("it ends where {expected} is expected"),
+            rest => format!("expected {expected} before `{rest}`"),
         }
     }
 }
 
-fn unknown(word: &str) -> String {
+fn unknown_identifier(token: &str) -> String {
     let functions = FUNCTIONS.map(|(name, ..)| name).join(", ");
-    format!("`{word}` is neither a status nor one of the functions {functions}")
+    format!("`{token}` is neither a status nor one of the functions {functions}")
 }
 
 #[cfg(test)]
@@ -177,8 +183,8 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn what_makes_no_sense_is_refused_with_its_reason() {
-        for (text, why) in [
+    fn rejects_invalid_assertions_with_a_reason() {
+        for (text, expected) in [
             ("", "it ends where a number"),
             ("up(api)", "it ends where a comparison"),
             ("up(api) >=", "it ends where a number"),
@@ -195,19 +201,19 @@ mod tests {
             ("99999999999999999999 == 1", "is not a number"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.contains(why), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
         assert!(parse(&"(".repeat(100_000)).unwrap_err().contains("levels deep"));
     }
 
     #[test]
-    fn both_binds_closer_than_either() {
+    fn and_binds_tighter_than_or() {
         assert_eq!(parse("up()=1||up()=2&&up()=3"), parse("up()=1 || (up() == 2 && up() == 3)"));
     }
 
     proptest! {
         #[test]
-        fn no_text_breaks_it(text in "[a-z0-9_()/<>=!&| é]{0,40}") {
+        fn never_panics(text in "[a-z0-9_()/<>=!&| é]{0,40}") {
             let _ = parse(&text);
         }
     }

@@ -1,4 +1,4 @@
-//! Taking a server out of service, and putting it back.
+//! `drain`, `maint` and `ready`: sets a server's administrative state.
 
 use std::str::FromStr;
 use std::time::{Duration, Instant};
@@ -8,12 +8,12 @@ use haproxy::{LbServer, ServerStatus, State};
 use process::StopSignal;
 use records::{Action, Change, Rule, Severity};
 
-use crate::{Haproxy, Switch};
+use crate::{Haproxy, SetStateArgs};
 
-/// Between two looks at the sessions that are left.
-const LOOK: Duration = Duration::from_millis(100);
+/// Interval between polls of the server's session count.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-const STATE: Rule = Rule::new(
+const SERVER_STATE_RULE: Rule = Rule::new(
     "lb-stats",
     "server-state",
     Severity::High,
@@ -23,20 +23,20 @@ const STATE: Rule = Rule::new(
 
 /// A server, as `BACKEND/SERVER`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Name {
+pub(crate) struct ServerName {
     backend: String,
     server: String,
 }
 
-impl FromStr for Name {
+impl FromStr for ServerName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let plain = |name: &str| {
+        let is_valid_name = |name: &str| {
             !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c))
         };
         match text.split_once('/') {
-            Some((backend, server)) if plain(backend) && plain(server) => {
+            Some((backend, server)) if is_valid_name(backend) && is_valid_name(server) => {
                 Ok(Self { backend: backend.to_owned(), server: server.to_owned() })
             }
             _ => Err(format!("`{text}` is not BACKEND/SERVER, such as apiservers/cp1")),
@@ -44,20 +44,26 @@ impl FromStr for Name {
     }
 }
 
-/// Brings a server into a state; waits for its sessions if asked to.
-pub(crate) fn to(haproxy: &Haproxy, state: State, switch: &Switch, out: &mut cli::Out) -> cli::Result {
-    let Name { backend, server } = &switch.name;
+/// Sets the server's state, then waits for its sessions to end if `--wait-sessions` is given.
+pub(crate) fn set_state(
+    haproxy: &Haproxy,
+    state: State,
+    args: &SetStateArgs,
+    out: &mut cli::Out,
+) -> cli::Result {
+    let ServerName { backend, server } = &args.name;
     haproxy.stats()?;
-    let before = look(haproxy, &switch.name)?;
-    // The status does not tell why a server is in it: its DNS name or a tracked server may bring it back.
+    let before = fetch_server(haproxy, &args.name)?;
+    // Send the command even if the status already matches: it may be due to DNS or a tracked server, and
+    // could revert.
     haproxy
         .stats()?
         .set_server_state(backend, server, state, haproxy.deadline)
         .context(format!("setting {backend}/{server} to {state}"))?;
-    let after = look(haproxy, &switch.name)?.status;
+    let after = fetch_server(haproxy, &args.name)?.status;
     let target = format!("{backend}/{server}");
     if !has_reached(after, state) {
-        return out.emit_findings([STATE
+        return out.emit_findings([SERVER_STATE_RULE
             .pass_if(&target, false)
             .with_current(after.as_str())
             .with_expected(state)]);
@@ -73,37 +79,40 @@ pub(crate) fn to(haproxy: &Haproxy, state: State, switch: &Switch, out: &mut cli
         })?;
         out.flush()?;
     }
-    match switch.wait_sessions {
-        Some(few) => wait(haproxy, &switch.name, few),
+    match args.wait_sessions {
+        Some(max_sessions) => wait_for_sessions(haproxy, &args.name, max_sessions),
         None => Ok(Answer::Yes),
     }
 }
 
-fn wait(haproxy: &Haproxy, name: &Name, few: u64) -> cli::Result {
+fn wait_for_sessions(haproxy: &Haproxy, name: &ServerName, max_sessions: u64) -> cli::Result {
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
     loop {
-        let sessions = look(haproxy, name)?.sessions;
-        if sessions <= few {
+        let sessions = fetch_server(haproxy, name)?.sessions;
+        if sessions <= max_sessions {
             return Ok(Answer::Yes);
         }
-        if haproxy.deadline.saturating_duration_since(Instant::now()) <= LOOK * 2 || stop.sleep(LOOK) {
+        if haproxy.deadline.saturating_duration_since(Instant::now()) <= POLL_INTERVAL * 2
+            || stop.sleep(POLL_INTERVAL)
+        {
             cli::warn(format!("{}/{} still has {sessions} sessions", name.backend, name.server));
             return Ok(Answer::No);
         }
     }
 }
 
-fn look(haproxy: &Haproxy, name: &Name) -> cli::Result<LbServer> {
+fn fetch_server(haproxy: &Haproxy, name: &ServerName) -> cli::Result<LbServer> {
     let servers = haproxy.servers(Some(&name.backend))?;
-    let all = servers.iter().map(|server| server.server.clone()).collect::<Vec<_>>().join(", ");
+    let server_names = servers.iter().map(|server| server.server.clone()).collect::<Vec<_>>().join(", ");
     servers.into_iter().find(|server| server.server == name.server).ok_or_else(|| {
-        let doing = format!("asking {}", haproxy.name());
-        Error::invalid(doing, format!("backend {} has no server {}", name.backend, name.server))
-            .hint(format!("it has {all}"))
+        let context = format!("asking {}", haproxy.name());
+        Error::invalid(context, format!("backend {} has no server {}", name.backend, name.server))
+            .hint(format!("it has {server_names}"))
     })
 }
 
-/// Whether a status fits the state that was set. Failed checks hide a drain.
+/// Returns whether `status` is consistent with the state that was set. A draining server whose checks fail
+/// shows as down.
 fn has_reached(status: ServerStatus, state: State) -> bool {
     match state {
         State::Drain => matches!(status, ServerStatus::Drain | ServerStatus::Down | ServerStatus::Stopping),
@@ -125,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_is_down_may_be_drained_or_ready_and_one_in_maintenance_is_neither() {
+    fn down_counts_as_drained_or_ready_but_maintenance_does_not() {
         for state in [State::Drain, State::Ready] {
             assert!(has_reached(ServerStatus::Down, state) && !has_reached(ServerStatus::Maint, state));
         }
@@ -141,10 +150,10 @@ mod tests {
     }
 
     #[test]
-    fn a_name_has_two_parts() {
-        assert!("apiservers/cp1".parse::<Name>().is_ok());
+    fn parses_backend_and_server_name() {
+        assert!("apiservers/cp1".parse::<ServerName>().is_ok());
         for text in ["", "apiservers", "/cp1", "apiservers/", "a/b/c", "a/b;shutdown", "a/b\nc"] {
-            assert!(text.parse::<Name>().is_err(), "{text}");
+            assert!(text.parse::<ServerName>().is_err(), "{text}");
         }
     }
 }
