@@ -57,8 +57,10 @@
 //! keepalived writes a line to its log each time it is asked. `--watch` therefore
 //! asks it only when something changes, and every 30 s.
 
-mod here;
-mod look;
+// `check` probes the link by ARP or NDP and combines the replies with the state from `LocalKeepalived` into
+// one `Vip` record per address. `watch` repeats that check. `release` removes leftover addresses.
+mod check;
+mod local_keepalived;
 mod release;
 mod watch;
 
@@ -74,7 +76,7 @@ use cli::{Answer, Error, Out};
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<Verb>,
+    command: Option<Command>,
     /// The virtual IP; may be repeated [default: all of the local keepalived]
     #[arg(long = "vip", value_name = "ADDRESS", global = true)]
     vips: Vec<IpAddr>,
@@ -88,27 +90,27 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "5s", global = true)]
     timeout: cli::Duration,
     #[command(flatten)]
-    ask: Ask,
+    check: CheckArgs,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Remove an address that no running keepalived owns
     #[command(subcommand)]
-    Release(Release),
+    Release(ReleaseCommand),
 }
 
 #[derive(Subcommand)]
-enum Release {
+enum ReleaseCommand {
     /// Show what would be removed
     Plan,
     /// Remove the address
     Apply,
 }
 
-/// How and whom to ask.
+/// Options for checking the addresses.
 #[derive(clap::Args)]
-struct Ask {
+struct CheckArgs {
     /// Name a machine by its own address, such as lb1=10.77.0.11; may be repeated
     #[arg(long = "peer", value_name = "NAME=ADDRESS")]
     peers: Vec<Peer>,
@@ -140,7 +142,7 @@ struct Ask {
     metrics: cli::MetricsArgs,
 }
 
-/// A machine known by an address of its own.
+/// A machine's name and one of its own, non-virtual addresses (`--peer`).
 #[derive(Clone, Debug)]
 struct Peer {
     name: String,
@@ -164,54 +166,57 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let timeout: Duration = args.timeout.into();
-    let mut keepalived = here::Keepalived::new(args.keepalived_pid.as_deref(), timeout.min(here::ANSWER));
-    if let Some(Verb::Release(verb)) = &args.verb {
-        // The one of the pid file may be dead, and another own the address.
-        let keepalived = keepalived.and_all_others();
-        let wanted = release::Wanted { vips: &args.vips, interface: args.iface.as_deref() };
-        return release::run(&wanted, matches!(verb, Release::Apply), keepalived, out);
+    let mut keepalived = local_keepalived::LocalKeepalived::new(
+        args.keepalived_pid.as_deref(),
+        timeout.min(local_keepalived::RESPONSE_TIMEOUT),
+    );
+    if let Some(Command::Release(subcommand)) = &args.command {
+        // The keepalived of the PID file may be dead while another one owns the address.
+        let keepalived = keepalived.include_all();
+        let selection = release::Selection { vips: &args.vips, interface: args.iface.as_deref() };
+        return release::run(&selection, matches!(subcommand, ReleaseCommand::Apply), keepalived, out);
     }
     let survey = arp_ndp::ProbeOptions {
-        rounds: args.ask.rounds,
-        interval: args.ask.wait.into(),
+        rounds: args.check.rounds,
+        interval: args.check.wait.into(),
         max_holders: usize::MAX,
     };
     if survey.interval * survey.rounds >= timeout {
         return Err(Error::invalid("reading arguments", "--rounds times --wait takes longer than --timeout"));
     }
     keepalived.refresh()?;
-    let vips = vips(args, &keepalived)?;
-    let question = look::Question { vips, interface: args.iface.as_deref(), ask: &args.ask, survey };
-    if args.ask.watch {
-        return watch::run(&question, keepalived, out);
+    let vips = select_vips(args, &keepalived)?;
+    let query = check::Query { vips, interface: args.iface.as_deref(), options: &args.check, survey };
+    if args.check.watch {
+        return watch::run(&query, keepalived, out);
     }
-    let records = look::look(&question, &keepalived)?;
+    let records = check::check_vips(&query, &keepalived)?;
     for record in &records {
         out.emit(record)?;
     }
-    // Nothing is healthy while a keepalived that lives here keeps silent.
-    keepalived.heard()?;
-    Ok(Answer::from(records.iter().all(look::is_well)))
+    // Fail if a running local keepalived did not respond.
+    keepalived.ensure_responded()?;
+    Ok(Answer::from(records.iter().all(check::is_healthy)))
 }
 
-/// The addresses to ask for: those given, else those keepalived has.
-fn vips(args: &Args, keepalived: &here::Keepalived) -> cli::Result<Vec<IpAddr>> {
+/// Returns the addresses to check: those of `--vip`, or else all that keepalived has.
+fn select_vips(args: &Args, keepalived: &local_keepalived::LocalKeepalived) -> cli::Result<Vec<IpAddr>> {
     let mut vips = args.vips.clone();
     if vips.is_empty() {
         vips = keepalived.instances().iter().flat_map(|instance| instance.vips.clone()).collect();
     }
     if vips.is_empty() {
-        keepalived.heard()?;
-        let why = "no --vip given, and no keepalived here has one";
-        return Err(Error::invalid("reading arguments", why).hint("name it: --vip 10.77.0.100"));
+        keepalived.ensure_responded()?;
+        let message = "no --vip given, and no keepalived here has one";
+        return Err(Error::invalid("reading arguments", message).hint("name it: --vip 10.77.0.100"));
     }
-    for (only, wrong, protocol) in [
-        (args.ask.arp, IpAddr::is_ipv6 as fn(&IpAddr) -> bool, "--arp"),
-        (args.ask.ndp, IpAddr::is_ipv4, "--ndp"),
+    for (is_set, is_other_family, option) in [
+        (args.check.arp, IpAddr::is_ipv6 as fn(&IpAddr) -> bool, "--arp"),
+        (args.check.ndp, IpAddr::is_ipv4, "--ndp"),
     ] {
-        if let Some(vip) = vips.iter().find(|vip| only && wrong(vip)) {
-            let why = format!("{protocol} cannot ask for {vip}");
-            return Err(Error::invalid("reading arguments", why)
+        if let Some(vip) = vips.iter().find(|vip| is_set && is_other_family(vip)) {
+            let message = format!("{option} cannot ask for {vip}");
+            return Err(Error::invalid("reading arguments", message)
                 .hint("without it, each address is asked its own way"));
         }
     }

@@ -1,4 +1,4 @@
-//! Taking away an address that no living keepalived owns.
+//! `vip-status release`: removes a local address that no running keepalived owns.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -7,36 +7,41 @@ use arp_ndp::LocalAddress;
 use cli::{Answer, Context, Error, Out, Result};
 use records::{Action, Change, Step};
 
-use crate::here::Keepalived;
+use crate::local_keepalived::LocalKeepalived;
 
-/// What is to be released.
-pub(crate) struct Wanted<'a> {
+/// The addresses to release.
+pub(crate) struct Selection<'a> {
     pub(crate) vips: &'a [IpAddr],
-    /// Only from this interface; `None` for every one that carries them.
+    /// Release only from this interface; `None` for all interfaces.
     pub(crate) interface: Option<&'a str>,
 }
 
-/// Prints, and with `apply` makes, the changes.
-pub(crate) fn run(wanted: &Wanted, apply: bool, mut keepalived: Keepalived, out: &mut Out) -> Result {
-    let began = Instant::now();
-    let all = arp_ndp::local_addresses().context("reading this machine's addresses")?;
-    let here = here(wanted, &all)?;
-    if here.is_empty() {
+/// Prints the changes, and makes them if `apply` is set.
+pub(crate) fn run(
+    selection: &Selection,
+    apply: bool,
+    mut keepalived: LocalKeepalived,
+    out: &mut Out,
+) -> Result {
+    let started_at = Instant::now();
+    let all_addresses = arp_ndp::local_addresses().context("reading this machine's addresses")?;
+    let to_remove = select_addresses(selection, &all_addresses)?;
+    if to_remove.is_empty() {
         return Ok(Answer::Yes);
     }
     keepalived.refresh()?;
-    if let Some((why, hint)) = guard(&here, &all, &keepalived) {
-        let elapsed_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    if let Some((reason, hint)) = find_blocker(&to_remove, &all_addresses, &keepalived) {
+        let elapsed_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
         out.emit(&Step { step: "release".into(), ok: false, elapsed_ms, error: Some("guard".into()) })?;
-        cli::warn_with_hint(format!("releasing: {why}"), hint);
+        cli::warn_with_hint(format!("releasing: {reason}"), hint);
         return Ok(Answer::No);
     }
-    for local in &here {
+    for local in &to_remove {
         if apply {
-            let doing = format!("removing {} from {}", local.address, local.interface);
-            arp_ndp::remove_address(local).context(&doing)?;
-            if arp_ndp::local_addresses().context(&doing)?.contains(local) {
-                return Err(Error::unavailable(doing, "it is still there"));
+            let context = format!("removing {} from {}", local.address, local.interface);
+            arp_ndp::remove_address(local).context(&context)?;
+            if arp_ndp::local_addresses().context(&context)?.contains(local) {
+                return Err(Error::unavailable(context, "it is still there"));
             }
         }
         out.emit(&change(local))?;
@@ -44,47 +49,55 @@ pub(crate) fn run(wanted: &Wanted, apply: bool, mut keepalived: Keepalived, out:
     Ok(Answer::from(apply))
 }
 
-/// Where this machine carries the addresses.
-fn here(wanted: &Wanted, all: &[LocalAddress]) -> Result<Vec<LocalAddress>> {
-    if wanted.vips.is_empty() {
+/// Returns the local addresses that match `selection`.
+fn select_addresses(selection: &Selection, all_addresses: &[LocalAddress]) -> Result<Vec<LocalAddress>> {
+    if selection.vips.is_empty() {
         let error = Error::invalid("reading arguments", "no --vip given");
         return Err(error.hint("name the address to release: --vip 10.77.0.100"));
     }
-    let there = |local: &LocalAddress| wanted.interface.is_none_or(|interface| local.interface == interface);
-    Ok(all.iter().filter(|local| wanted.vips.contains(&local.address) && there(local)).cloned().collect())
+    let is_on_interface =
+        |local: &LocalAddress| selection.interface.is_none_or(|interface| local.interface == interface);
+    Ok(all_addresses
+        .iter()
+        .filter(|local| selection.vips.contains(&local.address) && is_on_interface(local))
+        .cloned()
+        .collect())
 }
 
-/// Whether an interface has no address of this family left to speak from once `here` is gone.
-fn is_last(local: &LocalAddress, here: &[LocalAddress], all: &[LocalAddress]) -> bool {
-    let speaks = |other: &LocalAddress| match other.address {
+/// Returns whether removing `to_remove` leaves the interface of `local` without a usable source address of
+/// the same family.
+fn is_last_address(local: &LocalAddress, to_remove: &[LocalAddress], all_addresses: &[LocalAddress]) -> bool {
+    let is_usable_source = |other: &LocalAddress| match other.address {
         IpAddr::V4(_) => true,
         IpAddr::V6(address) => !address.is_unicast_link_local(),
     };
-    !all.iter().any(|other| {
+    !all_addresses.iter().any(|other| {
         other.interface == local.interface
-            && !here.contains(other)
+            && !to_remove.contains(other)
             && other.address.is_ipv4() == local.address.is_ipv4()
-            && speaks(other)
+            && is_usable_source(other)
     })
 }
 
-/// Returns an address that has to stay, and that is secondary to `local`. The primary IPv4 address of a
-/// network is listed first.
+/// Returns an address that must stay but is secondary to `local`. The kernel lists a subnet's primary IPv4
+/// address first.
 fn secondary_of<'a>(
     local: &LocalAddress,
-    here: &[LocalAddress],
-    all: &'a [LocalAddress],
+    to_remove: &[LocalAddress],
+    all_addresses: &'a [LocalAddress],
 ) -> Option<&'a LocalAddress> {
-    let network = |one: &LocalAddress| match one.address {
-        IpAddr::V4(address) => Some(u64::from(address.to_bits()) >> (32 - one.prefix.min(32))),
+    let network = |entry: &LocalAddress| match entry.address {
+        IpAddr::V4(address) => Some(u64::from(address.to_bits()) >> (32 - entry.prefix.min(32))),
         IpAddr::V6(_) => None,
     };
-    let own = network(local)?;
-    let mut neighbours = all.iter().filter(|other| {
-        other.interface == local.interface && other.prefix == local.prefix && network(other) == Some(own)
+    let local_network = network(local)?;
+    let mut same_subnet = all_addresses.iter().filter(|other| {
+        other.interface == local.interface
+            && other.prefix == local.prefix
+            && network(other) == Some(local_network)
     });
-    neighbours.next().filter(|primary| *primary == local)?;
-    neighbours.find(|other| !here.contains(other))
+    same_subnet.next().filter(|primary| *primary == local)?;
+    same_subnet.find(|other| !to_remove.contains(other))
 }
 
 fn promotes_secondaries(interface: &str) -> bool {
@@ -94,21 +107,23 @@ fn promotes_secondaries(interface: &str) -> bool {
     })
 }
 
-/// Why nothing may be taken away, with the way out; `None` if all may.
+/// Returns a reason and a hint if the release is unsafe, or `None` if it may proceed.
 ///
-/// One that has the address but is not its master counts as well: it may
-/// become master at any moment.
-fn guard(
-    here: &[LocalAddress],
-    all: &[LocalAddress],
-    keepalived: &Keepalived,
+/// A keepalived that has the address as a backup also blocks it, because it may become master at any moment.
+fn find_blocker(
+    to_remove: &[LocalAddress],
+    all_addresses: &[LocalAddress],
+    keepalived: &LocalKeepalived,
 ) -> Option<(String, &'static str)> {
-    if let Some(local) = here.iter().find(|local| local.address.is_loopback() || is_last(local, here, all)) {
+    if let Some(local) = to_remove
+        .iter()
+        .find(|local| local.address.is_loopback() || is_last_address(local, to_remove, all_addresses))
+    {
         let hint = "a virtual IP is an extra address beside the machine's own";
         return Some((format!("{} is the only address of {}", local.address, local.interface), hint));
     }
-    for local in here.iter().filter(|local| !promotes_secondaries(&local.interface)) {
-        if let Some(other) = secondary_of(local, here, all) {
+    for local in to_remove.iter().filter(|local| !promotes_secondaries(&local.interface)) {
+        if let Some(other) = secondary_of(local, to_remove, all_addresses) {
             let hint = "set net.ipv4.conf.all.promote_secondaries to 1";
             return Some((
                 format!("the kernel would remove {} together with {}", other.address, local.address),
@@ -117,10 +132,10 @@ fn guard(
         }
     }
     let hint = "repair or stop that keepalived: its addresses go with it";
-    if let Some(local) = here.iter().find(|local| keepalived.instance(local.address).is_some()) {
+    if let Some(local) = to_remove.iter().find(|local| keepalived.instance(local.address).is_some()) {
         return Some((format!("a running keepalived owns {}", local.address), hint));
     }
-    keepalived.heard().err().map(|error| (error.to_string(), hint))
+    keepalived.ensure_responded().err().map(|error| (error.to_string(), hint))
 }
 
 fn change(local: &LocalAddress) -> Change {
@@ -138,36 +153,37 @@ fn change(local: &LocalAddress) -> Change {
 mod tests {
     use super::*;
 
-    fn at(interface: &str, address: &str) -> LocalAddress {
+    fn address_on(interface: &str, address: &str) -> LocalAddress {
         LocalAddress { interface: interface.into(), address: address.parse().unwrap(), prefix: 32 }
     }
 
     #[test]
-    fn an_address_is_the_last_one_if_none_of_its_family_stands_beside_it() {
+    fn address_is_last_without_another_of_its_family() {
         let all = [
-            at("eth0", "10.77.0.11"),
-            at("eth0", "10.77.0.100"),
-            at("eth0", "fd77::100"),
-            at("eth0", "fe80::1"),
+            address_on("eth0", "10.77.0.11"),
+            address_on("eth0", "10.77.0.100"),
+            address_on("eth0", "fd77::100"),
+            address_on("eth0", "fe80::1"),
         ];
-        let last = |local: &LocalAddress| is_last(local, std::slice::from_ref(local), &all);
-        assert!(!last(&all[1]));
-        assert!(last(&all[2]), "the link-local one does not count");
-        assert!(last(&at("eth1", "10.77.0.100")), "another interface");
+        let is_last = |local: &LocalAddress| is_last_address(local, std::slice::from_ref(local), &all);
+        assert!(!is_last(&all[1]));
+        assert!(is_last(&all[2]), "the link-local one does not count");
+        assert!(is_last(&address_on("eth1", "10.77.0.100")), "another interface");
     }
 
     #[test]
-    fn two_that_go_together_do_not_stand_in_for_each_other() {
-        let all = [at("eth0", "10.77.0.100"), at("eth0", "10.77.0.101")];
-        assert!(!is_last(&all[0], &all[..1], &all));
-        assert!(all.iter().all(|local| is_last(local, &all, &all)));
+    fn addresses_released_together_do_not_count_as_remaining() {
+        let all = [address_on("eth0", "10.77.0.100"), address_on("eth0", "10.77.0.101")];
+        assert!(!is_last_address(&all[0], &all[..1], &all));
+        assert!(all.iter().all(|local| is_last_address(local, &all, &all)));
     }
 
     #[test]
-    fn only_the_wanted_interface_is_looked_at() {
-        let all = [at("eth0", "10.77.0.100"), at("eth1", "10.77.0.100")];
+    fn selects_only_addresses_on_the_given_interface() {
+        let all = [address_on("eth0", "10.77.0.100"), address_on("eth1", "10.77.0.100")];
         let vips = [all[0].address];
-        let on = |interface| here(&Wanted { vips: &vips, interface }, &all).unwrap().len();
-        assert_eq!((on(None), on(Some("eth1")), on(Some("eth2"))), (2, 1, 0));
+        let count_on =
+            |interface| select_addresses(&Selection { vips: &vips, interface }, &all).unwrap().len();
+        assert_eq!((count_on(None), count_on(Some("eth1")), count_on(Some("eth2"))), (2, 1, 0));
     }
 }

@@ -1,4 +1,4 @@
-//! Looking again and again, and telling what changed.
+//! `--watch`: repeats the check and prints the records that changed.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -6,91 +6,94 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Out, Result};
 use load_balancing_records::{CheckFile, Vip};
 
-use crate::here::Keepalived;
-use crate::look::{self, Question};
+use crate::check::{self, Query};
+use crate::local_keepalived::LocalKeepalived;
 
-/// How long keepalived's word is taken while nothing around it changes.
-const WORD: Duration = Duration::from_secs(30);
+/// Time for which keepalived's last response is reused while nothing else changes.
+const KEEPALIVED_CACHE_TTL: Duration = Duration::from_secs(30);
 
-/// Prints a record an address at first, and one whenever it changes, until
-/// a signal ends it or the reader leaves. The answer is that of the last look:
-/// there is always one.
-pub(crate) fn run(question: &Question, mut keepalived: Keepalived, out: &mut Out) -> Result {
+/// Prints a record for each address, then one at each change, until a signal arrives or the output is closed.
+/// The result is that of the last check; at least one check always runs.
+pub(crate) fn run(query: &Query, mut keepalived: LocalKeepalived, out: &mut Out) -> Result {
     let stop = process::StopSignal::on_signals().unavailable("catching signals")?;
-    let mut shown: Vec<Vip> = Vec::new();
-    let mut asked = Instant::now();
-    let (mut looks, mut changes, mut blind) = (0.0, 0.0, 0.0);
-    let mut last = Ok(Vec::new());
+    let mut previous_records: Vec<Vip> = Vec::new();
+    let mut refreshed_at = Instant::now();
+    let (mut checks, mut changes, mut failed_checks) = (0.0, 0.0, 0.0);
+    let mut last_result = Ok(Vec::new());
     loop {
-        let began = Instant::now();
-        let seen = see(question, &mut keepalived, &mut asked, &shown);
-        looks += 1.0;
-        match &seen {
+        let started_at = Instant::now();
+        let result = check_once(query, &mut keepalived, &mut refreshed_at, &previous_records);
+        checks += 1.0;
+        match &result {
             Ok(records) => {
                 for record in records {
-                    let before = shown.iter().find(|before| before.vip == record.vip);
-                    if before.is_none_or(|before| picture(before) != picture(record)) {
+                    let previous = previous_records.iter().find(|previous| previous.vip == record.vip);
+                    if previous.is_none_or(|previous| without_age(previous) != without_age(record)) {
                         out.emit(record)?;
                         changes += 1.0;
                     }
                 }
                 out.flush()?;
-                shown.clone_from(records);
+                previous_records.clone_from(records);
             }
             Err(error) => {
-                blind += 1.0;
-                // Once a trouble, not once a look.
-                if last.as_ref().err().map(ToString::to_string) != Some(error.to_string()) {
+                failed_checks += 1.0;
+                // Log an error once, not at every check.
+                if last_result.as_ref().err().map(ToString::to_string) != Some(error.to_string()) {
                     cli::warn(error.to_string());
                 }
             }
         }
-        last = seen;
-        let interval: Duration = question.ask.interval.into();
-        if stop.sleep(interval.saturating_sub(began.elapsed())) || out.is_closed() {
+        last_result = result;
+        let interval: Duration = query.options.interval.into();
+        if stop.sleep(interval.saturating_sub(started_at.elapsed())) || out.is_closed() {
             break;
         }
     }
-    question.ask.metrics.write(&[
-        ("vip_status_checks_total", "Number of checks.", looks),
+    query.options.metrics.write(&[
+        ("vip_status_checks_total", "Number of checks.", checks),
         ("vip_status_changes_total", "Number of records printed.", changes),
-        ("vip_status_check_errors_total", "Number of checks that could not run.", blind),
+        ("vip_status_check_errors_total", "Number of checks that could not run.", failed_checks),
     ])?;
-    keepalived.heard()?;
-    Ok(Answer::from(last?.iter().all(look::is_well)))
+    keepalived.ensure_responded()?;
+    Ok(Answer::from(last_result?.iter().all(check::is_healthy)))
 }
 
-/// One look. keepalived logs each question, so its word is taken again as
-/// long as it is young and the rest of the picture stays the same.
-fn see(
-    question: &Question,
-    keepalived: &mut Keepalived,
-    asked: &mut Instant,
-    shown: &[Vip],
+/// Runs one check. keepalived logs every query, so its last response is reused until it expires or other
+/// observations change.
+fn check_once(
+    query: &Query,
+    keepalived: &mut LocalKeepalived,
+    refreshed_at: &mut Instant,
+    previous_records: &[Vip],
 ) -> Result<Vec<Vip>> {
-    let same_daemons = keepalived.living()? == keepalived.daemons();
-    let records = look::look(question, keepalived)?;
-    let facts = |records: &[Vip]| records.iter().map(facts).collect::<Vec<_>>();
-    let at_odds = records.iter().any(|record| record.agrees == Some(false));
-    if same_daemons && !at_odds && facts(&records) == facts(shown) && asked.elapsed() < WORD {
+    let same_daemons = keepalived.find_running()? == keepalived.daemons();
+    let records = check::check_vips(query, keepalived)?;
+    let observations = |records: &[Vip]| records.iter().map(network_state).collect::<Vec<_>>();
+    let disagrees = records.iter().any(|record| record.agrees == Some(false));
+    if same_daemons
+        && !disagrees
+        && observations(&records) == observations(previous_records)
+        && refreshed_at.elapsed() < KEEPALIVED_CACHE_TTL
+    {
         return Ok(records);
     }
-    let silent = keepalived.heard().is_err();
+    let was_unresponsive = keepalived.ensure_responded().is_err();
     keepalived.refresh()?;
-    *asked = Instant::now();
-    if let (false, Err(error)) = (silent, keepalived.heard()) {
+    *refreshed_at = Instant::now();
+    if let (false, Err(error)) = (was_unresponsive, keepalived.ensure_responded()) {
         cli::warn(error.to_string());
     }
-    Ok(records.into_iter().map(|record| look::judge(record, question.ask, keepalived)).collect())
+    Ok(records.into_iter().map(|record| check::add_verdict(record, query.options, keepalived)).collect())
 }
 
-/// What a look finds out without keepalived.
-fn facts(record: &Vip) -> (IpAddr, bool, Vec<String>) {
+/// Returns the parts of a record that do not come from keepalived.
+fn network_state(record: &Vip) -> (IpAddr, bool, Vec<String>) {
     (record.vip, record.local, record.holders.iter().map(|holder| holder.mac.clone()).collect())
 }
 
-/// What makes a record worth printing again: all but the age of the check file.
-fn picture(record: &Vip) -> Vip {
+/// Returns the record without the check file's age, for detecting changes.
+fn without_age(record: &Vip) -> Vip {
     let check_file = record.check_file.as_ref().map(|file| CheckFile { age_ms: None, ..file.clone() });
     Vip { check_file, ..record.clone() }
 }
