@@ -50,9 +50,12 @@
 //! allows; 2 invalid arguments, access denied (`auth`), or, without `--reject`, an invalid event; 3
 //! ended by a signal, or the server does not answer: run it again.
 
-mod crew;
+// `run::Shipper` reads events and collects them into bulk requests, which `worker_pool::WorkerPool` sends in
+// parallel. With `--spool`, `spool` writes the events to disk instead, and runs this command again for each
+// batch.
 mod run;
 mod spool;
+mod worker_pool;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -71,7 +74,7 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     index: String,
     #[command(flatten)]
-    aside: cli::RejectArgs,
+    reject_options: cli::RejectArgs,
     /// Save events in files beside FILE until the server has them
     #[arg(long, value_name = "FILE", conflicts_with = "events")]
     spool: Option<PathBuf>,
@@ -93,7 +96,7 @@ struct Args {
     #[arg(long, value_name = "URL", help_heading = "Server options")]
     url: Url,
     #[command(flatten)]
-    way: Way,
+    transport: Way,
     /// Time limit for each request
     #[arg(
         long,

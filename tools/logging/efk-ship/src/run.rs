@@ -1,4 +1,4 @@
-//! Events in, documents out.
+//! Reads events, batches them into bulk requests, and counts the outcomes.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -12,112 +12,112 @@ use process::{Linger, StopSignal};
 use records::{Reject, RowError};
 
 use crate::Args;
-use crate::crew::Crew;
+use crate::worker_pool::WorkerPool;
 
-/// The longest event.
-pub(crate) const LINE_BYTES: usize = 16 << 20;
+/// Maximum size of one event.
+pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 
-const SENDING: &str = "sending events";
+const SEND_CONTEXT: &str = "sending events";
 
-/// What became of the events.
+/// Event counters for the summary line and the metrics.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     read: u64,
     created: u64,
     duplicates: u64,
     rejected: u64,
-    again: u64,
+    retried: u64,
     sent_bytes: u64,
 }
 
-/// Puts all events there.
+/// Sends all input events to the index.
 pub(crate) fn run(args: &Args) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-    let options = args.way.options()?;
-    let index = |_| {
+    let options = args.transport.options()?;
+    let connect = |_| {
         let client = Client::new(&options).context(format!("asking {}", args.url))?;
         let server = args.url.to_string();
         Ok(Index::new(client, &server, &args.index, *args.request_timeout, *args.retry_timeout, args.gzip))
     };
-    let indexes = (0..args.parallel).map(index).collect::<cli::Result<_>>()?;
-    let ids = match BatchId::current()? {
+    let indexes = (0..args.parallel).map(connect).collect::<cli::Result<_>>()?;
+    let id_prefix = match BatchId::current()? {
         Some(batch) => batch.to_string(),
         None => format!("{:016x}", RandomState::new().hash_one(0)),
     };
-    let mut run = Run {
-        ids,
-        most_bytes: usize::try_from(args.bulk.bytes).unwrap_or(usize::MAX),
-        crew: Crew::new(indexes, &stop),
-        rejects: args.aside.open()?,
+    let mut shipper = Shipper {
+        id_prefix,
+        max_bulk_bytes: usize::try_from(args.bulk.bytes).unwrap_or(usize::MAX),
+        workers: WorkerPool::new(indexes, &stop),
+        rejects: args.reject_options.open()?,
         bulk: Bulk::default(),
         linger: Linger::default(),
-        spare: None,
+        spare_bulk: None,
         counts: Counts::default(),
-        bad: None,
+        fatal_error: None,
     };
-    let went = run.all(args, &stop);
-    let told = run.told(args, went.is_err());
-    went.and(told).map(|()| args.aside.answer(run.counts.rejected))
+    let shipped = shipper.ship_all(args, &stop);
+    let reported = shipper.report_counts(args, shipped.is_err());
+    shipped.and(reported).map(|()| args.reject_options.answer(shipper.counts.rejected))
 }
 
-struct Run {
-    /// What the ids of events without one begin with.
-    ids: String,
-    most_bytes: usize,
-    crew: Crew,
+struct Shipper {
+    /// Prefix of the IDs generated for events that have no `_id`.
+    id_prefix: String,
+    max_bulk_bytes: usize,
+    workers: WorkerPool,
     rejects: Option<RejectWriter>,
     bulk: Bulk,
     linger: Linger,
-    /// Room that was used before.
-    spare: Option<Bulk>,
+    /// The buffer of a finished request, kept for reuse.
+    spare_bulk: Option<Bulk>,
     counts: Counts,
-    /// What ends the run, once all that was sent has its outcome.
-    bad: Option<Error>,
+    /// The error that ends the run once all requests in flight have finished.
+    fatal_error: Option<Error>,
 }
 
-impl Run {
-    fn all(&mut self, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
-        let doing = format!("reading {}", args.events);
-        let mut lines = LineReader::new(args.events.rows(stop)?, LINE_BYTES);
-        let mut went = Ok(true);
-        while self.bad.is_none() {
+impl Shipper {
+    fn ship_all(&mut self, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
+        let context = format!("reading {}", args.events);
+        let mut lines = LineReader::new(args.events.rows(stop)?, MAX_LINE_BYTES);
+        let mut has_more = Ok(true);
+        while self.fatal_error.is_none() {
             while let Some(line) = lines.next_line() {
-                self.line(&line)?;
-                if self.bad.is_some() {
+                self.add_line(&line)?;
+                if self.fatal_error.is_some() {
                     break;
                 }
             }
-            // What comes slowly is sent soon, as soon as somebody is free.
+            // If the input is slow, send the partial bulk request as soon as a worker is idle.
             if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.send()?;
             }
-            went = lines.fill().context(&doing);
-            if !matches!(went, Ok(true)) {
+            has_more = lines.fill().context(&context);
+            if !matches!(has_more, Ok(true)) {
                 break;
             }
         }
-        if matches!(went, Ok(false))
-            && self.bad.is_none()
+        if matches!(has_more, Ok(false))
+            && self.fatal_error.is_none()
             && let Some(line) = lines.unterminated_line()
         {
-            self.line(&line)?;
+            self.add_line(&line)?;
         }
-        // What was read before a signal is sent all the same.
+        // Events that were read before a signal are still sent.
         self.send()?;
-        while self.settle()? {}
+        while self.complete_request()? {}
         if let Some(rejects) = &mut self.rejects {
             rejects.sync()?;
         }
-        self.bad.take().map_or(went.map(drop), Err)
+        self.fatal_error.take().map_or(has_more.map(drop), Err)
     }
 
     #[inline]
-    fn line(&mut self, line: &Line) -> cli::Result<()> {
+    fn add_line(&mut self, line: &Line) -> cli::Result<()> {
         if line.bytes.trim_ascii().is_empty() {
             return Ok(());
         }
         self.counts.read += 1;
-        let ids = &self.ids;
+        let id_prefix = &self.id_prefix;
         if line.is_too_long() {
             return self.reject(RowError::whole_row("longer than 16 MiB").into_reject(
                 line.number,
@@ -125,81 +125,81 @@ impl Run {
                 line.length_bytes,
             ));
         }
-        if !self.bulk.add(line.bytes, line.number, || format!("{ids}-{}", line.number)) {
+        if !self.bulk.add(line.bytes, line.number, || format!("{id_prefix}-{}", line.number)) {
             return self.reject(RowError::whole_row("not a JSON object").into_reject(
                 line.number,
                 line.bytes,
                 line.length_bytes,
             ));
         }
-        if self.bulk.bytes() >= self.most_bytes { self.send() } else { Ok(()) }
+        if self.bulk.bytes() >= self.max_bulk_bytes { self.send() } else { Ok(()) }
     }
 
-    /// Sends what was read, as soon as somebody is free.
+    /// Submits the current bulk request, after waiting for an idle worker.
     fn send(&mut self) -> cli::Result<()> {
         self.linger.reset();
         if self.bulk.documents().is_empty() {
             return Ok(());
         }
-        while self.crew.is_busy() {
-            self.settle()?;
+        while self.workers.is_full() {
+            self.complete_request()?;
         }
-        let next = self.spare.take().unwrap_or_default();
-        self.crew.give(std::mem::replace(&mut self.bulk, next))
+        let empty_bulk = self.spare_bulk.take().unwrap_or_default();
+        self.workers.submit(std::mem::replace(&mut self.bulk, empty_bulk))
     }
 
-    /// Takes the outcome of one bulk; false if nothing is on its way.
-    fn settle(&mut self) -> cli::Result<bool> {
-        let Some((mut bulk, told)) = self.crew.wait()? else { return Ok(false) };
-        let delivered = told.context(SENDING)?;
+    /// Waits for one bulk request and records its outcome. Returns false if no request is in flight.
+    fn complete_request(&mut self) -> cli::Result<bool> {
+        let Some((mut bulk, result)) = self.workers.wait()? else { return Ok(false) };
+        let delivered = result.context(SEND_CONTEXT)?;
         self.counts.created += delivered.created;
         self.counts.duplicates += delivered.duplicates;
-        self.counts.again += delivered.retried;
+        self.counts.retried += delivered.retried;
         self.counts.sent_bytes += delivered.sent_bytes;
-        for Rejection { index: at, reason: why } in delivered.rejected {
-            let row = bulk.row(at);
-            self.reject(RowError::whole_row(why).into_reject(
-                bulk.documents()[at].line,
+        for Rejection { index: position, reason } in delivered.rejected {
+            let row = bulk.row(position);
+            self.reject(RowError::whole_row(reason).into_reject(
+                bulk.documents()[position].line,
                 &row,
                 row.len() as u64,
             ))?;
         }
         bulk.clear();
-        self.spare = Some(bulk);
+        self.spare_bulk = Some(bulk);
         Ok(true)
     }
 
-    /// Puts an event aside, or remembers that it ends the run.
+    /// Writes an event to the `--reject` file. Without that option, records the error that ends the run.
     fn reject(&mut self, reject: Reject) -> cli::Result<()> {
         self.counts.rejected += 1;
         if let Some(rejects) = &mut self.rejects {
             return rejects.write(&reject);
         }
-        let doing = format!("{SENDING}: line {}", reject.line);
-        self.bad.get_or_insert_with(|| {
-            Error::invalid(doing, reject.error).hint("--reject FILE keeps such events and continues")
+        let context = format!("{SEND_CONTEXT}: line {}", reject.line);
+        self.fatal_error.get_or_insert_with(|| {
+            Error::invalid(context, reject.error).hint("--reject FILE keeps such events and continues")
         });
         Ok(())
     }
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    fn told(&self, args: &Args, has_failed: bool) -> cli::Result<()> {
-        let Counts { read, created, duplicates, rejected, again, sent_bytes } = self.counts;
-        let left = read - created - duplicates - rejected;
-        let counts = format!(
-            "{read} in = {created} put + {duplicates} there already + {rejected} rejected + {left} not sent; {again} sent again"
+    fn report_counts(&self, args: &Args, has_failed: bool) -> cli::Result<()> {
+        let Counts { read, created, duplicates, rejected, retried, sent_bytes } = self.counts;
+        let unsent = read - created - duplicates - rejected;
+        let summary = format!(
+            "{read} in = {created} put + {duplicates} there already + {rejected} rejected + {unsent} not sent; {retried} sent again"
         );
         if has_failed {
-            cli::info(counts);
+            cli::info(summary);
         } else {
-            cli::verbose(counts);
+            cli::verbose(summary);
         }
         args.metrics.write(&[
             ("efk_ship_in_total", "Events read.", read as f64),
             ("efk_ship_stored_total", "Events stored.", created as f64),
             ("efk_ship_duplicate_total", "Events that were already stored.", duplicates as f64),
             ("efk_ship_rejected_total", "Events rejected.", rejected as f64),
-            ("efk_ship_retried_total", "Events sent again.", again as f64),
+            ("efk_ship_retried_total", "Events sent again.", retried as f64),
             ("efk_ship_sent_bytes_total", "Bytes sent.", sent_bytes as f64),
         ])
     }

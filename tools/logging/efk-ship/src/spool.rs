@@ -1,4 +1,4 @@
-//! Events that wait on the disk until the server has them: for sources that give each but once.
+//! `--spool`: stores events on disk until the server has them, for sources that cannot replay events.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,37 +11,38 @@ use process::StopSignal;
 use serde_json::json;
 
 use crate::Args;
-use crate::run::LINE_BYTES;
+use crate::run::MAX_LINE_BYTES;
 
-/// So much goes to the server at a time, or what came in so long.
+/// A batch is sent when it reaches this size, or `BATCH_AGE`.
 const BATCH_BYTES: u64 = 32 << 20;
 const BATCH_AGE: Duration = Duration::from_secs(1);
-const TICK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-const SPOOLING: &str = "keeping events in the spool";
+const SPOOL_CONTEXT: &str = "keeping events in the spool";
 
-/// Keeps events beside `path`, and runs this command without `--spool` for each batch of them.
+/// Spools events to files next to `path`, and runs this command without `--spool` for each batch.
 pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let lock = files::Lock::acquire_sidecar(path).context("locked: locking the spool")?;
     let state = json!({"version": 1});
     let settings = SpoolSettings {
-        commands: vec![ourselves()?],
+        commands: vec![command_without_spool()?],
         max_batch_bytes: BATCH_BYTES,
         max_batch_age: BATCH_AGE,
         batch_id_variable: cli::BATCH_ID_VARIABLE,
     };
-    let mut spool = Spool::open(path, &lock, state.clone(), settings, Arc::clone(&stop)).context(SPOOLING)?;
-    let mut lines = LineReader::new(args.events.rows(&stop)?, LINE_BYTES);
-    let doing = format!("reading {}", args.events);
-    let mut went = Ok(true);
-    while matches!(went, Ok(true)) {
+    let mut spool =
+        Spool::open(path, &lock, state.clone(), settings, Arc::clone(&stop)).context(SPOOL_CONTEXT)?;
+    let mut lines = LineReader::new(args.events.rows(&stop)?, MAX_LINE_BYTES);
+    let context = format!("reading {}", args.events);
+    let mut has_more = Ok(true);
+    while matches!(has_more, Ok(true)) {
         while let Some(line) = lines.next_line() {
-            spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOLING)?;
+            spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOL_CONTEXT)?;
         }
-        spool.mark(&state).context(SPOOLING)?;
-        while !lines.input().is_ready() && spool.is_open() && !stop.sleep(TICK) {
-            spool.seal_if_due(&state).context(SPOOLING)?;
+        spool.mark(&state).context(SPOOL_CONTEXT)?;
+        while !lines.input().is_ready() && spool.is_open() && !stop.sleep(POLL_INTERVAL) {
+            spool.seal_if_due(&state).context(SPOOL_CONTEXT)?;
         }
         // The source cannot repeat its events: after a failed delivery, those that it has ready are spooled.
         let can_continue =
@@ -49,28 +50,28 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         if !can_continue {
             break;
         }
-        went = lines.fill().context(&doing);
+        has_more = lines.fill().context(&context);
     }
-    if let Some(line) = lines.unterminated_line().filter(|_| matches!(went, Ok(false))) {
-        spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOLING)?;
-        spool.mark(&state).context(SPOOLING)?;
+    if let Some(line) = lines.unterminated_line().filter(|_| matches!(has_more, Ok(false))) {
+        spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOL_CONTEXT)?;
+        spool.mark(&state).context(SPOOL_CONTEXT)?;
     }
-    let handed = batch_options::finish(spool, &state, &stop, true);
-    if stop.is_requested() { handed } else { went.and(handed) }.map(|()| Answer::Yes)
+    let delivered = batch_options::finish(spool, &state, &stop, true);
+    if stop.is_requested() { delivered } else { has_more.and(delivered) }.map(|()| Answer::Yes)
 }
 
-/// This very command, as the shell starts it.
-fn ourselves() -> cli::Result<Pipeline> {
-    let doing = "starting this command for a batch";
-    let program = std::env::current_exe().context(doing)?;
-    let mut words = vec![quoting::shell_word(&program.to_string_lossy())];
-    let mut given = std::env::args().skip(1);
-    while let Some(word) = given.next() {
-        if word == "--spool" {
-            given.next();
-        } else if !word.starts_with("--spool=") {
-            words.push(quoting::shell_word(&word));
+/// Builds the shell command that runs this program with the same arguments, except `--spool`.
+fn command_without_spool() -> cli::Result<Pipeline> {
+    let context = "starting this command for a batch";
+    let program = std::env::current_exe().context(context)?;
+    let mut command = vec![quoting::shell_word(&program.to_string_lossy())];
+    let mut arguments = std::env::args().skip(1);
+    while let Some(argument) = arguments.next() {
+        if argument == "--spool" {
+            arguments.next();
+        } else if !argument.starts_with("--spool=") {
+            command.push(quoting::shell_word(&argument));
         }
     }
-    words.join(" ").parse().map_err(|why: String| Error::invalid(doing, why))
+    command.join(" ").parse().map_err(|reason: String| Error::invalid(context, reason))
 }
