@@ -1,48 +1,50 @@
-//! How many documents there should be.
+//! The `--expect` condition on the number of documents.
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
-/// A number, or a bound: `7`, `>=7`, `<7`.
+/// An exact document count, or a bound on it: `7`, `>=7`, `<7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Expect {
-    sign: &'static str,
+pub(crate) struct ExpectedCount {
+    operator: &'static str,
     count: u64,
 }
 
-const SIGNS: [&str; 5] = [">=", "<=", ">", "<", "="];
+const OPERATORS: [&str; 5] = [">=", "<=", ">", "<", "="];
 
-impl Expect {
-    pub(crate) fn holds(self, count: u64) -> bool {
-        let than = count.cmp(&self.count);
-        match self.sign {
-            ">=" => than != Ordering::Less,
-            "<=" => than != Ordering::Greater,
-            ">" => than == Ordering::Greater,
-            "<" => than == Ordering::Less,
-            _ => than == Ordering::Equal,
+impl ExpectedCount {
+    pub(crate) fn matches(self, count: u64) -> bool {
+        let ordering = count.cmp(&self.count);
+        match self.operator {
+            ">=" => ordering != Ordering::Less,
+            "<=" => ordering != Ordering::Greater,
+            ">" => ordering == Ordering::Greater,
+            "<" => ordering == Ordering::Less,
+            _ => ordering == Ordering::Equal,
         }
     }
 }
 
-impl FromStr for Expect {
+impl FromStr for ExpectedCount {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (sign, count) =
-            SIGNS.iter().find_map(|sign| Some((*sign, text.strip_prefix(sign)?))).unwrap_or(("=", text));
+        let (operator, count) = OPERATORS
+            .iter()
+            .find_map(|operator| Some((*operator, text.strip_prefix(operator)?)))
+            .unwrap_or(("=", text));
         let count = count
             .trim()
             .parse()
             .map_err(|_| format!("`{text}` is neither a number nor a bound such as '>=7'"))?;
-        Ok(Self { sign, count })
+        Ok(Self { operator, count })
     }
 }
 
-impl fmt::Display for Expect {
+impl fmt::Display for ExpectedCount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.sign == "=" { "" } else { self.sign }, self.count)
+        write!(f, "{}{}", if self.operator == "=" { "" } else { self.operator }, self.count)
     }
 }
 
@@ -51,17 +53,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_holds_up_to_it() {
-        for (text, holds) in [
+    fn compares_counts_with_each_operator() {
+        for (text, expected) in [
             ("7", [false, true, false]),
             (">=7", [false, true, true]),
             ("> 7", [false, false, true]),
             ("<7", [true, false, false]),
             ("<=7", [true, true, false]),
         ] {
-            let expect: Expect = text.parse().unwrap();
-            assert_eq!([6, 7, 8].map(|count| expect.holds(count)), holds, "{text}");
+            let expect: ExpectedCount = text.parse().unwrap();
+            assert_eq!([6, 7, 8].map(|count| expect.matches(count)), expected, "{text}");
         }
-        assert!("many".parse::<Expect>().is_err() && "~7".parse::<Expect>().is_err());
+        assert!("many".parse::<ExpectedCount>().is_err() && "~7".parse::<ExpectedCount>().is_err());
     }
 }

@@ -19,6 +19,8 @@
 //! 0 documents found, or the expected number; 1 none found, or another number; 2 invalid arguments or
 //! query, or no such index; 3 the server does not answer.
 
+// `print_documents` pages through the results with the scroll API. With `--expect`, `wait_for_count` polls
+// `_count` until the result satisfies an `expect::ExpectedCount`.
 mod expect;
 
 use std::process::ExitCode;
@@ -32,14 +34,14 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::expect::Expect;
+use crate::expect::ExpectedCount;
 
-/// So many are asked for at a time.
-const PAGE: u64 = 1000;
-/// How often somebody who expects documents asks.
-const TICK: Span = Span::from_millis(500);
-/// So long a number stands for the answer to a later question that the time limit cuts short.
-const FRESH: Span = Span::from_secs(10);
+/// Number of documents in each page of a scroll.
+const PAGE_SIZE: u64 = 1000;
+/// Interval between `_count` requests with `--expect`.
+const POLL_INTERVAL: Span = Span::from_millis(500);
+/// If the time limit interrupts a request, the previous count is used, provided it is at most this old.
+const MAX_COUNT_AGE: Span = Span::from_secs(10);
 
 #[derive(Parser)]
 struct Args {
@@ -57,7 +59,7 @@ struct Args {
     limit: u64,
     /// Only check the number of documents, such as 20000 or '>=1'
     #[arg(long, value_name = "COUNT")]
-    expect: Option<Expect>,
+    expect: Option<ExpectedCount>,
     /// Time limit for the whole run
     #[arg(long, value_name = "TIME", default_value = "30s")]
     timeout: Duration,
@@ -66,25 +68,25 @@ struct Args {
 }
 
 #[derive(Deserialize)]
-struct Count {
+struct CountResponse {
     count: u64,
 }
 
 #[derive(Deserialize)]
-struct Page {
+struct SearchResponse {
     #[serde(rename = "_scroll_id")]
-    scroll: String,
+    scroll_id: String,
     hits: Hits,
 }
 
 #[derive(Deserialize)]
 struct Hits {
-    total: Total,
+    total: TotalHits,
     hits: Vec<Hit>,
 }
 
 #[derive(Deserialize)]
-struct Total {
+struct TotalHits {
     value: u64,
 }
 
@@ -101,16 +103,16 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let look = RunContext::with_timeout(*args.timeout)?;
-    let site = args.server.site(&look)?;
+    let limits = RunContext::with_timeout(*args.timeout)?;
+    let client = args.server.site(&limits)?;
     match args.expect {
-        Some(expect) => expected(args, expect, &site, &look),
-        None => print(args, &site, out),
+        Some(expect) => wait_for_count(args, expect, &client, &limits),
+        None => print_documents(args, &client, out),
     }
 }
 
-/// What is asked for.
-fn asked(args: &Args) -> Value {
+/// Builds the query from `QUERY` and `--since`.
+fn build_query(args: &Args) -> Value {
     let mut filter = Vec::new();
     if let Some(query) = &args.query {
         filter.push(json!({"query_string": {"query": query, "default_operator": "AND"}}));
@@ -122,42 +124,44 @@ fn asked(args: &Args) -> Value {
     json!({"bool": {"filter": filter}})
 }
 
-fn expected(args: &Args, expect: Expect, site: &Site, look: &RunContext) -> cli::Result {
-    let url = site.at(&format!("/{}/_count", percent_encode(&args.index, "*,")));
-    let ask = || -> cli::Result<(u64, Instant)> {
-        let question = json!({"query": asked(args)}).to_string();
-        let Count { count } = site.ask(&Request::post_json(&url, question))?;
+fn wait_for_count(args: &Args, expect: ExpectedCount, client: &Site, limits: &RunContext) -> cli::Result {
+    let url = client.at(&format!("/{}/_count", percent_encode(&args.index, "*,")));
+    let fetch_count = || -> cli::Result<(u64, Instant)> {
+        let body = json!({"query": build_query(args)}).to_string();
+        let CountResponse { count } = client.ask(&Request::post_json(&url, body))?;
         Ok((count, Instant::now()))
     };
-    let is_over = || Instant::now() + TICK >= look.deadline;
-    let (mut count, mut told) = ask()?;
-    while !expect.holds(count) && !is_over() && !look.stop.sleep(TICK) {
-        match ask() {
-            Ok(now) => (count, told) = now,
+    let is_timed_out = || Instant::now() + POLL_INTERVAL >= limits.deadline;
+    let (mut count, mut counted_at) = fetch_count()?;
+    while !expect.matches(count) && !is_timed_out() && !limits.stop.sleep(POLL_INTERVAL) {
+        match fetch_count() {
+            Ok(latest) => (count, counted_at) = latest,
             Err(error)
-                if error.kind() == FaultKind::Unavailable && is_over() && told + FRESH >= look.deadline => {}
+                if error.kind() == FaultKind::Unavailable
+                    && is_timed_out()
+                    && counted_at + MAX_COUNT_AGE >= limits.deadline => {}
             Err(error) => return Err(error),
         }
     }
-    if !expect.holds(count) {
+    if !expect.matches(count) {
         cli::warn(format!("found {count} documents, expected {expect}"));
     }
-    Ok(Answer::from(expect.holds(count)))
+    Ok(Answer::from(expect.matches(count)))
 }
 
-fn print(args: &Args, site: &Site, out: &mut Out) -> cli::Result {
-    let question = json!({
-        "query": asked(args),
-        "size": args.limit.min(PAGE),
+fn print_documents(args: &Args, client: &Site, out: &mut Out) -> cli::Result {
+    let body = json!({
+        "query": build_query(args),
+        "size": args.limit.min(PAGE_SIZE),
         "sort": [{"@timestamp": {"order": "asc", "unmapped_type": "date"}}],
         "track_total_hits": true,
     });
-    let url = site.at(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
-    let mut page: Page = site.ask(&Request::post_json(&url, question.to_string()))?;
+    let url = client.at(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
+    let mut page: SearchResponse = client.ask(&Request::post_json(&url, body.to_string()))?;
     let (total, mut printed) = (page.hits.total.value, 0);
     loop {
-        let left = usize::try_from(args.limit - printed).unwrap_or(usize::MAX);
-        for Hit { id, source } in page.hits.hits.iter().take(left) {
+        let remaining = usize::try_from(args.limit - printed).unwrap_or(usize::MAX);
+        for Hit { id, source } in page.hits.hits.iter().take(remaining) {
             let fields = source.get().trim_start().strip_prefix('{').unwrap_or_default();
             let comma = if fields.trim_start().starts_with('}') { "" } else { "," };
             out.write(format!("{{\"_id\":{}{comma}{fields}\n", json!(id)).as_bytes())?;
@@ -166,12 +170,13 @@ fn print(args: &Args, site: &Site, out: &mut Out) -> cli::Result {
         if printed == total.min(args.limit) || page.hits.hits.is_empty() || out.is_closed() {
             break;
         }
-        let next = json!({"scroll": "1m", "scroll_id": page.scroll}).to_string();
-        page = site.ask(&Request::post_json(&site.at("/_search/scroll"), next))?;
+        let scroll_body = json!({"scroll": "1m", "scroll_id": page.scroll_id}).to_string();
+        page = client.ask(&Request::post_json(&client.at("/_search/scroll"), scroll_body))?;
     }
-    // It would end by itself, after a minute.
-    let over = Request::new("DELETE", &site.at("/_search/scroll")).header("content-type", "application/json");
-    let _ = site.send(&over.body(json!({"scroll_id": page.scroll}).to_string()));
+    // Errors are ignored, because the scroll context expires after a minute anyway.
+    let clear_scroll =
+        Request::new("DELETE", &client.at("/_search/scroll")).header("content-type", "application/json");
+    let _ = client.send(&clear_scroll.body(json!({"scroll_id": page.scroll_id}).to_string()));
     if printed < total && !out.is_closed() {
         cli::warn_with_hint(format!("{} more documents match", total - printed), "print more with --limit N");
     }
