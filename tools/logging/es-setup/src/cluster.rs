@@ -8,10 +8,10 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::merge::{has_same_lifecycle, list};
-use crate::objects::{ISM, from_response};
+use crate::merge::{array_items, has_same_lifecycle};
+use crate::objects::{ISM_POLICY_PATH, from_response};
 
-/// A request line may have 4 kB, and an index name 255 bytes.
+/// Keeps URLs short enough: a request line is limited to 4 kB, and an index name can have 255 bytes.
 const INDEXES_PER_REQUEST: usize = 15;
 
 pub(crate) struct Cluster(pub(crate) Site);
@@ -19,16 +19,17 @@ pub(crate) struct Cluster(pub(crate) Site);
 #[derive(Debug, Deserialize)]
 pub(crate) struct DataStream {
     pub(crate) name: String,
-    /// The index template that its next index gets.
+    /// The index template that the next backing index is created from.
     pub(crate) template: Option<String>,
-    /// Oldest first; the last is the write index.
+    /// Backing indexes, oldest first. The last one is the write index.
     pub(crate) indices: Vec<BackingIndex>,
 }
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct BackingIndex {
     pub(crate) index_name: String,
-    /// Since Elasticsearch 8.11: ILM, the data stream lifecycle, or nothing.
+    /// The lifecycle that manages the index (since Elasticsearch 8.11): ILM, the data stream lifecycle, or
+    /// none.
     pub(crate) managed_by: Option<String>,
 }
 
@@ -50,15 +51,15 @@ impl ManagedIndex {
 impl Cluster {
     /// Reads the template or policy at a path, in the form that [`Cluster::put`] takes.
     pub(crate) fn get(&self, path: &str) -> Result<Option<Value>> {
-        Ok(self.response(path)?.map(|response| from_response(path, &response)))
+        Ok(self.get_raw(path)?.map(|response| from_response(path, &response)))
     }
 
-    pub(crate) fn response(&self, path: &str) -> Result<Option<Value>> {
+    pub(crate) fn get_raw(&self, path: &str) -> Result<Option<Value>> {
         self.0.find(&format!("/{path}")).map_err(|error| {
-            // Neither knows the other's lifecycles.
-            let other = if path.starts_with(ISM) { "elasticsearch" } else { "opensearch" };
+            // Neither server has the other's lifecycle API, so this error suggests a wrong `--kind`.
+            let other_kind = if path.starts_with(ISM_POLICY_PATH) { "elasticsearch" } else { "opensearch" };
             if is_unsupported(&error) {
-                error.hint(format!("if it is the other kind of server, use --kind {other}"))
+                error.hint(format!("if it is the other kind of server, use --kind {other_kind}"))
             } else {
                 error
             }
@@ -67,14 +68,16 @@ impl Cluster {
 
     pub(crate) fn put(&self, path: &str, object: &Value) -> Result<()> {
         // ISM replaces a policy only if the request names its current version.
-        let current = if path.starts_with(ISM) { self.response(path)? } else { None };
-        let query =
-            current.map(|it| format!("?if_seq_no={}&if_primary_term={}", it["_seq_no"], it["_primary_term"]));
+        let current = if path.starts_with(ISM_POLICY_PATH) { self.get_raw(path)? } else { None };
+        let query = current.map(|policy| {
+            format!("?if_seq_no={}&if_primary_term={}", policy["_seq_no"], policy["_primary_term"])
+        });
         self.0.put(&format!("/{path}{}", query.unwrap_or_default()), object)
     }
 
-    /// Reads from an API that some distributions lack; none if it or the object does not exist.
-    pub(crate) fn inspect<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
+    /// Reads from an API that some distributions lack. Returns `None` if the API or the object does not
+    /// exist.
+    pub(crate) fn get_optional<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
         match self.0.find(path) {
             Err(error) if is_unsupported(&error) => Ok(None),
             response => response,
@@ -83,10 +86,10 @@ impl Cluster {
 
     /// The cluster's UUID; none if the login lacks the privilege `monitor`, or a proxy hides it.
     pub(crate) fn uuid(&self) -> Result<Option<String>> {
-        match self.inspect::<Value>("/") {
+        match self.get_optional::<Value>("/") {
             Ok(info) => Ok(info
-                .and_then(|it| Some(it["cluster_uuid"].as_str()?.to_owned()))
-                .filter(|it| it != "_na_")),
+                .and_then(|info| Some(info["cluster_uuid"].as_str()?.to_owned()))
+                .filter(|uuid| uuid != "_na_")),
             Err(error) if has_status(&error, 403) => Ok(None),
             Err(error) => Err(error),
         }
@@ -97,7 +100,10 @@ impl Cluster {
         struct Response {
             data_streams: Vec<DataStream>,
         }
-        Ok(self.inspect::<Response>("/_data_stream/*")?.map(|it| it.data_streams).unwrap_or_default())
+        Ok(self
+            .get_optional::<Response>("/_data_stream/*")?
+            .map(|response| response.data_streams)
+            .unwrap_or_default())
     }
 
     /// Reads the ISM state of all indexes of a data stream, by index name.
@@ -106,7 +112,7 @@ impl Cluster {
         let mut indexes = BTreeMap::new();
         for names in names.chunks(INDEXES_PER_REQUEST) {
             let path = format!("/_plugins/_ism/explain/{}?show_policy=true", index_list(names));
-            let response: Value = self.inspect(&path)?.unwrap_or_default();
+            let response: Value = self.get_optional(&path)?.unwrap_or_default();
             for (name, state) in names.iter().filter_map(|name| Some((*name, response.get(*name)?))) {
                 let state =
                     ManagedIndex::deserialize(state).unavailable(format!("asking {}", self.0.at(&path)))?;
@@ -130,7 +136,7 @@ impl Cluster {
                 let url = self.0.at(&format!("/_plugins/_ism/change_policy/{}", index_list(names)));
                 let request = Request::new("POST", &url).header("content-type", "application/json");
                 let response: Value = self.0.ask(&request.body(json!({"policy_id": id}).to_string()))?;
-                let failed = list(&response["failed_indices"]).filter_map(|failure| {
+                let failed = array_items(&response["failed_indices"]).filter_map(|failure| {
                     let name = failure["index_name"].as_str()?;
                     indexes.get(name)?.outdated_copy(policy)?;
                     Some(format!("{name}: {}", failure["reason"].as_str().unwrap_or("no reason given")))

@@ -1,32 +1,33 @@
-//! The document of streams.
+//! Parses the YAML document that describes the data streams.
 
 use std::collections::BTreeMap;
 
 use units::{Size, Span};
 use yaml::{Field, Problem, Problems, Value};
 
-/// Data streams that are alike.
+/// A group of data streams that share one index template and one lifecycle policy.
 #[derive(Debug)]
 pub(crate) struct Stream {
     pub(crate) names: Vec<String>,
     pub(crate) keep: Option<Span>,
-    pub(crate) size: Size,
-    pub(crate) age: Span,
+    pub(crate) rollover_size: Size,
+    pub(crate) rollover_age: Span,
     pub(crate) shards: u16,
     pub(crate) replicas: u16,
     pub(crate) priority: u32,
-    /// Types by name.
+    /// Mapping types by field name.
     pub(crate) fields: BTreeMap<String, String>,
 }
 
 const DAY: Span = Span::from_millis(86_400_000);
-const SIZE: Size = Size { bytes: 50 << 30 };
-/// Above Elasticsearch's own template for logs, which has 100.
-const PRIORITY: u32 = 200;
-const TYPES: [&str; 7] = ["keyword", "text", "long", "double", "boolean", "date", "ip"];
+const DEFAULT_ROLLOVER_SIZE: Size = Size { bytes: 50 << 30 };
+/// Higher than the priority of Elasticsearch's built-in template for logs, which is 100.
+const DEFAULT_PRIORITY: u32 = 200;
+const FIELD_TYPES: [&str; 7] = ["keyword", "text", "long", "double", "boolean", "date", "ip"];
 
 impl Stream {
-    /// Whether `names` match a data stream, or all that a pattern matches.
+    /// Whether `names` match the data stream `name`. If `name` is a pattern, they must match all that it
+    /// matches.
     pub(crate) fn covers(&self, name: &str) -> bool {
         self.names.iter().any(|pattern| matches(pattern, name))
     }
@@ -34,9 +35,9 @@ impl Stream {
 
 #[derive(Debug, Default)]
 pub(crate) struct Document {
-    /// Marks the document's objects on the server.
+    /// The document's name, which marks its objects on the server as owned by it.
     pub(crate) name: Option<String>,
-    /// Streams by name; none where one should not have a template any more.
+    /// Streams by name. `None` means that the stream's template must be removed.
     pub(crate) streams: BTreeMap<String, Option<Stream>>,
 }
 
@@ -54,8 +55,8 @@ impl Document {
     }
 }
 
-/// Whether an index pattern, in which only `*` is special, matches a name. If the name is a pattern
-/// too: whether the first matches all that the second does.
+/// Whether an index pattern, in which only `*` is special, matches `name`. If `name` is a pattern too,
+/// returns whether `pattern` matches every name that it does.
 pub(crate) fn matches(pattern: &str, name: &str) -> bool {
     let Some((prefix, pattern)) = pattern.split_once('*') else { return pattern == name };
     let (middle, suffix) = pattern.rsplit_once('*').unwrap_or(("", pattern));
@@ -64,7 +65,7 @@ pub(crate) fn matches(pattern: &str, name: &str) -> bool {
         .is_some()
 }
 
-/// Reads the document; everything that is wrong is told in one go.
+/// Parses the document, and returns all of its problems at once.
 pub(crate) fn parse(text: &str) -> Result<Document, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
@@ -79,12 +80,12 @@ fn decode(root: &Field) -> Option<Document> {
     keys.required("version", |field| field.integer(1..=1_u8));
     let name = keys.optional("name", |field| field.text().inspect(|name| check_name(name, field)));
     let streams = keys.required("streams", |field| {
-        let all = field.entries()?.into_iter().map(|(name, field)| {
+        let streams = field.entries()?.into_iter().map(|(name, field)| {
             check_name(name, &field);
-            let is_gone = matches!(field.value(), Value::Null);
-            Some((name.to_owned(), if is_gone { None } else { Some(stream(&field)?) }))
+            let is_removed = matches!(field.value(), Value::Null);
+            Some((name.to_owned(), if is_removed { None } else { Some(decode_stream(&field)?) }))
         });
-        Some(all.flatten().collect())
+        Some(streams.flatten().collect())
     });
     keys.finish();
     Some(Document { name, streams: streams? })
@@ -97,32 +98,34 @@ fn check_name(name: &str, field: &Field) {
     }
 }
 
-fn stream(field: &Field) -> Option<Stream> {
+fn decode_stream(field: &Field) -> Option<Stream> {
     let mut keys = field.mapping()?;
     let names = keys.required("names", |field| field.list(Field::text));
     let keep = keys.optional("keep", Field::parse::<Span>);
     let age = if keep.is_some() { DAY } else { Span::from_millis(30 * DAY.ms) };
-    let (size, age) = keys.optional_or("rollover", (SIZE, age), |field| {
+    let (size, age) = keys.optional_or("rollover", (DEFAULT_ROLLOVER_SIZE, age), |field| {
         let mut keys = field.mapping()?;
-        let rollover =
-            (keys.optional_or("size", SIZE, Field::parse), keys.optional_or("age", age, Field::parse));
+        let rollover = (
+            keys.optional_or("size", DEFAULT_ROLLOVER_SIZE, Field::parse),
+            keys.optional_or("age", age, Field::parse),
+        );
         keys.finish();
         Some(rollover)
     });
     let shards = keys.optional_or("shards", 1, |field| field.integer(1..=1024));
     let replicas = keys.optional_or("replicas", 1, |field| field.integer(0..=100));
-    let priority = keys.optional_or("priority", PRIORITY, |field| field.integer(0..=1_000_000));
+    let priority = keys.optional_or("priority", DEFAULT_PRIORITY, |field| field.integer(0..=1_000_000));
     let fields = keys.optional_or("fields", BTreeMap::new(), |field| {
-        let types = TYPES.map(|word| (word, word.to_owned()));
-        let all = field.entries()?.into_iter();
-        Some(all.filter_map(|(name, field)| Some((name.to_owned(), field.one_of(&types)?))).collect())
+        let types = FIELD_TYPES.map(|name| (name, name.to_owned()));
+        let entries = field.entries()?.into_iter();
+        Some(entries.filter_map(|(name, field)| Some((name.to_owned(), field.one_of(&types)?))).collect())
     });
     keys.finish();
     let names = names?;
     if names.is_empty() {
         field.report("`names` has no data stream, such as logs-web-*");
     }
-    Some(Stream { names, keep, size, age, shards, replicas, priority, fields })
+    Some(Stream { names, keep, rollover_size: size, rollover_age: age, shards, replicas, priority, fields })
 }
 
 #[cfg(test)]
@@ -130,11 +133,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_index_of_what_is_kept_for_a_time_is_a_day_old_at_most() {
+    fn rollover_age_defaults_to_one_day_with_keep() {
         let streams = parse("version: 1\nstreams:\n  a: {names: [a-*], keep: 7d}\n  b: {names: [b]}\n  c:\n")
             .unwrap()
             .streams;
-        let age = |name: &str| streams[name].as_ref().map(|stream| stream.age.to_string());
+        let age = |name: &str| streams[name].as_ref().map(|stream| stream.rollover_age.to_string());
         assert_eq!((age("a"), age("b"), age("c")), (Some("1d".into()), Some("30d".into()), None));
     }
 
@@ -149,10 +152,10 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_wrong_is_told_with_its_line() {
+    fn reports_all_problems_at_once() {
         let text =
             "version: 1\nstreams:\n  Web: {names: [a], keep: long}\n  b: {fields: {x: int}, names: []}\n";
-        let told: Vec<_> = parse(text).unwrap_err().iter().map(ToString::to_string).collect();
-        assert_eq!(told.len(), 4, "{told:?}");
+        let problems: Vec<_> = parse(text).unwrap_err().iter().map(ToString::to_string).collect();
+        assert_eq!(problems.len(), 4, "{problems:?}");
     }
 }

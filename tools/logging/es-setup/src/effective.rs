@@ -1,5 +1,5 @@
-//! Finds what keeps the document from being in effect although its templates and policies are written:
-//! other templates that win, and indexes that were created before.
+//! Finds reasons why the document is not in effect although its templates and policies are written: other
+//! templates with a higher priority, and indexes that were created earlier.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, DataStream, has_status};
 use crate::document::{Document, Stream, matches};
-use crate::merge::{field_names, fields, list, owner, uses_common};
-use crate::objects::{self, ILM, ISM, Kind, PREFIX, TEMPLATE};
+use crate::merge::{array_items, field_names, fields, owner, uses_common_component};
+use crate::objects::{self, ID_PREFIX, ILM_POLICY_PATH, INDEX_TEMPLATE_PATH, ISM_POLICY_PATH, ServerKind};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
 const INSPECTED: Rule =
@@ -35,21 +35,21 @@ const LEFT_OVER: Rule =
     Rule::new(TOOL, "left-over", Severity::Low, "it is still in effect, and not in the document");
 
 /// Returns a finding for each difference in the effective state.
-pub(crate) fn findings(cluster: &Cluster, document: &Document, kind: Kind) -> Result<Vec<Finding>> {
+pub(crate) fn findings(cluster: &Cluster, document: &Document, kind: ServerKind) -> Result<Vec<Finding>> {
     let mut inspection =
         Inspection { cluster, document, kind, data_streams: Vec::new(), findings: Vec::new() };
-    inspection.attempt("_data_stream", |it| {
-        it.data_streams = it.cluster.data_streams()?;
+    inspection.run_check("_data_stream", |inspection| {
+        inspection.data_streams = inspection.cluster.data_streams()?;
         Ok(())
     })?;
-    inspection.attempt("_index_template", Inspection::templates)?;
+    inspection.run_check("_index_template", Inspection::check_templates)?;
     match kind {
-        Kind::Elasticsearch => inspection.attempt("_ilm", Inspection::ilm)?,
-        Kind::Opensearch => inspection.attempt("_plugins/_ism", Inspection::ism)?,
+        ServerKind::Elasticsearch => inspection.run_check("_ilm", Inspection::check_ilm)?,
+        ServerKind::Opensearch => inspection.run_check("_plugins/_ism", Inspection::check_ism)?,
     }
-    inspection.attempt("_resolve/index", Inspection::plain_indexes)?;
+    inspection.run_check("_resolve/index", Inspection::check_plain_indexes)?;
     for data_stream in std::mem::take(&mut inspection.data_streams) {
-        inspection.attempt(&data_stream.name, |it| it.data_stream(&data_stream))?;
+        inspection.run_check(&data_stream.name, |inspection| inspection.check_data_stream(&data_stream))?;
     }
     Ok(inspection.findings)
 }
@@ -57,8 +57,8 @@ pub(crate) fn findings(cluster: &Cluster, document: &Document, kind: Kind) -> Re
 struct Inspection<'a> {
     cluster: &'a Cluster,
     document: &'a Document,
-    kind: Kind,
-    /// Without those that another es-setup document manages.
+    kind: ServerKind,
+    /// The cluster's data streams, except those that another es-setup document manages.
     data_streams: Vec<DataStream>,
     findings: Vec<Finding>,
 }
@@ -88,18 +88,18 @@ struct PolicyItem {
     policy: Value,
 }
 
-/// An index template, or the `ism_template` of a policy.
-struct Claim {
+/// The index patterns and priority of an index template, or of the `ism_template` of a policy.
+struct PatternClaim {
     id: String,
     patterns: Vec<String>,
     priority: u64,
 }
 
-impl Claim {
+impl PatternClaim {
     fn new(id: &str, template: &Value) -> Self {
         Self {
             id: id.to_owned(),
-            patterns: list(&template["index_patterns"])
+            patterns: array_items(&template["index_patterns"])
                 .filter_map(Value::as_str)
                 .map(str::to_owned)
                 .collect(),
@@ -113,8 +113,8 @@ impl Claim {
 }
 
 impl Inspection<'_> {
-    /// Runs a check; if the login may not, its outcome is unknown.
-    fn attempt(&mut self, target: &str, check: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+    /// Runs a check. If the server denies access (403), records a finding with the status `unknown`.
+    fn run_check(&mut self, target: &str, check: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         match check(self) {
             Err(error) if has_status(&error, 403) => {
                 let mut finding = INSPECTED.unknown(target, &error.to_string());
@@ -132,62 +132,66 @@ impl Inspection<'_> {
     }
 
     fn is_in_document(&self, id: &str) -> bool {
-        id.strip_prefix(PREFIX).is_some_and(|stream| self.document.streams.contains_key(stream))
+        id.strip_prefix(ID_PREFIX).is_some_and(|stream| self.document.streams.contains_key(stream))
     }
 
-    fn templates(&mut self) -> Result<()> {
+    fn check_templates(&mut self) -> Result<()> {
         let response: GetIndexTemplateResponse =
-            self.cluster.inspect(&format!("/{TEMPLATE}*"))?.unwrap_or_default();
+            self.cluster.get_optional(&format!("/{INDEX_TEMPLATE_PATH}*"))?.unwrap_or_default();
         let mut claims = Vec::new();
         for entry in &response.index_templates {
             let template = &entry.index_template;
-            let claim = Claim::new(&entry.name, template);
+            let claim = PatternClaim::new(&entry.name, template);
             if self.is_in_document(&claim.id) {
                 continue;
             }
-            if let Some(stream) = claim.id.strip_prefix(PREFIX).filter(|_| uses_common(template)) {
-                self.other_stream(stream, &claim, owner(template));
+            if let Some(stream) = claim.id.strip_prefix(ID_PREFIX).filter(|_| uses_common_component(template))
+            {
+                self.check_unlisted_stream(stream, &claim, owner(template));
             }
             claims.push(claim);
         }
-        let own = self.document.active().map(|(name, stream)| Claim {
-            id: format!("{PREFIX}{name}"),
+        let managed_claims = self.document.active().map(|(name, stream)| PatternClaim {
+            id: format!("{ID_PREFIX}{name}"),
             patterns: stream.names.clone(),
             priority: stream.priority.into(),
         });
-        claims.extend(own);
-        self.priorities(TEMPLATE, &claims);
+        claims.extend(managed_claims);
+        self.check_priorities(INDEX_TEMPLATE_PATH, &claims);
         Ok(())
     }
 
     /// Handles a template of es-setup that the document does not name.
-    fn other_stream(&mut self, stream: &str, claim: &Claim, owner: Option<&str>) {
+    fn check_unlisted_stream(&mut self, stream: &str, claim: &PatternClaim, owner: Option<&str>) {
         let document = self.document;
         if owner == document.name.as_deref() {
-            // Without a name it may as well belong to another document.
+            // Without a document name, the template could also belong to another document.
             let status = if owner.is_some() { Status::Fail } else { Status::Warn };
             let fix = format!("remove it with `{stream}: null`, or give each document a `name`");
             cli::warn_with_hint(format!("the document has no stream `{stream}`, but the server has"), &fix);
-            self.report(LEFT_OVER.finding(&format!("{TEMPLATE}{}", claim.id), status), fix);
+            self.report(LEFT_OVER.finding(&format!("{INDEX_TEMPLATE_PATH}{}", claim.id), status), fix);
         }
-        let wins =
-            |name: &str| document.stream_for(name).is_some_and(|(_, it)| claim.priority > it.priority.into());
-        self.data_streams.retain(|it| !(claim.covers(&it.name) && wins(&it.name)));
+        let wins = |name: &str| {
+            document.stream_for(name).is_some_and(|(_, stream)| claim.priority > stream.priority.into())
+        };
+        self.data_streams.retain(|data_stream| !(claim.covers(&data_stream.name) && wins(&data_stream.name)));
     }
 
-    /// Reports the claims that win over a stream of the document.
-    fn priorities(&mut self, path: &str, claims: &[Claim]) {
+    /// Reports the templates or policies whose priority overrides a stream of the document.
+    fn check_priorities(&mut self, path: &str, claims: &[PatternClaim]) {
         let document = self.document;
         for (name, stream) in document.active() {
-            let id = format!("{PREFIX}{name}");
-            for claim in claims.iter().filter(|it| it.priority > stream.priority.into()) {
-                let is_foreign = !claim.id.starts_with(PREFIX);
-                let existing = self.data_streams.iter().map(|it| &it.name).filter(|data_stream| {
-                    is_foreign && document.stream_for(data_stream).is_some_and(|(winner, _)| winner == name)
-                });
-                let lost = stream.names.iter().chain(existing).find(|it| claim.covers(it));
+            let id = format!("{ID_PREFIX}{name}");
+            for claim in claims.iter().filter(|claim| claim.priority > stream.priority.into()) {
+                let is_foreign = !claim.id.starts_with(ID_PREFIX);
+                let existing =
+                    self.data_streams.iter().map(|data_stream| &data_stream.name).filter(|data_stream| {
+                        is_foreign
+                            && document.stream_for(data_stream).is_some_and(|(winner, _)| winner == name)
+                    });
+                let overridden = stream.names.iter().chain(existing).find(|name| claim.covers(name));
                 let narrower = claim.patterns.iter().find(|pattern| is_foreign && stream.covers(pattern));
-                let (status, names) = match (lost, narrower) {
+                let (status, names) = match (overridden, narrower) {
                     (Some(names), _) => (Status::Fail, names),
                     (None, Some(names)) => (Status::Warn, names),
                     (None, None) => continue,
@@ -200,17 +204,21 @@ impl Inspection<'_> {
         }
     }
 
-    fn ilm(&mut self) -> Result<()> {
+    fn check_ilm(&mut self) -> Result<()> {
         let document = self.document;
         for (name, _) in document.active() {
-            let id = format!("{PREFIX}{name}");
-            let response = self.cluster.response(&format!("{ILM}{id}"))?.unwrap_or_default();
-            let users = list(&response[&id]["in_use_by"]["data_streams"]).filter_map(Value::as_str);
-            for data_stream in users.filter(|it| document.stream_for(it).is_none()) {
-                self.unnamed(data_stream, &id, format!("POST /{data_stream}/_ilm/remove"));
+            let id = format!("{ID_PREFIX}{name}");
+            let response = self.cluster.get_raw(&format!("{ILM_POLICY_PATH}{id}"))?.unwrap_or_default();
+            let users = array_items(&response[&id]["in_use_by"]["data_streams"]).filter_map(Value::as_str);
+            for data_stream in users.filter(|data_stream| document.stream_for(data_stream).is_none()) {
+                self.report_unmatched_data_stream(
+                    data_stream,
+                    &id,
+                    format!("POST /{data_stream}/_ilm/remove"),
+                );
             }
         }
-        let status: Value = self.cluster.inspect("/_ilm/status")?.unwrap_or_default();
+        let status: Value = self.cluster.get_optional("/_ilm/status")?.unwrap_or_default();
         if let Some(mode) = status["operation_mode"].as_str().filter(|mode| *mode != "RUNNING") {
             self.findings
                 .push(ILM_RUNNING.pass_if("_ilm/status", false).with_current(mode).with_expected("RUNNING"));
@@ -218,37 +226,39 @@ impl Inspection<'_> {
         Ok(())
     }
 
-    fn ism(&mut self) -> Result<()> {
+    fn check_ism(&mut self) -> Result<()> {
         let response: GetPoliciesResponse =
-            self.cluster.inspect("/_plugins/_ism/policies?size=10000")?.unwrap_or_default();
+            self.cluster.get_optional("/_plugins/_ism/policies?size=10000")?.unwrap_or_default();
         // A policy of es-setup has the patterns and the priority of its template, which is checked already.
-        let foreign = response.policies.iter().filter(|item| !item.id.starts_with(PREFIX));
+        let foreign = response.policies.iter().filter(|item| !item.id.starts_with(ID_PREFIX));
         let claims = foreign.flat_map(|item| {
-            list(&item.policy["ism_template"]).map(|template| Claim::new(&item.id, template))
+            array_items(&item.policy["ism_template"]).map(|template| PatternClaim::new(&item.id, template))
         });
-        self.priorities(ISM, &claims.collect::<Vec<_>>());
+        self.check_priorities(ISM_POLICY_PATH, &claims.collect::<Vec<_>>());
         Ok(())
     }
 
     /// Reports a data stream that runs a policy of the document although `names` do not match it.
-    fn unnamed(&mut self, data_stream: &str, id: &str, request: String) {
+    fn report_unmatched_data_stream(&mut self, data_stream: &str, id: &str, request: String) {
         let finding = POLICY.pass_if(data_stream, false).with_current(format!("policy {id}"));
         self.report(finding.with_expected("no policy of this document"), request + ", or add it to `names`");
     }
 
-    fn plain_indexes(&mut self) -> Result<()> {
+    fn check_plain_indexes(&mut self) -> Result<()> {
         let document = self.document;
         for pattern in document.active().flat_map(|(_, stream)| &stream.names) {
             let path = format!("/_resolve/index/{}", percent_encode(pattern, "*"));
-            let response: Value = self.cluster.inspect(&path)?.unwrap_or_default();
-            let plain = list(&response["indices"]).filter(|index| index.get("data_stream").is_none());
-            let names: Vec<_> =
-                plain.filter_map(|index| index["name"].as_str()).filter(|it| matches(pattern, it)).collect();
+            let response: Value = self.cluster.get_optional(&path)?.unwrap_or_default();
+            let plain = array_items(&response["indices"]).filter(|index| index.get("data_stream").is_none());
+            let names: Vec<_> = plain
+                .filter_map(|index| index["name"].as_str())
+                .filter(|name| matches(pattern, name))
+                .collect();
             if !names.is_empty() {
                 self.findings.push(
                     PLAIN_INDEX
                         .pass_if(pattern, false)
-                        .with_current(summary(&names))
+                        .with_current(summarize(&names))
                         .with_expected("data streams"),
                 );
             }
@@ -256,36 +266,40 @@ impl Inspection<'_> {
         Ok(())
     }
 
-    fn data_stream(&mut self, data_stream: &DataStream) -> Result<()> {
+    fn check_data_stream(&mut self, data_stream: &DataStream) -> Result<()> {
         let document = self.document;
         let stream = document.stream_for(&data_stream.name);
-        if self.kind == Kind::Opensearch {
-            self.ism_policies(data_stream, stream)?;
+        if self.kind == ServerKind::Opensearch {
+            self.check_ism_policies(data_stream, stream)?;
         }
         let Some((name, stream)) = stream else { return Ok(()) };
-        self.settings(data_stream, &format!("{PREFIX}{name}"), stream)?;
-        self.mapping(data_stream, stream)
+        self.check_settings(data_stream, &format!("{ID_PREFIX}{name}"), stream)?;
+        self.check_mapping(data_stream, stream)
     }
 
-    fn ism_policies(&mut self, data_stream: &DataStream, stream: Option<(&str, &Stream)>) -> Result<()> {
+    fn check_ism_policies(
+        &mut self,
+        data_stream: &DataStream,
+        stream: Option<(&str, &Stream)>,
+    ) -> Result<()> {
         let (target, indexes) = (&data_stream.name, self.cluster.managed_indexes(data_stream)?);
         let Some((name, stream)) = stream else {
             let mut ids = indexes.values().filter_map(|index| index.policy_id.as_deref());
             let is_active =
-                |id: &&str| self.document.active().any(|(name, _)| id.strip_prefix(PREFIX) == Some(name));
+                |id: &&str| self.document.active().any(|(name, _)| id.strip_prefix(ID_PREFIX) == Some(name));
             if let Some(id) = ids.find(is_active) {
-                self.unnamed(target, id, format!("POST /_plugins/_ism/remove/{target}"));
+                self.report_unmatched_data_stream(target, id, format!("POST /_plugins/_ism/remove/{target}"));
             }
             return Ok(());
         };
-        let (id, wanted) = (format!("{PREFIX}{name}"), objects::ism(stream, None));
+        let (id, desired) = (format!("{ID_PREFIX}{name}"), objects::ism_policy(stream, None));
         let mut differing: BTreeMap<(String, &str), Vec<&str>> = BTreeMap::new();
         for (index, state) in &indexes {
-            let difference = match (&state.policy_id, state.outdated_copy(&wanted["policy"])) {
+            let difference = match (&state.policy_id, state.outdated_copy(&desired["policy"])) {
                 (None, _) => ("no policy".to_owned(), "add"),
                 (Some(other), _) if *other != id => (format!("policy {other}"), "change_policy"),
                 (_, Some(copy)) => {
-                    (format!("an earlier version of {id} ({})", retention(copy)), "change_policy")
+                    (format!("an earlier version of {id} ({})", describe_retention(copy)), "change_policy")
                 }
                 (_, None) => continue,
             };
@@ -293,31 +307,31 @@ impl Inspection<'_> {
         }
         for ((current, api), indexes) in differing {
             let finding =
-                POLICY.pass_if(target, false).with_current(format!("{}: {current}", summary(&indexes)));
+                POLICY.pass_if(target, false).with_current(format!("{}: {current}", summarize(&indexes)));
             let fix = format!(
                 "POST /_plugins/_ism/{api}/{target} {{\"policy_id\":\"{id}\"}}; if apply has just changed the \
                  policy, wait for the next run of ISM instead"
             );
             self.report(
-                finding.with_expected(format!("policy {id} ({})", retention(&wanted["policy"]))),
+                finding.with_expected(format!("policy {id} ({})", describe_retention(&desired["policy"]))),
                 fix,
             );
         }
         Ok(())
     }
 
-    fn settings(&mut self, data_stream: &DataStream, id: &str, stream: &Stream) -> Result<()> {
+    fn check_settings(&mut self, data_stream: &DataStream, id: &str, stream: &Stream) -> Result<()> {
         let target = &data_stream.name;
         let path = format!("/{}/_settings", percent_encode(target, ""));
-        let Some(response) = self.cluster.inspect::<Value>(&path)? else { return Ok(()) };
-        let differing = |pointer: &str, wanted: &str, skipped: usize| {
+        let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
+        let differing = |pointer: &str, desired: &str, skipped: usize| {
             let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
                 let value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
                 let value = value.and_then(Value::as_str).unwrap_or("none");
-                (value != wanted).then(|| format!("{}: {value}", index.index_name))
+                (value != desired).then(|| format!("{}: {value}", index.index_name))
             });
             let indexes: Vec<_> = indexes.collect();
-            (!indexes.is_empty()).then(|| summary(&indexes))
+            (!indexes.is_empty()).then(|| summarize(&indexes))
         };
         let update = |setting: &str, value: &str| {
             format!("PUT /{target}/_settings {{\"index.{setting}\":\"{value}\"}}")
@@ -332,19 +346,22 @@ impl Inspection<'_> {
             self.report(finding, update("number_of_replicas", &replicas));
         }
         // The shards of an index are fixed, so only the write index counts.
-        let (shards, older) = (stream.shards.to_string(), data_stream.indices.len().saturating_sub(1));
-        if let Some(current) = differing("/number_of_shards", &shards, older) {
+        let (shards, older_indexes) =
+            (stream.shards.to_string(), data_stream.indices.len().saturating_sub(1));
+        if let Some(current) = differing("/number_of_shards", &shards, older_indexes) {
             let finding = SETTINGS
                 .pass_if(target, false)
                 .with_current(current)
                 .with_expected(format!("{shards} shards"));
             self.report(finding, format!("POST /{target}/_rollover"));
         }
-        if self.kind == Kind::Opensearch {
+        if self.kind == ServerKind::Opensearch {
             return Ok(());
         }
-        let bypassing =
-            data_stream.indices.iter().find(|it| it.managed_by.as_deref() == Some("Data stream lifecycle"));
+        let bypassing = data_stream
+            .indices
+            .iter()
+            .find(|index| index.managed_by.as_deref() == Some("Data stream lifecycle"));
         let policy = POLICY.pass_if(target, false).with_expected(format!("policy {id}"));
         if let Some(current) = differing("/lifecycle/name", id, 0) {
             let fix = format!("POST /{target}/_ilm/remove, then {}", update("lifecycle.name", id));
@@ -357,21 +374,22 @@ impl Inspection<'_> {
     }
 
     /// Compares the field types of the write index.
-    fn mapping(&mut self, data_stream: &DataStream, stream: &Stream) -> Result<()> {
-        let Some(index) = data_stream.indices.last().map(|it| &it.index_name) else { return Ok(()) };
+    fn check_mapping(&mut self, data_stream: &DataStream, stream: &Stream) -> Result<()> {
+        let Some(index) = data_stream.indices.last().map(|index| &index.index_name) else { return Ok(()) };
         let path = format!("/{}/_mapping", percent_encode(index, ""));
-        let Some(response) = self.cluster.inspect::<Value>(&path)? else { return Ok(()) };
+        let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
         let mappings = &response[index]["mappings"];
-        let (live, wanted) = (fields(mappings), objects::index_fields(stream, self.kind));
-        let type_of =
-            |field: Option<&Value>| field.and_then(|it| it["type"].as_str()).unwrap_or("object").to_owned();
-        let changed = wanted.iter().filter(|(name, field)| type_of(live.get(*name)) != type_of(Some(field)));
+        let (live, desired) = (fields(mappings), objects::index_fields(stream, self.kind));
+        let type_of = |field: Option<&Value>| {
+            field.and_then(|field| field["type"].as_str()).unwrap_or("object").to_owned()
+        };
+        let changed = desired.iter().filter(|(name, field)| type_of(live.get(*name)) != type_of(Some(field)));
         let omitted =
-            field_names(mappings).unwrap_or_default().into_iter().filter(|name| !wanted.contains_key(*name));
+            field_names(mappings).unwrap_or_default().into_iter().filter(|name| !desired.contains_key(*name));
         let names: Vec<_> = changed.map(|(name, _)| name.as_str()).chain(omitted).collect();
         if !names.is_empty() {
             let finding = MAPPING.pass_if(&data_stream.name, false);
-            let finding = finding.with_current(format!("{index} has other types for {}", summary(&names)));
+            let finding = finding.with_current(format!("{index} has other types for {}", summarize(&names)));
             self.report(finding, format!("POST /{}/_rollover", data_stream.name));
         }
         Ok(())
@@ -379,15 +397,15 @@ impl Inspection<'_> {
 }
 
 /// Describes when an ISM policy deletes an index.
-fn retention(policy: &Value) -> String {
-    let mut transitions = list(&policy["states"]).flat_map(|state| list(&state["transitions"]));
+fn describe_retention(policy: &Value) -> String {
+    let mut transitions = array_items(&policy["states"]).flat_map(|state| array_items(&state["transitions"]));
     let keep = transitions.find_map(|transition| transition["conditions"]["min_rollover_age"].as_str());
     format!("keep {}", keep.unwrap_or("for ever"))
 }
 
 /// Lists the first few items, and counts the others.
-fn summary(items: &[impl AsRef<str>]) -> String {
-    const SHOWN: usize = 3;
-    let shown = items.iter().take(SHOWN).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
-    if items.len() > SHOWN { format!("{shown} and {} more", items.len() - SHOWN) } else { shown }
+fn summarize(items: &[impl AsRef<str>]) -> String {
+    const MAX_SHOWN: usize = 3;
+    let shown = items.iter().take(MAX_SHOWN).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+    if items.len() > MAX_SHOWN { format!("{shown} and {} more", items.len() - MAX_SHOWN) } else { shown }
 }

@@ -90,6 +90,9 @@
 //! `undo` is refused; 2 invalid arguments or document, or the server refuses; 3 the server does not
 //! answer.
 
+// `document` parses the YAML, and `objects` renders it as templates and lifecycle policies. The plan/apply
+// engine reads and writes these through `store::Store`, which uses `merge` to keep unmanaged fields and
+// `cluster` for requests. `effective` then checks the existing indexes.
 mod cluster;
 mod document;
 mod effective;
@@ -107,21 +110,21 @@ use plan_apply::ObjectCommand;
 
 use crate::cluster::Cluster;
 use crate::document::Document;
-use crate::objects::Kind;
+use crate::objects::ServerKind;
 use crate::store::Store;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: ObjectCommand<Elastic>,
+    command: ObjectCommand<ServerOptions>,
 }
 
-/// The server, and which one it is.
+/// Options that select the server and its type.
 #[derive(Clone, Debug, Group)]
-struct Elastic {
+struct ServerOptions {
     /// Type of the server
     #[arg(long, value_name = "NAME", default_value = "elasticsearch")]
-    kind: Kind,
+    kind: ServerKind,
     #[command(flatten)]
     server: Server,
 }
@@ -131,11 +134,11 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let kind = match &args.verb {
+    let kind = match &args.command {
         ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
             job.options().kind
         }
-        ObjectCommand::Undo { .. } => Kind::default(),
+        ObjectCommand::Undo { .. } => ServerKind::default(),
     };
     let (document, rejection) = (RefCell::new(Document::default()), RefCell::new(None));
     let read = |input: &Input| {
@@ -143,13 +146,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if parsed.streams.is_empty() {
             return Err(Error::invalid(format!("reading {input}"), "no streams"));
         }
-        let wanted = objects::wanted(&parsed, kind);
+        let desired = objects::desired_objects(&parsed, kind);
         document.replace(parsed);
-        Ok(wanted)
+        Ok(desired)
     };
-    let open = |elastic: &Elastic, look: &RunContext| {
-        Ok(Store::new(Cluster(elastic.server.site(look)?), kind, document.take(), &rejection))
+    let open = |options: &ServerOptions, limits: &RunContext| {
+        Ok(Store::new(Cluster(options.server.site(limits)?), kind, document.take(), &rejection))
     };
-    let answer = args.verb.run(env!("CARGO_PKG_NAME"), out, open, read)?;
+    let answer = args.command.run(env!("CARGO_PKG_NAME"), out, open, read)?;
     rejection.take().map_or(Ok(answer), Err)
 }

@@ -7,29 +7,30 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::objects::{COMMON, DELETED, WRITTEN};
+use crate::objects::{COMMON_COMPONENT, STATE_DELETED, STATE_WRITTEN};
 
-const OWNER: &str = "/_meta/bareplane/document";
-/// The names of the fields that es-setup gave a type. An index inherits them with its mappings.
-const FIELD_NAMES: &str = "/_meta/bareplane/fields";
-const MAPPINGS: &str = "/template/mappings";
+const OWNER_POINTER: &str = "/_meta/bareplane/document";
+/// JSON pointer to the names of the fields that es-setup gave a type. An index inherits the list with its
+/// mappings.
+const FIELD_NAMES_POINTER: &str = "/_meta/bareplane/fields";
+const MAPPINGS_POINTER: &str = "/template/mappings";
 
 /// The definitions of a mapping's fields, by dotted name.
 pub(crate) type Fields = BTreeMap<String, Value>;
 
-/// Returns `live` with the managed fields of `wanted`.
-pub(crate) fn merge(live: &Value, wanted: &Value) -> Value {
+/// Returns `live` with the managed fields of `desired`.
+pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
     let mut merged = live.clone();
-    if wanted["policy"].get("phases").is_some() {
-        ilm_policy(&mut merged["policy"], &wanted["policy"]);
-    } else if wanted["policy"].get("states").is_some() {
-        ism_policy(&mut merged["policy"], &wanted["policy"]);
-    } else if wanted.get("index_patterns").is_some() {
-        index_template(&mut merged, wanted);
-    } else if wanted.get("template").is_some() {
-        component_template(&mut merged, wanted);
+    if desired["policy"].get("phases").is_some() {
+        merge_ilm_policy(&mut merged["policy"], &desired["policy"]);
+    } else if desired["policy"].get("states").is_some() {
+        merge_ism_policy(&mut merged["policy"], &desired["policy"]);
+    } else if desired.get("index_patterns").is_some() {
+        merge_index_template(&mut merged, desired);
+    } else if desired.get("template").is_some() {
+        merge_component_template(&mut merged, desired);
     } else {
-        merged.clone_from(wanted);
+        merged.clone_from(desired);
     }
     merged
 }
@@ -47,13 +48,13 @@ pub(crate) fn restore(live: &Value, earlier: &Value) -> Value {
     restored
 }
 
-/// Whether `live` has the managed fields of `wanted`, and none that `wanted` omits.
-pub(crate) fn is_same(live: &Value, wanted: &Value) -> bool {
-    let mut merged = merge(live, wanted);
+/// Whether `live` has the managed fields of `desired`, and none that `desired` omits.
+pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
+    let mut merged = merge(live, desired);
     // Templates of early releases do not list their fields, which alone is no reason to write them.
-    let field_names = format!("{MAPPINGS}{FIELD_NAMES}");
+    let field_names = format!("{MAPPINGS_POINTER}{FIELD_NAMES_POINTER}");
     if live.pointer(&field_names).is_none() {
-        remove(&mut merged, &field_names);
+        remove_at(&mut merged, &field_names);
     }
     merged == *live
 }
@@ -61,75 +62,78 @@ pub(crate) fn is_same(live: &Value, wanted: &Value) -> bool {
 /// The `name` of the document that wrote an object.
 pub(crate) fn owner(object: &Value) -> Option<&str> {
     let object = object.get("policy").unwrap_or(object);
-    let described = || object["description"].as_str()?.strip_suffix(')')?.rsplit_once("(document ");
-    object.pointer(OWNER).and_then(Value::as_str).or_else(|| Some(described()?.1))
+    let from_description = || object["description"].as_str()?.strip_suffix(')')?.rsplit_once("(document ");
+    object.pointer(OWNER_POINTER).and_then(Value::as_str).or_else(|| Some(from_description()?.1))
 }
 
 /// The name of an ISM state that es-setup does not write. Transitions to it cannot be merged.
 pub(crate) fn foreign_state(object: &Value) -> Option<&str> {
-    let mut names = list(&object["policy"]["states"]).filter_map(|state| state["name"].as_str());
-    names.find(|name| ![WRITTEN, DELETED].contains(name))
+    let mut names = array_items(&object["policy"]["states"]).filter_map(|state| state["name"].as_str());
+    names.find(|name| ![STATE_WRITTEN, STATE_DELETED].contains(name))
 }
 
-fn ilm_policy(policy: &mut Value, wanted: &Value) {
-    for path in [OWNER, "/phases/hot/min_age", "/phases/hot/actions/rollover"] {
-        copy(policy, wanted, path);
+fn merge_ilm_policy(policy: &mut Value, desired: &Value) {
+    for path in [OWNER_POINTER, "/phases/hot/min_age", "/phases/hot/actions/rollover"] {
+        copy_at(policy, desired, path);
     }
     let delete_action = "/phases/delete/actions/delete";
-    if wanted["phases"].get("delete").is_none() {
-        remove(policy, "/phases/delete");
+    if desired["phases"].get("delete").is_none() {
+        remove_at(policy, "/phases/delete");
         return;
     }
-    copy(policy, wanted, "/phases/delete/min_age");
+    copy_at(policy, desired, "/phases/delete/min_age");
     if policy.pointer(delete_action).is_none() {
-        copy(policy, wanted, delete_action);
+        copy_at(policy, desired, delete_action);
     }
 }
 
-fn ism_policy(policy: &mut Value, wanted: &Value) {
+fn merge_ism_policy(policy: &mut Value, desired: &Value) {
     for path in ["/description", "/default_state"] {
-        copy(policy, wanted, path);
+        copy_at(policy, desired, path);
     }
-    if ism_templates(policy) != ism_templates(wanted) {
-        copy(policy, wanted, "/ism_template");
+    if ism_templates(policy) != ism_templates(desired) {
+        copy_at(policy, desired, "/ism_template");
     }
-    policy["states"] = ism_states(policy, wanted);
+    policy["states"] = merge_ism_states(policy, desired);
 }
 
 /// The patterns and the priority by which ISM attaches a policy to new indexes.
 pub(crate) fn ism_templates(policy: &Value) -> Vec<Value> {
-    let managed = |it: &Value| json!({"index_patterns": it["index_patterns"], "priority": it["priority"]});
-    list(&policy["ism_template"]).map(managed).collect()
+    let managed_part = |template: &Value| json!({"index_patterns": template["index_patterns"], "priority": template["priority"]});
+    array_items(&policy["ism_template"]).map(managed_part).collect()
 }
 
 /// Whether two ISM policies roll over and delete an index at the same time.
-pub(crate) fn has_same_lifecycle(policy: &Value, wanted: &Value) -> bool {
-    policy["default_state"] == wanted["default_state"] && ism_states(policy, wanted) == policy["states"]
+pub(crate) fn has_same_lifecycle(policy: &Value, desired: &Value) -> bool {
+    policy["default_state"] == desired["default_state"]
+        && merge_ism_states(policy, desired) == policy["states"]
 }
 
-fn ism_states(policy: &Value, wanted: &Value) -> Value {
-    let merge_state = |wanted: &Value| {
-        let Some(live) = list(&policy["states"]).find(|live| live["name"] == wanted["name"]) else {
-            return wanted.clone();
+fn merge_ism_states(policy: &Value, desired: &Value) -> Value {
+    let merge_state = |desired: &Value| {
+        let Some(live) = array_items(&policy["states"]).find(|live| live["name"] == desired["name"]) else {
+            return desired.clone();
         };
         let mut state = live.clone();
-        state["actions"] = ism_actions(&live["actions"], &wanted["actions"]).into();
-        copy(&mut state, wanted, "/transitions");
+        state["actions"] = merge_ism_actions(&live["actions"], &desired["actions"]).into();
+        copy_at(&mut state, desired, "/transitions");
         state
     };
-    list(&wanted["states"]).map(merge_state).collect()
+    array_items(&desired["states"]).map(merge_state).collect()
 }
 
-fn ism_actions(live: &Value, wanted: &Value) -> Vec<Value> {
+fn merge_ism_actions(live: &Value, desired: &Value) -> Vec<Value> {
     const CONDITIONS: [&str; 4] = ["min_primary_shard_size", "min_index_age", "min_size", "min_doc_count"];
-    let mut actions: Vec<_> = list(live).cloned().collect();
+    let mut actions: Vec<_> = array_items(live).cloned().collect();
     for kind in ["rollover", "delete"] {
         let is_kind = |action: &Value| action.get(kind).is_some();
-        match (actions.iter().position(is_kind), list(wanted).find(|action| is_kind(action))) {
+        match (actions.iter().position(is_kind), array_items(desired).find(|action| is_kind(action))) {
             (_, None) => actions.retain(|action| !is_kind(action)),
-            (None, Some(wanted)) => actions.push(wanted.clone()),
-            (Some(at), Some(wanted)) if kind == "rollover" => {
-                CONDITIONS.iter().for_each(|it| copy(&mut actions[at], wanted, &format!("/rollover/{it}")));
+            (None, Some(desired)) => actions.push(desired.clone()),
+            (Some(position), Some(desired)) if kind == "rollover" => {
+                CONDITIONS.iter().for_each(|condition| {
+                    copy_at(&mut actions[position], desired, &format!("/rollover/{condition}"));
+                });
             }
             (Some(_), Some(_)) => {}
         }
@@ -137,52 +141,53 @@ fn ism_actions(live: &Value, wanted: &Value) -> Vec<Value> {
     actions
 }
 
-fn index_template(template: &mut Value, wanted: &Value) {
-    for path in [OWNER, "/index_patterns", "/priority"] {
-        copy(template, wanted, path);
+fn merge_index_template(template: &mut Value, desired: &Value) {
+    for path in [OWNER_POINTER, "/index_patterns", "/priority"] {
+        copy_at(template, desired, path);
     }
     for setting in ["number_of_shards", "number_of_replicas", "lifecycle/name"] {
-        copy(template, wanted, &format!("/template/settings/index/{setting}"));
+        copy_at(template, desired, &format!("/template/settings/index/{setting}"));
     }
     if template.get("data_stream").is_none() {
-        copy(template, wanted, "/data_stream");
+        copy_at(template, desired, "/data_stream");
     }
-    if uses_common(wanted) && !uses_common(template) {
-        let others = list(&template["composed_of"]).cloned();
-        template["composed_of"] = std::iter::once(COMMON.into()).chain(others).collect::<Vec<Value>>().into();
+    if uses_common_component(desired) && !uses_common_component(template) {
+        let other_components = array_items(&template["composed_of"]).cloned();
+        template["composed_of"] =
+            std::iter::once(COMMON_COMPONENT.into()).chain(other_components).collect::<Vec<Value>>().into();
     }
 
-    let (live_mappings, wanted_mappings) =
-        (&template["template"]["mappings"], &wanted["template"]["mappings"]);
+    let (live_mappings, desired_mappings) =
+        (&template["template"]["mappings"], &desired["template"]["mappings"]);
     let (live_fields, replaced) = (fields(live_mappings), managed_fields(live_mappings));
     let mut merged = live_fields.clone();
     merged.retain(|name, _| !replaced.contains_key(name));
-    merged.extend(managed_fields(wanted_mappings));
+    merged.extend(managed_fields(desired_mappings));
     if merged != live_fields {
         template["template"]["mappings"]["properties"] = properties(merged);
     }
-    copy(template, wanted, &format!("{MAPPINGS}{FIELD_NAMES}"));
+    copy_at(template, desired, &format!("{MAPPINGS_POINTER}{FIELD_NAMES_POINTER}"));
 }
 
-pub(crate) fn uses_common(template: &Value) -> bool {
-    list(&template["composed_of"]).any(|name| name == COMMON)
+pub(crate) fn uses_common_component(template: &Value) -> bool {
+    array_items(&template["composed_of"]).any(|name| name == COMMON_COMPONENT)
 }
 
-fn component_template(component: &mut Value, wanted: &Value) {
-    copy(component, wanted, &format!("{MAPPINGS}/date_detection"));
-    let (mappings, wanted) = (&mut component["template"]["mappings"], &wanted["template"]["mappings"]);
+fn merge_component_template(component: &mut Value, desired: &Value) {
+    copy_at(component, desired, &format!("{MAPPINGS_POINTER}/date_detection"));
+    let (mappings, desired) = (&mut component["template"]["mappings"], &desired["template"]["mappings"]);
     let mut merged = fields(mappings);
-    merged.extend(fields(wanted));
+    merged.extend(fields(desired));
     if merged != fields(mappings) {
         mappings["properties"] = properties(merged);
     }
     // Each dynamic template is a map with one key, its name.
     let name = |rule: &Value| rule.as_object().and_then(|rule| rule.keys().next().cloned());
-    let mut rules: Vec<_> = list(&mappings["dynamic_templates"]).cloned().collect();
-    for wanted in list(&wanted["dynamic_templates"]) {
-        match rules.iter().position(|rule| name(rule) == name(wanted)) {
-            Some(at) => rules[at].clone_from(wanted),
-            None => rules.push(wanted.clone()),
+    let mut rules: Vec<_> = array_items(&mappings["dynamic_templates"]).cloned().collect();
+    for desired in array_items(&desired["dynamic_templates"]) {
+        match rules.iter().position(|rule| name(rule) == name(desired)) {
+            Some(position) => rules[position].clone_from(desired),
+            None => rules.push(desired.clone()),
         }
     }
     if !rules.is_empty() {
@@ -192,21 +197,22 @@ fn component_template(component: &mut Value, wanted: &Value) {
 
 /// Lists the fields of a mapping. An object is listed only if it has parameters of its own.
 pub(crate) fn fields(mappings: &Value) -> Fields {
-    let mut all = Fields::new();
+    let mut definitions = Fields::new();
     for (name, field) in mappings["properties"].as_object().into_iter().flatten() {
         let mut definition = field.as_object().cloned().unwrap_or_default();
         definition.shift_remove("properties");
         if !definition.is_empty() {
-            all.insert(name.clone(), definition.into());
+            definitions.insert(name.clone(), definition.into());
         }
-        all.extend(fields(field).into_iter().map(|(child, field)| (format!("{name}.{child}"), field)));
+        definitions
+            .extend(fields(field).into_iter().map(|(child, field)| (format!("{name}.{child}"), field)));
     }
-    all
+    definitions
 }
 
-/// The names in a mapping's list of managed fields; none if an early release wrote it.
+/// Returns the names in a mapping's list of managed fields, or `None` if an early release wrote the mapping.
 pub(crate) fn field_names(mappings: &Value) -> Option<Vec<&str>> {
-    Some(list(mappings.pointer(FIELD_NAMES)?).filter_map(Value::as_str).collect())
+    Some(array_items(mappings.pointer(FIELD_NAMES_POINTER)?).filter_map(Value::as_str).collect())
 }
 
 fn managed_fields(mappings: &Value) -> Fields {
@@ -222,33 +228,34 @@ pub(crate) fn properties(fields: Fields) -> Value {
     let mut mappings = json!({"properties": {}});
     // An object sorts before its fields.
     for (name, definition) in fields {
-        *name.split('.').fold(&mut mappings, |parent, step| &mut parent["properties"][step]) = definition;
+        *name.split('.').fold(&mut mappings, |parent, segment| &mut parent["properties"][segment]) =
+            definition;
     }
     mappings["properties"].take()
 }
 
-pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Makes `target` equal to `source` at a JSON pointer, also where `source` has nothing.
-fn copy(target: &mut Value, source: &Value, pointer: &str) {
-    let Some(value) = source.pointer(pointer) else { return remove(target, pointer) };
-    let place = pointer.split('/').skip(1).fold(target, |parent, key| {
+/// Makes `target` equal to `source` at a JSON pointer. Removes the value if `source` has none there.
+fn copy_at(target: &mut Value, source: &Value, pointer: &str) {
+    let Some(value) = source.pointer(pointer) else { return remove_at(target, pointer) };
+    let slot = pointer.split('/').skip(1).fold(target, |parent, key| {
         if !parent.is_object() {
             *parent = Map::new().into();
         }
         &mut parent[key]
     });
-    place.clone_from(value);
+    slot.clone_from(value);
 }
 
 /// Removes the value at a JSON pointer, and the parents that this leaves empty.
-fn remove(target: &mut Value, pointer: &str) {
+fn remove_at(target: &mut Value, pointer: &str) {
     let Some((parent, key)) = pointer.rsplit_once('/') else { return };
     let Some(fields) = target.pointer_mut(parent).and_then(Value::as_object_mut) else { return };
     if fields.shift_remove(key).is_some() && fields.is_empty() {
-        remove(target, parent);
+        remove_at(target, parent);
     }
 }
 
@@ -256,17 +263,17 @@ fn remove(target: &mut Value, pointer: &str) {
 mod tests {
     use super::*;
     use crate::document;
-    use crate::objects::{Kind, wanted};
+    use crate::objects::{ServerKind, desired_objects};
 
     /// The policy and the index template of a stream with these settings.
-    fn render(kind: Kind, settings: &str) -> [Value; 2] {
+    fn render(kind: ServerKind, settings: &str) -> [Value; 2] {
         let text = format!("version: 1\nstreams:\n  a: {{names: [a-*], {settings}}}\n");
-        let objects = wanted(&document::parse(&text).unwrap(), kind);
-        [1, 2].map(|at| objects[at].object.clone().unwrap())
+        let objects = desired_objects(&document::parse(&text).unwrap(), kind);
+        [1, 2].map(|i| objects[i].object.clone().unwrap())
     }
 
     #[test]
-    fn each_omitted_setting_is_a_difference_and_leaves_no_trace() {
+    fn omitting_a_setting_is_a_difference_and_restores_its_default() {
         let settings = [
             "keep: 9d, rollover: {age: 30d}",
             "rollover: {size: 1GiB}",
@@ -276,40 +283,40 @@ mod tests {
             "fields: {client: ip}",
             "fields: {app.ms: long, a.b.c: date}",
         ];
-        for kind in [Kind::Elasticsearch, Kind::Opensearch] {
+        for kind in [ServerKind::Elasticsearch, ServerKind::Opensearch] {
             for setting in settings {
                 let (old, new) = (render(kind, setting), render(kind, ""));
                 assert!(!is_same(&old[0], &new[0]) || !is_same(&old[1], &new[1]), "{kind:?} {setting}");
-                assert_eq!([0, 1].map(|at| merge(&old[at], &new[at])), new, "{kind:?} {setting}");
+                assert_eq!([0, 1].map(|i| merge(&old[i], &new[i])), new, "{kind:?} {setting}");
             }
         }
     }
 
     #[test]
-    fn server_defaults_and_foreign_phases_are_no_difference_and_survive() {
-        let [wanted, _] = render(Kind::Elasticsearch, "keep: 9d");
-        let mut live = wanted.clone();
+    fn preserves_server_defaults_and_unmanaged_phases() {
+        let [desired, _] = render(ServerKind::Elasticsearch, "keep: 9d");
+        let mut live = desired.clone();
         live["policy"]["phases"]["delete"]["actions"]["delete"] = json!({"delete_searchable_snapshot": true});
         live["policy"]["phases"]["warm"] = json!({"min_age": "2d", "actions": {"readonly": {}}});
-        assert!(is_same(&live, &wanted));
-        let merged = merge(&live, &render(Kind::Elasticsearch, "")[0]);
+        assert!(is_same(&live, &desired));
+        let merged = merge(&live, &render(ServerKind::Elasticsearch, "")[0]);
         assert_eq!(
             merged["policy"]["phases"].as_object().unwrap().keys().collect::<Vec<_>>(),
             ["hot", "warm"]
         );
 
-        let [wanted, _] = render(Kind::Opensearch, "keep: 9d");
-        let mut live = wanted.clone();
+        let [desired, _] = render(ServerKind::Opensearch, "keep: 9d");
+        let mut live = desired.clone();
         live["policy"]["ism_template"][0]["last_updated_time"] = 7.into();
         live["policy"]["states"][0]["actions"][0]["retry"] = json!({"count": 3});
         live["policy"]["states"][0]["actions"][0]["rollover"]["copy_alias"] = false.into();
-        assert!(is_same(&live, &wanted));
+        assert!(is_same(&live, &desired));
     }
 
     #[test]
     fn restoring_a_policy_keeps_the_foreign_phases_of_both_versions() {
         let ([mut earlier, _], [mut live, _]) =
-            (render(Kind::Elasticsearch, ""), render(Kind::Elasticsearch, "keep: 9d"));
+            (render(ServerKind::Elasticsearch, ""), render(ServerKind::Elasticsearch, "keep: 9d"));
         earlier["policy"]["phases"]["warm"] = json!({"min_age": "2d"});
         live["policy"]["phases"]["cold"] = json!({"min_age": "5d"});
         let restored = restore(&live, &earlier);
@@ -319,12 +326,12 @@ mod tests {
 
     #[test]
     fn a_template_of_an_early_release_is_adopted_with_all_its_fields() {
-        let [_, wanted] = render(Kind::Elasticsearch, "fields: {client: ip}");
-        let mut live = wanted.clone();
-        remove(&mut live, "/template/mappings/_meta");
-        assert!(is_same(&live, &wanted));
-        let [_, without] = render(Kind::Elasticsearch, "");
-        assert!(!is_same(&live, &without));
-        assert_eq!(merge(&live, &without), without);
+        let [_, desired] = render(ServerKind::Elasticsearch, "fields: {client: ip}");
+        let mut live = desired.clone();
+        remove_at(&mut live, "/template/mappings/_meta");
+        assert!(is_same(&live, &desired));
+        let [_, without_fields] = render(ServerKind::Elasticsearch, "");
+        assert!(!is_same(&live, &without_fields));
+        assert_eq!(merge(&live, &without_fields), without_fields);
     }
 }

@@ -1,4 +1,5 @@
-//! Templates and lifecycles, as each of the two servers wants them and tells of them.
+//! Renders templates and lifecycle policies for Elasticsearch and `OpenSearch`, and extracts them from
+//! responses.
 
 use clap::ValueEnum;
 use plan_apply::DesiredObject;
@@ -7,9 +8,9 @@ use serde_json::{Value, json};
 use crate::document::{Document, Stream};
 use crate::merge::{Fields, fields, properties};
 
-/// Which server it is.
+/// The type of the server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Kind {
+pub(crate) enum ServerKind {
     /// Elasticsearch 7.13 or later
     #[default]
     Elasticsearch,
@@ -17,77 +18,77 @@ pub(crate) enum Kind {
     Opensearch,
 }
 
-impl Kind {
+impl ServerKind {
     pub(crate) fn policy_path(self) -> &'static str {
         match self {
-            Self::Elasticsearch => ILM,
-            Self::Opensearch => ISM,
+            Self::Elasticsearch => ILM_POLICY_PATH,
+            Self::Opensearch => ISM_POLICY_PATH,
         }
     }
 }
 
-/// What all streams have in common.
-pub(crate) const COMMON: &str = "bareplane-logs";
+/// Name of the component template that all streams share.
+pub(crate) const COMMON_COMPONENT: &str = "bareplane-logs";
 /// Precedes the name of a stream in the ID of its policy and template.
-pub(crate) const PREFIX: &str = "bareplane-";
-pub(crate) const TEMPLATE: &str = "_index_template/";
-pub(crate) const ILM: &str = "_ilm/policy/";
-pub(crate) const ISM: &str = "_plugins/_ism/policies/";
+pub(crate) const ID_PREFIX: &str = "bareplane-";
+pub(crate) const INDEX_TEMPLATE_PATH: &str = "_index_template/";
+pub(crate) const ILM_POLICY_PATH: &str = "_ilm/policy/";
+pub(crate) const ISM_POLICY_PATH: &str = "_plugins/_ism/policies/";
 /// The states of an ISM policy.
-pub(crate) const WRITTEN: &str = "written";
-pub(crate) const DELETED: &str = "deleted";
-/// Longer words are kept, and not found.
-const WORD_CHARACTERS: u32 = 1024;
+pub(crate) const STATE_WRITTEN: &str = "written";
+pub(crate) const STATE_DELETED: &str = "deleted";
+/// The `ignore_above` limit: longer keywords are stored, but not searchable.
+const MAX_KEYWORD_CHARS: u32 = 1024;
 
-/// What has to stand on the server, in the order in which one needs the other.
-pub(crate) fn wanted(document: &Document, kind: Kind) -> Vec<DesiredObject> {
-    let mut wanted =
-        vec![DesiredObject { name: format!("_component_template/{COMMON}"), object: Some(common(kind)) }];
+/// Returns the objects that must exist on the server, each after those that it depends on.
+pub(crate) fn desired_objects(document: &Document, kind: ServerKind) -> Vec<DesiredObject> {
+    let mut desired = vec![DesiredObject {
+        name: format!("_component_template/{COMMON_COMPONENT}"),
+        object: Some(common_component(kind)),
+    }];
     let owner = document.name.as_deref();
     for (name, stream) in &document.streams {
-        let own = format!("{PREFIX}{name}");
+        let id = format!("{ID_PREFIX}{name}");
         if let Some(stream) = stream {
             let lifecycle = match kind {
-                Kind::Elasticsearch => ilm(stream, owner),
-                Kind::Opensearch => ism(stream, owner),
+                ServerKind::Elasticsearch => ilm_policy(stream, owner),
+                ServerKind::Opensearch => ism_policy(stream, owner),
             };
-            wanted.push(DesiredObject {
-                name: format!("{}{own}", kind.policy_path()),
-                object: Some(lifecycle),
-            });
+            desired
+                .push(DesiredObject { name: format!("{}{id}", kind.policy_path()), object: Some(lifecycle) });
         }
-        let template = stream.as_ref().map(|stream| marked(template(&own, stream, kind), owner));
-        wanted.push(DesiredObject { name: format!("{TEMPLATE}{own}"), object: template });
+        let template = stream.as_ref().map(|stream| with_owner(index_template(&id, stream, kind), owner));
+        desired.push(DesiredObject { name: format!("{INDEX_TEMPLATE_PATH}{id}"), object: template });
     }
-    wanted
+    desired
 }
 
-fn marked(mut object: Value, owner: Option<&str>) -> Value {
+fn with_owner(mut object: Value, owner: Option<&str>) -> Value {
     if let Some(owner) = owner {
         object["_meta"] = json!({"bareplane": {"document": owner}});
     }
     object
 }
 
-/// One field, whatever is in it.
-fn whole(kind: Kind) -> Value {
+/// The mapping that indexes a whole JSON object as a single field.
+fn flattened_mapping(kind: ServerKind) -> Value {
     match kind {
-        Kind::Elasticsearch => json!({"type": "flattened", "ignore_above": WORD_CHARACTERS}),
-        Kind::Opensearch => json!({"type": "flat_object"}),
+        ServerKind::Elasticsearch => json!({"type": "flattened", "ignore_above": MAX_KEYWORD_CHARS}),
+        ServerKind::Opensearch => json!({"type": "flat_object"}),
     }
 }
 
-fn common(kind: Kind) -> Value {
-    let word = json!({"type": "keyword", "ignore_above": WORD_CHARACTERS});
-    let words = ["string", "long", "double", "boolean"]
-        .map(|of| json!({format!("{of}_as_keyword"): {"match_mapping_type": of, "mapping": word}}));
+fn common_component(kind: ServerKind) -> Value {
+    let keyword = json!({"type": "keyword", "ignore_above": MAX_KEYWORD_CHARS});
+    let dynamic_templates = ["string", "long", "double", "boolean"]
+        .map(|json_type| json!({format!("{json_type}_as_keyword"): {"match_mapping_type": json_type, "mapping": keyword}}));
     json!({"template": {"mappings": {
         "date_detection": false,
-        "dynamic_templates": words,
+        "dynamic_templates": dynamic_templates,
         "properties": {
             "@timestamp": {"type": "date_nanos"},
             "message": {"type": "text"},
-            "kubernetes": {"properties": {"labels": whole(kind)}},
+            "kubernetes": {"properties": {"labels": flattened_mapping(kind)}},
             "http": {"properties": {"response": {"properties": {
                 "status_code": {"type": "long"}, "body": {"properties": {"bytes": {"type": "long"}}},
             }}}},
@@ -95,11 +96,11 @@ fn common(kind: Kind) -> Value {
     }}})
 }
 
-fn template(own: &str, stream: &Stream, kind: Kind) -> Value {
+fn index_template(id: &str, stream: &Stream, kind: ServerKind) -> Value {
     let mut index = json!({"number_of_shards": stream.shards.to_string(), "number_of_replicas": stream.replicas.to_string()});
-    // OpenSearch's lifecycles say themselves whose they are.
-    if kind == Kind::Elasticsearch {
-        index["lifecycle"] = json!({"name": own});
+    // Only ILM needs this setting: an ISM policy selects its indexes through its `ism_template`.
+    if kind == ServerKind::Elasticsearch {
+        index["lifecycle"] = json!({"name": id});
     }
     let fields = template_fields(stream, kind);
     let meta = json!({"bareplane": {"fields": fields.keys().collect::<Vec<_>>()}});
@@ -107,60 +108,65 @@ fn template(own: &str, stream: &Stream, kind: Kind) -> Value {
         "index_patterns": stream.names,
         "data_stream": {},
         "priority": stream.priority,
-        "composed_of": [COMMON],
+        "composed_of": [COMMON_COMPONENT],
         "template": {"settings": {"index": index}, "mappings": {"_meta": meta, "properties": properties(fields)}},
     })
 }
 
-fn template_fields(stream: &Stream, kind: Kind) -> Fields {
+fn template_fields(stream: &Stream, kind: ServerKind) -> Fields {
     let mut fields: Fields =
-        stream.fields.iter().map(|(name, it)| (name.clone(), json!({"type": it}))).collect();
-    // Parts that have no type of their own make no fields.
+        stream.fields.iter().map(|(name, field_type)| (name.clone(), json!({"type": field_type}))).collect();
+    // With `dynamic: false`, the parts of `app` that have no type create no fields.
     let has_typed_part = fields.keys().any(|name| name.starts_with("app."));
-    let app = if has_typed_part { json!({"dynamic": "false"}) } else { whole(kind) };
+    let app = if has_typed_part { json!({"dynamic": "false"}) } else { flattened_mapping(kind) };
     fields.entry("app".to_owned()).or_insert(app);
     fields
 }
 
 /// The fields that a new index of the stream starts with.
-pub(crate) fn index_fields(stream: &Stream, kind: Kind) -> Fields {
-    let mut all = fields(&common(kind)["template"]["mappings"]);
-    all.extend(template_fields(stream, kind));
-    all
+pub(crate) fn index_fields(stream: &Stream, kind: ServerKind) -> Fields {
+    let mut all_fields = fields(&common_component(kind)["template"]["mappings"]);
+    all_fields.extend(template_fields(stream, kind));
+    all_fields
 }
 
+/// Renders the ILM policy of a stream.
+///
 /// <https://www.elastic.co/docs/reference/elasticsearch/index-lifecycle-actions/>
-fn ilm(stream: &Stream, owner: Option<&str>) -> Value {
-    let rollover = json!({"max_primary_shard_size": size(stream), "max_age": stream.age.to_string()});
+fn ilm_policy(stream: &Stream, owner: Option<&str>) -> Value {
+    let rollover = json!({"max_primary_shard_size": format_rollover_size(stream), "max_age": stream.rollover_age.to_string()});
     let mut phases = json!({"hot": {"min_age": "0ms", "actions": {"rollover": rollover}}});
     if let Some(keep) = stream.keep {
         phases["delete"] = json!({"min_age": keep.to_string(), "actions": {"delete": {}}});
     }
-    json!({"policy": marked(json!({"phases": phases}), owner)})
+    json!({"policy": with_owner(json!({"phases": phases}), owner)})
 }
 
+/// Renders the ISM policy of a stream.
+///
 /// <https://docs.opensearch.org/latest/im-plugin/ism/policies/>
-pub(crate) fn ism(stream: &Stream, owner: Option<&str>) -> Value {
-    let rollover = json!({"min_primary_shard_size": size(stream), "min_index_age": stream.age.to_string()});
-    let mut states = vec![json!({"name": WRITTEN, "actions": [{"rollover": rollover}], "transitions": []})];
+pub(crate) fn ism_policy(stream: &Stream, owner: Option<&str>) -> Value {
+    let rollover = json!({"min_primary_shard_size": format_rollover_size(stream), "min_index_age": stream.rollover_age.to_string()});
+    let mut states =
+        vec![json!({"name": STATE_WRITTEN, "actions": [{"rollover": rollover}], "transitions": []})];
     if let Some(keep) = stream.keep {
         let conditions = json!({"min_rollover_age": keep.to_string()});
-        states[0]["transitions"] = json!([{"state_name": DELETED, "conditions": conditions}]);
-        states.push(json!({"name": DELETED, "actions": [{"delete": {}}], "transitions": []}));
+        states[0]["transitions"] = json!([{"state_name": STATE_DELETED, "conditions": conditions}]);
+        states.push(json!({"name": STATE_DELETED, "actions": [{"delete": {}}], "transitions": []}));
     }
-    // An ISM policy has no `_meta`.
+    // An ISM policy has no `_meta`, so the owner goes into the description.
     let owner = owner.map(|owner| format!(" (document {owner})")).unwrap_or_default();
     json!({"policy": {
         "description": format!("How long logs are kept{owner}"),
-        "default_state": WRITTEN,
+        "default_state": STATE_WRITTEN,
         "states": states,
         "ism_template": [{"index_patterns": stream.names, "priority": stream.priority}],
     }})
 }
 
-/// `25gb`: both count in powers of two, and leave out the i.
-fn size(stream: &Stream) -> String {
-    stream.size.to_string().to_lowercase().replace('i', "")
+/// Formats the rollover size, such as `25gb`. Both servers use binary units, written without the `i`.
+fn format_rollover_size(stream: &Stream) -> String {
+    stream.rollover_size.to_string().to_lowercase().replace('i', "")
 }
 
 /// Extracts an object from the response to a GET, without the fields that the server sets on each write.
@@ -195,38 +201,43 @@ mod tests {
     use super::*;
     use crate::document;
 
-    fn objects(kind: Kind) -> BTreeMap<String, Option<Value>> {
+    fn objects(kind: ServerKind) -> BTreeMap<String, Option<Value>> {
         let text = "version: 1\nstreams:\n  a: {names: [a-*], keep: 7d, rollover: {size: 512MiB}, fields: {app.ms: long, b: ip}}\n  old:\n";
-        let wanted = wanted(&document::parse(text).unwrap(), kind);
-        wanted.into_iter().map(|one| (one.name, one.object)).collect()
+        let desired = desired_objects(&document::parse(text).unwrap(), kind);
+        desired.into_iter().map(|entry| (entry.name, entry.object)).collect()
     }
 
     #[test]
-    fn each_server_has_its_own_lifecycle() {
-        let phases =
-            &objects(Kind::Elasticsearch)["_ilm/policy/bareplane-a"].clone().unwrap()["policy"]["phases"];
+    fn renders_ilm_for_elasticsearch_and_ism_for_opensearch() {
+        let phases = &objects(ServerKind::Elasticsearch)["_ilm/policy/bareplane-a"].clone().unwrap()["policy"]
+            ["phases"];
         assert_eq!(phases["hot"]["actions"]["rollover"]["max_primary_shard_size"], "512mb");
         assert_eq!(phases["delete"]["min_age"], "7d");
-        let all = objects(Kind::Opensearch);
-        let policy = &all["_plugins/_ism/policies/bareplane-a"].clone().unwrap()["policy"];
+        let rendered = objects(ServerKind::Opensearch);
+        let policy = &rendered["_plugins/_ism/policies/bareplane-a"].clone().unwrap()["policy"];
         assert_eq!(policy["states"][0]["transitions"][0]["conditions"]["min_rollover_age"], "7d");
-        let settings = &all["_index_template/bareplane-a"].clone().unwrap()["template"]["settings"];
+        let settings = &rendered["_index_template/bareplane-a"].clone().unwrap()["template"]["settings"];
         assert!(settings["index"]["lifecycle"].is_null());
-        assert_eq!(all["_index_template/bareplane-old"], None);
+        assert_eq!(rendered["_index_template/bareplane-old"], None);
     }
 
     #[test]
     fn app_itself_may_have_a_type() {
         let text = "version: 1\nstreams:\n  a: {names: [a-*], fields: {app: keyword}}\n";
-        let all = wanted(&document::parse(text).unwrap(), Kind::Elasticsearch);
-        let template =
-            all.iter().find(|one| one.name == "_index_template/bareplane-a").unwrap().object.clone().unwrap();
+        let rendered = desired_objects(&document::parse(text).unwrap(), ServerKind::Elasticsearch);
+        let template = rendered
+            .iter()
+            .find(|entry| entry.name == "_index_template/bareplane-a")
+            .unwrap()
+            .object
+            .clone()
+            .unwrap();
         assert_eq!(template["template"]["mappings"]["properties"]["app"], json!({"type": "keyword"}));
     }
 
     #[test]
-    fn named_parts_of_app_have_types_and_the_others_make_no_fields() {
-        let template = objects(Kind::Elasticsearch)["_index_template/bareplane-a"].clone().unwrap();
+    fn typed_parts_of_app_disable_dynamic_mapping() {
+        let template = objects(ServerKind::Elasticsearch)["_index_template/bareplane-a"].clone().unwrap();
         let fields = &template["template"]["mappings"]["properties"];
         assert_eq!(fields["app"], json!({"dynamic": "false", "properties": {"ms": {"type": "long"}}}));
         assert_eq!(fields["b"], json!({"type": "ip"}));

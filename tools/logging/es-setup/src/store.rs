@@ -1,4 +1,4 @@
-//! Templates and policies as objects of the change engine. An object's name is its path on the server.
+//! Adapts templates and policies to the plan/apply engine. An object's name is its path on the server.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,21 +12,21 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, has_status};
 use crate::document::Document;
 use crate::effective;
-use crate::merge::{self, foreign_state, ism_templates, owner, uses_common};
-use crate::objects::{ISM, Kind, PREFIX, TEMPLATE};
+use crate::merge::{self, foreign_state, ism_templates, owner, uses_common_component};
+use crate::objects::{ID_PREFIX, INDEX_TEMPLATE_PATH, ISM_POLICY_PATH, ServerKind};
 
-/// Appended to the path of an ISM policy, names the patterns by which it attaches to new indexes.
-const ISM_TEMPLATE: &str = "#ism_template";
+/// Appended to the path of an ISM policy, this names the policy's `ism_template` as an object of its own.
+const ISM_TEMPLATE_SUFFIX: &str = "#ism_template";
 
 pub(crate) struct Store<'a> {
     cluster: Cluster,
-    kind: Kind,
-    /// Empty for undo.
+    kind: ServerKind,
+    /// The parsed document; empty during `undo`.
     document: Document,
-    /// For each stream that was read, why its policy and template are not ours.
+    /// The ownership conflict, if any, of each stream that was read.
     conflicts: BTreeMap<String, Option<Conflict>>,
-    /// The live objects that undo replaces by a journal of an early release.
-    legacy: BTreeMap<String, Value>,
+    /// The live objects that `undo` replaces from a journal written by an early release.
+    legacy_objects: BTreeMap<String, Value>,
     /// Receives the error of the first change that the server rejects.
     rejection: &'a RefCell<Option<Error>>,
 }
@@ -39,23 +39,30 @@ struct Conflict {
 impl<'a> Store<'a> {
     pub(crate) fn new(
         cluster: Cluster,
-        kind: Kind,
+        kind: ServerKind,
         document: Document,
         rejection: &'a RefCell<Option<Error>>,
     ) -> Self {
-        Self { cluster, kind, document, conflicts: BTreeMap::new(), legacy: BTreeMap::new(), rejection }
+        Self {
+            cluster,
+            kind,
+            document,
+            conflicts: BTreeMap::new(),
+            legacy_objects: BTreeMap::new(),
+            rejection,
+        }
     }
 
     /// Looks for another owner of a stream. Policy and template are refused together, since a new policy
     /// alone would delete the other owner's logs.
     fn find_conflict(&self, stream: &str) -> Result<Option<Conflict>> {
-        let id = format!("{PREFIX}{stream}");
+        let id = format!("{ID_PREFIX}{stream}");
         let policy = self.cluster.get(&format!("{}{id}", self.kind.policy_path()))?;
-        let template = self.cluster.get(&format!("{TEMPLATE}{id}"))?;
+        let template = self.cluster.get(&format!("{INDEX_TEMPLATE_PATH}{id}"))?;
         let rename = format!("give the stream `{stream}` another name");
         let conflict = |reason: String, fix: String| Ok(Some(Conflict { reason, fix }));
         for object in policy.iter().chain(&template) {
-            if let Some(owner) = owner(object).filter(|it| Some(*it) != self.document.name.as_deref()) {
+            if let Some(owner) = owner(object).filter(|owner| Some(*owner) != self.document.name.as_deref()) {
                 let fix = format!("{rename}, or set `name: {owner}` if this is that document");
                 return conflict(format!("it belongs to the document `{owner}`"), fix);
             }
@@ -64,25 +71,35 @@ impl<'a> Store<'a> {
             }
         }
         let Some(template) = template else { return Ok(None) };
-        if !uses_common(&template) && merge::field_names(&template["template"]["mappings"]).is_none() {
+        if !uses_common_component(&template)
+            && merge::field_names(&template["template"]["mappings"]).is_none()
+        {
             return conflict(format!("es-setup did not create the template {id}"), rename);
         }
-        // Without a name, only the data tells two documents apart.
-        let Some(Some(wanted)) = self.document.streams.get(stream) else { return Ok(None) };
-        if owner(&template).is_some() || template["index_patterns"] == json!(wanted.names) {
+        // Without a document name, only the data streams in use distinguish two documents.
+        let Some(Some(desired)) = self.document.streams.get(stream) else { return Ok(None) };
+        if owner(&template).is_some() || template["index_patterns"] == json!(desired.names) {
             return Ok(None);
         }
         let data_streams = match self.cluster.data_streams() {
-            // `unresolved` reports the missing privilege.
+            // The inspection of the effective state reports the missing privilege.
             Err(error) if has_status(&error, 403) => Vec::new(),
             data_streams => data_streams?,
         };
-        let users: Vec<_> = data_streams.iter().filter(|it| it.template.as_ref() == Some(&id)).collect();
+        let users: Vec<_> =
+            data_streams.iter().filter(|data_stream| data_stream.template.as_ref() == Some(&id)).collect();
         match users.first() {
-            Some(first) if users.iter().all(|it| self.document.stream_for(&it.name).is_none()) => conflict(
-                format!("it is in use by {}, and the document names none of its data streams", first.name),
-                format!("{rename}, or add the data stream to `names`"),
-            ),
+            Some(first)
+                if users.iter().all(|data_stream| self.document.stream_for(&data_stream.name).is_none()) =>
+            {
+                conflict(
+                    format!(
+                        "it is in use by {}, and the document names none of its data streams",
+                        first.name
+                    ),
+                    format!("{rename}, or add the data stream to `names`"),
+                )
+            }
             _ => Ok(None),
         }
     }
@@ -101,8 +118,8 @@ impl<'a> Store<'a> {
 
 /// The stream in the document that a policy or an index template belongs to.
 fn stream_of(name: &str) -> Option<&str> {
-    let name = name.strip_suffix(ISM_TEMPLATE).unwrap_or(name);
-    name.rsplit_once('/').filter(|(path, _)| *path != "_component_template")?.1.strip_prefix(PREFIX)
+    let name = name.strip_suffix(ISM_TEMPLATE_SUFFIX).unwrap_or(name);
+    name.rsplit_once('/').filter(|(path, _)| *path != "_component_template")?.1.strip_prefix(ID_PREFIX)
 }
 
 impl ObjectServer for Store<'_> {
@@ -121,19 +138,22 @@ impl ObjectServer for Store<'_> {
             let conflict = self.find_conflict(stream)?;
             self.conflicts.insert(stream.to_owned(), conflict);
         }
-        let Some(path) = name.strip_suffix(ISM_TEMPLATE) else { return self.cluster.get(name) };
+        let Some(path) = name.strip_suffix(ISM_TEMPLATE_SUFFIX) else { return self.cluster.get(name) };
         let templates = self.cluster.get(path)?.map(|object| ism_templates(&object["policy"]));
-        Ok(templates.filter(|it| !it.is_empty()).map(|it| json!({"ism_template": it})))
+        Ok(templates
+            .filter(|templates| !templates.is_empty())
+            .map(|templates| json!({"ism_template": templates})))
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
-        if let Some(path) = name.strip_suffix(ISM_TEMPLATE) {
+        if let Some(path) = name.strip_suffix(ISM_TEMPLATE_SUFFIX) {
             return self.set_ism_template(path, &object["ism_template"]);
         }
-        let restored = self.legacy.get(name).map(|live| merge::restore(live, object));
+        let restored = self.legacy_objects.get(name).map(|live| merge::restore(live, object));
         self.cluster.put(name, restored.as_ref().unwrap_or(object))?;
-        // The policy is written whatever happens here, and `unresolved` reports the indexes left behind.
-        if let Some(id) = name.strip_prefix(ISM)
+        // The policy is already written, so a failure is only a warning. The inspection of the effective
+        // state reports the indexes that still run the old version.
+        if let Some(id) = name.strip_prefix(ISM_POLICY_PATH)
             && let Err(error) = self.cluster.change_policy(id, &object["policy"])
         {
             error.messages().for_each(cli::warn);
@@ -142,35 +162,40 @@ impl ObjectServer for Store<'_> {
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
-        match name.strip_suffix(ISM_TEMPLATE) {
+        match name.strip_suffix(ISM_TEMPLATE_SUFFIX) {
             Some(path) => self.set_ism_template(path, &Value::Null),
             None => self.cluster.0.delete(&format!("/{name}")),
         }
     }
 
     /// The policy of a removed stream stays for its indexes, but ISM must not attach it to new ones.
-    fn list_orphans(&mut self, _wanted: &[DesiredObject]) -> Result<Vec<String>> {
-        let removed =
-            self.document.streams.iter().filter(|(_, it)| it.is_none() && self.kind == Kind::Opensearch);
-        Ok(removed.map(|(stream, _)| format!("{ISM}{PREFIX}{stream}{ISM_TEMPLATE}")).collect())
+    fn list_orphans(&mut self, _desired: &[DesiredObject]) -> Result<Vec<String>> {
+        let removed = self
+            .document
+            .streams
+            .iter()
+            .filter(|(_, stream)| stream.is_none() && self.kind == ServerKind::Opensearch);
+        Ok(removed
+            .map(|(stream, _)| format!("{ISM_POLICY_PATH}{ID_PREFIX}{stream}{ISM_TEMPLATE_SUFFIX}"))
+            .collect())
     }
 
-    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
-        merge::is_same(live, wanted)
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
+        merge::is_same(live, desired)
     }
 
     fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
-        wanted: &Value,
+        desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
         if let Some(refused) = self.refusal(name) {
             return Err(refused);
         }
-        let Some(live) = live else { return Ok(wanted.clone()) };
+        let Some(live) = live else { return Ok(desired.clone()) };
         match foreign_state(live) {
-            None => Ok(merge::merge(live, wanted)),
+            None => Ok(merge::merge(live, desired)),
             Some(state) => Err(RefusedChange {
                 name: name.to_owned(),
                 reason: format!("it has the state `{state}`, which es-setup did not write"),
@@ -183,13 +208,14 @@ impl ObjectServer for Store<'_> {
         self.refusal(name)
     }
 
-    fn unresolved_findings(&mut self, _wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, _desired: &[DesiredObject]) -> Result<Vec<Finding>> {
         effective::findings(&self.cluster, &self.document, self.kind)
     }
 
-    /// Such a journal cannot tell which fields others have added since, so `write` keeps all unmanaged ones.
+    /// A journal of an early release does not show which fields were added since, so `write` keeps all
+    /// unmanaged fields.
     fn is_original(&mut self, name: &str, live: &Value, _applied_at: SystemTime) -> Result<bool> {
-        self.legacy.insert(name.to_owned(), live.clone());
+        self.legacy_objects.insert(name.to_owned(), live.clone());
         Ok(true)
     }
 
@@ -197,19 +223,20 @@ impl ObjectServer for Store<'_> {
         usize::MAX
     }
 
-    /// Repeats rejected changes while others succeed: a template can take over a pattern only after
-    /// another has given it up.
+    /// Retries rejected changes as long as others succeed, because a template can take over an index pattern
+    /// only after another template has released it.
     fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
         let mut pending: Vec<_> = changes.iter().collect();
         loop {
             let mut rejected: Vec<(&DesiredObject, Error)> = Vec::new();
             for &change in &pending {
-                let is_template_left = |(other, _): &(&DesiredObject, Error)| {
-                    other.name.starts_with(TEMPLATE) && stream_of(&other.name) == stream_of(&change.name)
+                let is_same_streams_template = |(rejected_change, _): &(&DesiredObject, Error)| {
+                    rejected_change.name.starts_with(INDEX_TEMPLATE_PATH)
+                        && stream_of(&rejected_change.name) == stream_of(&change.name)
                 };
                 let result = match &change.object {
                     Some(object) => self.write(&change.name, object),
-                    None if rejected.iter().any(is_template_left) => {
+                    None if rejected.iter().any(is_same_streams_template) => {
                         let error = Error::invalid(format!("removing {}", change.name), "its template stays");
                         rejected.push((change, error));
                         continue;
