@@ -1,4 +1,4 @@
-//! A conversation with a sender.
+//! One sender's connection: handshake, message decoding and acknowledgements.
 
 use std::io::{Read, Write};
 use std::ops::Range;
@@ -9,287 +9,307 @@ use std::time::{Duration, SystemTime};
 use fault::Fault;
 use fluent::{Error, EventTime, Framer, Message, NdjsonRows};
 
-use crate::door::Door;
-use crate::known::Print;
-use crate::room::{Part, Room};
-use crate::socket::Line;
+use crate::auth::Authenticator;
+use crate::dedup::Fingerprint;
+use crate::semaphore::{Permit, Semaphore};
+use crate::socket::Transport;
 
-/// So much is read at a time, and every sender has this much room.
-const READ_BYTES: usize = 64 << 10;
-/// What unpacks to no more than this needs nobody's leave.
-const SMALL_BYTES: usize = 1 << 20;
-/// All that is longer shares so much,
-const SHARED_BYTES: usize = 256 << 20;
-/// and so many are unpacked at a time.
-const UNPACKED: usize = 4;
-/// How long somebody waits for room.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Size of a read, and of the buffer that each connection gets without using the shared budget.
+const READ_BUFFER_BYTES: usize = 64 << 10;
+/// Messages that decompress to at most this size need no decompression permit.
+const SMALL_MESSAGE_BYTES: usize = 1 << 20;
+/// Memory budget shared by all buffers that are larger than `READ_BUFFER_BYTES`.
+const SHARED_BUFFER_BYTES: usize = 256 << 20;
+/// Maximum number of large messages that are decompressed concurrently.
+const MAX_CONCURRENT_DECOMPRESSIONS: usize = 4;
+/// Time that a connection waits for buffer memory or a decompression permit.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-const NO_ROOM: &str = "too many large chunks at the same time";
+const OVERLOADED_MESSAGE: &str = "too many large chunks at the same time";
 
-/// Why nothing more is taken from a sender, and the way out, where it is known.
+/// The reason for closing a connection, with a hint for the user if there is one.
 #[derive(Debug)]
-pub(crate) struct Trouble {
-    pub(crate) why: String,
+pub(crate) struct ConnectionError {
+    pub(crate) reason: String,
     pub(crate) hint: Option<String>,
 }
 
-impl From<String> for Trouble {
-    fn from(why: String) -> Self {
-        Self { why, hint: None }
+impl From<String> for ConnectionError {
+    fn from(reason: String) -> Self {
+        Self { reason, hint: None }
     }
 }
 
-impl From<&str> for Trouble {
-    fn from(why: &str) -> Self {
-        why.to_owned().into()
+impl From<&str> for ConnectionError {
+    fn from(reason: &str) -> Self {
+        reason.to_owned().into()
     }
 }
 
-impl From<Error> for Trouble {
+impl From<Error> for ConnectionError {
     fn from(error: Error) -> Self {
-        Self { why: error.to_string(), hint: error.hint() }
+        Self { reason: error.to_string(), hint: error.hint() }
     }
 }
 
-type Result<T> = std::result::Result<T, Trouble>;
+type Result<T> = std::result::Result<T, ConnectionError>;
 
-/// Events that came together from one sender.
-pub(crate) struct Parcel {
-    /// Their rows.
+/// Events from one connection that are written and acknowledged together.
+pub(crate) struct EventBatch {
+    /// The events as NDJSON.
     pub(crate) rows: Vec<u8>,
     pub(crate) chunks: Vec<Chunk>,
-    /// Gets the room back once they are safe; hears nothing if they are not.
-    pub(crate) safe: SyncSender<Vec<u8>>,
+    /// Receives the `rows` buffer back once the events are stored. Dropped without a message if they are not.
+    pub(crate) on_stored: SyncSender<Vec<u8>>,
 }
 
-/// Rows that belong together.
+/// The events of one forward message within an [`EventBatch`].
 pub(crate) struct Chunk {
-    /// Where they end.
+    /// Offset in the batch's `rows` at which the chunk's events end.
     pub(crate) end: usize,
     pub(crate) count: u64,
-    /// By what it would be known again, if its sender gave it a name.
-    pub(crate) print: Option<Print>,
+    /// Identifies the chunk if it is sent again. `None` if the sender gave it no chunk ID.
+    pub(crate) fingerprint: Option<Fingerprint>,
 }
 
-/// What all conversations share.
-pub(crate) struct Shared {
-    pub(crate) door: Door,
-    pub(crate) limit_bytes: usize,
-    bytes: Arc<Room>,
-    hands: Arc<Room>,
+/// Settings and resource limits that all connections share.
+pub(crate) struct SharedState {
+    pub(crate) auth: Authenticator,
+    pub(crate) max_chunk_bytes: usize,
+    buffer_budget: Arc<Semaphore>,
+    decompression_slots: Arc<Semaphore>,
 }
 
-impl Shared {
-    pub(crate) fn new(door: Door, limit_bytes: usize) -> Self {
-        let bytes = Room::new(SHARED_BYTES.max(limit_bytes.saturating_mul(2)));
-        Self { door, limit_bytes, bytes, hands: Room::new(UNPACKED) }
+impl SharedState {
+    pub(crate) fn new(auth: Authenticator, max_chunk_bytes: usize) -> Self {
+        let buffer_budget = Semaphore::new(SHARED_BUFFER_BYTES.max(max_chunk_bytes.saturating_mul(2)));
+        Self {
+            auth,
+            max_chunk_bytes,
+            buffer_budget,
+            decompression_slots: Semaphore::new(MAX_CONCURRENT_DECOMPRESSIONS),
+        }
     }
 }
 
-/// A conversation.
+/// The state of one sender's connection.
 pub(crate) struct Connection<'a> {
-    shared: &'a Shared,
-    line: Line,
-    /// What came and is not gone through yet lies from `start` to `end`.
+    shared: &'a SharedState,
+    transport: Transport,
+    /// Received bytes. Those from `start` to `end` are not decoded yet.
     buffer: Vec<u8>,
     start: usize,
     end: usize,
-    /// The room beyond everybody's that the buffer takes.
-    held: Option<Part>,
-    extent: Framer,
+    /// The buffer's share of the memory budget, if it is larger than `READ_BUFFER_BYTES`.
+    buffer_permit: Option<Permit>,
+    framer: Framer,
     rows: NdjsonRows,
     chunks: Vec<Chunk>,
     acks: Vec<u8>,
-    /// Leave to unpack something large, until its rows are safe.
-    hand: Option<Part>,
-    parcels: &'a SyncSender<Parcel>,
-    /// What was odd and is not told again.
-    odd: Option<String>,
+    /// Permit to decompress large messages, held until their events are stored.
+    decompression_permit: Option<Permit>,
+    batches: &'a SyncSender<EventBatch>,
+    /// The latest protocol irregularity. It is logged once, when the connection ends.
+    warning: Option<String>,
 }
 
 impl<'a> Connection<'a> {
-    pub(crate) fn new(shared: &'a Shared, line: Line, parcels: &'a SyncSender<Parcel>) -> Self {
+    pub(crate) fn new(
+        shared: &'a SharedState,
+        transport: Transport,
+        batches: &'a SyncSender<EventBatch>,
+    ) -> Self {
         Self {
             shared,
-            line,
+            transport,
             buffer: Vec::new(),
             start: 0,
             end: 0,
-            held: None,
-            extent: Framer::new(shared.limit_bytes),
+            buffer_permit: None,
+            framer: Framer::new(shared.max_chunk_bytes),
             rows: NdjsonRows::new(EventTime::default()),
             chunks: Vec::new(),
             acks: Vec::new(),
-            hand: None,
-            parcels,
-            odd: None,
+            decompression_permit: None,
+            batches,
+            warning: None,
         }
     }
 
-    /// Takes what comes until the sender leaves; or tells why nothing more is taken from it.
+    /// Receives events until the sender disconnects. An error gives the reason for closing the connection.
     pub(crate) fn serve(&mut self) -> Result<()> {
-        if self.shared.door.asks && !self.greet()? {
+        if self.shared.auth.requires_handshake && !self.handshake()? {
             return Ok(());
         }
         loop {
-            let went = self.take_whole();
-            // What came before something bad is good.
-            if !self.deliver()? || went? && !self.read()? {
+            let needs_input = self.decode_buffered();
+            // Valid messages before an invalid one are delivered before the error is returned.
+            if !self.deliver()? || needs_input? && !self.read()? {
                 return Ok(());
             }
         }
     }
 
-    /// Takes the messages that are there whole; false if there may be more of them.
-    fn take_whole(&mut self) -> Result<bool> {
+    /// Decodes the complete messages in the buffer. Returns false if it stopped early, so that some may
+    /// remain.
+    fn decode_buffered(&mut self) -> Result<bool> {
         self.rows.set_now(now());
-        while self.rows.bytes.len() < SMALL_BYTES {
-            let Some(length) = self.whole()? else { return Ok(true) };
+        while self.rows.bytes.len() < SMALL_MESSAGE_BYTES {
+            let Some(length) = self.next_message_length()? else { return Ok(true) };
             let message = self.start..self.start + length;
             self.start = message.end;
-            self.take(message)?;
+            self.decode_message(message)?;
         }
         Ok(false)
     }
 
-    /// Whether anything came at all: balancers look whether we are there, and leave.
-    pub(crate) fn has_heard(&mut self) -> bool {
-        self.line.socket().has_heard
+    /// Whether the peer sent any bytes. Health checks of load balancers connect and close without sending
+    /// any.
+    pub(crate) fn has_received_data(&mut self) -> bool {
+        self.transport.socket().has_received_data
     }
 
-    /// What is odd about a sender that is served all the same.
-    pub(crate) fn odd(&mut self) -> Option<String> {
-        self.odd.take()
+    /// Takes the warning about a protocol irregularity that did not close the connection.
+    pub(crate) fn take_warning(&mut self) -> Option<String> {
+        self.warning.take()
     }
 
-    /// Asks who it is; false if it left, as a balancer does that looks whether we are there.
-    fn greet(&mut self) -> Result<bool> {
-        let hello = self.shared.door.hello()?;
-        self.say(&hello.encode())?;
+    /// Authenticates the sender with HELO, PING and PONG. Returns false if the peer disconnects first, as a
+    /// health check does.
+    fn handshake(&mut self) -> Result<bool> {
+        let hello = self.shared.auth.hello()?;
+        self.send(&hello.encode())?;
         let length = loop {
-            match self.whole()? {
+            match self.next_message_length()? {
                 Some(length) => break length,
                 None if self.read()? => {}
                 None => return Ok(false),
             }
         };
         let bytes = &self.buffer[self.start..self.start + length];
-        let Message::Ping(ping) = Message::parse(bytes, SMALL_BYTES)? else {
+        let Message::Ping(ping) = Message::parse(bytes, SMALL_MESSAGE_BYTES)? else {
             return Err("it sends events without proving that it knows the key".into());
         };
         self.start += length;
-        let (answer, judged) = self.shared.door.judge(&ping, &hello);
-        self.say(&answer.encode())?;
-        judged.map(|()| true).map_err(|why| format!("{why} ({})", ping.host()).into())
+        let (pong, verdict) = self.shared.auth.verify(&ping, &hello);
+        self.send(&pong.encode())?;
+        verdict.map(|()| true).map_err(|reason| format!("{reason} ({})", ping.host()).into())
     }
 
-    /// The length of the next message, if it is there whole.
-    fn whole(&mut self) -> Result<Option<usize>> {
-        Ok(self.extent.message_len(&self.buffer[self.start..self.end])?)
+    /// Returns the length of the next message, if the buffer holds all of it.
+    fn next_message_length(&mut self) -> Result<Option<usize>> {
+        Ok(self.framer.message_len(&self.buffer[self.start..self.end])?)
     }
 
-    /// Adds the events of a message to those that came with it.
-    fn take(&mut self, message: Range<usize>) -> Result<()> {
-        if message.len() <= SMALL_BYTES {
-            match self.add(message.clone(), SMALL_BYTES.min(self.shared.limit_bytes)) {
-                // It unpacks to more.
-                Err(Error::TooLong(limit)) if limit < self.shared.limit_bytes => {}
-                added => return Ok(added?),
+    /// Adds the events of a message to the current batch. Acquires a decompression permit if the message is
+    /// large.
+    fn decode_message(&mut self, message: Range<usize>) -> Result<()> {
+        if message.len() <= SMALL_MESSAGE_BYTES {
+            match self.append_events(message.clone(), SMALL_MESSAGE_BYTES.min(self.shared.max_chunk_bytes)) {
+                // The message decompresses to more than the small limit: retry with a permit.
+                Err(Error::TooLong(limit)) if limit < self.shared.max_chunk_bytes => {}
+                result => return Ok(result?),
             }
         }
-        if self.hand.is_none() {
-            self.hand = Some(self.shared.hands.take(1, PATIENCE).ok_or(NO_ROOM)?);
+        if self.decompression_permit.is_none() {
+            self.decompression_permit =
+                Some(self.shared.decompression_slots.acquire(1, PERMIT_TIMEOUT).ok_or(OVERLOADED_MESSAGE)?);
         }
-        Ok(self.add(message, self.shared.limit_bytes)?)
+        Ok(self.append_events(message, self.shared.max_chunk_bytes)?)
     }
 
-    fn add(&mut self, message: Range<usize>, limit_bytes: usize) -> fluent::Result<()> {
-        let events = match Message::parse(&self.buffer[message], limit_bytes)? {
+    fn append_events(&mut self, message: Range<usize>, max_bytes: usize) -> fluent::Result<()> {
+        let events = match Message::parse(&self.buffer[message], max_bytes)? {
             Message::Heartbeat => return Ok(()),
             Message::Ping(_) => return Err(Error::Malformed("it sends a login that was not requested")),
             Message::Events(events) => events,
         };
         let count = events.append_to(&mut self.rows)?;
         if let Some(size) = events.size.filter(|size| *size != count) {
-            self.odd = Some(format!("a chunk of {} declares {size} events, but has {count}", events.tag));
+            self.warning = Some(format!("a chunk of {} declares {size} events, but has {count}", events.tag));
         }
         if let Some(chunk) = events.chunk_id {
             self.acks.extend(fluent::encode_ack(chunk));
         }
-        let print = events.chunk_id.map(|chunk| Print::of(chunk, &events));
-        self.chunks.push(Chunk { end: self.rows.bytes.len(), count, print });
+        let fingerprint = events.chunk_id.map(|chunk| Fingerprint::new(chunk, &events));
+        self.chunks.push(Chunk { end: self.rows.bytes.len(), count, fingerprint });
         Ok(())
     }
 
-    /// Hands over what came, waits until it is safe, and says so. False if nobody takes it any more.
+    /// Passes the batch to the sink, waits until it is stored, and sends the acknowledgements. Returns false
+    /// if the sink is closed.
     fn deliver(&mut self) -> Result<bool> {
         if !self.chunks.is_empty() {
-            let (safe, is_safe) = sync_channel(1);
+            let (on_stored, stored) = sync_channel(1);
             let rows = std::mem::take(&mut self.rows.bytes);
-            let parcel = Parcel { rows, chunks: std::mem::take(&mut self.chunks), safe };
-            if self.parcels.send(parcel).is_err() {
+            let batch = EventBatch { rows, chunks: std::mem::take(&mut self.chunks), on_stored };
+            if self.batches.send(batch).is_err() {
                 return Ok(false);
             }
-            let Ok(mut room) = is_safe.recv() else { return Ok(false) };
-            room.clear();
-            room.shrink_to(READ_BYTES);
-            (self.rows.bytes, self.hand) = (room, None);
+            let Ok(mut buffer) = stored.recv() else { return Ok(false) };
+            buffer.clear();
+            buffer.shrink_to(READ_BUFFER_BYTES);
+            (self.rows.bytes, self.decompression_permit) = (buffer, None);
         }
         if !self.acks.is_empty() {
             let acks = std::mem::take(&mut self.acks);
-            self.say(&acks)?;
+            self.send(&acks)?;
         }
         Ok(true)
     }
 
-    /// Reads more; false if nothing more comes.
+    /// Reads more bytes into the buffer. Returns false at the end of the stream.
     fn read(&mut self) -> Result<bool> {
-        self.make_room()?;
-        self.line.socket().is_idle = self.start == self.end;
-        let read = self
-            .line
+        self.reserve_buffer()?;
+        self.transport.socket().is_idle = self.start == self.end;
+        let bytes_read = self
+            .transport
             .read(&mut self.buffer[self.end..])
             .map_err(|error| cli::normalize_message(&error.to_string()))?;
-        self.end += read;
-        if read == 0 && self.start < self.end {
+        self.end += bytes_read;
+        if bytes_read == 0 && self.start < self.end {
             return Err(format!(
                 "it disconnected in the middle of a message, after {} bytes",
                 self.end - self.start
             )
             .into());
         }
-        Ok(read > 0)
+        Ok(bytes_read > 0)
     }
 
-    /// Makes room for as much of the message as is known.
-    fn make_room(&mut self) -> Result<()> {
+    /// Compacts the buffer, and grows it to the part of the next message's length that is known.
+    fn reserve_buffer(&mut self) -> Result<()> {
         self.buffer.copy_within(self.start..self.end, 0);
         (self.start, self.end) = (0, self.end - self.start);
-        if self.end == 0 && self.held.take().is_some() {
+        if self.end == 0 && self.buffer_permit.take().is_some() {
             self.buffer = Vec::new();
         }
-        let wanted = self.extent.min_len().max(self.end + 1);
-        if wanted > self.buffer.len() {
-            // Twice as much each time, where nobody knows how much comes.
-            let size = wanted.max(2 * self.buffer.len()).max(READ_BYTES);
-            if size > READ_BYTES {
-                // The old part goes first: who waits for more while it holds some would wait for its like.
-                self.held = None;
-                self.held = Some(self.shared.bytes.take(size, PATIENCE).ok_or(NO_ROOM)?);
+        let needed = self.framer.min_len().max(self.end + 1);
+        if needed > self.buffer.len() {
+            // At least double the size, because the message's full length may not be known yet.
+            let size = needed.max(2 * self.buffer.len()).max(READ_BUFFER_BYTES);
+            if size > READ_BUFFER_BYTES {
+                // Release the old permit first: connections that wait while holding one could deadlock each
+                // other.
+                self.buffer_permit = None;
+                self.buffer_permit =
+                    Some(self.shared.buffer_budget.acquire(size, PERMIT_TIMEOUT).ok_or(OVERLOADED_MESSAGE)?);
             }
             self.buffer.resize(size, 0);
         }
         Ok(())
     }
 
-    fn say(&mut self, bytes: &[u8]) -> Result<()> {
-        let said = self.line.write_all(bytes).and_then(|()| self.line.flush());
-        said.map_err(|error| format!("answering: {}", cli::normalize_message(&error.to_string())).into())
+    fn send(&mut self, bytes: &[u8]) -> Result<()> {
+        let result = self.transport.write_all(bytes).and_then(|()| self.transport.flush());
+        result.map_err(|error| format!("answering: {}", cli::normalize_message(&error.to_string())).into())
     }
 }
 
 fn now() -> EventTime {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    EventTime { seconds: i64::try_from(since.as_secs()).unwrap_or_default(), nanos: since.subsec_nanos() }
+    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    EventTime {
+        seconds: i64::try_from(since_epoch.as_secs()).unwrap_or_default(),
+        nanos: since_epoch.subsec_nanos(),
+    }
 }

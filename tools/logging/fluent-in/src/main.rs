@@ -40,11 +40,15 @@
 //! 0 ended by a signal, or its reader left; 2 invalid arguments, certificate or state; 3 the address is
 //! in use, the disk is full, or a command of `--into` failed: run it again.
 
+// `server::Server` accepts connections and runs a `connection::Connection` on a thread for each. A connection
+// authenticates its sender (`auth`), decodes messages, and passes each `EventBatch` to the main thread
+// (`run`). There `sink::Sink` drops duplicate chunks (`dedup`), writes the events, and confirms the batch,
+// after which the connection sends its acknowledgements.
+mod auth;
 mod connection;
-mod door;
-mod known;
-mod room;
+mod dedup;
 mod run;
+mod semaphore;
 mod server;
 mod sink;
 mod socket;
@@ -76,15 +80,15 @@ struct Args {
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     connections: u32,
     #[command(flatten)]
-    door: DoorArgs,
+    auth: AuthArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
 
-/// Who may send, and how we show who we are.
+/// Options for authenticating senders, and for identifying this server to them.
 #[derive(clap::Args)]
 #[command(next_help_heading = "Sender options")]
-struct DoorArgs {
+struct AuthArgs {
     /// Shared key that senders need, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
     shared_key: Option<SecretRef>,
@@ -98,7 +102,7 @@ struct DoorArgs {
     tls: listen_options::ServerTlsArgs,
 }
 
-/// A name, and where its password is.
+/// A `--login` value: a user name and the source of its password.
 #[derive(Clone, Debug)]
 struct User {
     name: String,
@@ -109,9 +113,9 @@ impl FromStr for User {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // What stands in the place of a password may be one: it is not repeated.
-        let (name, place) = text.split_once('=').ok_or("use NAME=env:NAME or NAME=file:PATH")?;
-        Ok(Self { name: name.to_owned(), password: place.parse()? })
+        // The error does not quote the value, because it may contain a literal password.
+        let (name, source) = text.split_once('=').ok_or("use NAME=env:NAME or NAME=file:PATH")?;
+        Ok(Self { name: name.to_owned(), password: source.parse()? })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Takes what all senders bring, and says when it is safe.
+//! The main loop: writes the batches of all connections to the sink, and reports the counters.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,82 +11,85 @@ use process::StopSignal;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::Args;
-use crate::connection::{Parcel, Shared};
-use crate::door::Door;
+use crate::auth::Authenticator;
+use crate::connection::{EventBatch, SharedState};
 use crate::server::Server;
 use crate::sink::Sink;
 
-/// So many senders' events are made safe together, or so many bytes.
-const TOGETHER: usize = 256;
-const TOGETHER_BYTES: usize = 32 << 20;
-/// How often it is looked whether the end was asked for.
-const TICK: Duration = Duration::from_millis(100);
-/// What had come when the end was asked for has so long to be made safe.
-const GRACE: Duration = Duration::from_secs(1);
-/// How often the counts are written.
-const COUNT: Duration = Duration::from_secs(15);
+/// Batches are committed in groups of at most this number, or of about `MAX_GROUP_BYTES`.
+const MAX_GROUP_BATCHES: usize = 256;
+const MAX_GROUP_BYTES: usize = 32 << 20;
+/// Interval between checks for a shutdown signal.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time to store the batches that were already received when a shutdown signal arrives.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// Interval between writes of the metrics file.
+const METRICS_INTERVAL: Duration = Duration::from_secs(15);
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-    // Each connection is an open file; the usual limit is near what is allowed here.
-    let most = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
-    let limit_bytes = usize::try_from(args.max_chunk.bytes).unwrap_or(usize::MAX);
-    let shared = Shared::new(Door::new(&args.door)?, limit_bytes);
-    let server = Server::open(args.listen, shared, args.connections, &stop)?;
+    // Each connection needs a file descriptor, and the usual soft limit is close to the default of
+    // `--connections`.
+    let hard_limit = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit });
+    let max_chunk_bytes = usize::try_from(args.max_chunk.bytes).unwrap_or(usize::MAX);
+    let shared = SharedState::new(Authenticator::new(&args.auth)?, max_chunk_bytes);
+    let server = Server::bind(args.listen, shared, args.connections, &stop)?;
     let refused = Arc::clone(&server.refused);
     let mut sink = Sink::open(args, out, &stop)?;
-    let (bring, parcels) = sync_channel(TOGETHER);
-    thread::spawn(move || server.run(&bring));
-    let count = |sink: &Sink| count(args, sink, refused.load(Ordering::Relaxed));
-    let went = take(&parcels, &mut sink, &stop, &count);
-    // Nobody is told any more that something is safe.
-    drop(parcels);
-    let handed = sink.finish(&stop);
+    let (batch_sender, batches) = sync_channel(MAX_GROUP_BATCHES);
+    thread::spawn(move || server.run(&batch_sender));
+    let update_metrics = |sink: &Sink| write_metrics(args, sink, refused.load(Ordering::Relaxed));
+    let received = receive_batches(&batches, &mut sink, &stop, &update_metrics);
+    // Closing the channel ends the waiting connections without an acknowledgement.
+    drop(batches);
+    let delivered = sink.finish(&stop);
     let counts = sink.counts;
     cli::verbose(format!(
         "{} events in {} chunks = {} given + {} that came again; {} connections refused",
         counts.events,
         counts.chunks,
-        counts.events - counts.doubled,
-        counts.doubled,
+        counts.events - counts.duplicate_events,
+        counts.duplicate_events,
         refused.load(Ordering::Relaxed)
     ));
-    went.and(handed).and(count(&sink)).map(|()| Answer::Yes)
+    received.and(delivered).and(update_metrics(&sink)).map(|()| Answer::Yes)
 }
 
-fn take(
-    parcels: &Receiver<Parcel>,
+fn receive_batches(
+    batches: &Receiver<EventBatch>,
     sink: &mut Sink,
     stop: &StopSignal,
-    count: &impl Fn(&Sink) -> cli::Result<()>,
+    update_metrics: &impl Fn(&Sink) -> cli::Result<()>,
 ) -> cli::Result<()> {
-    let (mut counted, mut asked) = (Instant::now(), None::<Instant>);
+    let (mut metrics_written_at, mut stop_requested_at) = (Instant::now(), None::<Instant>);
     while sink.is_open() {
-        if stop.is_requested() && asked.get_or_insert_with(Instant::now).elapsed() >= GRACE {
+        if stop.is_requested()
+            && stop_requested_at.get_or_insert_with(Instant::now).elapsed() >= SHUTDOWN_GRACE_PERIOD
+        {
             break;
         }
-        if counted.elapsed() >= COUNT {
-            count(sink)?;
-            counted = Instant::now();
+        if metrics_written_at.elapsed() >= METRICS_INTERVAL {
+            update_metrics(sink)?;
+            metrics_written_at = Instant::now();
         }
-        // Who sends waits as well.
-        if !sink.has_room() {
-            if stop.sleep(TICK) {
+        // Backpressure: while the spool is full, the senders wait too.
+        if !sink.has_capacity() {
+            if stop.sleep(POLL_INTERVAL) {
                 break;
             }
             continue;
         }
-        match parcels.recv_timeout(TICK) {
+        match batches.recv_timeout(POLL_INTERVAL) {
             Ok(first) => {
                 let mut bytes = first.rows.len();
-                let mut together = vec![first];
-                while together.len() < TOGETHER && bytes < TOGETHER_BYTES {
-                    let Ok(next) = parcels.try_recv() else { break };
+                let mut group = vec![first];
+                while group.len() < MAX_GROUP_BATCHES && bytes < MAX_GROUP_BYTES {
+                    let Ok(next) = batches.try_recv() else { break };
                     bytes += next.rows.len();
-                    together.push(next);
+                    group.push(next);
                 }
-                sink.give(together)?;
+                sink.commit(group)?;
             }
             Err(RecvTimeoutError::Timeout) => sink.tick()?,
             Err(RecvTimeoutError::Disconnected) => break,
@@ -96,12 +99,12 @@ fn take(
 }
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-fn count(args: &Args, sink: &Sink, refused: u64) -> cli::Result<()> {
+fn write_metrics(args: &Args, sink: &Sink, refused: u64) -> cli::Result<()> {
     let counts = sink.counts;
     args.metrics.write(&[
         ("fluent_in_events_total", "Events received.", counts.events as f64),
         ("fluent_in_chunks_total", "Chunks received.", counts.chunks as f64),
-        ("fluent_in_duplicate_chunks_total", "Repeated chunks.", counts.again as f64),
+        ("fluent_in_duplicate_chunks_total", "Repeated chunks.", counts.duplicate_chunks as f64),
         (
             "fluent_in_refused_total",
             "Connections refused, or closed after an invalid message.",

@@ -1,4 +1,4 @@
-//! Who comes is listened to, each by a thread of its own.
+//! Accepts connections and serves each on its own thread. Also responds to UDP heartbeats.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -13,42 +13,42 @@ use cli::Context;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 
-use crate::connection::{Connection, Parcel, Shared, Trouble};
-use crate::room::{Part, Room};
-use crate::socket::{Line, Socket};
+use crate::connection::{Connection, ConnectionError, EventBatch, SharedState};
+use crate::semaphore::{Permit, Semaphore};
+use crate::socket::{Socket, Transport};
 
-/// Conversations need little; a record may be nested a hundred levels deep.
+/// Stack size of a connection thread: small, but enough for a record that is nested a hundred levels deep.
 const STACK_BYTES: usize = 512 << 10;
 
-/// What listens.
+/// The listening sockets, and the state that their connections share.
 pub(crate) struct Server {
     tcp: TcpListener,
-    /// Older senders ask there whether we are alive.
+    /// Receives the heartbeats of older senders.
     udp: Option<UdpSocket>,
-    shared: Arc<Shared>,
-    seats: Arc<Room>,
+    shared: Arc<SharedState>,
+    connection_slots: Arc<Semaphore>,
     stop: Arc<StopSignal>,
-    /// Connections that were ended because of what came, or not begun.
+    /// Number of connections that were refused, or closed because of an error.
     pub(crate) refused: Arc<AtomicU64>,
 }
 
 impl Server {
-    pub(crate) fn open(
+    pub(crate) fn bind(
         address: SocketAddr,
-        shared: Shared,
-        connections: u32,
+        shared: SharedState,
+        max_connections: u32,
         stop: &Arc<StopSignal>,
     ) -> cli::Result<Self> {
-        let doing = format!("listening on {address}");
-        let tcp = TcpListener::bind(address).context(&doing)?;
-        tcp.set_nonblocking(true).context(&doing)?;
+        let context = format!("listening on {address}");
+        let tcp = TcpListener::bind(address).context(&context)?;
+        tcp.set_nonblocking(true).context(&context)?;
         let udp = tcp.local_addr().and_then(UdpSocket::bind).and_then(|udp| {
             udp.set_nonblocking(true)?;
             Ok(udp)
         });
         if let Err(error) = &udp {
             cli::warn(format!(
-                "{doing} for heartbeats over UDP: {}",
+                "{context} for heartbeats over UDP: {}",
                 cli::normalize_message(&error.to_string())
             ));
         }
@@ -56,25 +56,25 @@ impl Server {
             tcp,
             udp: udp.ok(),
             shared: Arc::new(shared),
-            seats: Room::new(usize::try_from(connections).unwrap_or(usize::MAX)),
+            connection_slots: Semaphore::new(usize::try_from(max_connections).unwrap_or(usize::MAX)),
             stop: Arc::clone(stop),
             refused: Arc::default(),
         })
     }
 
-    /// Listens until the end is asked for.
-    pub(crate) fn run(&self, parcels: &SyncSender<Parcel>) {
+    /// Accepts connections until a shutdown signal arrives.
+    pub(crate) fn run(&self, batches: &SyncSender<EventBatch>) {
         let udp = self.udp.as_ref().map_or(self.tcp.as_fd(), AsFd::as_fd);
         while !self.stop.is_requested() {
-            let wanted = [self.stop.as_fd(), self.tcp.as_fd(), udp];
-            let _ = poll(&mut wanted.map(|socket| PollFd::new(socket, PollFlags::POLLIN)), PollTimeout::NONE);
-            self.answer_heartbeats();
+            let fds = [self.stop.as_fd(), self.tcp.as_fd(), udp];
+            let _ = poll(&mut fds.map(|socket| PollFd::new(socket, PollFlags::POLLIN)), PollTimeout::NONE);
+            self.respond_to_heartbeats();
             match self.tcp.accept() {
-                Ok((stream, from)) => self.begin(stream, from, parcels),
+                Ok((stream, peer)) => self.spawn_connection(stream, peer, batches),
                 Err(error)
                     if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::ConnectionAborted) => {}
                 Err(error) => {
-                    // No descriptor is left: somebody may leave.
+                    // Out of file descriptors: wait for a connection to close.
                     cli::warn(format!("listening: {}", cli::normalize_message(&error.to_string())));
                     self.stop.sleep(Duration::from_secs(1));
                 }
@@ -82,55 +82,57 @@ impl Server {
         }
     }
 
-    fn answer_heartbeats(&self) {
+    fn respond_to_heartbeats(&self) {
         let Some(udp) = &self.udp else { return };
-        while let Ok((_, from)) = udp.recv_from(&mut [0; 16]) {
-            // One that gets lost is asked for again.
-            let _ = udp.send_to(&[0], from);
+        while let Ok((_, peer)) = udp.recv_from(&mut [0; 16]) {
+            // Errors are ignored, because the sender repeats an unanswered heartbeat.
+            let _ = udp.send_to(&[0], peer);
         }
     }
 
-    fn begin(&self, stream: TcpStream, from: SocketAddr, parcels: &SyncSender<Parcel>) {
-        let Some(seat) = self.seats.take(1, Duration::ZERO) else {
+    fn spawn_connection(&self, stream: TcpStream, peer: SocketAddr, batches: &SyncSender<EventBatch>) {
+        let Some(permit) = self.connection_slots.acquire(1, Duration::ZERO) else {
             self.refused.fetch_add(1, Ordering::Relaxed);
-            cli::warn_with_hint(format!("{from}: too many connections"), "allow more with --connections");
+            cli::warn_with_hint(format!("{peer}: too many connections"), "allow more with --connections");
             return;
         };
         let (shared, stop, refused) =
             (Arc::clone(&self.shared), Arc::clone(&self.stop), Arc::clone(&self.refused));
-        let parcels = parcels.clone();
+        let batches = batches.clone();
         let serve = move || {
-            if let Err(Trouble { why, hint }) = serve(&shared, stream, from, &stop, &parcels, seat)
+            if let Err(ConnectionError { reason, hint }) =
+                serve(&shared, stream, peer, &stop, &batches, permit)
                 && !stop.is_requested()
             {
                 refused.fetch_add(1, Ordering::Relaxed);
                 match hint {
-                    Some(hint) => cli::warn_with_hint(format!("{from}: {why}"), hint),
-                    None => cli::warn(format!("{from}: {why}")),
+                    Some(hint) => cli::warn_with_hint(format!("{peer}: {reason}"), hint),
+                    None => cli::warn(format!("{peer}: {reason}")),
                 }
             }
         };
         if let Err(error) = thread::Builder::new().stack_size(STACK_BYTES).spawn(serve) {
-            cli::warn(format!("{from}: {}", cli::normalize_message(&error.to_string())));
+            cli::warn(format!("{peer}: {}", cli::normalize_message(&error.to_string())));
         }
     }
 }
 
 fn serve(
-    shared: &Shared,
+    shared: &SharedState,
     stream: TcpStream,
-    from: SocketAddr,
+    peer: SocketAddr,
     stop: &Arc<StopSignal>,
-    parcels: &SyncSender<Parcel>,
-    _seat: Part,
-) -> Result<(), Trouble> {
-    let line =
-        |stream| -> io::Result<Line> { Line::new(Socket::new(stream, stop)?, shared.door.tls.as_ref()) };
-    let line = line(stream).map_err(|error| cli::normalize_message(&error.to_string()))?;
-    let mut connection = Connection::new(shared, line, parcels);
-    let served = connection.serve();
-    if let Some(odd) = connection.odd() {
-        cli::warn(format!("{from}: {odd}"));
+    batches: &SyncSender<EventBatch>,
+    _permit: Permit,
+) -> Result<(), ConnectionError> {
+    let open_transport = |stream| -> io::Result<Transport> {
+        Transport::new(Socket::new(stream, stop)?, shared.auth.tls.as_ref())
+    };
+    let transport = open_transport(stream).map_err(|error| cli::normalize_message(&error.to_string()))?;
+    let mut connection = Connection::new(shared, transport, batches);
+    let result = connection.serve();
+    if let Some(warning) = connection.take_warning() {
+        cli::warn(format!("{peer}: {warning}"));
     }
-    if connection.has_heard() { served } else { Ok(()) }
+    if connection.has_received_data() { result } else { Ok(()) }
 }

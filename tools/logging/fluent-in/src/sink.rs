@@ -1,4 +1,4 @@
-//! Where events go, and the state that knows of them.
+//! Writes events to standard output or to the `--into` spool, and persists the state for deduplication.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,140 +9,141 @@ use process::StopSignal;
 use serde::{Deserialize, Serialize};
 
 use crate::Args;
-use crate::connection::Parcel;
-use crate::known::Known;
+use crate::connection::EventBatch;
+use crate::dedup::RecentChunks;
 
-/// The newest form of a state.
-const VERSION: u64 = 1;
-/// Far above the chunks we know, and what waits beside them.
-const LIMIT_BYTES: u64 = 16 << 20;
+/// Current format version of the state file.
+const STATE_VERSION: u64 = 1;
+/// Maximum size of the state file: far more than the fingerprints and the list of waiting batches need.
+const MAX_STATE_BYTES: u64 = 16 << 20;
 
-const HANDING: &str = "keeping events for --into";
+const SPOOL_CONTEXT: &str = "keeping events for --into";
 
-/// What is kept for the next run.
+/// The content of the state file.
 #[derive(Serialize)]
 struct State<'a> {
     version: u64,
-    /// The chunks that came last.
-    chunks: &'a Known,
+    /// The most recently received chunks.
+    chunks: &'a RecentChunks,
 }
 
 impl<'a> State<'a> {
-    fn of(chunks: &'a Known) -> Self {
-        Self { version: VERSION, chunks }
+    fn new(chunks: &'a RecentChunks) -> Self {
+        Self { version: STATE_VERSION, chunks }
     }
 }
 
-/// What became of the events.
+/// Counters for the summary line and the metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) chunks: u64,
     pub(crate) events: u64,
-    /// Chunks that had come before, and their events.
-    pub(crate) again: u64,
-    pub(crate) doubled: u64,
+    /// Number of chunks that had been received before. `duplicate_events` counts the events in them.
+    pub(crate) duplicate_chunks: u64,
+    pub(crate) duplicate_events: u64,
 }
 
 pub(crate) struct Sink<'a> {
     out: &'a mut Out,
-    into: Option<Spool>,
-    /// Held as long as we live.
+    spool: Option<Spool>,
+    /// Lock on the state file, held until the process exits.
     _lock: Option<files::Lock>,
-    known: Known,
+    recent_chunks: RecentChunks,
     pub(crate) counts: Counts,
 }
 
 impl<'a> Sink<'a> {
     pub(crate) fn open(args: &Args, out: &'a mut Out, stop: &Arc<StopSignal>) -> cli::Result<Self> {
-        let (mut known, mut into, mut held) = (Known::default(), None, None);
+        let (mut recent_chunks, mut spool, mut state_lock) = (RecentChunks::default(), None, None);
         if let Some(path) = &args.state {
             let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
-            known = kept(path)?;
-            into = args.into.open(path, &lock, &State::of(&known), stop)?;
-            held = Some(lock);
+            recent_chunks = load_state(path)?;
+            spool = args.into.open(path, &lock, &State::new(&recent_chunks), stop)?;
+            state_lock = Some(lock);
         }
-        Ok(Self { out, into, _lock: held, known, counts: Counts::default() })
+        Ok(Self { out, spool, _lock: state_lock, recent_chunks, counts: Counts::default() })
     }
 
-    /// Whether events are taken without waiting.
-    pub(crate) fn has_room(&self) -> bool {
-        self.into.as_ref().is_none_or(Spool::has_capacity)
+    /// Whether events can be written without blocking.
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.spool.as_ref().is_none_or(Spool::has_capacity)
     }
 
-    /// Whether anybody takes them at all.
+    /// Whether the reader or the `--into` pipeline still accepts events.
     pub(crate) fn is_open(&self) -> bool {
-        !self.out.is_closed() && self.into.as_ref().is_none_or(Spool::is_open)
+        !self.out.is_closed() && self.spool.as_ref().is_none_or(Spool::is_open)
     }
 
-    /// Gives events, and says so to those who brought them once they are safe.
-    pub(crate) fn give(&mut self, parcels: Vec<Parcel>) -> cli::Result<()> {
-        for parcel in &parcels {
-            self.write(parcel)?;
+    /// Writes batches, and notifies their connections once the events are stored.
+    pub(crate) fn commit(&mut self, batches: Vec<EventBatch>) -> cli::Result<()> {
+        for batch in &batches {
+            self.write_batch(batch)?;
         }
-        match &mut self.into {
-            Some(into) => into.mark_durable(&State::of(&self.known)).context(HANDING)?,
-            // What the reader leaves in the pipe when it goes was not given.
+        match &mut self.spool {
+            Some(spool) => spool.mark_durable(&State::new(&self.recent_chunks)).context(SPOOL_CONTEXT)?,
+            // Events that the reader left in the pipe when it exited were not delivered, so they get no
+            // acknowledgement.
             None if !self.out.wait_until_consumed()? => return Ok(()),
             None => {}
         }
-        for Parcel { rows, safe, .. } in parcels {
-            // Who has left meanwhile asks again.
-            let _ = safe.send(rows);
+        for EventBatch { rows, on_stored, .. } in batches {
+            // A sender that has disconnected in the meantime sends its chunk again.
+            let _ = on_stored.send(rows);
         }
         Ok(())
     }
 
-    /// Writes all rows but those of chunks that came before.
-    fn write(&mut self, parcel: &Parcel) -> cli::Result<()> {
-        let (mut from, mut to, mut count) = (0, 0, 0);
-        for chunk in &parcel.chunks {
+    /// Writes the events of a batch, except those of duplicate chunks.
+    fn write_batch(&mut self, batch: &EventBatch) -> cli::Result<()> {
+        let (mut start, mut end, mut count) = (0, 0, 0);
+        for chunk in &batch.chunks {
             self.counts.chunks += 1;
             self.counts.events += chunk.count;
-            if chunk.print.is_none_or(|print| self.known.add(print)) {
+            if chunk.fingerprint.is_none_or(|fingerprint| self.recent_chunks.insert(fingerprint)) {
                 count += chunk.count;
             } else {
-                self.counts.again += 1;
-                self.counts.doubled += chunk.count;
-                self.rows(&parcel.rows[from..to], count)?;
-                (from, count) = (chunk.end, 0);
+                self.counts.duplicate_chunks += 1;
+                self.counts.duplicate_events += chunk.count;
+                self.write_rows(&batch.rows[start..end], count)?;
+                (start, count) = (chunk.end, 0);
             }
-            to = chunk.end;
+            end = chunk.end;
         }
-        self.rows(&parcel.rows[from..to], count)
+        self.write_rows(&batch.rows[start..end], count)
     }
 
-    fn rows(&mut self, rows: &[u8], count: u64) -> cli::Result<()> {
-        match &mut self.into {
-            Some(into) => into.write(rows, count).context(HANDING),
+    fn write_rows(&mut self, rows: &[u8], count: u64) -> cli::Result<()> {
+        match &mut self.spool {
+            Some(spool) => spool.write(rows, count).context(SPOOL_CONTEXT),
             None => self.out.write(rows),
         }
     }
 
-    /// While nothing comes, what came does not wait for more.
+    /// Lets the spool deliver a partial batch while the input is idle.
     pub(crate) fn tick(&mut self) -> cli::Result<()> {
-        let Some(into) = &mut self.into else { return Ok(()) };
-        into.seal_if_due(&State::of(&self.known)).map(drop).context(HANDING)
+        let Some(spool) = &mut self.spool else { return Ok(()) };
+        spool.seal_if_due(&State::new(&self.recent_chunks)).map(drop).context(SPOOL_CONTEXT)
     }
 
-    /// Nothing more comes.
+    /// Closes the spool at the end of the run.
     pub(crate) fn finish(&mut self, stop: &StopSignal) -> cli::Result<()> {
-        let state = State::of(&self.known);
-        self.into.take().map_or(Ok(()), |into| batch_options::finish(into, &state, stop, true))
+        let state = State::new(&self.recent_chunks);
+        self.spool.take().map_or(Ok(()), |spool| batch_options::finish(spool, &state, stop, true))
     }
 }
 
-fn kept(path: &Path) -> cli::Result<Known> {
+fn load_state(path: &Path) -> cli::Result<RecentChunks> {
     #[derive(Deserialize)]
-    struct Kept {
+    struct StoredState {
         chunks: String,
     }
-    let doing = format!("reading {}", path.display());
-    if !path.try_exists().context(&doing)? {
-        return Ok(Known::default());
+    let context = format!("reading {}", path.display());
+    if !path.try_exists().context(&context)? {
+        return Ok(RecentChunks::default());
     }
-    let text = files::read_versioned(path, LIMIT_BYTES, VERSION).context("reading the state")?;
-    let kept = serde_json::from_slice::<Kept>(&text).ok();
-    kept.and_then(|kept| Known::of_text(&kept.chunks)).ok_or_else(|| {
-        Error::invalid(doing, "not a state file of fluent-in").hint("use another file to start over")
+    let text = files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
+    let stored = serde_json::from_slice::<StoredState>(&text).ok();
+    stored.and_then(|stored| RecentChunks::from_hex(&stored.chunks)).ok_or_else(|| {
+        Error::invalid(context, "not a state file of fluent-in").hint("use another file to start over")
     })
 }

@@ -1,4 +1,4 @@
-//! The socket of a sender.
+//! A sender's TCP socket, with timeouts, shutdown handling and optional TLS.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -12,48 +12,48 @@ use nix::sys::socket::{setsockopt, sockopt};
 use process::StopSignal;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-/// How long somebody may take who is in the middle of something.
-const PATIENCE: Duration = Duration::from_mins(1);
+/// Time limit for a write, and for a read in the middle of a message.
+const IO_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Reads until the end is asked for.
+/// A TCP stream whose reads are interrupted by a shutdown signal.
 #[derive(Debug)]
 pub(crate) struct Socket {
     stream: TcpStream,
     stop: Arc<StopSignal>,
-    /// Whether the sender may take as long as it likes.
+    /// Whether the connection is between messages, where reads have no timeout.
     pub(crate) is_idle: bool,
-    /// Whether it said anything.
-    pub(crate) has_heard: bool,
+    /// Whether the peer has sent any bytes.
+    pub(crate) has_received_data: bool,
 }
 
 impl Socket {
     pub(crate) fn new(stream: TcpStream, stop: &Arc<StopSignal>) -> io::Result<Self> {
         stream.set_nonblocking(false)?;
         stream.set_nodelay(true)?;
-        stream.set_write_timeout(Some(PATIENCE))?;
-        // Who is gone without a word would stay for ever.
+        stream.set_write_timeout(Some(IO_TIMEOUT))?;
+        // Without keepalive, the connection of a peer that vanished would stay open forever.
         setsockopt(&stream, sockopt::KeepAlive, &true)?;
         setsockopt(&stream, sockopt::TcpKeepIdle, &60)?;
-        Ok(Self { stream, stop: Arc::clone(stop), is_idle: false, has_heard: false })
+        Ok(Self { stream, stop: Arc::clone(stop), is_idle: false, has_received_data: false })
     }
 }
 
 impl Read for Socket {
-    fn read(&mut self, room: &mut [u8]) -> io::Result<usize> {
-        let patience = if self.is_idle { None } else { PollTimeout::try_from(PATIENCE).ok() };
-        let patience = patience.unwrap_or(PollTimeout::NONE);
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let timeout = if self.is_idle { None } else { PollTimeout::try_from(IO_TIMEOUT).ok() };
+        let timeout = timeout.unwrap_or(PollTimeout::NONE);
         loop {
-            let mut wanted = [
+            let mut fds = [
                 PollFd::new(self.stream.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.stop.as_fd(), PollFlags::POLLIN),
             ];
-            match poll(&mut wanted, patience) {
+            match poll(&mut fds, timeout) {
                 _ if self.stop.is_requested() => return Err(io::Error::other(self.stop.reason())),
                 Ok(0) => return Err(io::Error::new(ErrorKind::TimedOut, "nothing received for a minute")),
                 Ok(_) => {
-                    let read = self.stream.read(room)?;
-                    self.has_heard |= read > 0;
-                    return Ok(read);
+                    let bytes_read = self.stream.read(buffer)?;
+                    self.has_received_data |= bytes_read > 0;
+                    return Ok(bytes_read);
                 }
                 Err(Errno::EINTR) => {}
                 Err(error) => return Err(error.into()),
@@ -72,13 +72,13 @@ impl Write for Socket {
     }
 }
 
-/// The same, with TLS or without.
-pub(crate) enum Line {
+/// A [`Socket`], with or without TLS.
+pub(crate) enum Transport {
     Plain(Socket),
     Tls(Box<StreamOwned<ServerConnection, Socket>>),
 }
 
-impl Line {
+impl Transport {
     pub(crate) fn new(socket: Socket, tls: Option<&Arc<ServerConfig>>) -> io::Result<Self> {
         let Some(config) = tls else { return Ok(Self::Plain(socket)) };
         let session = ServerConnection::new(Arc::clone(config)).map_err(io::Error::other)?;
@@ -93,20 +93,20 @@ impl Line {
     }
 }
 
-impl Read for Line {
-    fn read(&mut self, room: &mut [u8]) -> io::Result<usize> {
+impl Read for Transport {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
-            Self::Plain(socket) => socket.read(room),
-            Self::Tls(stream) => match stream.read(room) {
-                // Who closes without saying so in TLS first has cut nothing: messages tell their length.
+            Self::Plain(socket) => socket.read(buffer),
+            Self::Tls(stream) => match stream.read(buffer) {
+                // A missing `close_notify` cannot hide a truncation, because each message encodes its length.
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
-                read => read,
+                result => result,
             },
         }
     }
 }
 
-impl Write for Line {
+impl Write for Transport {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Plain(socket) => socket.write(bytes),
