@@ -39,9 +39,12 @@
 //! `--max-reject` allows; 2 invalid arguments, all receivers deny access, or, without `--reject`, an
 //! invalid event; 3 ended by a signal, or no receiver answers: run it again.
 
-mod host;
+// `run::Forwarder` reads events and collects them into one chunk for each tag. `sender::Sender` keeps each
+// chunk until it is acknowledged, and handles retries and failover. `connection::Connection` implements the
+// protocol with one receiver.
+mod connection;
 mod run;
-mod way;
+mod sender;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -69,7 +72,7 @@ struct Args {
     #[arg(long, value_name = "SIZE", default_value = "1MiB")]
     chunk: Size,
     #[command(flatten)]
-    aside: cli::RejectArgs,
+    reject_options: cli::RejectArgs,
     /// Time limit for an acknowledgement
     #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "1m")]
     ack_timeout: Duration,
@@ -77,15 +80,15 @@ struct Args {
     #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "15m")]
     retry_timeout: Duration,
     #[command(flatten)]
-    who: Who,
+    auth: AuthArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
 
-/// Who we are, and whom we trust.
+/// Options for authenticating to receivers, and for TLS.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Receiver options")]
-struct Who {
+struct AuthArgs {
     /// Shared key, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
     shared_key: Option<SecretRef>,
@@ -112,7 +115,7 @@ struct Who {
     key_file: Option<PathBuf>,
 }
 
-/// The protocol's ways of sending.
+/// The event modes of the forward protocol.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Mode {
     /// Many events in one binary chunk (`PackedForward`)

@@ -1,4 +1,4 @@
-//! Events in, chunks out.
+//! Reads events, collects them into one chunk for each tag, and counts the outcomes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,109 +12,111 @@ use process::{Linger, StopSignal};
 use records::{Reject, RowError};
 use sha2::{Digest, Sha256};
 
-use crate::way::{Sent, Way};
-use crate::{Args, host};
+use crate::sender::{PendingMessage, Sender};
+use crate::{Args, connection};
 
-/// The longest event.
-const LINE_BYTES: usize = 16 << 20;
-/// Events of so many tags are collected at a time.
-const TAGS: usize = 64;
+/// Maximum size of one event.
+const MAX_LINE_BYTES: usize = 16 << 20;
+/// Maximum number of tags with an open chunk. One more tag flushes all chunks.
+const MAX_OPEN_CHUNKS: usize = 64;
 
-const SENDING: &str = "sending events";
+const SEND_CONTEXT: &str = "sending events";
 
 /// Forwards all events.
 pub(crate) fn run(args: &Args) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let batch = BatchId::current()?;
-    let names = match &batch {
-        // The same again has the same names.
+    let chunk_id_seed = match &batch {
+        // A repeated batch gets the same chunk IDs, so that the receiver can drop the duplicates.
         Some(batch) => batch.to_string().into_bytes(),
-        None => host::random()?.to_vec(),
+        None => connection::random_bytes()?.to_vec(),
     };
-    let mut run = Run {
+    let mut forwarder = Forwarder {
         args,
-        way: Way::new(args, &stop)?,
+        sender: Sender::new(args, &stop)?,
         reader: EventParser::default(),
         chunks: BTreeMap::new(),
-        names,
-        sent: 0,
+        chunk_id_seed,
+        chunks_sent: 0,
         linger: Linger::default(),
-        rejects: args.aside.open()?,
-        read: 0,
-        rejected: 0,
-        bad: None,
+        rejects: args.reject_options.open()?,
+        events_read: 0,
+        events_rejected: 0,
+        fatal_error: None,
     };
-    let went = run.all(&stop, batch.is_some());
-    let told = run.told(went.is_err());
-    went.and(told).map(|()| args.aside.answer(run.rejected))
+    let forwarded = forwarder.forward_all(&stop, batch.is_some());
+    let reported = forwarder.report_counts(forwarded.is_err());
+    forwarded.and(reported).map(|()| args.reject_options.answer(forwarder.events_rejected))
 }
 
-struct Run<'a> {
+struct Forwarder<'a> {
     args: &'a Args,
-    way: Way<'a>,
+    sender: Sender<'a>,
     reader: EventParser,
-    /// What is collected, by tag.
+    /// The chunks that are being filled, by tag.
     chunks: BTreeMap<String, Chunk>,
-    /// What the names of chunks are made of, and how many have one.
-    names: Vec<u8>,
-    sent: u64,
+    /// Hashed together with `chunks_sent` to produce each chunk ID.
+    chunk_id_seed: Vec<u8>,
+    chunks_sent: u64,
     linger: Linger,
     rejects: Option<RejectWriter>,
-    read: u64,
-    rejected: u64,
-    /// What ends the run, once all before it is sent.
-    bad: Option<Error>,
+    events_read: u64,
+    events_rejected: u64,
+    /// The error that ends the run once all earlier events are sent.
+    fatal_error: Option<Error>,
 }
 
-impl Run<'_> {
-    fn all(&mut self, stop: &Arc<StopSignal>, is_batch: bool) -> cli::Result<()> {
-        let doing = format!("reading {}", self.args.events);
-        let mut lines = LineReader::new(self.args.events.rows(stop)?, LINE_BYTES);
-        let mut went = Ok(true);
-        while self.bad.is_none() && matches!(went, Ok(true)) {
+impl Forwarder<'_> {
+    fn forward_all(&mut self, stop: &Arc<StopSignal>, is_batch: bool) -> cli::Result<()> {
+        let context = format!("reading {}", self.args.events);
+        let mut lines = LineReader::new(self.args.events.rows(stop)?, MAX_LINE_BYTES);
+        let mut has_more = Ok(true);
+        while self.fatal_error.is_none() && matches!(has_more, Ok(true)) {
             let now = now();
-            while self.bad.is_none()
+            while self.fatal_error.is_none()
                 && let Some(line) = lines.next_line()
             {
-                self.line(&line, now)?;
+                self.add_line(&line, now)?;
             }
-            // What comes slowly is sent soon. A batch is cut at the same places whenever it comes.
+            // If the input is slow, flush partial chunks. A batch is exempt, because a retry must split it
+            // into the same chunks.
             if !is_batch && !lines.input().is_ready_within(self.linger.remaining()) {
                 self.linger.reset();
                 self.send_all()?;
-                self.way.settle(0)?;
+                self.sender.wait_for_acks(0)?;
             }
-            went = lines.fill().context(&doing);
+            has_more = lines.fill().context(&context);
         }
-        if matches!(went, Ok(false))
-            && self.bad.is_none()
+        if matches!(has_more, Ok(false))
+            && self.fatal_error.is_none()
             && let Some(line) = lines.unterminated_line()
         {
-            self.line(&line, now())?;
+            self.add_line(&line, now())?;
         }
-        // What was read before a signal is sent all the same.
+        // Events that were read before a signal are still sent.
         self.send_all()?;
-        self.way.settle(0)?;
+        self.sender.wait_for_acks(0)?;
         if let Some(rejects) = &mut self.rejects {
             rejects.sync()?;
         }
-        self.bad.take().map_or(went.map(drop), Err)
+        self.fatal_error.take().map_or(has_more.map(drop), Err)
     }
 
     #[inline]
-    fn line(&mut self, line: &Line, now: EventTime) -> cli::Result<()> {
+    fn add_line(&mut self, line: &Line, now: EventTime) -> cli::Result<()> {
         if line.bytes.trim_ascii().is_empty() {
             return Ok(());
         }
-        self.read += 1;
-        let bad =
-            |why: &str| RowError::whole_row(why).into_reject(line.number, line.bytes, line.length_bytes);
+        self.events_read += 1;
+        let rejection = |reason: &str| {
+            RowError::whole_row(reason).into_reject(line.number, line.bytes, line.length_bytes)
+        };
         if line.is_too_long() {
-            return self.reject(bad("longer than 16 MiB"));
+            return self.reject(rejection("longer than 16 MiB"));
         }
         let event = match self.reader.parse(line.bytes) {
             Ok(event) => event,
-            Err(why) => return self.reject(bad(&format!("not a JSON object: {why}"))),
+            Err(error) => return self.reject(rejection(&format!("not a JSON object: {error}"))),
         };
         let tag = event.tag.as_deref().filter(|tag| !tag.is_empty()).unwrap_or(&self.args.tag);
         let chunk = match self.chunks.get_mut(tag) {
@@ -128,10 +130,10 @@ impl Run<'_> {
                 return self.send(&tag, &chunk);
             }
         }
-        if self.chunks.len() > TAGS { self.send_all() } else { Ok(()) }
+        if self.chunks.len() > MAX_OPEN_CHUNKS { self.send_all() } else { Ok(()) }
     }
 
-    /// Sends what is collected.
+    /// Sends all open chunks.
     fn send_all(&mut self) -> cli::Result<()> {
         while let Some((tag, chunk)) = self.chunks.pop_first() {
             self.send(&tag, &chunk)?;
@@ -140,48 +142,59 @@ impl Run<'_> {
     }
 
     fn send(&mut self, tag: &str, chunk: &Chunk) -> cli::Result<()> {
-        self.sent += 1;
-        let name = Sha256::new().chain_update(&self.names).chain_update(self.sent.to_be_bytes()).finalize();
-        let id = BASE64.encode(&name[..16]);
-        let message = chunk.encode(tag, &id).context(SENDING)?;
-        self.way.send(Sent { id, message, count: chunk.count() as u64, was_said: false })
+        self.chunks_sent += 1;
+        let digest = Sha256::new()
+            .chain_update(&self.chunk_id_seed)
+            .chain_update(self.chunks_sent.to_be_bytes())
+            .finalize();
+        let id = BASE64.encode(&digest[..16]);
+        let message = chunk.encode(tag, &id).context(SEND_CONTEXT)?;
+        self.sender.send(PendingMessage {
+            id,
+            bytes: message,
+            event_count: chunk.count() as u64,
+            was_sent: false,
+        })
     }
 
-    /// Puts an event aside, or remembers that it ends the run.
+    /// Writes an event to the `--reject` file. Without that option, records the error that ends the run.
     fn reject(&mut self, reject: Reject) -> cli::Result<()> {
-        self.rejected += 1;
+        self.events_rejected += 1;
         if let Some(rejects) = &mut self.rejects {
             return rejects.write(&reject);
         }
-        let doing = format!("{SENDING}: line {}", reject.line);
-        self.bad =
-            Some(Error::invalid(doing, reject.error).hint("--reject FILE keeps such events and continues"));
+        let context = format!("{SEND_CONTEXT}: line {}", reject.line);
+        self.fatal_error =
+            Some(Error::invalid(context, reject.error).hint("--reject FILE keeps such events and continues"));
         Ok(())
     }
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    fn told(&self, has_failed: bool) -> cli::Result<()> {
-        let (read, rejected) = (self.read, self.rejected);
-        let Way { acknowledged, again, .. } = self.way;
-        let left = read - acknowledged - rejected;
-        let counts = format!(
-            "{read} in = {acknowledged} acknowledged + {rejected} rejected + {left} not sent; {again} sent again"
+    fn report_counts(&self, has_failed: bool) -> cli::Result<()> {
+        let (read, rejected) = (self.events_read, self.events_rejected);
+        let Sender { acknowledged, retried, .. } = self.sender;
+        let unsent = read - acknowledged - rejected;
+        let summary = format!(
+            "{read} in = {acknowledged} acknowledged + {rejected} rejected + {unsent} not sent; {retried} sent again"
         );
         if has_failed {
-            cli::info(counts);
+            cli::info(summary);
         } else {
-            cli::verbose(counts);
+            cli::verbose(summary);
         }
         self.args.metrics.write(&[
             ("fluent_out_in_total", "Events read.", read as f64),
             ("fluent_out_acknowledged_total", "Events acknowledged.", acknowledged as f64),
             ("fluent_out_rejected_total", "Events rejected.", rejected as f64),
-            ("fluent_out_retried_total", "Events sent again.", again as f64),
+            ("fluent_out_retried_total", "Events sent again.", retried as f64),
         ])
     }
 }
 
 fn now() -> EventTime {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    EventTime { seconds: i64::try_from(since.as_secs()).unwrap_or_default(), nanos: since.subsec_nanos() }
+    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    EventTime {
+        seconds: i64::try_from(since_epoch.as_secs()).unwrap_or_default(),
+        nanos: since_epoch.subsec_nanos(),
+    }
 }

@@ -1,0 +1,227 @@
+//! A connection to one receiver: TLS, handshake and acknowledgements.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cli::{Context, Error, HostPort, read_secret};
+use data_encoding::HEXLOWER;
+use fluent::{Framer, Login, Ping, Response};
+use http_client::{Identity, Trust};
+use process::{InterruptibleSocket, StopSignal};
+use ring::rand::{SecureRandom, SystemRandom};
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection, StreamOwned};
+
+use crate::AuthArgs;
+
+/// Maximum size of a response. HELO, PONG and acknowledgements are all short.
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
+/// Time limit for the receiver's HELO.
+const HELO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time to wait for outstanding acknowledgements after a shutdown signal.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
+
+/// The host name, secrets and TLS configuration that are used with all receivers.
+pub(crate) struct Credentials {
+    hostname: String,
+    shared_key: Option<String>,
+    login: Option<Login>,
+    tls: Option<Arc<ClientConfig>>,
+}
+
+impl Credentials {
+    pub(crate) fn new(args: &AuthArgs) -> cli::Result<Self> {
+        let hostname = cli::host_name(args.host.as_deref())?;
+        let login = args.user.clone().zip(args.password.as_ref());
+        let login = login.map(|(user, source)| Ok(Login { user, password: read_secret(source)? }));
+        Ok(Self {
+            hostname,
+            shared_key: args.shared_key.as_ref().map(read_secret).transpose()?,
+            login: login.transpose()?,
+            tls: args.tls.then(|| tls_config(args)).transpose()?,
+        })
+    }
+}
+
+fn tls_config(args: &AuthArgs) -> cli::Result<Arc<ClientConfig>> {
+    let trust = match &args.ca_file {
+        Some(path) => Trust::ca_file(path).context("reading the certificates of --ca-file")?,
+        None => Trust::System,
+    };
+    let context = "reading the client certificate";
+    let identity = match (&args.cert_file, &args.key_file) {
+        (Some(certificate), Some(key)) => Some(Identity::from_files(certificate, key).context(context)?),
+        _ => None,
+    };
+    http_client::tls_config(&trust, identity.as_ref()).map(Arc::new).context("reading certificates")
+}
+
+/// Returns 16 cryptographically secure random bytes.
+pub(crate) fn random_bytes() -> cli::Result<[u8; 16]> {
+    let mut bytes = [0; 16];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.map(|()| bytes).map_err(|_| Error::unavailable("asking for random numbers", "none found"))
+}
+
+trait Transport: Read + Write {}
+impl<T: Read + Write> Transport for T {}
+
+/// An established connection to a receiver.
+pub(crate) struct Connection {
+    transport: Box<dyn Transport>,
+    context: String,
+    received: Vec<u8>,
+    framer: Framer,
+}
+
+impl Connection {
+    /// Connects to a receiver, and performs the handshake if a shared key or a login is set.
+    pub(crate) fn open(
+        address: &HostPort,
+        credentials: &Credentials,
+        ack_timeout: Duration,
+        stop: &Arc<StopSignal>,
+    ) -> cli::Result<Self> {
+        let context = format!("asking {address}");
+        let connect = |timeout| {
+            let socket =
+                InterruptibleSocket::connect_tcp(&address.host, address.port, stop).unavailable(&context)?;
+            Ok(socket.with_timeout(timeout).with_stop_grace(SHUTDOWN_GRACE_PERIOD))
+        };
+        // With credentials, the client first waits for HELO, which has a shorter timeout than an
+        // acknowledgement.
+        let needs_handshake = credentials.shared_key.is_some() || credentials.login.is_some();
+        let socket = connect(if needs_handshake { ack_timeout.min(HELO_TIMEOUT) } else { ack_timeout })?;
+        let transport: Box<dyn Transport> = match &credentials.tls {
+            Some(config) => Box::new(connect_tls(socket, &address.host, config, &context)?),
+            None => Box::new(socket),
+        };
+        let mut connection =
+            Self { transport, context, received: Vec::new(), framer: Framer::new(MAX_RESPONSE_BYTES) };
+        if needs_handshake {
+            connection.handshake(credentials)?;
+        }
+        Ok(connection)
+    }
+
+    /// Performs the HELO, PING, PONG handshake, in which both sides prove that they know the shared key.
+    fn handshake(&mut self, credentials: &Credentials) -> cli::Result<()> {
+        let hello = match self.read_response() {
+            Ok(Response::Hello(hello)) => hello,
+            Ok(_) => return Err(Error::invalid(&self.context, "it does not start with HELO")),
+            Err(error) => {
+                return Err(error.hint("a server without a shared key sends no HELO: leave out --shared-key"));
+            }
+        };
+        if hello.requires_login() && credentials.login.is_none() {
+            return Err(Error::invalid(&self.context, "it requires a user and a password")
+                .hint("use --user and --password"));
+        }
+        let salt = HEXLOWER.encode(&random_bytes()?);
+        let key = credentials.shared_key.as_deref().unwrap_or_default();
+        let ping = Ping::new(&hello, &credentials.hostname, &salt, key, credentials.login.as_ref());
+        self.send(&ping.encode())?;
+        let Response::Pong(pong) = self.read_response()? else {
+            return Err(Error::invalid(&self.context, "it does not answer the login"));
+        };
+        if let Some(reason) = &pong.rejection {
+            return Err(Error::invalid(&self.context, format!("login refused: {reason}")));
+        }
+        if !pong.proves_key(&ping, &hello, key) {
+            return Err(Error::invalid(
+                &self.context,
+                "it accepts the login, but does not know the shared key itself",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn send(&mut self, message: &[u8]) -> cli::Result<()> {
+        self.transport
+            .write_all(message)
+            .and_then(|()| self.transport.flush())
+            .map_err(|error| self.map_io_error(&error))
+    }
+
+    /// Waits for the next acknowledgement, and returns its chunk ID.
+    pub(crate) fn read_ack(&mut self) -> cli::Result<String> {
+        match self.read_response()? {
+            Response::Ack(chunk_id) => Ok(chunk_id),
+            Response::Hello(hello) => {
+                let (requirement, hint) = match hello {
+                    hello if hello.requires_login() => {
+                        ("a user and a password", "--user, --password and --shared-key")
+                    }
+                    _ => ("a key", "--shared-key"),
+                };
+                let hint = format!("use {hint}");
+                Err(Error::invalid(&self.context, format!("it requires {requirement}")).hint(hint))
+            }
+            Response::Pong(_) => Err(Error::invalid(&self.context, "it answers a login that was not sent")),
+        }
+    }
+
+    fn read_response(&mut self) -> cli::Result<Response> {
+        loop {
+            if let Some(length) = self.framer.message_len(&self.received).invalid(&self.context)? {
+                let response = Response::parse(&self.received[..length]).invalid(&self.context);
+                self.received.drain(..length);
+                return response;
+            }
+            let mut buffer = [0; 4096];
+            match self.transport.read(&mut buffer) {
+                Ok(0) => {
+                    return Err(Error::unavailable(
+                        &self.context,
+                        "it closed the connection without an answer",
+                    ));
+                }
+                Ok(bytes_read) => self.received.extend_from_slice(&buffer[..bytes_read]),
+                Err(error) => return Err(self.map_io_error(&error)),
+            }
+        }
+    }
+
+    fn map_io_error(&self, error: &io::Error) -> Error {
+        match error.kind() {
+            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
+                Error::unavailable(&self.context, "no answer in time")
+            }
+            io::ErrorKind::UnexpectedEof => {
+                Error::unavailable(&self.context, "it closed the connection without an answer")
+            }
+            _ => classify_error(error, &self.context),
+        }
+    }
+}
+
+fn connect_tls(
+    mut socket: InterruptibleSocket<TcpStream>,
+    name: &str,
+    config: &Arc<ClientConfig>,
+    context: &str,
+) -> cli::Result<StreamOwned<ClientConnection, InterruptibleSocket<TcpStream>>> {
+    let name = ServerName::try_from(name.to_owned()).invalid(context)?;
+    let mut session = ClientConnection::new(Arc::clone(config), name).invalid(context)?;
+    while session.is_handshaking() {
+        session.complete_io(&mut socket).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => {
+                Error::unavailable(context, "it closed the connection at the start of TLS")
+                    .hint("leave out --tls if it has no TLS")
+            }
+            _ => classify_error(&error, context),
+        })?;
+    }
+    Ok(StreamOwned::new(session, socket))
+}
+
+/// Converts an I/O error. TLS errors, such as an untrusted certificate, are permanent; all others can be
+/// retried.
+fn classify_error(error: &io::Error, context: &str) -> Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        Some(tls_error) => Error::invalid(context, tls_error),
+        None => Error::unavailable(context, cli::normalize_message(&error.to_string())),
+    }
+}

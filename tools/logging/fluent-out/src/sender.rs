@@ -1,0 +1,165 @@
+//! Delivers messages until they are acknowledged, with retries, backoff and failover between receivers.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cli::{Error, HostPort};
+use fault::FaultKind;
+use process::StopSignal;
+
+use crate::Args;
+use crate::connection::{Connection, Credentials};
+
+/// Maximum number of unacknowledged messages.
+const MAX_IN_FLIGHT: usize = 8;
+/// A connection that was idle for this long is reopened before the next message.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Backoff after all receivers have failed once. It grows with each round, up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(20);
+
+/// A message that is not acknowledged yet.
+pub(crate) struct PendingMessage {
+    /// The chunk ID that the acknowledgement refers to.
+    pub(crate) id: String,
+    pub(crate) bytes: Vec<u8>,
+    /// Number of events in the message.
+    pub(crate) event_count: u64,
+    /// Whether the message was written to a receiver before, so that sending it again counts as a retry.
+    pub(crate) was_sent: bool,
+}
+
+pub(crate) struct Sender<'a> {
+    args: &'a Args,
+    credentials: Credentials,
+    stop: Arc<StopSignal>,
+    /// The connection to the current receiver, which is at `receiver_index` in `--to`.
+    connection: Option<Connection>,
+    receiver_index: usize,
+    pending: VecDeque<PendingMessage>,
+    /// Time of the last acknowledgement, or of the first message after a pause. `failures` counts the
+    /// failures since the last acknowledgement.
+    last_progress_at: Instant,
+    failures: usize,
+    /// Number of consecutive failures that a retry cannot fix, such as denied access.
+    permanent_failures: usize,
+    /// The last warning, kept so that it is not logged twice in a row.
+    last_warning: String,
+    pub(crate) acknowledged: u64,
+    pub(crate) retried: u64,
+}
+
+impl<'a> Sender<'a> {
+    pub(crate) fn new(args: &'a Args, stop: &Arc<StopSignal>) -> cli::Result<Self> {
+        Ok(Self {
+            args,
+            credentials: Credentials::new(&args.auth)?,
+            stop: Arc::clone(stop),
+            connection: None,
+            receiver_index: 0,
+            pending: VecDeque::new(),
+            last_progress_at: Instant::now(),
+            failures: 0,
+            permanent_failures: 0,
+            last_warning: String::new(),
+            acknowledged: 0,
+            retried: 0,
+        })
+    }
+
+    /// Sends a message. Waits for acknowledgements only if more than `MAX_IN_FLIGHT` are outstanding.
+    pub(crate) fn send(&mut self, message: PendingMessage) -> cli::Result<()> {
+        if self.pending.is_empty() {
+            // Load balancers close idle connections. Reconnect instead of finding out through a lost message.
+            if self.last_progress_at.elapsed() > IDLE_TIMEOUT {
+                self.connection = None;
+            }
+            self.last_progress_at = Instant::now();
+        }
+        self.pending.push_back(message);
+        if let (Some(connection), Some(last)) = (&mut self.connection, self.pending.back_mut()) {
+            last.was_sent = true;
+            if let Err(error) = connection.send(&last.bytes) {
+                self.fail_over(error)?;
+            }
+        }
+        self.wait_for_acks(MAX_IN_FLIGHT)
+    }
+
+    /// Waits until at most `max_pending` messages are unacknowledged.
+    pub(crate) fn wait_for_acks(&mut self, max_pending: usize) -> cli::Result<()> {
+        while self.pending.len() > max_pending {
+            match self.connection.as_mut().map(Connection::read_ack) {
+                Some(Ok(id)) => self.handle_ack(&id),
+                Some(Err(error)) => self.fail_over(error)?,
+                None => self.reconnect()?,
+            }
+        }
+        Ok(())
+    }
+
+    fn handle_ack(&mut self, id: &str) {
+        // An unknown ID belongs to a message that another receiver has already acknowledged.
+        if let Some(position) = self.pending.iter().position(|message| message.id == id)
+            && let Some(message) = self.pending.remove(position)
+        {
+            self.acknowledged += message.event_count;
+            (self.last_progress_at, self.failures, self.permanent_failures) = (Instant::now(), 0, 0);
+            self.last_warning.clear();
+        }
+    }
+
+    /// Connects to the current receiver, and sends it all unacknowledged messages.
+    fn reconnect(&mut self) -> cli::Result<()> {
+        let address: &HostPort = &self.args.to[self.receiver_index];
+        let result = Connection::open(address, &self.credentials, *self.args.ack_timeout, &self.stop)
+            .and_then(|mut connection| {
+                for message in &mut self.pending {
+                    self.retried += if message.was_sent { message.event_count } else { 0 };
+                    message.was_sent = true;
+                    connection.send(&message.bytes)?;
+                }
+                Ok(connection)
+            });
+        match result {
+            Ok(connection) => {
+                self.connection = Some(connection);
+                Ok(())
+            }
+            Err(error) => self.fail_over(error),
+        }
+    }
+
+    /// Switches to the next receiver. Returns `error` if all receivers fail permanently, the retry timeout is
+    /// over, or a signal has arrived.
+    fn fail_over(&mut self, error: Error) -> cli::Result<()> {
+        let receiver_count = self.args.to.len();
+        self.connection = None;
+        self.receiver_index = (self.receiver_index + 1) % receiver_count;
+        self.failures += 1;
+        self.permanent_failures =
+            if error.kind() == FaultKind::Invalid { self.permanent_failures + 1 } else { 0 };
+        if self.permanent_failures >= receiver_count
+            || self.last_progress_at.elapsed() >= *self.args.retry_timeout
+            || self.stop.is_requested()
+        {
+            return Err(error);
+        }
+        let warning = error.to_string();
+        if warning != self.last_warning {
+            match error.hint_text() {
+                Some(hint) => cli::warn_with_hint(&warning, hint),
+                None => cli::warn(&warning),
+            }
+            self.last_warning = warning;
+        }
+        // Back off only after every receiver has been tried.
+        if self.failures.is_multiple_of(receiver_count) {
+            let round = u32::try_from(self.failures / receiver_count).unwrap_or(u32::MAX);
+            let remaining = self.args.retry_timeout.saturating_sub(self.last_progress_at.elapsed());
+            self.stop.sleep(process::backoff_delay(INITIAL_BACKOFF, MAX_BACKOFF, round).min(remaining));
+        }
+        Ok(())
+    }
+}
