@@ -1,13 +1,13 @@
-//! Fluentd and Fluent Bit pass over an option they do not know, or refuse to start for it: each one that is
-//! rendered is one of their documentation.
+//! Tests that every rendered option appears in the documentation of Fluentd or Fluent Bit, which either
+//! ignore an unknown option or refuse to start.
 
 use yaml::{Node, Value};
 
 use crate::render;
 use crate::setup::tests::setup;
 
-/// What a section of Fluentd's may hold, by its name and type, and who says so.
-const FLUENTD: [(&str, &str, &str); 13] = [
+/// The documented options of each Fluentd section, by section name and `@type`, with their sources.
+const FLUENTD_OPTIONS: [(&str, &str, &str); 13] = [
     // <https://docs.fluentd.org/input/monitor_agent>
     ("source", "monitor_agent", "bind port tag emit_interval include_config include_retry"),
     // <https://docs.fluentd.org/input/tail>
@@ -77,11 +77,11 @@ const FLUENTD: [(&str, &str, &str); 13] = [
     ("label", "", ""),
 ];
 
-/// <https://docs.fluentd.org/configuration/plugin-common-parameters>
-const COMMON: [&str; 4] = ["@type", "@id", "@label", "@log_level"];
+/// Options that all Fluentd plugins accept: <https://docs.fluentd.org/configuration/plugin-common-parameters>
+const FLUENTD_COMMON_OPTIONS: [&str; 4] = ["@type", "@id", "@label", "@log_level"];
 
-/// The same of Fluent Bit's.
-const FLUENT_BIT: [(&str, &str); 4] = [
+/// The documented options of each Fluent Bit section or plugin, with their sources.
+const FLUENT_BIT_OPTIONS: [(&str, &str); 4] = [
     // <https://docs.fluentbit.io/manual/administration/configuring-fluent-bit/yaml/service-section>
     (
         "service",
@@ -118,15 +118,16 @@ const FLUENT_BIT: [(&str, &str); 4] = [
     ),
 ];
 
-/// Sections of Fluentd's configuration: name, type and the options in them.
+/// Parses a Fluentd configuration into the name, type and option names of each section.
+///
 /// <https://docs.fluentd.org/configuration/config-file>
-fn sections(text: &str) -> Vec<(String, String, Vec<String>)> {
-    let (mut open, mut done) = (Vec::<(String, String, Vec<String>)>::new(), Vec::new());
+fn parse_sections(text: &str) -> Vec<(String, String, Vec<String>)> {
+    let (mut open, mut closed) = (Vec::<(String, String, Vec<String>)>::new(), Vec::new());
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(name) = line.strip_prefix("</") {
             let section = open.pop().unwrap_or_else(|| panic!("{line} closes nothing"));
-            assert_eq!(format!("{}>", section.0), name, "what was opened last is closed first");
-            done.push(section);
+            assert_eq!(format!("{}>", section.0), name, "sections must be properly nested");
+            closed.push(section);
         } else if let Some(rest) = line.strip_prefix('<') {
             let head = rest.strip_suffix('>').unwrap_or_else(|| panic!("{line} is not closed"));
             let name = head.split(' ').next().unwrap_or_default();
@@ -141,28 +142,30 @@ fn sections(text: &str) -> Vec<(String, String, Vec<String>)> {
         }
     }
     assert!(open.is_empty(), "{open:?} stay open");
-    done
+    closed
 }
 
-const WORDS: [&[&str]; 3] = [
+const ARGUMENT_SETS: [&[&str]; 3] = [
     &[],
     &["--secret-name", "es", "--index", "logs-x"],
     &["--url", "https://[fd00::1]:9200/logs", "--secret-name", "es"],
 ];
 
 #[test]
-fn fluentd_knows_every_option() {
-    for words in WORDS {
-        let text = render::config(&setup("fluentd", words)).unwrap().unwrap();
-        let all = sections(&text);
-        assert!(all.len() > 10);
-        for (name, kind, options) in all {
-            let known = FLUENTD.iter().find(|known| (known.0, known.1) == (name.as_str(), kind.as_str()));
-            let (_, _, known) = known.unwrap_or_else(|| panic!("<{name}> of type {kind}"));
+fn renders_only_documented_fluentd_options() {
+    for args in ARGUMENT_SETS {
+        let text = render::config(&setup("fluentd", args)).unwrap().unwrap();
+        let sections = parse_sections(&text);
+        assert!(sections.len() > 10);
+        for (name, kind, options) in sections {
+            let section = FLUENTD_OPTIONS
+                .iter()
+                .find(|section| (section.0, section.1) == (name.as_str(), kind.as_str()));
+            let (_, _, documented) = section.unwrap_or_else(|| panic!("<{name}> of type {kind}"));
             for option in options {
-                let is_known = COMMON.contains(&option.as_str())
-                    || known.split_whitespace().any(|known| known == option);
-                assert!(is_known, "<{name}> {kind}: {option}");
+                let is_documented = FLUENTD_COMMON_OPTIONS.contains(&option.as_str())
+                    || documented.split_whitespace().any(|name| name == option);
+                assert!(is_documented, "<{name}> {kind}: {option}");
             }
         }
     }
@@ -176,27 +179,30 @@ fn entries(node: &Node) -> Vec<(&str, &Node)> {
     }
 }
 
-fn at<'a>(node: &'a Node, name: &str) -> &'a Node {
+fn child<'a>(node: &'a Node, name: &str) -> &'a Node {
     entries(node).into_iter().find(|(key, _)| *key == name).unwrap_or_else(|| panic!("no {name}")).1
 }
 
 #[test]
-fn fluent_bit_knows_every_option() {
-    for words in WORDS {
-        let text = render::config(&setup("fluent-bit", words)).unwrap().unwrap();
+fn renders_only_documented_fluent_bit_options() {
+    for args in ARGUMENT_SETS {
+        let text = render::config(&setup("fluent-bit", args)).unwrap().unwrap();
         let tree = yaml::parse(&text).unwrap();
-        let known = |name: &str, node: &Node| {
-            let (_, known) = FLUENT_BIT.iter().find(|known| known.0 == name).unwrap();
+        let assert_documented = |name: &str, node: &Node| {
+            let (_, documented) = FLUENT_BIT_OPTIONS.iter().find(|documented| documented.0 == name).unwrap();
             for (option, _) in entries(node) {
-                assert!(known.split_whitespace().any(|known| known == option), "{name}: {option}");
+                assert!(
+                    documented.split_whitespace().any(|documented| documented == option),
+                    "{name}: {option}"
+                );
             }
         };
-        known("service", at(&tree, "service"));
-        for (_, plugins) in entries(at(&tree, "pipeline")) {
+        assert_documented("service", child(&tree, "service"));
+        for (_, plugins) in entries(child(&tree, "pipeline")) {
             let Value::List(plugins) = &plugins.value else { panic!("{plugins:?} is not a list") };
             for plugin in plugins {
-                let Value::Text(name) = &at(plugin, "name").value else { panic!("a plugin has no name") };
-                known(name, plugin);
+                let Value::Text(name) = &child(plugin, "name").value else { panic!("a plugin has no name") };
+                assert_documented(name, plugin);
             }
         }
     }

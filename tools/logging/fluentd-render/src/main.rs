@@ -49,6 +49,9 @@
 //! # Exit status
 //! 0 rendered; 2 invalid arguments or document.
 
+// `setup::Setup` combines the platform document and the options into the template variables. `render` fills
+// the templates in `templates/` with them. `documented` tests the output against the engines' documented
+// options.
 #[cfg(test)]
 mod documented;
 mod render;
@@ -68,12 +71,12 @@ struct Args {
     options: setup::Options,
     /// Print only this file, instead of the manifests
     #[arg(long, value_name = "KIND")]
-    file: Option<Kind>,
+    file: Option<FileKind>,
 }
 
-/// What `--file` can print.
+/// The files that `--file` can print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Kind {
+enum FileKind {
     /// Configuration of the engine
     Config,
     /// Build file of the image for `--engine bareplane`
@@ -85,19 +88,19 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    if args.file == Some(Kind::Recipe) {
-        out.write(render::RECIPE.as_bytes())?;
+    if args.file == Some(FileKind::Recipe) {
+        out.write(render::CONTAINERFILE.as_bytes())?;
         return Ok(Answer::Yes);
     }
     let platform = args.document.parse_document(platform::parse)?;
     let setup = setup::Setup::new(&platform, &args.options)?;
-    let doing = "rendering";
+    let context = "rendering";
     let text = match args.file {
-        Some(_) => render::config(&setup).invalid(doing)?.ok_or_else(|| {
-            Error::invalid(doing, "the bareplane engine has no configuration file")
+        Some(_) => render::config(&setup).invalid(context)?.ok_or_else(|| {
+            Error::invalid(context, "the bareplane engine has no configuration file")
                 .hint("its manifests contain all settings")
         })?,
-        None => render::manifests(&setup).invalid(doing)?,
+        None => render::manifests(&setup).invalid(context)?,
     };
     out.write(text.as_bytes())?;
     Ok(Answer::Yes)

@@ -1,4 +1,4 @@
-//! Manifests and configurations, from templates.
+//! Renders the manifests and the engine configurations from templates.
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use crate::setup::{Engine, Setup};
 
-/// How our own image is built.
-pub(crate) const RECIPE: &str = include_str!("../templates/Containerfile");
+/// The Containerfile of the image for `--engine bareplane`.
+pub(crate) const CONTAINERFILE: &str = include_str!("../templates/Containerfile");
 
 /// Pairs a template file with its name.
 macro_rules! template {
@@ -30,37 +30,37 @@ const TEMPLATES: [(&str, &str); 8] = [
 
 /// A file of the `ConfigMap`.
 #[derive(Debug, Serialize)]
-struct File {
+struct ConfigMapFile {
     name: &'static str,
     content: String,
 }
 
-/// What the manifests are filled with.
+/// The variables of the manifest templates.
 #[derive(Serialize)]
-struct Filled<'a> {
+struct ManifestContext<'a> {
     #[serde(flatten)]
     setup: &'a Setup,
-    files: Vec<File>,
-    /// Of the files.
+    files: Vec<ConfigMapFile>,
+    /// SHA-256 of the content of `files`, so that a changed configuration restarts the pods.
     sum: String,
 }
 
-/// All objects, for `kubectl apply`.
+/// Renders all Kubernetes objects, for `kubectl apply`.
 pub(crate) fn manifests(setup: &Setup) -> Result<String, Error> {
     let mut files = Vec::new();
     if let Some(content) = config(setup)? {
         let name = if setup.engine == Engine::Fluentd { "fluent.conf" } else { "fluent-bit.yaml" };
-        files.push(File { name, content });
+        files.push(ConfigMapFile { name, content });
     }
     if let Some(ca) = &setup.ca {
-        files.push(File { name: "ca.crt", content: ca.clone() });
+        files.push(ConfigMapFile { name: "ca.crt", content: ca.clone() });
     }
-    let all: String = files.iter().map(|file| file.content.as_str()).collect();
-    let sum = files::sha256_hex(all.as_bytes());
-    environment()?.get_template("manifests.yaml")?.render(Serde(Filled { setup, files, sum }))
+    let contents: String = files.iter().map(|file| file.content.as_str()).collect();
+    let sum = files::sha256_hex(contents.as_bytes());
+    environment()?.get_template("manifests.yaml")?.render(Serde(ManifestContext { setup, files, sum }))
 }
 
-/// What the engine reads; ours needs nothing but its manifests.
+/// Renders the engine's configuration file. Returns `None` for the `bareplane` engine, which has none.
 pub(crate) fn config(setup: &Setup) -> Result<Option<String>, Error> {
     let template = match setup.engine {
         Engine::Fluentd => "fluent.conf",
@@ -91,38 +91,38 @@ mod tests {
     const ENGINES: [&str; 3] = ["bareplane", "fluentd", "fluent-bit"];
 
     #[test]
-    fn every_object_is_yaml_whatever_is_asked_for() {
+    fn renders_valid_yaml_for_all_engines_and_options() {
         for engine in ENGINES {
-            for words in [&[][..], &["--secret-name", "es", "--namespace", "kube-system"]] {
-                let text = manifests(&setup(engine, words)).unwrap();
+            for args in [&[][..], &["--secret-name", "es", "--namespace", "kube-system"]] {
+                let text = manifests(&setup(engine, args)).unwrap();
                 let objects: Vec<_> = text.split("\n---\n").collect();
-                let namespaces = usize::from(words.is_empty());
+                let namespaces = usize::from(args.is_empty());
                 assert_eq!(objects.len(), 4 + namespaces + usize::from(engine != "bareplane"), "{engine}");
                 for object in objects {
-                    let told = yaml::parse(object);
-                    assert!(told.is_ok(), "{engine}: {told:?}\n{object}");
+                    let parsed = yaml::parse(object);
+                    assert!(parsed.is_ok(), "{engine}: {parsed:?}\n{object}");
                 }
             }
         }
     }
 
     #[test]
-    fn a_password_is_named_and_never_written() {
+    fn references_the_password_only_through_the_secret() {
         for engine in ENGINES {
             let text = manifests(&setup(engine, &["--secret-name", "es"])).unwrap();
             assert!(text.contains("valueFrom: {secretKeyRef: {name: es, key: password}}"));
-            let without = manifests(&setup(engine, &[])).unwrap();
-            assert!(!without.contains("LOGS_PASSWORD"), "{engine}");
+            let without_secret = manifests(&setup(engine, &[])).unwrap();
+            assert!(!without_secret.contains("LOGS_PASSWORD"), "{engine}");
         }
     }
 
     #[test]
-    fn another_configuration_makes_other_pods() {
-        let sum = |words: &[&str]| {
-            let text = manifests(&setup("fluentd", words)).unwrap();
+    fn configuration_checksum_changes_with_the_configuration() {
+        let checksum = |args: &[&str]| {
+            let text = manifests(&setup("fluentd", args)).unwrap();
             text.lines().find(|line| line.contains("bareplane/configuration")).unwrap().to_owned()
         };
-        assert_eq!(sum(&[]), sum(&["--namespace", "kube-system"]));
-        assert_ne!(sum(&[]), sum(&["--index", "logs-other"]));
+        assert_eq!(checksum(&[]), checksum(&["--namespace", "kube-system"]));
+        assert_ne!(checksum(&[]), checksum(&["--index", "logs-other"]));
     }
 }

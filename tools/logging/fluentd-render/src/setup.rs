@@ -1,4 +1,4 @@
-//! What the templates fill in.
+//! Derives the template variables from the options and the platform document.
 
 use std::path::PathBuf;
 
@@ -7,11 +7,11 @@ use cli::Error;
 use platform::Platform;
 use serde::Serialize;
 
-const DOING: &str = "rendering";
-/// A certificate, and those that signed it.
-const CA_BYTES: u64 = 64 << 10;
+const RENDER_CONTEXT: &str = "rendering";
+/// Maximum size of `--ca-file`: enough for a certificate chain.
+const MAX_CA_BYTES: u64 = 64 << 10;
 
-/// What the document does not say.
+/// Settings that are not part of the platform document.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Program that ships the logs
@@ -21,26 +21,26 @@ pub(crate) struct Options {
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     /// Data stream or index for the logs of pods
-    #[arg(long, value_name = "NAME", default_value = "logs-pods-default", value_parser = name)]
+    #[arg(long, value_name = "NAME", default_value = "logs-pods-default", value_parser = parse_name)]
     index: String,
     /// Data stream or index for the journal of the nodes; only with --engine bareplane [default: not shipped]
-    #[arg(long, value_name = "NAME", value_parser = name)]
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
     journal: Option<String>,
     /// Secret with `username` and `password` for Elasticsearch
-    #[arg(long = "secret-name", value_name = "NAME", value_parser = name)]
+    #[arg(long = "secret-name", value_name = "NAME", value_parser = parse_name)]
     secret: Option<String>,
     /// Trust the certificates in FILE, and those they signed
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Namespace to run in
-    #[arg(long, value_name = "NAME", default_value = "logging", value_parser = name)]
+    #[arg(long, value_name = "NAME", default_value = "logging", value_parser = parse_name)]
     namespace: String,
     /// Container image [default: that of the engine]
-    #[arg(long, value_name = "IMAGE", value_parser = image)]
+    #[arg(long, value_name = "IMAGE", value_parser = parse_image)]
     image: Option<String>,
 }
 
-/// Who ships.
+/// The program that ships the logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Engine {
@@ -52,27 +52,27 @@ pub(crate) enum Engine {
     FluentBit,
 }
 
-/// A shipper, as the templates see it.
+/// The template variables that describe a log shipper.
 #[derive(Debug, Serialize)]
 pub(crate) struct Setup {
     pub(crate) engine: Engine,
     image: String,
     namespace: String,
-    /// Whether the namespace is ours to make.
+    /// Whether the manifests create the namespace. False for `default` and `kube-*`.
     own_namespace: bool,
     index: String,
     journal: Option<String>,
     secret: Option<String>,
     pub(crate) ca: Option<String>,
-    /// Where its configuration is mounted.
+    /// Directory at which the configuration is mounted in the container.
     etc: &'static str,
-    /// efk-ship and how it reaches the server.
+    /// The efk-ship command, with its connection options.
     ship: String,
     scheme: String,
     host: String,
     port: u16,
     path: String,
-    /// The same for Fluentd, which takes an IPv6 address only in a URL.
+    /// Host and port for Fluentd's `hosts` option, which accepts an IPv6 address only within a URL.
     hosts: String,
 }
 
@@ -85,29 +85,29 @@ impl Setup {
         }
         let url = match (&options.url, platform.endpoints.elasticsearch.as_slice()) {
             (Some(url), _) => cli::parse_url_option(url)?,
-            (None, [first, others @ ..]) => {
-                if !others.is_empty() {
+            (None, [first, remaining @ ..]) => {
+                if !remaining.is_empty() {
                     cli::warn(format!("using the first server in endpoints.elasticsearch: {first}"));
                 }
                 first.trim_end_matches('/').to_owned()
             }
             (None, []) => {
-                return Err(Error::invalid(DOING, "the document names no endpoints.elasticsearch")
+                return Err(Error::invalid(RENDER_CONTEXT, "the document names no endpoints.elasticsearch")
                     .hint("add one, or use --url https://es.lan:9200"));
             }
         };
-        let (scheme, host, port, path) = parts(&url).ok_or_else(|| {
-            Error::invalid(DOING, format!("{url} is not a URL such as https://es.lan:9200"))
+        let (scheme, host, port, path) = split_url(&url).ok_or_else(|| {
+            Error::invalid(RENDER_CONTEXT, format!("{url} is not a URL such as https://es.lan:9200"))
         })?;
         let ca = options.ca_file.as_ref().map(|path| {
-            let doing = format!("reading {}", path.display());
-            let text = cli::Input::File(path.clone()).read_text(CA_BYTES)?;
+            let context = format!("reading {}", path.display());
+            let text = cli::Input::File(path.clone()).read_text(MAX_CA_BYTES)?;
             if text.contains("PRIVATE KEY") || !text.contains("-----BEGIN CERTIFICATE-----") {
-                return Err(Error::invalid(doing, "this file does not only contain certificates"));
+                return Err(Error::invalid(context, "this file does not only contain certificates"));
             }
             Ok(text)
         });
-        // Where its image looks for it.
+        // The Fluentd image expects its configuration in `/fluentd/etc`.
         let etc = if engine == Engine::Fluentd { "/fluentd/etc" } else { "/configuration" };
         let mut ship = format!("efk-ship --url {url}");
         if options.ca_file.is_some() {
@@ -116,10 +116,10 @@ impl Setup {
         if options.secret.is_some() {
             ship += " --user \"$LOGS_USER\" --password env:LOGS_PASSWORD";
         }
-        let place = format!("{host}:{port}");
+        let authority = format!("{host}:{port}");
         Ok(Self {
             engine,
-            image: image_of(engine, options, platform)?,
+            image: resolve_image(engine, options, platform)?,
             own_namespace: !options.namespace.starts_with("kube-") && options.namespace != "default",
             namespace: options.namespace.clone(),
             index: options.index.clone(),
@@ -128,7 +128,7 @@ impl Setup {
             ca: ca.transpose()?,
             etc,
             ship,
-            hosts: if host.starts_with('[') { format!("{scheme}://{place}") } else { place },
+            hosts: if host.starts_with('[') { format!("{scheme}://{authority}") } else { authority },
             scheme,
             host,
             port,
@@ -137,7 +137,7 @@ impl Setup {
     }
 }
 
-fn image_of(engine: Engine, options: &Options, platform: &Platform) -> cli::Result<String> {
+fn resolve_image(engine: Engine, options: &Options, platform: &Platform) -> cli::Result<String> {
     Ok(match (&options.image, engine, platform.endpoints.registries.first()) {
         (Some(image), ..) => image.clone(),
         (None, Engine::Fluentd, _) => {
@@ -149,7 +149,7 @@ fn image_of(engine: Engine, options: &Options, platform: &Platform) -> cli::Resu
         }
         (None, Engine::Bareplane, None) => {
             return Err(Error::invalid(
-                DOING,
+                RENDER_CONTEXT,
                 "--image is missing, and the document names no endpoints.registries",
             )
             .hint("`--file recipe` prints how the image is built"));
@@ -157,33 +157,33 @@ fn image_of(engine: Engine, options: &Options, platform: &Platform) -> cli::Resu
     })
 }
 
-/// Scheme, host, port and path of a URL.
-fn parts(url: &str) -> Option<(String, String, u16, String)> {
+/// Splits a URL into scheme, host, port and path.
+fn split_url(url: &str) -> Option<(String, String, u16, String)> {
     let (scheme, rest) = url.split_once("://")?;
-    let (place, path) = rest.find('/').map_or((rest, ""), |at| rest.split_at(at));
-    // Whoever asks such an address means what it says: 443 as well as 9200.
+    let (authority, path) = rest.find('/').map_or((rest, ""), |slash| rest.split_at(slash));
+    // A URL without a port means the default port of its scheme, not 9200.
     let port = if scheme == "https" { 443 } else { 80 };
-    let (host, port) = match place.rsplit_once(':') {
+    let (host, port) = match authority.rsplit_once(':') {
         Some((host, digits)) if !digits.ends_with(']') => (host, digits.parse().ok()?),
-        _ => (place, port),
+        _ => (authority, port),
     };
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-[]:".contains(c);
-    let is_fine = !host.is_empty() && host.chars().chain(path.chars()).all(is_plain);
-    is_fine.then(|| (scheme.to_owned(), host.to_owned(), port, path.to_owned()))
+    let is_safe_char = |c: char| c.is_ascii_alphanumeric() || "/._-[]:".contains(c);
+    let is_valid = !host.is_empty() && host.chars().chain(path.chars()).all(is_safe_char);
+    is_valid.then(|| (scheme.to_owned(), host.to_owned(), port, path.to_owned()))
 }
 
-/// A name that means the same in YAML, in the shell, in Fluentd and to Kubernetes.
-fn name(text: &str) -> Result<String, String> {
-    let is_fine = text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-._".contains(c));
-    if is_fine && text.starts_with(|c: char| c.is_ascii_lowercase()) {
+/// Accepts only names that need no quoting in YAML, the shell, Fluentd or Kubernetes.
+fn parse_name(text: &str) -> Result<String, String> {
+    let is_valid = text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-._".contains(c));
+    if is_valid && text.starts_with(|c: char| c.is_ascii_lowercase()) {
         return Ok(text.to_owned());
     }
     Err("must begin with a letter and contain only lower-case letters, digits and -._".to_owned())
 }
 
-fn image(text: &str) -> Result<String, String> {
-    let is_fine = text.chars().all(|c| c.is_ascii_alphanumeric() || "-._/:@".contains(c));
-    if is_fine && text.starts_with(|c: char| c.is_ascii_alphanumeric()) {
+fn parse_image(text: &str) -> Result<String, String> {
+    let is_valid = text.chars().all(|c| c.is_ascii_alphanumeric() || "-._/:@".contains(c));
+    if is_valid && text.starts_with(|c: char| c.is_ascii_alphanumeric()) {
         return Ok(text.to_owned());
     }
     Err("is not an image such as registry.lan/node-logs:1".to_owned())
@@ -198,38 +198,38 @@ pub(crate) mod tests {
     const EXAMPLE: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 
     #[derive(Parser)]
-    struct Words {
+    struct TestArgs {
         #[command(flatten)]
         options: Options,
     }
 
-    /// That of an engine, with more options.
-    pub(crate) fn setup(engine: &str, words: &[&str]) -> Setup {
+    /// Builds the setup for an engine, with additional command-line arguments.
+    pub(crate) fn setup(engine: &str, args: &[&str]) -> Setup {
         let url = ["--url", "https://es.lan:9200"];
-        let words = if words.contains(&"--url") { words.to_vec() } else { [&url[..], words].concat() };
-        let words = Words::parse_from([&["t", "--engine", engine][..], &words].concat());
-        Setup::new(&platform::parse(EXAMPLE).unwrap(), &words.options).unwrap()
+        let args = if args.contains(&"--url") { args.to_vec() } else { [&url[..], args].concat() };
+        let args = TestArgs::parse_from([&["t", "--engine", engine][..], &args].concat());
+        Setup::new(&platform::parse(EXAMPLE).unwrap(), &args.options).unwrap()
     }
 
     #[test]
-    fn a_url_falls_into_its_parts() {
-        let told =
-            |url| parts(url).map(|(scheme, host, port, path)| format!("{scheme} {host} {port} {path}"));
-        assert_eq!(told("https://es.lan:9200").as_deref(), Some("https es.lan 9200 "));
-        assert_eq!(told("http://es.lan/logs").as_deref(), Some("http es.lan 80 /logs"));
-        assert_eq!(told("https://[fd00::1]").as_deref(), Some("https [fd00::1] 443 "));
-        assert_eq!(told("https://[fd00::1]:9200").as_deref(), Some("https [fd00::1] 9200 "));
+    fn splits_a_url_into_its_parts() {
+        let describe =
+            |url| split_url(url).map(|(scheme, host, port, path)| format!("{scheme} {host} {port} {path}"));
+        assert_eq!(describe("https://es.lan:9200").as_deref(), Some("https es.lan 9200 "));
+        assert_eq!(describe("http://es.lan/logs").as_deref(), Some("http es.lan 80 /logs"));
+        assert_eq!(describe("https://[fd00::1]").as_deref(), Some("https [fd00::1] 443 "));
+        assert_eq!(describe("https://[fd00::1]:9200").as_deref(), Some("https [fd00::1] 9200 "));
         for bad in ["es.lan", "https://", "https://a b", "https://a:x", "https://a/'; rm"] {
-            assert_eq!(told(bad), None, "{bad}");
+            assert_eq!(describe(bad), None, "{bad}");
         }
     }
 
     #[test]
-    fn names_mean_the_same_to_everybody() {
-        assert!(name("logs-pods-default").is_ok());
+    fn rejects_names_that_need_quoting() {
+        assert!(parse_name("logs-pods-default").is_ok());
         for bad in ["", "Logs", "a b", "1", "a'", "$(id)"] {
-            assert!(name(bad).is_err(), "{bad}");
+            assert!(parse_name(bad).is_err(), "{bad}");
         }
-        assert!(image("registry.lan:5000/a@sha256:00").is_ok() && image("a: b").is_err());
+        assert!(parse_image("registry.lan:5000/a@sha256:00").is_ok() && parse_image("a: b").is_err());
     }
 }
