@@ -1,38 +1,40 @@
-//! Entries in the journal's export format: <https://systemd.io/JOURNAL_EXPORT_FORMATS/>.
+//! Parses entries in the journal export format: <https://systemd.io/JOURNAL_EXPORT_FORMATS/>.
 //!
-//! A field is `NAME=text` on a line, or, whatever it holds, its name on a line, its length and its bytes.
-//! JSON would be easier to read, but leaves out what is long and tells text from bytes by its letters.
+//! A text field is one line, `NAME=text`. A binary field is its name on one line, followed by its length and
+//! its bytes. The JSON output of journalctl would be easier to parse, but it omits long values, and guesses
+//! from the content whether a value is text.
 
 use std::io::{self, BufRead, ErrorKind};
 use std::ops::Range;
 
-/// So much is kept of an entry: with every byte escaped it is still a line that efk-ship takes.
-const ENTRY_BYTES: usize = 2 << 20;
-/// A field's name and its `=`, which are always kept.
-const NAME_BYTES: usize = 65;
+/// Entries are truncated to this size, so that efk-ship accepts the line even if every byte is escaped.
+const MAX_ENTRY_BYTES: usize = 2 << 20;
+/// Maximum length of a field name and its `=`. This part of a field is never truncated.
+const MAX_NAME_BYTES: usize = 65;
 
-/// Fields, in the journal's order.
+/// The fields of one journal entry, in journal order.
 #[derive(Debug, Default)]
 pub(crate) struct Entry {
     bytes: Vec<u8>,
     fields: Vec<(Range<usize>, Range<usize>)>,
-    /// So much of it was too long.
-    pub(crate) cut_bytes: u64,
+    /// Number of bytes that were dropped because the entry was too long.
+    pub(crate) truncated_bytes: u64,
 }
 
 impl Entry {
-    /// Reads the next one into its place; false if there is none. One that breaks off is none.
+    /// Replaces the content with the next entry. Returns false at the end of the input, or if the entry is
+    /// incomplete.
     pub(crate) fn read(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
         self.bytes.clear();
         self.fields.clear();
-        self.cut_bytes = 0;
+        self.truncated_bytes = 0;
         loop {
             let start = self.bytes.len();
-            if !self.line(input)? {
+            if !self.read_line(input)? {
                 return Ok(false);
             }
             let line = &self.bytes[start..];
-            // "-- No entries --" and its like are said to people.
+            // Skip notices for humans, such as "-- No entries --".
             if line.is_empty() || line.starts_with(b"-- ") {
                 self.bytes.truncate(start);
                 if self.fields.is_empty() {
@@ -44,81 +46,83 @@ impl Entry {
             let value = if name.end < self.bytes.len() {
                 name.end + 1..self.bytes.len()
             } else {
-                let begin = self.bytes.len();
-                if !self.binary(input)? {
+                let value_start = self.bytes.len();
+                if !self.read_binary_value(input)? {
                     return Ok(false);
                 }
-                begin..self.bytes.len()
+                value_start..self.bytes.len()
             };
             self.fields.push((name, value));
         }
     }
 
-    /// All fields of the journal, and what it knows of the entry itself (`__CURSOR`): names and values.
+    /// Iterates over the names and values of all fields, including address fields such as `__CURSOR`.
     pub(crate) fn fields(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.fields.iter().map(|(name, value)| (&self.bytes[name.clone()], &self.bytes[value.clone()]))
     }
 
-    /// The first field of this name, if it is text.
+    /// Returns the first field with this name, if its value is UTF-8.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        let (_, value) = self.fields().find(|(other, _)| *other == name.as_bytes())?;
+        let (_, value) = self.fields().find(|(field_name, _)| *field_name == name.as_bytes())?;
         std::str::from_utf8(value).ok()
     }
 
-    /// Adds a line without its end; false if the input ends before.
-    fn line(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
-        let name_end = self.bytes.len() + NAME_BYTES;
+    /// Appends one line without its newline. Returns false if the input ends first.
+    fn read_line(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
+        let name_end = self.bytes.len() + MAX_NAME_BYTES;
         loop {
-            let there = filled(input)?;
-            if there.is_empty() {
+            let available = fill_buffer(input)?;
+            if available.is_empty() {
                 return Ok(false);
             }
-            let end = memchr::memchr(b'\n', there);
-            let length = end.unwrap_or(there.len());
-            self.add(&there[..length], name_end);
-            let used = length + usize::from(end.is_some());
-            input.consume(used);
+            let end = memchr::memchr(b'\n', available);
+            let length = end.unwrap_or(available.len());
+            self.append(&available[..length], name_end);
+            let consumed = length + usize::from(end.is_some());
+            input.consume(consumed);
             if end.is_some() {
                 return Ok(true);
             }
         }
     }
 
-    /// Adds what follows a name alone: its length in eight bytes, itself, and a line's end.
-    fn binary(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
+    /// Appends a binary value, which is encoded as an 8-byte length, the data and a newline. Returns false if
+    /// it is incomplete.
+    fn read_binary_value(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
         let mut length = [0; 8];
         match input.read_exact(&mut length) {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(false),
-            read => read?,
+            result => result?,
         }
-        let mut left = u64::from_le_bytes(length);
-        while left > 0 {
-            let there = filled(input)?;
-            if there.is_empty() {
+        let mut remaining = u64::from_le_bytes(length);
+        while remaining > 0 {
+            let available = fill_buffer(input)?;
+            if available.is_empty() {
                 return Ok(false);
             }
-            let length = there.len().min(usize::try_from(left).unwrap_or(usize::MAX));
-            self.add(&there[..length], 0);
+            let length = available.len().min(usize::try_from(remaining).unwrap_or(usize::MAX));
+            self.append(&available[..length], 0);
             input.consume(length);
-            left -= length as u64;
+            remaining -= length as u64;
         }
-        let is_whole = filled(input)?.first() == Some(&b'\n');
-        if is_whole {
+        let is_complete = fill_buffer(input)?.first() == Some(&b'\n');
+        if is_complete {
             input.consume(1);
         }
-        Ok(is_whole)
+        Ok(is_complete)
     }
 
-    /// Adds what there is room for, and in any case what comes before `name_end`.
-    fn add(&mut self, bytes: &[u8], name_end: usize) {
-        let kept = bytes.len().min(ENTRY_BYTES.max(name_end).saturating_sub(self.bytes.len()));
-        self.bytes.extend_from_slice(&bytes[..kept]);
-        self.cut_bytes += (bytes.len() - kept) as u64;
+    /// Appends bytes up to the size limit of an entry. Bytes before the offset `name_end` are always
+    /// appended.
+    fn append(&mut self, bytes: &[u8], name_end: usize) {
+        let length = bytes.len().min(MAX_ENTRY_BYTES.max(name_end).saturating_sub(self.bytes.len()));
+        self.bytes.extend_from_slice(&bytes[..length]);
+        self.truncated_bytes += (bytes.len() - length) as u64;
     }
 }
 
-/// What is there to read; nothing at the end.
-fn filled(input: &mut impl BufRead) -> io::Result<&[u8]> {
+/// Calls `fill_buf`, retrying on `EINTR`. Returns an empty slice at the end of the input.
+fn fill_buffer(input: &mut impl BufRead) -> io::Result<&[u8]> {
     while let Err(error) = input.fill_buf() {
         if error.kind() != ErrorKind::Interrupted {
             return Err(error);
@@ -133,18 +137,18 @@ mod tests {
 
     use super::*;
 
-    /// All entries, read a few bytes at a time.
-    fn all(text: &[u8], step: usize) -> Vec<Vec<(Vec<u8>, Vec<u8>)>> {
-        let (mut input, mut entry, mut all) =
+    /// Parses all entries, reading `step` bytes at a time.
+    fn parse_all(text: &[u8], step: usize) -> Vec<Vec<(Vec<u8>, Vec<u8>)>> {
+        let (mut input, mut entry, mut entries) =
             (BufReader::with_capacity(step, text), Entry::default(), vec![]);
         while entry.read(&mut input).unwrap() {
-            all.push(entry.fields().map(|(name, value)| (name.to_vec(), value.to_vec())).collect());
+            entries.push(entry.fields().map(|(name, value)| (name.to_vec(), value.to_vec())).collect());
         }
-        all
+        entries
     }
 
     #[test]
-    fn a_field_may_hold_anything_and_stand_twice() {
+    fn parses_binary_empty_and_repeated_fields() {
         let mut text = b"-- No entries --\n\nA=1\nA=x=y\nB\n".to_vec();
         text.extend_from_slice(&7_u64.to_le_bytes());
         text.extend_from_slice(b"\n\nC=\xff\n\n\nEMPTY=\n\nD=2\n\n");
@@ -152,30 +156,30 @@ mod tests {
         let first =
             vec![field("A", b"1"), field("A", b"x=y"), field("B", b"\n\nC=\xff\n\n"), field("EMPTY", b"")];
         for step in [1, 3, 1000] {
-            assert_eq!(all(&text, step), [first.clone(), vec![field("D", b"2")]], "{step}");
+            assert_eq!(parse_all(&text, step), [first.clone(), vec![field("D", b"2")]], "{step}");
         }
     }
 
     #[test]
-    fn what_breaks_off_is_no_entry_and_comes_again() {
+    fn ignores_an_incomplete_entry() {
         let mut text = b"A=1\n\nB\n".to_vec();
         text.extend_from_slice(&5_u64.to_le_bytes());
         text.extend_from_slice(b"12345\n\n");
         for length in 5..text.len() {
-            assert_eq!(all(&text[..length], 4).len(), 1, "{length}");
+            assert_eq!(parse_all(&text[..length], 4).len(), 1, "{length}");
         }
-        assert_eq!(all(&text, 4).len(), 2);
+        assert_eq!(parse_all(&text, 4).len(), 2);
     }
 
     #[test]
-    fn what_is_too_long_is_cut_and_counted() {
+    fn truncates_long_entries_and_counts_the_bytes() {
         let mut text = b"LONG=".to_vec();
-        text.resize(ENTRY_BYTES + 100, b'x');
+        text.resize(MAX_ENTRY_BYTES + 100, b'x');
         text.extend_from_slice(b"\nNEXT=1\n\nA=2\n\n");
         let (mut input, mut entry) = (&text[..], Entry::default());
         assert!(entry.read(&mut input).unwrap());
-        assert_eq!((entry.text("NEXT"), entry.cut_bytes), (Some("1"), 100));
+        assert_eq!((entry.text("NEXT"), entry.truncated_bytes), (Some("1"), 100));
         assert!(entry.read(&mut input).unwrap());
-        assert_eq!((entry.text("A"), entry.cut_bytes), (Some("2"), 0));
+        assert_eq!((entry.text("A"), entry.truncated_bytes), (Some("2"), 0));
     }
 }

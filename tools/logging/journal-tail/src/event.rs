@@ -1,14 +1,14 @@
-//! An entry as an event.
+//! Converts a journal entry into a JSON event.
 
 use clap::ValueEnum;
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use sha2::{Digest, Sha256};
 
 use crate::entry::Entry;
-use crate::place::Cursor;
-use crate::words::{self, Words};
+use crate::message::{self, MessageMetadata};
+use crate::position::Cursor;
 
-/// How bad it is, as syslog counts.
+/// Syslog severity, from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Level {
     #[value(aliases = ["0", "emerg"])]
@@ -29,47 +29,50 @@ pub(crate) enum Level {
     Debug,
 }
 
-/// Fields of the journal that have a name of their own in events.
-const KNOWN: [(&str, &str); 4] = [
+/// Journal fields that map to top-level fields of the event.
+const MAPPED_FIELDS: [(&str, &str); 4] = [
     ("SYSLOG_IDENTIFIER", "process.name"),
     ("_PID", "process.pid"),
     ("_SYSTEMD_UNIT", "systemd.unit"),
     ("_HOSTNAME", "host.name"),
 ];
 
-/// An entry, and what its message says of itself.
+/// A journal entry with the metadata that was parsed from its message.
 #[derive(Debug)]
 pub(crate) struct Event<'a> {
     entry: &'a Entry,
-    words: Words<'a>,
+    metadata: MessageMetadata<'a>,
     pub(crate) level: Option<Level>,
 }
 
 impl<'a> Event<'a> {
-    pub(crate) fn of(entry: &'a Entry) -> Self {
+    pub(crate) fn new(entry: &'a Entry) -> Self {
         let message = entry.text("MESSAGE").unwrap_or_default();
-        let mut words = words::read(message);
-        let group = if is_of_kernel(entry) { Some(message) } else { entry.text("_SYSTEMD_CGROUP") };
-        words.uid = words.uid.or_else(|| group.and_then(words::of_group));
-        let told = entry.text("PRIORITY").and_then(|text| Level::from_str(text, false).ok());
-        Self { entry, level: words.level.or(told), words }
+        let mut metadata = message::parse(message);
+        let cgroup = if is_from_kernel(entry) { Some(message) } else { entry.text("_SYSTEMD_CGROUP") };
+        metadata.uid = metadata.uid.or_else(|| cgroup.and_then(message::pod_uid_from_cgroup));
+        let journal_level = entry.text("PRIORITY").and_then(|text| Level::from_str(text, false).ok());
+        Self { entry, level: metadata.level.or(journal_level), metadata }
     }
 
-    /// Whether it belongs to a unit: as `journalctl --unit` has it, what systemd says about it as well.
-    pub(crate) fn is_of(&self, unit: &str) -> bool {
+    /// Whether the entry belongs to a unit. As with `journalctl --unit`, this includes systemd's messages
+    /// about the unit.
+    pub(crate) fn matches_unit(&self, unit: &str) -> bool {
         if unit == "kernel" {
-            return is_of_kernel(self.entry);
+            return is_from_kernel(self.entry);
         }
-        let has = |name: &str, value: &str| self.entry.text(name) == Some(value);
-        let is_it = |name: &str| self.entry.text(name).is_some_and(|text| is_like(unit, text));
-        is_it("_SYSTEMD_UNIT")
-            || has("_PID", "1") && is_it("UNIT")
-            || has("_UID", "0") && (is_it("OBJECT_SYSTEMD_UNIT") || is_it("COREDUMP_UNIT"))
+        let has_field = |name: &str, value: &str| self.entry.text(name) == Some(value);
+        let names_unit =
+            |name: &str| self.entry.text(name).is_some_and(|text| matches_unit_pattern(unit, text));
+        names_unit("_SYSTEMD_UNIT")
+            || has_field("_PID", "1") && names_unit("UNIT")
+            || has_field("_UID", "0") && (names_unit("OBJECT_SYSTEMD_UNIT") || names_unit("COREDUMP_UNIT"))
     }
 
-    /// Adds it to `rows`; of its other fields those in `wanted`, or all.
-    pub(crate) fn write(&self, cursor: &Cursor, wanted: &[String], rows: &mut Vec<u8>) {
-        let text = |name: &str, value: &str, rows: &mut Vec<u8>| {
+    /// Appends the event to `rows` as one JSON line. `app` gets the fields in `selected`, or all if that is
+    /// empty.
+    pub(crate) fn write(&self, cursor: &Cursor, selected: &[String], rows: &mut Vec<u8>) {
+        let write_field = |name: &str, value: &str, rows: &mut Vec<u8>| {
             rows.push(b',');
             ndjson::quote(name, rows);
             rows.push(b':');
@@ -78,24 +81,24 @@ impl<'a> Event<'a> {
         let mut time = String::new();
         values::time::write_rfc3339(cursor.time_us(), &mut time);
         rows.extend_from_slice(b"{\"_id\":");
-        ndjson::quote(&id(cursor), rows);
-        text("@timestamp", &time, rows);
+        ndjson::quote(&event_id(cursor), rows);
+        write_field("@timestamp", &time, rows);
         if let Some((_, message)) = self.entry.fields().find(|(name, _)| *name == b"MESSAGE") {
-            text("message", &String::from_utf8_lossy(message), rows);
+            write_field("message", &String::from_utf8_lossy(message), rows);
         }
         if let Some(level) = self.level.and_then(|level| level.to_possible_value()) {
-            text("log.level", level.get_name(), rows);
+            write_field("log.level", level.get_name(), rows);
         }
-        for (name, own) in KNOWN {
-            // A program that does not say what it is called has the name of its file.
-            let other = if name == "SYSLOG_IDENTIFIER" { self.entry.text("_COMM") } else { None };
-            if let Some(value) = self.entry.text(name).or(other) {
-                text(own, value, rows);
+        for (name, event_field) in MAPPED_FIELDS {
+            // Without `SYSLOG_IDENTIFIER`, the process name is that of the executable.
+            let fallback = if name == "SYSLOG_IDENTIFIER" { self.entry.text("_COMM") } else { None };
+            if let Some(value) = self.entry.text(name).or(fallback) {
+                write_field(event_field, value, rows);
             }
         }
-        let Words { origin, namespace, pod, uid, .. } = &self.words;
+        let MessageMetadata { origin, namespace, pod, uid, .. } = &self.metadata;
         let (file, line) = origin.unzip();
-        for (own, value) in [
+        for (event_field, value) in [
             ("log.origin.file.name", file),
             ("log.origin.file.line", line),
             ("kubernetes.namespace", *namespace),
@@ -103,50 +106,52 @@ impl<'a> Event<'a> {
             ("kubernetes.pod.uid", uid.as_deref()),
         ] {
             if let Some(value) = value {
-                text(own, value, rows);
+                write_field(event_field, value, rows);
             }
         }
-        self.others(wanted, rows);
+        self.write_app_fields(selected, rows);
         rows.extend_from_slice(b"}\n");
     }
 
-    /// The fields that have no name of their own, as they are.
-    fn others(&self, wanted: &[String], rows: &mut Vec<u8>) {
+    /// Writes the journal fields that have no top-level field into `app`, unchanged.
+    fn write_app_fields(&self, selected: &[String], rows: &mut Vec<u8>) {
         let start = rows.len();
         rows.extend_from_slice(b",\"app\":{");
-        let begun = rows.len();
+        let fields_start = rows.len();
         let fields = || self.entry.fields().enumerate();
-        for (at, (name, value)) in fields() {
-            let is_wanted = wanted.is_empty() || wanted.iter().any(|other| other.as_bytes() == name);
-            if !is_wanted || name.starts_with(b"__") {
+        for (position, (name, value)) in fields() {
+            let is_selected =
+                selected.is_empty() || selected.iter().any(|field_name| field_name.as_bytes() == name);
+            if !is_selected || name.starts_with(b"__") {
                 continue;
             }
-            let mut same = fields().filter(|(_, (other, _))| *other == name);
-            if same.next().is_some_and(|(first, _)| first != at) {
+            let mut occurrences = fields().filter(|(_, (field_name, _))| *field_name == name);
+            if occurrences.next().is_some_and(|(first, _)| first != position) {
                 continue;
             }
-            let is_list = same.next().is_some();
-            let is_known = name == b"MESSAGE" || KNOWN.iter().any(|(known, _)| known.as_bytes() == name);
-            if is_known && !is_list && str::from_utf8(value).is_ok() {
+            let is_list = occurrences.next().is_some();
+            let is_mapped = name == b"MESSAGE"
+                || MAPPED_FIELDS.iter().any(|(journal_field, _)| journal_field.as_bytes() == name);
+            if is_mapped && !is_list && str::from_utf8(value).is_ok() {
                 continue;
             }
-            if rows.len() > begun {
+            if rows.len() > fields_start {
                 rows.push(b',');
             }
             ndjson::quote(&String::from_utf8_lossy(name), rows);
             rows.push(b':');
             if is_list {
-                let all = fields().filter(|(_, (other, _))| *other == name);
-                for (number, (_, (_, value))) in all.enumerate() {
-                    rows.push(if number == 0 { b'[' } else { b',' });
-                    exactly(value, rows);
+                let occurrences = fields().filter(|(_, (field_name, _))| *field_name == name);
+                for (i, (_, (_, value))) in occurrences.enumerate() {
+                    rows.push(if i == 0 { b'[' } else { b',' });
+                    write_value(value, rows);
                 }
                 rows.push(b']');
             } else {
-                exactly(value, rows);
+                write_value(value, rows);
             }
         }
-        if rows.len() == begun {
+        if rows.len() == fields_start {
             rows.truncate(start);
         } else {
             rows.push(b'}');
@@ -154,12 +159,12 @@ impl<'a> Event<'a> {
     }
 }
 
-fn is_of_kernel(entry: &Entry) -> bool {
+fn is_from_kernel(entry: &Entry) -> bool {
     entry.text("_TRANSPORT") == Some("kernel")
 }
 
-/// Text as text, and anything else told by an encoding.
-fn exactly(value: &[u8], rows: &mut Vec<u8>) {
+/// Writes UTF-8 as a JSON string, and any other value as `{"base64":"…"}`.
+fn write_value(value: &[u8], rows: &mut Vec<u8>) {
     if let Ok(text) = str::from_utf8(value) {
         return ndjson::quote(text, rows);
     }
@@ -168,22 +173,24 @@ fn exactly(value: &[u8], rows: &mut Vec<u8>) {
     rows.extend_from_slice(b"\"}");
 }
 
-/// The same for an entry for ever, on every machine: of a machine that was copied each has boots of its own.
-fn id(cursor: &Cursor) -> String {
+/// Derives a stable, unique event ID from the cursor. Cloned hosts get different IDs, because the cursor
+/// contains the boot ID.
+fn event_id(cursor: &Cursor) -> String {
     BASE64URL_NOPAD.encode(&Sha256::digest(&cursor.0)[..15])
 }
 
-/// Whether a name is like a pattern with `*`; `.service` may be left out.
-fn is_like(pattern: &str, name: &str) -> bool {
-    fn fits(pattern: &str, text: &str) -> bool {
+/// Whether a unit name matches a pattern with `*` wildcards. The pattern may omit `.service`.
+fn matches_unit_pattern(pattern: &str, name: &str) -> bool {
+    fn matches_glob(pattern: &str, text: &str) -> bool {
         match pattern.split_once('*') {
             None => pattern == text,
-            Some((start, rest)) => text.strip_prefix(start).is_some_and(|text| {
-                text.char_indices().any(|(at, _)| fits(rest, &text[at..])) || fits(rest, "")
+            Some((prefix, rest)) => text.strip_prefix(prefix).is_some_and(|text| {
+                text.char_indices().any(|(i, _)| matches_glob(rest, &text[i..])) || matches_glob(rest, "")
             }),
         }
     }
-    fits(pattern, name) || name.strip_suffix(".service").is_some_and(|name| fits(pattern, name))
+    matches_glob(pattern, name)
+        || name.strip_suffix(".service").is_some_and(|name| matches_glob(pattern, name))
 }
 
 #[cfg(test)]
@@ -198,19 +205,19 @@ mod tests {
         entry
     }
 
-    fn told(text: &[u8], wanted: &[&str]) -> Value {
-        let wanted: Vec<_> = wanted.iter().map(|&name| name.to_owned()).collect();
+    fn to_event(text: &[u8], selected: &[&str]) -> Value {
+        let selected: Vec<_> = selected.iter().map(|&name| name.to_owned()).collect();
         let mut rows = Vec::new();
         let cursor = Cursor("s=a;i=1;b=b;m=1;t=6473e373493e8;x=1".to_owned());
-        Event::of(&entry(text)).write(&cursor, &wanted, &mut rows);
+        Event::new(&entry(text)).write(&cursor, &selected, &mut rows);
         serde_json::from_slice(&rows).unwrap()
     }
 
     #[test]
-    fn nothing_of_an_entry_is_lost() {
+    fn preserves_all_fields_of_an_entry() {
         let bytes = b"__CURSOR=c\nMESSAGE=a\xff\nPRIORITY=3\n_PID=7\n_COMM=x\nN=1\nN=2";
         assert_eq!(
-            told(bytes, &[]),
+            to_event(bytes, &[]),
             json!({
                 "_id": "kh4Qx_GaC2K-rqXTK8_L",
                 "@timestamp": "2025-12-31T12:00:00.001Z",
@@ -221,27 +228,27 @@ mod tests {
                 "app": {"MESSAGE": {"base64": "Yf8="}, "PRIORITY": "3", "_COMM": "x", "N": ["1", "2"]},
             })
         );
-        assert_eq!(told(bytes, &["N"])["app"], json!({"N": ["1", "2"]}));
-        assert_eq!(told(b"MESSAGE=a", &[])["app"], Value::Null);
+        assert_eq!(to_event(bytes, &["N"])["app"], json!({"N": ["1", "2"]}));
+        assert_eq!(to_event(b"MESSAGE=a", &[])["app"], Value::Null);
     }
 
     #[test]
-    fn what_a_program_says_goes_before_what_the_journal_makes_of_it() {
+    fn level_in_the_message_overrides_the_journal_priority() {
         let kubelet = entry(b"PRIORITY=6\nMESSAGE=E0131 12:00:00.1 7 a.go:1] \"no\"");
-        assert_eq!(Event::of(&kubelet).level, Some(Level::Error));
-        assert_eq!(Event::of(&entry(b"PRIORITY=6\nMESSAGE=no")).level, Some(Level::Info));
-        assert_eq!(Event::of(&entry(b"MESSAGE=no")).level, None);
+        assert_eq!(Event::new(&kubelet).level, Some(Level::Error));
+        assert_eq!(Event::new(&entry(b"PRIORITY=6\nMESSAGE=no")).level, Some(Level::Info));
+        assert_eq!(Event::new(&entry(b"MESSAGE=no")).level, None);
     }
 
     #[test]
-    fn a_units_entries_are_those_about_it_too() {
-        let is_of = |text: &str, unit: &str| Event::of(&entry(text.as_bytes())).is_of(unit);
-        assert!(is_of("_SYSTEMD_UNIT=kubelet.service", "kubelet"));
-        assert!(is_of("_SYSTEMD_UNIT=kubelet.service", "kubelet.service"));
-        assert!(is_of("_SYSTEMD_UNIT=app@1.service", "app@*"));
-        assert!(is_of("_PID=1\nUNIT=kubelet.service", "kubelet"));
-        assert!(!is_of("_PID=9\nUNIT=kubelet.service", "kubelet"), "anybody can say that");
-        assert!(is_of("_TRANSPORT=kernel", "kernel"));
-        assert!(!is_of("_SYSTEMD_UNIT=kubelet-extra.service", "kubelet"));
+    fn unit_filter_includes_systemd_messages_about_the_unit() {
+        let matches_unit = |text: &str, unit: &str| Event::new(&entry(text.as_bytes())).matches_unit(unit);
+        assert!(matches_unit("_SYSTEMD_UNIT=kubelet.service", "kubelet"));
+        assert!(matches_unit("_SYSTEMD_UNIT=kubelet.service", "kubelet.service"));
+        assert!(matches_unit("_SYSTEMD_UNIT=app@1.service", "app@*"));
+        assert!(matches_unit("_PID=1\nUNIT=kubelet.service", "kubelet"));
+        assert!(!matches_unit("_PID=9\nUNIT=kubelet.service", "kubelet"), "any process can set UNIT");
+        assert!(matches_unit("_TRANSPORT=kernel", "kernel"));
+        assert!(!matches_unit("_SYSTEMD_UNIT=kubelet-extra.service", "kubelet"));
     }
 }

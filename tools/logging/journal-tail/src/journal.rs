@@ -1,8 +1,7 @@
-//! journalctl, which reads what is there now and ends.
+//! Runs journalctl once: it prints the current entries and exits.
 //!
-//! Following with one that never ends would lose entries unseen: it lets go of files that are deleted
-//! before it came to them. One that ends holds all it found, and where the next one begins shows what is
-//! missing.
+//! `journalctl --follow` would lose entries unnoticed, because it closes deleted files before it has read
+//! them. A single run keeps all the files it found open, and the first entry of the next run reveals any gap.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -15,152 +14,159 @@ use cli::{Context, Error};
 
 use crate::Args;
 use crate::entry::Entry;
-use crate::place::Cursor;
+use crate::position::Cursor;
 
-pub(crate) const READING: &str = "reading the journal";
-/// So many complaints are kept.
-const SAID: usize = 100;
+pub(crate) const READ_CONTEXT: &str = "reading the journal";
+/// Maximum number of distinct journalctl warnings that are collected.
+const MAX_WARNINGS: usize = 100;
 
-/// What it says where it finds no entry or no field.
-const DAMAGED: [&str; 2] = ["skipping over it", "Attempt to move to object"];
+/// Parts of the messages that journalctl logs when it skips a damaged entry or field.
+const DAMAGE_MESSAGES: [&str; 2] = ["skipping over it", "Attempt to move to object"];
 
-/// Where it begins.
-pub(crate) enum Begin<'a> {
-    /// With this entry, or what is there behind it.
+/// The position at which journalctl starts reading.
+pub(crate) enum Start<'a> {
+    /// At this entry or, if it is deleted, at the next one.
     At(&'a Cursor),
-    /// With what comes after this entry, which is there.
-    Behind(&'a Cursor),
-    /// With the oldest entry, or at this time in microseconds since 1970.
-    First(Option<u64>),
-    /// With the newest entry.
+    /// After this entry, which must exist.
+    After(&'a Cursor),
+    /// At the oldest entry, or at this time in microseconds since the Unix epoch.
+    Oldest(Option<u64>),
+    /// At the newest entry.
     Newest,
 }
 
 pub(crate) struct Journal {
     child: Child,
-    /// None once nobody reads on.
+    /// The standard output of journalctl; `None` once it is closed.
     entries: Option<BufReader<ChildStdout>>,
-    said: Option<JoinHandle<End>>,
-    failed: Option<io::Error>,
+    stderr_reader: Option<JoinHandle<Diagnostics>>,
+    read_error: Option<io::Error>,
 }
 
 impl Journal {
-    pub(crate) fn open(args: &Args, begin: &Begin) -> cli::Result<Self> {
-        let mut words: Vec<OsString> = vec!["--output=export".into(), "--no-pager".into()];
+    pub(crate) fn open(args: &Args, start: &Start) -> cli::Result<Self> {
+        let mut arguments: Vec<OsString> = vec!["--output=export".into(), "--no-pager".into()];
         let option = |name: &str, value: &std::path::Path| {
-            let mut word = OsString::from(name);
-            word.push(value);
-            word
+            let mut argument = OsString::from(name);
+            argument.push(value);
+            argument
         };
-        words.extend(args.directory.iter().map(|directory| option("--directory=", directory)));
-        words.extend(args.files.iter().map(|file| option("--file=", file)));
-        match begin {
-            Begin::At(cursor) => words.push(format!("--cursor={}", cursor.0).into()),
-            Begin::Behind(cursor) => words.push(format!("--after-cursor={}", cursor.0).into()),
-            Begin::Newest => words.push("--lines=1".into()),
-            Begin::First(since_us) => words.extend(
+        arguments.extend(args.directory.iter().map(|directory| option("--directory=", directory)));
+        arguments.extend(args.files.iter().map(|file| option("--file=", file)));
+        match start {
+            Start::At(cursor) => arguments.push(format!("--cursor={}", cursor.0).into()),
+            Start::After(cursor) => arguments.push(format!("--after-cursor={}", cursor.0).into()),
+            Start::Newest => arguments.push("--lines=1".into()),
+            Start::Oldest(since_us) => arguments.extend(
                 since_us
                     .map(|us| OsString::from(format!("--since=@{}.{:06}", us / 1_000_000, us % 1_000_000))),
             ),
         }
         let mut child = Command::new("journalctl")
-            .args(words)
+            .args(arguments)
             .env("LC_ALL", "C")
-            // Of damaged entries it speaks only while it is debugged; a number says how serious it is.
+            // journalctl reports damaged entries only at debug level. The log target prefixes each line with
+            // its severity.
             .env("SYSTEMD_LOG_LEVEL", "debug")
             .env("SYSTEMD_LOG_TARGET", "console-prefixed")
             .env("SYSTEMD_COLORS", "0")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            // A signal from the terminal is ours: it ends when we are through.
+            // A separate process group keeps terminal signals from journalctl, so that this process decides
+            // when it ends.
             .process_group(0)
             .spawn()
             .map_err(|error| match error.kind() {
                 ErrorKind::NotFound => {
-                    Error::invalid(READING, "journalctl not found").hint("it is a part of systemd")
+                    Error::invalid(READ_CONTEXT, "journalctl not found").hint("it is a part of systemd")
                 }
-                _ => Error::unavailable(READING, error),
+                _ => Error::unavailable(READ_CONTEXT, error),
             })?;
         let entries = child.stdout.take().map(|out| BufReader::with_capacity(256 << 10, out));
-        let said = child.stderr.take().map(|err| thread::spawn(|| End::of(BufReader::new(err))));
-        Ok(Self { child, entries, said, failed: None })
+        let stderr_reader =
+            child.stderr.take().map(|err| thread::spawn(|| Diagnostics::from_stderr(BufReader::new(err))));
+        Ok(Self { child, entries, stderr_reader, read_error: None })
     }
 
-    /// Reads the next entry; false if there is none. Why, the end tells.
-    pub(crate) fn next(&mut self, entry: &mut Entry) -> bool {
-        let read = self.entries.as_mut().map_or(Ok(false), |entries| entry.read(entries));
-        read.unwrap_or_else(|error| {
-            self.failed = Some(error);
+    /// Reads the next entry. Returns false if there is none; [`Self::finish`] then reports any error.
+    pub(crate) fn read_entry(&mut self, entry: &mut Entry) -> bool {
+        let result = self.entries.as_mut().map_or(Ok(false), |entries| entry.read(entries));
+        result.unwrap_or_else(|error| {
+            self.read_error = Some(error);
             false
         })
     }
 
-    /// What it had to say. Who reads no further may end it anywhere.
-    pub(crate) fn end(mut self, is_whole: bool) -> cli::Result<End> {
+    /// Waits for journalctl, and returns its diagnostics. The exit status is ignored unless the caller has
+    /// read all output.
+    pub(crate) fn finish(mut self, is_fully_read: bool) -> cli::Result<Diagnostics> {
         self.entries = None;
-        if let Some(error) = self.failed.take() {
-            return Err(error).unavailable(READING);
+        if let Some(error) = self.read_error.take() {
+            return Err(error).unavailable(READ_CONTEXT);
         }
-        let status = self.child.wait().unavailable(READING)?;
-        let said = self.said.take().map(JoinHandle::join);
-        let end = said.and_then(Result::ok).unwrap_or_default();
+        let status = self.child.wait().unavailable(READ_CONTEXT)?;
+        let joined = self.stderr_reader.take().map(JoinHandle::join);
+        let diagnostics = joined.and_then(Result::ok).unwrap_or_default();
         match status.code() {
-            Some(code) if code != 0 && is_whole => Ok(end.failed()),
-            None if is_whole => Err(Error::unavailable(READING, "journalctl was ended by a signal")),
-            _ => Ok(end),
+            Some(code) if code != 0 && is_fully_read => Ok(diagnostics.into_failed()),
+            None if is_fully_read => {
+                Err(Error::unavailable(READ_CONTEXT, "journalctl was ended by a signal"))
+            }
+            _ => Ok(diagnostics),
         }
     }
 }
 
-/// How it ended.
+/// The warnings and errors of one journalctl run.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct End {
-    /// What it complained of, each once.
-    pub(crate) said: BTreeSet<String>,
-    /// Whether it passed over entries that are damaged.
+pub(crate) struct Diagnostics {
+    /// The distinct warnings that journalctl logged.
+    pub(crate) warnings: BTreeSet<String>,
+    /// Whether journalctl skipped damaged entries.
     pub(crate) is_damaged: bool,
-    last: String,
-    /// Why it gave up.
-    pub(crate) failed: Option<String>,
+    last_warning: String,
+    /// The error message, if journalctl failed.
+    pub(crate) failure: Option<String>,
 }
 
-impl End {
-    /// Reads to the end of what it says: it would wait for us.
-    fn of(said: impl BufRead) -> Self {
-        let mut end = Self::default();
-        for line in said.split(b'\n').map_while(Result::ok) {
-            end.hear(&String::from_utf8_lossy(&line));
+impl Diagnostics {
+    /// Reads journalctl's standard error to its end, because journalctl would block on a full pipe.
+    fn from_stderr(stderr: impl BufRead) -> Self {
+        let mut diagnostics = Self::default();
+        for line in stderr.split(b'\n').map_while(Result::ok) {
+            diagnostics.add_line(&String::from_utf8_lossy(&line));
         }
-        end
+        diagnostics
     }
 
-    fn hear(&mut self, line: &str) {
-        // As syslog has it, eight times the facility and the level: <28> is a warning, <31> for who debugs.
-        let (number, text) =
+    fn add_line(&mut self, line: &str) {
+        // The prefix is the syslog priority, facility * 8 + severity: <28> is a warning, <31> a debug
+        // message.
+        let (priority, text) =
             line.strip_prefix('<').and_then(|line| line.split_once('>')).unwrap_or(("", line));
-        let is_serious = number.parse::<u8>().is_ok_and(|number| number % 8 <= 5) || text == line;
-        self.is_damaged |= DAMAGED.iter().any(|sign| text.contains(sign));
+        let is_serious = priority.parse::<u8>().is_ok_and(|priority| priority % 8 <= 5) || text == line;
+        self.is_damaged |= DAMAGE_MESSAGES.iter().any(|message| text.contains(message));
         if is_serious && !text.is_empty() && !text.starts_with("Use SYSTEMD_LOG_LEVEL") {
-            text.clone_into(&mut self.last);
-            if self.said.len() < SAID {
-                self.said.insert(text.to_owned());
+            text.clone_into(&mut self.last_warning);
+            if self.warnings.len() < MAX_WARNINGS {
+                self.warnings.insert(text.to_owned());
             }
         }
     }
 
-    /// It gave up: what it said last is why.
-    fn failed(mut self) -> Self {
-        self.said.remove(&self.last);
-        let why = std::mem::take(&mut self.last);
-        self.failed = Some(if why.is_empty() { "no reason given".to_owned() } else { why });
+    /// Marks the run as failed, with the last warning as the reason.
+    fn into_failed(mut self) -> Self {
+        self.warnings.remove(&self.last_warning);
+        let reason = std::mem::take(&mut self.last_warning);
+        self.failure = Some(if reason.is_empty() { "no reason given".to_owned() } else { reason });
         self
     }
 }
 
 impl Drop for Journal {
     fn drop(&mut self) {
-        // Who was waited for is gone, and this does nothing.
+        // This has no effect if `finish` has already waited for the child.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -171,19 +177,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_for_who_debugs_is_no_complaint() {
-        let said = "<31>Journal filter: none\n<28>a is truncated, ignoring file.\nInvalid field.\n<31>Entry item 4 is bad, skipping over it.\n";
-        let end = End::of(said.as_bytes());
-        assert!(end.is_damaged && !End::of(&b"<31>Root directory /var/log/journal added.\n"[..]).is_damaged);
-        assert!(end.said.contains("Invalid field.") && end.said.len() == 2, "{end:?}");
+    fn debug_messages_are_not_warnings() {
+        let stderr = "<31>Journal filter: none\n<28>a is truncated, ignoring file.\nInvalid field.\n<31>Entry item 4 is bad, skipping over it.\n";
+        let diagnostics = Diagnostics::from_stderr(stderr.as_bytes());
+        assert!(
+            diagnostics.is_damaged
+                && !Diagnostics::from_stderr(&b"<31>Root directory /var/log/journal added.\n"[..]).is_damaged
+        );
+        assert!(
+            diagnostics.warnings.contains("Invalid field.") && diagnostics.warnings.len() == 2,
+            "{diagnostics:?}"
+        );
     }
 
     #[test]
-    fn why_it_failed_is_what_it_said_last() {
-        let said = "<28>z is truncated, ignoring file.\n<27>Failed to iterate\n<31>Root directory removed.\n";
-        let end = End::of(said.as_bytes()).failed();
-        assert_eq!(end.failed.as_deref(), Some("Failed to iterate"));
-        assert_eq!(end.said.len(), 1);
-        assert_eq!(End::default().failed().failed.as_deref(), Some("no reason given"));
+    fn last_warning_is_the_failure_reason() {
+        let stderr =
+            "<28>z is truncated, ignoring file.\n<27>Failed to iterate\n<31>Root directory removed.\n";
+        let diagnostics = Diagnostics::from_stderr(stderr.as_bytes()).into_failed();
+        assert_eq!(diagnostics.failure.as_deref(), Some("Failed to iterate"));
+        assert_eq!(diagnostics.warnings.len(), 1);
+        assert_eq!(Diagnostics::default().into_failed().failure.as_deref(), Some("no reason given"));
     }
 }

@@ -44,13 +44,16 @@
 //! a journal file could not be read, or there is no journal; 2 invalid arguments or state; 3 the disk
 //! is full, or journalctl or a command of `--into` failed: run it again.
 
+// `run::Tailer` runs `journal::Journal` (a `journalctl` process) repeatedly, each time from the saved
+// `position::Position`. Each `entry::Entry` becomes an `event::Event`, enriched with the metadata that
+// `message` finds in its text. `sink::Sink` writes the events and saves the position.
 mod entry;
 mod event;
 mod journal;
-mod place;
+mod message;
+mod position;
 mod run;
 mod sink;
-mod words;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -100,5 +103,5 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    run::Run::new(args, out)?.all()
+    run::Tailer::new(args, out)?.run()
 }

@@ -1,4 +1,4 @@
-//! Reading the journal again and again, each time from where the last reading came to.
+//! The main loop: polls the journal, each time from the position that the previous poll reached.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,29 +9,29 @@ use process::StopSignal;
 
 use crate::entry::Entry;
 use crate::event::Event;
-use crate::journal::{Begin, End, Journal, READING};
-use crate::place::{Cursor, Met, Place, Resumed, VERSION};
-use crate::sink::{Content, Sink};
+use crate::journal::{Diagnostics, Journal, READ_CONTEXT, Start};
+use crate::position::{Cursor, EntryStatus, Position, ResumeTracker, STATE_VERSION};
+use crate::sink::{Sink, StateContent};
 use crate::{Args, Until};
 
-/// How long the journal rests before it is read again.
-const REST: Duration = Duration::from_secs(1);
-/// How often the counts are written.
-const COUNT: Duration = Duration::from_secs(15);
-/// So much is given at once.
-const ROWS_BYTES: usize = 256 << 10;
+/// Pause between two runs of journalctl.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between writes of the metrics file.
+const METRICS_INTERVAL: Duration = Duration::from_secs(15);
+/// Events are buffered up to this size before they are written.
+const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-pub(crate) struct Run<'a> {
+pub(crate) struct Tailer<'a> {
     args: &'a Args,
-    place: Place,
+    position: Position,
     sink: Sink<'a>,
     counts: Counts,
-    /// Units of `--unit` that no entry was of.
-    unseen: Vec<&'a str>,
-    /// What somebody was told of already.
-    told: BTreeSet<String>,
-    /// Whether journalctl worked once.
-    was_read: bool,
+    /// The units of `--unit` that no entry has matched so far.
+    unmatched_units: Vec<&'a str>,
+    /// The warnings that were already logged.
+    logged_warnings: BTreeSet<String>,
+    /// Whether journalctl has succeeded at least once.
+    has_succeeded: bool,
     stop: Arc<StopSignal>,
     _lock: Option<files::Lock>,
 }
@@ -39,273 +39,288 @@ pub(crate) struct Run<'a> {
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     read: u64,
-    given: u64,
+    delivered: u64,
     missing: u64,
-    /// How often nobody could count them, or a file was left out.
-    holes: u64,
+    /// Number of possible losses of unknown size, such as an unreadable file.
+    unknown_gaps: u64,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Tailer<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let lock = args.state.path().map(files::Lock::acquire_sidecar);
         let lock = lock.transpose().context("locked: locking the state")?;
-        let place: Place = args.state.load(VERSION)?.unwrap_or_default();
-        let into = match (args.state.path(), &lock) {
-            (Some(path), Some(lock)) => args.into.open(path, lock, &Content::of(&place), &stop)?,
+        let position: Position = args.state.load(STATE_VERSION)?.unwrap_or_default();
+        let spool = match (args.state.path(), &lock) {
+            (Some(path), Some(lock)) => args.into.open(path, lock, &StateContent::new(&position), &stop)?,
             _ => None,
         };
         Ok(Self {
             args,
-            place,
-            sink: Sink { out, into, state: &args.state, since: None },
+            position,
+            sink: Sink { out, spool, state: &args.state, dirty_since: None },
             counts: Counts::default(),
-            unseen: args.units.iter().map(String::as_str).collect(),
-            told: BTreeSet::new(),
-            was_read: false,
+            unmatched_units: args.units.iter().map(String::as_str).collect(),
+            logged_warnings: BTreeSet::new(),
+            has_succeeded: false,
             stop,
             _lock: lock,
         })
     }
 
-    pub(crate) fn all(mut self) -> cli::Result {
-        let went = self.follow();
-        let kept = went.and_then(|()| self.sink.flush(&self.place, true));
-        let endless = self.args.until.is_none();
-        let handed = self.sink.into.take().map_or(Ok(()), |into| {
-            batch_options::finish(into, &Content::of(&self.place), &self.stop, endless)
+    pub(crate) fn run(mut self) -> cli::Result {
+        let followed = self.follow();
+        let saved = followed.and_then(|()| self.sink.flush(&self.position, true));
+        let is_following = self.args.until.is_none();
+        let finished = self.sink.spool.take().map_or(Ok(()), |spool| {
+            batch_options::finish(spool, &StateContent::new(&self.position), &self.stop, is_following)
         });
-        for unit in &self.unseen {
+        for unit in &self.unmatched_units {
             cli::warn(format!("--unit: no entry of {unit}"));
         }
-        let Counts { read, given, missing, holes } = self.counts;
-        let left = read - given;
+        let Counts { read, delivered, missing, unknown_gaps } = self.counts;
+        let filtered = read - delivered;
         cli::verbose(format!(
-            "{read} entries read = {given} given + {left} not asked for; {missing} missing"
+            "{read} entries read = {delivered} given + {filtered} not asked for; {missing} missing"
         ));
-        let counted = self.count();
-        match (kept, handed) {
-            (Err(error), Err(beside)) => {
-                cli::warn(beside.to_string());
+        let reported = self.write_metrics();
+        match (saved, finished) {
+            (Err(error), Err(spool_error)) => {
+                cli::warn(spool_error.to_string());
                 Err(error)
             }
-            (kept, handed) => {
-                kept.and(handed).and(counted).map(|()| Answer::from(missing == 0 && holes == 0))
+            (saved, finished) => {
+                saved.and(finished).and(reported).map(|()| Answer::from(missing == 0 && unknown_gaps == 0))
             }
         }
     }
 
     fn follow(&mut self) -> cli::Result<()> {
-        if self.args.since.is_some_and(|since| self.place.start_at(since.into())) {
-            self.sink.save_start(&self.place)?;
+        if self.args.since.is_some_and(|since| self.position.start_at(since.into())) {
+            self.sink.save_start(&self.position)?;
         }
-        let mut counted = None::<Instant>;
+        let mut metrics_written_at = None::<Instant>;
         loop {
-            self.look()?;
-            if counted.is_none_or(|counted| counted.elapsed() >= COUNT) {
-                self.count()?;
-                counted = Some(Instant::now());
+            self.poll()?;
+            if metrics_written_at.is_none_or(|written_at| written_at.elapsed() >= METRICS_INTERVAL) {
+                self.write_metrics()?;
+                metrics_written_at = Some(Instant::now());
             }
             if self.args.until == Some(Until::End) || self.stop.is_requested() || !self.sink.is_open() {
                 return Ok(());
             }
-            self.sink.rest(&self.place)?;
-            self.stop.sleep(REST);
+            self.sink.tick(&self.position)?;
+            self.stop.sleep(POLL_INTERVAL);
         }
     }
 
-    /// Gives all that came since the last look.
-    fn look(&mut self) -> cli::Result<()> {
-        let from = self.place.clone();
-        let mut resumed = Resumed::new(&from);
-        let mut begin = from.cursor.as_ref().map_or(Begin::First(from.since_us), Begin::At);
-        let mut broken;
+    /// Delivers all entries that were added since the last poll.
+    fn poll(&mut self) -> cli::Result<()> {
+        let saved = self.position.clone();
+        let mut tracker = ResumeTracker::new(&saved);
+        let mut start = saved.cursor.as_ref().map_or(Start::Oldest(saved.since_us), Start::At);
+        let mut damaged_cursor;
         let mut is_empty = true;
         loop {
-            let mut journal = match Journal::open(self.args, &begin) {
+            let mut journal = match Journal::open(self.args, &start) {
                 Ok(journal) => journal,
-                Err(error) => return self.fail(error),
+                Err(error) => return self.handle_failure(error),
             };
             let mut entry = Entry::default();
-            let is_whole = self.read(&mut journal, &mut entry, &mut resumed, &mut is_empty)?;
-            let end = match journal.end(is_whole) {
-                Ok(end) => end,
-                Err(error) => return self.fail(error),
+            let is_fully_read = self.read_entries(&mut journal, &mut entry, &mut tracker, &mut is_empty)?;
+            let diagnostics = match journal.finish(is_fully_read) {
+                Ok(diagnostics) => diagnostics,
+                Err(error) => return self.handle_failure(error),
             };
-            self.complain(&end);
-            let Some(why) = end.failed else { break };
-            // It has begun an entry, and cannot read it.
+            self.report_diagnostics(&diagnostics);
+            let Some(reason) = diagnostics.failure else { break };
+            // If journalctl failed in the middle of an entry, that entry is damaged and can be skipped.
             let Some(cursor) = entry.text("__CURSOR") else {
-                return self.fail(Error::unavailable(READING, format!("journalctl: {why}")));
+                return self
+                    .handle_failure(Error::unavailable(READ_CONTEXT, format!("journalctl: {reason}")));
             };
-            broken = Cursor(cursor.to_owned());
-            self.pass_over(&broken, &mut resumed, &why);
+            damaged_cursor = Cursor(cursor.to_owned());
+            self.skip_damaged(&damaged_cursor, &mut tracker, &reason);
             // Saves the position even if no entry follows, so that only this run reports the damage.
-            self.sink.give(&[], 0, &self.place)?;
+            self.sink.write(&[], 0, &self.position)?;
             is_empty = false;
-            begin = Begin::Behind(&broken);
+            start = Start::After(&damaged_cursor);
         }
-        self.was_read = true;
+        self.has_succeeded = true;
         if is_empty {
-            self.find_newest();
+            self.diagnose_empty_poll();
         }
         Ok(())
     }
 
-    /// Gives what one reading finds; false if nobody takes more. What is left in `entry` broke off.
-    fn read(
+    /// Delivers the entries of one journalctl run. Returns false if a signal or a closed sink stopped it
+    /// early. Afterwards `entry` holds the incomplete last entry, if any.
+    fn read_entries(
         &mut self,
         journal: &mut Journal,
         entry: &mut Entry,
-        resumed: &mut Resumed,
+        tracker: &mut ResumeTracker,
         is_empty: &mut bool,
     ) -> cli::Result<bool> {
-        let (mut rows, mut events, before) = (Vec::new(), 0, self.counts.read);
-        let mut is_whole = true;
-        while is_whole && journal.next(entry) {
+        let (mut rows, mut events, read_before) = (Vec::new(), 0, self.counts.read);
+        let mut should_continue = true;
+        while should_continue && journal.read_entry(entry) {
             *is_empty = false;
             let Some(cursor) = entry.text("__CURSOR").map(|text| Cursor(text.to_owned())) else { continue };
-            match resumed.meet(&cursor) {
-                Met::Old => continue,
-                Met::New => {}
-                Met::Behind(missing) => self.miss(missing, &cursor),
+            match tracker.classify(&cursor) {
+                EntryStatus::Duplicate => continue,
+                EntryStatus::New => {}
+                EntryStatus::AfterGap(missing) => self.report_gap(missing, &cursor),
             }
-            events += u64::from(self.event(entry, &cursor, &mut rows));
-            self.place.pass(cursor);
-            if rows.len() >= ROWS_BYTES {
-                self.sink.give(&rows, events, &self.place)?;
+            events += u64::from(self.append_event(entry, &cursor, &mut rows));
+            self.position.advance(cursor);
+            if rows.len() >= WRITE_BUFFER_BYTES {
+                self.sink.write(&rows, events, &self.position)?;
                 rows.clear();
                 events = 0;
             }
-            is_whole = !self.stop.is_requested() && self.sink.is_open();
+            should_continue = !self.stop.is_requested() && self.sink.is_open();
         }
-        if self.counts.read > before {
-            self.sink.give(&rows, events, &self.place)?;
+        if self.counts.read > read_before {
+            self.sink.write(&rows, events, &self.position)?;
         }
-        Ok(is_whole)
+        Ok(should_continue)
     }
 
-    /// An entry that is damaged holds up nothing behind it.
-    fn pass_over(&mut self, cursor: &Cursor, resumed: &mut Resumed, why: &str) {
-        match resumed.meet(cursor) {
-            Met::Old => return,
-            Met::New => {}
-            Met::Behind(missing) => self.miss(missing, cursor),
+    /// Skips and reports a damaged entry, so that it does not block the entries after it.
+    fn skip_damaged(&mut self, cursor: &Cursor, tracker: &mut ResumeTracker, reason: &str) {
+        match tracker.classify(cursor) {
+            EntryStatus::Duplicate => return,
+            EntryStatus::New => {}
+            EntryStatus::AfterGap(missing) => self.report_gap(missing, cursor),
         }
         self.counts.missing += 1;
-        self.place.pass(cursor.clone());
-        cli::warn(format!("{READING}: the entry of {} is damaged and skipped: {why}", time(cursor)));
+        self.position.advance(cursor.clone());
+        cli::warn(format!(
+            "{READ_CONTEXT}: the entry of {} is damaged and skipped: {reason}",
+            format_time(cursor)
+        ));
     }
 
-    /// journalctl failed. What worked before may work again: the node goes on writing.
-    fn fail(&mut self, error: cli::Error) -> cli::Result<()> {
-        if !self.was_read || self.args.until.is_some() {
+    /// Handles a failure of journalctl. While following, it is only a warning if an earlier run succeeded,
+    /// because the next poll may succeed again.
+    fn handle_failure(&mut self, error: cli::Error) -> cli::Result<()> {
+        if !self.has_succeeded || self.args.until.is_some() {
             return Err(error);
         }
-        self.tell(error.to_string(), None);
+        self.warn_once(error.to_string(), None);
         Ok(())
     }
 
-    /// Adds an entry to `rows`, if it is asked for.
-    fn event(&mut self, entry: &Entry, cursor: &Cursor, rows: &mut Vec<u8>) -> bool {
+    /// Appends an entry to `rows` if it passes `--unit` and `--priority`, and returns whether it did.
+    fn append_event(&mut self, entry: &Entry, cursor: &Cursor, rows: &mut Vec<u8>) -> bool {
         self.counts.read += 1;
-        let event = Event::of(entry);
-        self.unseen.retain(|unit| !event.is_of(unit));
-        let is_of_one = self.args.units.is_empty() || self.args.units.iter().any(|unit| event.is_of(unit));
-        let is_bad = self.args.priority.is_none_or(|most| event.level.is_none_or(|level| level <= most));
-        if !is_of_one || !is_bad {
+        let event = Event::new(entry);
+        self.unmatched_units.retain(|unit| !event.matches_unit(unit));
+        let matches_unit =
+            self.args.units.is_empty() || self.args.units.iter().any(|unit| event.matches_unit(unit));
+        let matches_priority =
+            self.args.priority.is_none_or(|threshold| event.level.is_none_or(|level| level <= threshold));
+        if !matches_unit || !matches_priority {
             return false;
         }
-        if entry.cut_bytes > 0 {
-            let (time, bytes) = (time(cursor), entry.cut_bytes);
+        if entry.truncated_bytes > 0 {
+            let (time, bytes) = (format_time(cursor), entry.truncated_bytes);
             cli::warn(format!("the entry of {time} is too long: its last {bytes} bytes are cut off"));
         }
         event.write(cursor, &self.args.fields, rows);
-        self.counts.given += 1;
+        self.counts.delivered += 1;
         true
     }
 
-    /// The journal dropped entries before they were read.
-    fn miss(&mut self, missing: Option<u64>, next: &Cursor) {
-        let from = self.place.cursor.as_ref().map(time).unwrap_or_default();
-        let to = time(next);
+    /// Counts and reports entries that the journal deleted before they were read.
+    fn report_gap(&mut self, missing: Option<u64>, next: &Cursor) {
+        let from = self.position.cursor.as_ref().map(format_time).unwrap_or_default();
+        let to = format_time(next);
         let message = if let Some(missing) = missing {
             self.counts.missing += missing;
             format!("{missing} entries between {from} and {to} were deleted before they were read")
         } else {
-            self.counts.holes += 1;
+            self.counts.unknown_gaps += 1;
             format!("the entry of {from} is deleted, with an unknown number of entries between it and {to}")
         };
         cli::warn_with_hint(message, "raise SystemMaxUse= in journald.conf to keep more");
     }
 
-    /// Not one entry came, though the one reading came to should have.
-    fn find_newest(&mut self) {
+    /// Reports why a poll returned no entry at all, although it should include the one at the saved position.
+    fn diagnose_empty_poll(&mut self) {
         let mut entry = Entry::default();
-        let newest =
-            Journal::open(self.args, &Begin::Newest).is_ok_and(|mut journal| journal.next(&mut entry));
-        let newest = entry.text("__CURSOR").filter(|_| newest).map(|text| time(&Cursor(text.to_owned())));
-        match (newest, &self.place.cursor) {
-            (None, _) => self.tell(
-                format!("{READING}: no entries"),
+        let has_entry =
+            Journal::open(self.args, &Start::Newest).is_ok_and(|mut journal| journal.read_entry(&mut entry));
+        let newest_time =
+            entry.text("__CURSOR").filter(|_| has_entry).map(|text| format_time(&Cursor(text.to_owned())));
+        match (newest_time, &self.position.cursor) {
+            (None, _) => self.warn_once(
+                format!("{READ_CONTEXT}: no entries"),
                 Some("in a container, use the node's journal: --directory /var/log/journal"),
             ),
-            (Some(newest), Some(last)) => {
-                let why = format!("it ends at {newest}, before {}, where the last run stopped", time(last));
+            (Some(newest_time), Some(last)) => {
+                let reason = format!(
+                    "it ends at {newest_time}, before {}, where the last run stopped",
+                    format_time(last)
+                );
                 let hint = "if it is another journal, or the clock was set back, start a new --state";
-                self.tell(format!("{READING}: {why}"), Some(hint));
+                self.warn_once(format!("{READ_CONTEXT}: {reason}"), Some(hint));
             }
-            // Nothing came since --since.
+            // There is no entry after `--since` yet.
             (Some(_), None) => {}
         }
     }
 
-    /// What journalctl had to say: of files it cannot read, mostly.
-    fn complain(&mut self, end: &End) {
-        for said in &end.said {
-            let is_newer = said.contains("unsupported feature");
+    /// Logs the warnings of journalctl, most of which are about unreadable files.
+    fn report_diagnostics(&mut self, diagnostics: &Diagnostics) {
+        for warning in &diagnostics.warnings {
+            let needs_newer_systemd = warning.contains("unsupported feature");
             let hint = "written by a newer systemd: use a journalctl of that version";
-            self.tell(format!("{READING}: journalctl: {said}"), is_newer.then_some(hint));
+            self.warn_once(
+                format!("{READ_CONTEXT}: journalctl: {warning}"),
+                needs_newer_systemd.then_some(hint),
+            );
         }
-        if end.is_damaged {
+        if diagnostics.is_damaged {
             let hint = "journalctl --verify lists the files";
-            self.tell(
-                format!("{READING}: some entries are damaged: they or some of their fields are skipped"),
+            self.warn_once(
+                format!("{READ_CONTEXT}: some entries are damaged: they or some of their fields are skipped"),
                 Some(hint),
             );
         }
     }
 
-    /// Something may be missing. Each is told once.
-    fn tell(&mut self, message: String, hint: Option<&str>) {
-        if self.told.contains(&message) {
+    /// Logs a warning about possibly missing entries, once for each distinct message.
+    fn warn_once(&mut self, message: String, hint: Option<&str>) {
+        if self.logged_warnings.contains(&message) {
             return;
         }
-        self.counts.holes += 1;
+        self.counts.unknown_gaps += 1;
         match hint {
             Some(hint) => cli::warn_with_hint(&message, hint),
             None => cli::warn(&message),
         }
-        self.told.insert(message);
+        self.logged_warnings.insert(message);
     }
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    fn count(&self) -> cli::Result<()> {
-        let behind = self.place.cursor.as_ref().map_or(0, Cursor::time_us);
+    fn write_metrics(&self) -> cli::Result<()> {
+        let last_entry_us = self.position.cursor.as_ref().map_or(0, Cursor::time_us);
         self.args.metrics.write(&[
             ("journal_tail_entries_total", "Entries read.", self.counts.read as f64),
-            ("journal_tail_events_total", "Events delivered.", self.counts.given as f64),
+            ("journal_tail_events_total", "Events delivered.", self.counts.delivered as f64),
             (
                 "journal_tail_missing_total",
                 "Entries deleted before they were read.",
                 self.counts.missing as f64,
             ),
-            ("journal_tail_last_timestamp_seconds", "Time of the last entry.", behind as f64 / 1e6),
+            ("journal_tail_last_timestamp_seconds", "Time of the last entry.", last_entry_us as f64 / 1e6),
         ])
     }
 }
 
-fn time(cursor: &Cursor) -> String {
+fn format_time(cursor: &Cursor) -> String {
     let mut time = String::new();
     values::time::write_rfc3339(cursor.time_us(), &mut time);
     time

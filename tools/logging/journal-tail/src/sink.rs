@@ -1,4 +1,4 @@
-//! Where events go, and the state that knows of them.
+//! Writes events to standard output or to the `--into` spool, and saves the read position.
 
 use std::time::{Duration, Instant};
 
@@ -6,76 +6,80 @@ use batch_spool::Spool;
 use cli::{Context, Out, StateArgs};
 use serde::Serialize;
 
-use crate::place::{Place, VERSION};
+use crate::position::{Position, STATE_VERSION};
 
-/// How often the state is kept where events are printed.
-const KEEP: Duration = Duration::from_secs(1);
+/// Interval between saves of the state when events go to standard output.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
-const HANDING: &str = "keeping events for --into";
+const SPOOL_CONTEXT: &str = "keeping events for --into";
 
 pub(crate) struct Sink<'a> {
     pub(crate) out: &'a mut Out,
-    pub(crate) into: Option<Spool>,
+    pub(crate) spool: Option<Spool>,
     pub(crate) state: &'a StateArgs,
-    /// When the state was kept; none if it knows all that was given.
-    pub(crate) since: Option<Instant>,
+    /// Time of the first write that the saved state does not cover; `None` if the state is up to date.
+    pub(crate) dirty_since: Option<Instant>,
 }
 
-/// What the state holds.
+/// The content of the state file.
 #[derive(Serialize)]
-pub(crate) struct Content<'a> {
+pub(crate) struct StateContent<'a> {
     version: u32,
     #[serde(flatten)]
-    place: &'a Place,
+    position: &'a Position,
 }
 
-impl<'a> Content<'a> {
-    pub(crate) fn of(place: &'a Place) -> Self {
-        Self { version: VERSION, place }
+impl<'a> StateContent<'a> {
+    pub(crate) fn new(position: &'a Position) -> Self {
+        Self { version: STATE_VERSION, position }
     }
 }
 
 impl Sink<'_> {
-    /// Whether anybody takes them at all.
+    /// Whether the reader or the `--into` pipeline still accepts events.
     pub(crate) fn is_open(&self) -> bool {
-        !self.out.is_closed() && self.into.as_ref().is_none_or(Spool::is_open)
+        !self.out.is_closed() && self.spool.as_ref().is_none_or(Spool::is_open)
     }
 
-    /// Saves the state before any event is given.
-    pub(crate) fn save_start(&mut self, place: &Place) -> cli::Result<()> {
-        match &mut self.into {
-            Some(into) => into.seal(&Content::of(place)).context(HANDING),
-            None => self.state.save(VERSION, place),
+    /// Saves the start position, before any event is written.
+    pub(crate) fn save_start(&mut self, position: &Position) -> cli::Result<()> {
+        match &mut self.spool {
+            Some(spool) => spool.seal(&StateContent::new(position)).context(SPOOL_CONTEXT),
+            None => self.state.save(STATE_VERSION, position),
         }
     }
 
-    /// Gives so many events; reading could go on behind them from `place`.
-    pub(crate) fn give(&mut self, rows: &[u8], events: u64, place: &Place) -> cli::Result<()> {
-        if let Some(into) = &mut self.into {
-            into.write(rows, events).context(HANDING)?;
-            return into.mark(&Content::of(place)).map(drop).context(HANDING);
+    /// Writes `event_count` events. `position` is where reading would resume after them.
+    pub(crate) fn write(&mut self, rows: &[u8], event_count: u64, position: &Position) -> cli::Result<()> {
+        if let Some(spool) = &mut self.spool {
+            spool.write(rows, event_count).context(SPOOL_CONTEXT)?;
+            return spool.mark(&StateContent::new(position)).map(drop).context(SPOOL_CONTEXT);
         }
-        self.since.get_or_insert_with(Instant::now);
+        self.dirty_since.get_or_insert_with(Instant::now);
         self.out.write(rows)?;
-        self.flush(place, false)
+        self.flush(position, false)
     }
 
-    /// Nothing comes for a while: what was given does not wait for more.
-    pub(crate) fn rest(&mut self, place: &Place) -> cli::Result<()> {
-        match &mut self.into {
-            Some(into) => into.seal_if_due(&Content::of(place)).map(drop).context(HANDING),
-            None => self.flush(place, false),
+    /// Delivers pending events while the journal is idle.
+    pub(crate) fn tick(&mut self, position: &Position) -> cli::Result<()> {
+        match &mut self.spool {
+            Some(spool) => spool.seal_if_due(&StateContent::new(position)).map(drop).context(SPOOL_CONTEXT),
+            None => self.flush(position, false),
         }
     }
 
-    /// Hands out what was printed, and keeps the state now and then, or at once if this is the end.
-    pub(crate) fn flush(&mut self, place: &Place, is_last: bool) -> cli::Result<()> {
+    /// Flushes standard output. Saves the state if `SAVE_INTERVAL` has passed, or if this is the last flush.
+    pub(crate) fn flush(&mut self, position: &Position, is_last: bool) -> cli::Result<()> {
         self.out.flush()?;
-        let is_due = self.since.is_some_and(|since| is_last || since.elapsed() >= KEEP);
-        // What the reader leaves in the pipe when it goes was not given.
-        if self.into.is_none() && is_due && (self.state.path().is_none() || self.out.wait_until_consumed()?) {
-            self.state.save(VERSION, place)?;
-            self.since = None;
+        let is_due = self.dirty_since.is_some_and(|since| is_last || since.elapsed() >= SAVE_INTERVAL);
+        // Events that the reader left in the pipe when it exited were not delivered, so the state must not
+        // cover them.
+        if self.spool.is_none()
+            && is_due
+            && (self.state.path().is_none() || self.out.wait_until_consumed()?)
+        {
+            self.state.save(STATE_VERSION, position)?;
+            self.dirty_since = None;
         }
         Ok(())
     }
