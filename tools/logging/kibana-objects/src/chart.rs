@@ -1,38 +1,39 @@
-//! Charts: an aggregation of events, and how it is drawn. `OpenSearch` Dashboards and Kibana both know
-//! these, which Kibana calls aggregation-based.
+//! Renders the `visState` of aggregation-based visualizations, which both Kibana and `OpenSearch` Dashboards
+//! support.
 
 use serde_json::{Value, json};
 
-use crate::document::{Chart, Kind};
+use crate::document::{Chart, ChartKind};
 
-/// The state of a chart, as both have it.
-pub(crate) fn state(chart: &Chart, time: &str) -> Value {
+/// Renders the `visState` attribute of a chart.
+pub(crate) fn vis_state(chart: &Chart, time_field: &str) -> Value {
     let mut aggregations = vec![chart.measure.aggregation()];
     let (kind, params) = match &chart.kind {
-        Kind::Count { by } => {
-            aggregations.push(over_time(time));
-            aggregations.extend(by.as_ref().map(|by| values("3", "group", by, 5)));
-            ("histogram", bars(&chart.measure.label()))
+        ChartKind::Count { by } => {
+            aggregations.push(date_histogram(time_field));
+            aggregations.extend(by.as_ref().map(|by| terms("3", "group", by, 5)));
+            ("histogram", histogram_params(&chart.measure.label()))
         }
-        Kind::Top { by, size } => {
-            aggregations.push(values("2", "bucket", by, *size));
-            ("table", table())
+        ChartKind::Top { by, size } => {
+            aggregations.push(terms("2", "bucket", by, *size));
+            ("table", table_params())
         }
-        Kind::Number => ("metric", number()),
+        ChartKind::Number => ("metric", metric_params()),
     };
     json!({"title": chart.title, "type": kind, "aggs": aggregations, "params": params})
 }
 
-fn over_time(time: &str) -> Value {
+fn date_histogram(time_field: &str) -> Value {
     let params = json!({
-        "field": time, "interval": "auto", "min_doc_count": 1, "useNormalizedEsInterval": true,
+        "field": time_field, "interval": "auto", "min_doc_count": 1, "useNormalizedEsInterval": true,
         "drop_partials": false, "extended_bounds": {},
     });
     json!({"id": "2", "enabled": true, "type": "date_histogram", "schema": "segment", "params": params})
 }
 
-/// Those that have most; all others, and events without the field, are there too.
-fn values(id: &str, schema: &str, field: &str, size: u16) -> Value {
+/// A `terms` aggregation of the top values, with buckets for all other values and for events without the
+/// field.
+fn terms(id: &str, schema: &str, field: &str, size: u16) -> Value {
     let params = json!({
         "field": field, "orderBy": "1", "order": "desc", "size": size,
         "otherBucket": true, "otherBucketLabel": "Other", "missingBucket": true, "missingBucketLabel": "Missing",
@@ -40,8 +41,8 @@ fn values(id: &str, schema: &str, field: &str, size: u16) -> Value {
     json!({"id": id, "enabled": true, "type": "terms", "schema": schema, "params": params})
 }
 
-fn bars(label: &str) -> Value {
-    let labels = |turned: bool| json!({"show": true, "filter": !turned, "truncate": 100});
+fn histogram_params(label: &str) -> Value {
+    let labels = |is_value_axis: bool| json!({"show": true, "filter": !is_value_axis, "truncate": 100});
     json!({
         "type": "histogram",
         "grid": {"categoryLines": false},
@@ -63,14 +64,14 @@ fn bars(label: &str) -> Value {
     })
 }
 
-fn table() -> Value {
+fn table_params() -> Value {
     json!({
         "perPage": 10, "showPartialRows": false, "showMetricsAtAllLevels": false, "showTotal": false,
         "totalFunc": "sum", "percentageCol": "",
     })
 }
 
-fn number() -> Value {
+fn metric_params() -> Value {
     json!({
         "type": "metric", "addTooltip": true, "addLegend": false,
         "metric": {

@@ -1,23 +1,23 @@
 //! Requests to Kibana, or to `OpenSearch` Dashboards.
 //!
-//! Only export and import are asked where they will do: the interface to single objects will go away.
-//! <https://www.elastic.co/docs/api/doc/kibana/operation/operation-post-saved-objects-import>
+//! The client uses the export and import APIs wherever possible, because the API for single objects is
+//! deprecated. <https://www.elastic.co/docs/api/doc/kibana/operation/operation-post-saved-objects-import>
 
 use cli::{Error, Result};
 use http_options::{Request, Site, percent_encode};
 use serde_json::{Value, json};
 
-use crate::object::{list, packed, text, unpacked};
+use crate::object::{array_items, from_wire, str_field, to_wire};
 
-/// No export is longer.
-const EXPORT_BYTES: u64 = 256 << 20;
-/// Servers read what older ones have exported, and not the other way round.
-const NEWER: &str = "export them from a server that is not newer than this one";
+/// Maximum size of an export response.
+const MAX_EXPORT_BYTES: u64 = 256 << 20;
+/// A server can import the exports of older versions, but not those of newer ones.
+const NEWER_EXPORT_HINT: &str = "export them from a server that is not newer than this one";
 
-/// A server, in one of its spaces.
+/// Client for the saved objects API of one space.
 #[derive(Debug)]
 pub(crate) struct Client {
-    pub(crate) site: Site,
+    pub(crate) api: Site,
     pub(crate) space: Option<String>,
     /// The tenant of `OpenSearch` Dashboards that a header selects.
     pub(crate) tenant: Option<String>,
@@ -26,38 +26,46 @@ pub(crate) struct Client {
 impl Client {
     fn request(&self, method: &str, path: &str) -> Request {
         let space = self.space.as_ref().map(|space| format!("/s/{}", percent_encode(space, "")));
-        let url = self.site.at(&format!("{}/api/{path}", space.unwrap_or_default()));
-        // Each of the two wants to see its own, and does not mind the other's.
+        let url = self.api.at(&format!("{}/api/{path}", space.unwrap_or_default()));
+        // Each server requires its own XSRF header, and ignores the other one.
         Request::new(method, &url).header("kbn-xsrf", "true").header("osd-xsrf", "true")
     }
 
-    /// Refuses what a newer server has exported, before anything is sent.
-    pub(crate) fn is_new_enough(&self, objects: &[Value]) -> Result<()> {
-        let numbers =
-            |version: &str| version.split('.').map_while(|it| it.parse::<u32>().ok()).collect::<Vec<_>>();
-        let made = objects.iter().map(|it| text(it, "coreMigrationVersion")).max_by_key(|it| numbers(it));
-        let Some(made) = made.filter(|it| !it.is_empty()) else { return Ok(()) };
-        let status: Value = self.site.ask(&self.request("GET", "status"))?;
-        let here = text(&status["version"], "number");
-        if numbers(made) <= numbers(here) || here.is_empty() {
+    /// Fails if the objects were exported from a version newer than the server's. Call it before any import.
+    pub(crate) fn check_version(&self, objects: &[Value]) -> Result<()> {
+        let parse_version = |version: &str| {
+            version.split('.').map_while(|component| component.parse::<u32>().ok()).collect::<Vec<_>>()
+        };
+        let export_version = objects
+            .iter()
+            .map(|object| str_field(object, "coreMigrationVersion"))
+            .max_by_key(|version| parse_version(version));
+        let Some(export_version) = export_version.filter(|version| !version.is_empty()) else {
+            return Ok(());
+        };
+        let status: Value = self.api.ask(&self.request("GET", "status"))?;
+        let server_version = str_field(&status["version"], "number");
+        if parse_version(export_version) <= parse_version(server_version) || server_version.is_empty() {
             return Ok(());
         }
-        let why = format!("the objects are from version {made}, but the server is {here}");
-        Err(Error::invalid(format!("asking {}", self.site.at("")), why).hint(NEWER))
+        let reason =
+            format!("the objects are from version {export_version}, but the server is {server_version}");
+        Err(Error::invalid(format!("asking {}", self.api.at("")), reason).hint(NEWER_EXPORT_HINT))
     }
 
-    /// What an export brings; none if an object that was asked for is not there.
-    pub(crate) fn export(&self, question: &Value) -> Result<Option<Vec<Value>>> {
+    /// Calls the export API. Returns `None` if a requested object does not exist.
+    pub(crate) fn export(&self, query: &Value) -> Result<Option<Vec<Value>>> {
         let request =
             self.request("POST", "saved_objects/_export").header("content-type", "application/json");
-        let request = request.body(question.to_string());
-        let text = self.site.patiently(&request, |answer| {
-            if answer.status() != 400 {
-                return answer.error_for_status()?.text(EXPORT_BYTES).map(Some);
+        let request = request.body(query.to_string());
+        let text = self.api.patiently(&request, |response| {
+            if response.status() != 400 {
+                return response.error_for_status()?.text(MAX_EXPORT_BYTES).map(Some);
             }
-            let told: Value = answer.json(EXPORT_BYTES)?;
-            let is_missing = list(&told["attributes"]["objects"]).any(|it| it["error"]["statusCode"] == 404);
-            let text = text(&told, "message").to_owned();
+            let body: Value = response.json(MAX_EXPORT_BYTES)?;
+            let is_missing = array_items(&body["attributes"]["objects"])
+                .any(|object| object["error"]["statusCode"] == 404);
+            let text = str_field(&body, "message").to_owned();
             if is_missing {
                 Ok(None)
             } else {
@@ -82,38 +90,38 @@ impl Client {
         }
     }
 
-    /// Imports objects over those that exist, and returns the server's report.
+    /// Imports objects, overwriting existing ones, and returns the server's report.
     pub(crate) fn import(&self, objects: &[&Value]) -> Result<Value> {
-        let lines: String = objects.iter().map(|object| format!("{}\n", packed(object))).collect();
-        let border = files::sha256_hex(lines.as_bytes());
+        let lines: String = objects.iter().map(|object| format!("{}\n", to_wire(object))).collect();
+        let boundary = files::sha256_hex(lines.as_bytes());
         let body = format!(
-            "--{border}\r\ncontent-disposition: form-data; name=\"file\"; filename=\"objects.ndjson\"\r\n\
-             content-type: application/ndjson\r\n\r\n{lines}\r\n--{border}--\r\n"
+            "--{boundary}\r\ncontent-disposition: form-data; name=\"file\"; filename=\"objects.ndjson\"\r\n\
+             content-type: application/ndjson\r\n\r\n{lines}\r\n--{boundary}--\r\n"
         );
         let request = self
             .request("POST", "saved_objects/_import?overwrite=true")
-            .header("content-type", &format!("multipart/form-data; boundary={border}"));
-        self.site.ask(&request.body(body)).map_err(hinted)
+            .header("content-type", &format!("multipart/form-data; boundary={boundary}"));
+        self.api.ask(&request.body(body)).map_err(add_version_hint)
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<Option<Value>> {
         let (kind, id) = name.split_once('/').unwrap_or_default();
-        let question = json!({"objects": [{"type": kind, "id": id}], "excludeExportDetails": true});
-        Ok(self.export(&question)?.and_then(|mut found| found.pop()).map(unpacked))
+        let query = json!({"objects": [{"type": kind, "id": id}], "excludeExportDetails": true});
+        Ok(self.export(&query)?.and_then(|mut objects| objects.pop()).map(from_wire))
     }
 
     pub(crate) fn delete(&self, name: &str) -> Result<()> {
         let request = self.request("DELETE", &format!("saved_objects/{}", percent_encode(name, "/")));
-        self.site.patiently(&request, |answer| match answer.status() {
+        self.api.patiently(&request, |response| match response.status() {
             404 => Ok(()),
-            _ => answer.error_for_status().map(drop),
+            _ => response.error_for_status().map(drop),
         })
     }
 }
 
-fn hinted(error: Error) -> Error {
+fn add_version_hint(error: Error) -> Error {
     if error.to_string().contains("more recent version of") {
-        return error.hint(NEWER);
+        return error.hint(NEWER_EXPORT_HINT);
     }
     error
 }

@@ -5,88 +5,97 @@ use std::collections::BTreeSet;
 use plan_apply::is_superset;
 use serde_json::Value;
 
-use crate::export::still;
-use crate::object::{DASHBOARD, FILE, KNOWN, Mark, VIEW, known, list, meaning, name, text};
+use crate::export::without_usage_data;
+use crate::object::{
+    DASHBOARD, EXPORT_TOKEN, Mark, SIGNIFICANT_KEYS, VIEW, array_items, name, normalize, significant_content,
+    str_field,
+};
 use crate::render::ID_PREFIX;
 
 /// The attributes of a data view that hold its users' formats and fields.
 const CUSTOM_FIELDS: [&str; 4] = ["fields", "fieldAttrs", "fieldFormatMap", "runtimeFieldMap"];
 
-/// Whether `live` has all that `wanted` has, and nothing that an earlier version of `wanted` left.
-pub(crate) fn is_same(live: &Value, wanted: &Value) -> bool {
-    let (live_content, wanted_content) = (meaning(live), meaning(wanted));
-    if !is_superset(&live_content, &wanted_content) {
+/// Whether `live` has everything in `desired`, and nothing left over from an earlier version of `desired`.
+pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
+    let (live_content, desired_content) = (normalize(live), normalize(desired));
+    if !is_superset(&live_content, &desired_content) {
         return false;
     }
-    if text(wanted, "type") == VIEW {
-        return is_same_view(live, wanted);
+    if str_field(desired, "type") == VIEW {
+        return is_same_view(live, desired);
     }
-    // A migration adds fields, and then only the digest in the mark tells which version was written.
-    let is_written_from_wanted = Mark::of(live).is_none_or(|mark| Some(mark) == Mark::of(wanted));
-    if is_from_document(wanted) {
-        is_written_from_wanted || known(&live_content) == known(&wanted_content)
-    } else if is_migrated(live, wanted) {
-        is_written_from_wanted || live_content == wanted_content
+    // A migration adds fields. After one, only the digest in the mark identifies the version that was
+    // written.
+    let is_written_from_desired =
+        Mark::from_object(live).is_none_or(|mark| Some(mark) == Mark::from_object(desired));
+    if is_from_document(desired) {
+        is_written_from_desired || significant_content(&live_content) == significant_content(&desired_content)
+    } else if is_migrated(live, desired) {
+        is_written_from_desired || live_content == desired_content
     } else {
-        live_content == wanted_content && named_references(live) == named_references(wanted)
+        live_content == desired_content && named_references(live) == named_references(desired)
     }
 }
 
-fn is_same_view(live: &Value, wanted: &Value) -> bool {
-    let (live_view, wanted_view) = (still(live), still(wanted));
-    let (attributes, wanted_attributes) = (&live_view["attributes"], &wanted_view["attributes"]);
-    let has_fields =
-        CUSTOM_FIELDS.iter().all(|it| wanted_attributes.get(it).is_none_or(|value| attributes[it] == *value));
-    let mut extra = entries(attributes).filter(|(name, _)| wanted_attributes.get(name).is_none());
-    has_fields && extra.all(|(name, value)| is_users_view_attribute(name, wanted) || is_empty(value))
+fn is_same_view(live: &Value, desired: &Value) -> bool {
+    let (live_view, desired_view) = (without_usage_data(live), without_usage_data(desired));
+    let (attributes, desired_attributes) = (&live_view["attributes"], &desired_view["attributes"]);
+    let has_fields = CUSTOM_FIELDS
+        .iter()
+        .all(|name| desired_attributes.get(name).is_none_or(|value| attributes[name] == *value));
+    let mut extra = entries(attributes).filter(|(name, _)| desired_attributes.get(name).is_none());
+    has_fields && extra.all(|(name, value)| is_unmanaged_view_attribute(name, desired) || is_empty(value))
 }
 
 /// A document describes only the title and the time field of a data view; an export describes all of it.
-fn is_users_view_attribute(name: &str, wanted: &Value) -> bool {
-    CUSTOM_FIELDS.contains(&name) || text(wanted, "id").starts_with(ID_PREFIX) && name != "timeFieldName"
+fn is_unmanaged_view_attribute(name: &str, desired: &Value) -> bool {
+    CUSTOM_FIELDS.contains(&name)
+        || str_field(desired, "id").starts_with(ID_PREFIX) && name != "timeFieldName"
 }
 
-/// Returns `wanted` with the attributes of `live` that are its users' to set.
-pub(crate) fn merge(live: &Value, wanted: &Value) -> Value {
-    let is_view = text(wanted, "type") == VIEW;
-    // Additions to an object that was also edited may need references that are replaced.
-    let keeps_additions = is_from_document(wanted) && Mark::of(live).is_some_and(|mark| mark.fits(live));
-    let mut merged = wanted.clone();
+/// Returns `desired` with those attributes of `live` that users may set.
+pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
+    let is_view = str_field(desired, "type") == VIEW;
+    // Additions are dropped if the object was also edited, because they may depend on references that are
+    // replaced.
+    let keeps_additions =
+        is_from_document(desired) && Mark::from_object(live).is_some_and(|mark| mark.matches(live));
+    let mut merged = desired.clone();
     for (name, value) in entries(&live["attributes"]) {
-        let wanted_value = wanted["attributes"].get(name);
-        let is_kept = if is_view {
-            wanted_value.is_none() && is_users_view_attribute(name, wanted)
+        let desired_value = desired["attributes"].get(name);
+        let should_keep = if is_view {
+            desired_value.is_none() && is_unmanaged_view_attribute(name, desired)
         } else {
             keeps_additions
-                && !KNOWN.contains(&name.as_str())
-                && wanted_value.is_none_or(is_empty)
+                && !SIGNIFICANT_KEYS.contains(&name.as_str())
+                && desired_value.is_none_or(is_empty)
                 && !is_empty(value)
         };
-        if is_kept {
+        if should_keep {
             merged["attributes"][name] = value.clone();
         }
     }
     merged
 }
 
-/// Whether a user changed an object. A data view also changes when it is only used.
+/// Whether a user changed an object. Ignores the changes that mere use makes to a data view.
 pub(crate) fn is_edited(live: &Value, earlier: &Value) -> bool {
-    let (live, earlier) = (still(live), still(earlier));
+    let (live, earlier) = (without_usage_data(live), without_usage_data(earlier));
     live["attributes"] != earlier["attributes"] || live["references"] != earlier["references"]
 }
 
 fn is_from_document(object: &Value) -> bool {
-    Mark::of(object).is_some_and(|mark| mark.token != FILE)
+    Mark::from_object(object).is_some_and(|mark| mark.token != EXPORT_TOKEN)
 }
 
-fn is_migrated(live: &Value, wanted: &Value) -> bool {
-    ["typeMigrationVersion", "migrationVersion"].iter().any(|version| live[version] != wanted[version])
+fn is_migrated(live: &Value, desired: &Value) -> bool {
+    ["typeMigrationVersion", "migrationVersion"].iter().any(|version| live[version] != desired[version])
 }
 
 /// The references with the names by which the attributes use them. Servers rename those of a dashboard.
 fn named_references(object: &Value) -> BTreeSet<(&str, String)> {
-    let references = list(&object["references"]).filter(|_| text(object, "type") != DASHBOARD);
-    references.map(|reference| (text(reference, "name"), name(reference))).collect()
+    let references = array_items(&object["references"]).filter(|_| str_field(object, "type") != DASHBOARD);
+    references.map(|reference| (str_field(reference, "name"), name(reference))).collect()
 }
 
 fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
@@ -112,12 +121,12 @@ mod tests {
 
     fn exported(kind: &str, attributes: &Value) -> Value {
         let mut object = json!({"type": kind, "id": "a", "attributes": attributes, "references": []});
-        Mark::put_of_file(&mut object);
+        Mark::stamp_exported(&mut object);
         object
     }
 
     #[test]
-    fn an_attribute_taken_out_of_an_export_is_a_difference_also_after_a_migration() {
+    fn attribute_removed_from_an_export_differs_even_after_a_migration() {
         let old = exported("lens", &json!({"title": "L", "state": {"query": "a", "limit": 5}}));
         let new = exported("lens", &json!({"title": "L", "state": {"query": "a"}}));
         assert!(is_same(&old, &old) && !is_same(&old, &new));
@@ -129,27 +138,27 @@ mod tests {
 
     #[test]
     fn swapped_references_are_a_difference() {
-        let with = |first: &str, second: &str| {
+        let lens_with = |first: &str, second: &str| {
             let mut lens = exported("lens", &json!({"title": "L"}));
             lens["references"] = json!([{"name": "left", "type": VIEW, "id": first}, {"name": "right", "type": VIEW, "id": second}]);
             lens
         };
-        assert!(!is_same(&with("a", "b"), &with("b", "a")));
+        assert!(!is_same(&lens_with("a", "b"), &lens_with("b", "a")));
     }
 
     #[test]
-    fn an_exported_view_loses_omitted_attributes_but_not_its_users_formats() {
+    fn merging_a_view_drops_omitted_attributes_but_keeps_custom_formats() {
         let live =
             exported(VIEW, &json!({"title": "l-*", "sourceFilters": "[1]", "fieldFormatMap": "{\"a\":1}"}));
-        let wanted = exported(VIEW, &json!({"title": "l-*"}));
-        assert!(!is_same(&live, &wanted));
-        let merged = merge(&live, &wanted);
+        let desired = exported(VIEW, &json!({"title": "l-*"}));
+        assert!(!is_same(&live, &desired));
+        let merged = merge(&live, &desired);
         assert_eq!(merged["attributes"], json!({"title": "l-*", "fieldFormatMap": "{\"a\":1}"}));
-        assert!(is_same(&merged, &wanted));
+        assert!(is_same(&merged, &desired));
     }
 
     #[test]
-    fn a_label_of_a_view_counts_and_its_popularity_does_not() {
+    fn compares_custom_labels_but_ignores_field_popularity() {
         let view = |field: &str| {
             exported(VIEW, &json!({"title": "l-*", "fieldAttrs": format!("{{\"a\":{field}}}")}))
         };

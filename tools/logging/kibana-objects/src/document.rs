@@ -1,4 +1,4 @@
-//! The document of views, searches and dashboards.
+//! Parses the YAML document that describes data views, searches and dashboards.
 
 use std::collections::BTreeMap;
 
@@ -7,26 +7,26 @@ use yaml::{Field, MappingReader, Problem, Problems, Value};
 
 use crate::measure::Measure;
 
-/// All that one document keeps.
+/// The data views, searches and dashboards of one document.
 #[derive(Debug)]
 pub(crate) struct Document {
-    /// Part of every identifier: no two documents have the same.
+    /// Part of every object ID, so it must be unique among documents.
     pub(crate) name: String,
     pub(crate) views: BTreeMap<String, View>,
     pub(crate) searches: BTreeMap<String, Search>,
     pub(crate) dashboards: BTreeMap<String, Dashboard>,
 }
 
-/// Which indexes are looked at.
+/// A data view: an index pattern and its time field.
 #[derive(Debug)]
 pub(crate) struct View {
     pub(crate) index: String,
-    pub(crate) time: String,
+    pub(crate) time_field: String,
 }
 
-/// Which events of a view: its name, and a question in the server's short form.
+/// A selection of events: the name of a data view, and a Lucene query.
 #[derive(Debug)]
-pub(crate) struct Events {
+pub(crate) struct EventQuery {
     pub(crate) view: String,
     pub(crate) query: String,
 }
@@ -34,47 +34,47 @@ pub(crate) struct Events {
 #[derive(Debug)]
 pub(crate) struct Search {
     pub(crate) title: String,
-    pub(crate) events: Events,
+    pub(crate) events: EventQuery,
     pub(crate) columns: Vec<String>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Dashboard {
     pub(crate) title: String,
-    pub(crate) about: Option<String>,
+    pub(crate) description: Option<String>,
     pub(crate) since: Duration,
     pub(crate) panels: Vec<Panel>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Panel {
-    /// How many of the 48 columns it takes.
+    /// Width in columns of the 48-column grid.
     pub(crate) width: u8,
-    pub(crate) shows: Shows,
+    pub(crate) content: PanelContent,
 }
 
 #[derive(Debug)]
-pub(crate) enum Shows {
-    /// The lines of a search, by its name.
-    Lines(String),
+pub(crate) enum PanelContent {
+    /// The results of the saved search with this name.
+    SavedSearch(String),
     Chart(Chart),
 }
 
 #[derive(Debug)]
 pub(crate) struct Chart {
     pub(crate) title: String,
-    pub(crate) events: Events,
+    pub(crate) events: EventQuery,
     pub(crate) measure: Measure,
-    pub(crate) kind: Kind,
+    pub(crate) kind: ChartKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    /// Over time; by the values of a field.
+pub(crate) enum ChartKind {
+    /// A histogram over time, optionally split by the values of a field.
     Count {
         by: Option<String>,
     },
-    /// The values of a field that have most.
+    /// A table of the top values of a field.
     Top {
         by: String,
         size: u16,
@@ -82,12 +82,12 @@ pub(crate) enum Kind {
     Number,
 }
 
-const TIME: &str = "@timestamp";
-const SINCE: std::time::Duration = std::time::Duration::from_hours(24);
+const DEFAULT_TIME_FIELD: &str = "@timestamp";
+const DEFAULT_TIME_RANGE: std::time::Duration = std::time::Duration::from_hours(24);
 const WIDTHS: [(&str, u8); 4] = [("quarter", 12), ("third", 16), ("half", 24), ("full", 48)];
-const COLUMNS: [&str; 1] = ["message"];
+const DEFAULT_COLUMNS: [&str; 1] = ["message"];
 
-/// Reads the document; everything that is wrong is told in one go.
+/// Parses the document, and returns all of its problems at once.
 pub(crate) fn parse(text: &str) -> Result<Document, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
@@ -101,74 +101,78 @@ pub(crate) fn parse(text: &str) -> Result<Document, Vec<Problem>> {
 fn decode(root: &Field) -> Option<Document> {
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
-    let name = keys.required("name", name);
-    let (known, found) = (names(keys.get("views").as_ref()), names(keys.get("searches").as_ref()));
-    let views = keys.required("views", |field| named(field, view));
-    let searches =
-        keys.optional_or("searches", BTreeMap::new(), |field| named(field, |it| search(it, &known)));
-    let dashboards = keys
-        .optional_or("dashboards", BTreeMap::new(), |field| named(field, |it| dashboard(it, &known, &found)));
+    let name = keys.required("name", decode_name);
+    let (view_names, search_names) =
+        (declared_names(keys.get("views").as_ref()), declared_names(keys.get("searches").as_ref()));
+    let views = keys.required("views", |field| decode_map(field, decode_view));
+    let searches = keys.optional_or("searches", BTreeMap::new(), |field| {
+        decode_map(field, |field| decode_search(field, &view_names))
+    });
+    let dashboards = keys.optional_or("dashboards", BTreeMap::new(), |field| {
+        decode_map(field, |field| decode_dashboard(field, &view_names, &search_names))
+    });
     keys.finish();
     Some(Document { name: name?, views: views?, searches, dashboards })
 }
 
-/// What may be referred to, even if something is wrong with it: that is told where it stands.
-fn names(field: Option<&Field>) -> Vec<String> {
+/// Returns the keys of a mapping, including those of invalid entries, so that a reference to one causes no
+/// second error.
+fn declared_names(field: Option<&Field>) -> Vec<String> {
     match field.map(Field::value) {
         Some(Value::Map(entries)) => entries.iter().map(|entry| entry.key.clone()).collect(),
         _ => Vec::new(),
     }
 }
 
-/// Things by names that may stand in an identifier.
-fn named<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<BTreeMap<String, T>> {
-    let all = field.entries()?.into_iter().filter_map(|(key, field)| {
-        if !is_name(key) {
+/// Decodes a mapping whose keys must be valid in an object ID.
+fn decode_map<T>(field: &Field, decode_value: impl Fn(&Field) -> Option<T>) -> Option<BTreeMap<String, T>> {
+    let entries = field.entries()?.into_iter().filter_map(|(key, field)| {
+        if !is_valid_name(key) {
             field.report("use lower-case letters, digits and dashes");
         }
-        Some((key.to_owned(), read(&field)?))
+        Some((key.to_owned(), decode_value(&field)?))
     });
-    Some(all.collect())
+    Some(entries.collect())
 }
 
-fn name(field: &Field) -> Option<String> {
+fn decode_name(field: &Field) -> Option<String> {
     let name = field.text()?;
-    if !is_name(&name) {
+    if !is_valid_name(&name) {
         field.report("use lower-case letters, digits and dashes");
     }
     Some(name)
 }
 
-fn is_name(text: &str) -> bool {
+fn is_valid_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
 }
 
-/// `logs-*`, or with more about it.
-fn view(field: &Field) -> Option<View> {
+/// Decodes a data view: either an index pattern such as `logs-*`, or a mapping with `index` and `time`.
+fn decode_view(field: &Field) -> Option<View> {
     if let Value::Text(index) = field.value() {
-        return Some(View { index: index.clone(), time: TIME.to_owned() });
+        return Some(View { index: index.clone(), time_field: DEFAULT_TIME_FIELD.to_owned() });
     }
     let mut keys = field.mapping()?;
     let index = keys.required("index", Field::text);
-    let time = keys.optional_or("time", TIME.to_owned(), Field::text);
+    let time_field = keys.optional_or("time", DEFAULT_TIME_FIELD.to_owned(), Field::text);
     keys.finish();
-    Some(View { index: index?, time })
+    Some(View { index: index?, time_field })
 }
 
-/// Where there is one view, nobody has to name it.
-fn events(of: &Field, keys: &mut MappingReader, views: &[String]) -> Option<Events> {
+/// Decodes `view` and `query`. `view` is optional if the document has only one data view.
+fn decode_event_query(parent: &Field, keys: &mut MappingReader, views: &[String]) -> Option<EventQuery> {
     let view = match keys.get("view") {
         Some(field) => one_of(&field, views),
         None if views.len() == 1 => Some(views[0].clone()),
         None => {
             if !views.is_empty() {
-                of.report_with_hint("which view?", format!("`view` is one of: {}", views.join(", ")));
+                parent.report_with_hint("which view?", format!("`view` is one of: {}", views.join(", ")));
             }
             None
         }
     };
     let query = keys.optional_or("query", String::new(), Field::text);
-    Some(Events { view: view?, query })
+    Some(EventQuery { view: view?, query })
 }
 
 fn one_of(field: &Field, names: &[String]) -> Option<String> {
@@ -176,88 +180,88 @@ fn one_of(field: &Field, names: &[String]) -> Option<String> {
         field.report(format!("there is no `{}`", field.text()?));
         return None;
     }
-    let words: Vec<_> = names.iter().map(|name| (name.as_str(), name.clone())).collect();
-    field.one_of(&words)
+    let choices: Vec<_> = names.iter().map(|name| (name.as_str(), name.clone())).collect();
+    field.one_of(&choices)
 }
 
-fn search(field: &Field, views: &[String]) -> Option<Search> {
+fn decode_search(field: &Field, views: &[String]) -> Option<Search> {
     let mut keys = field.mapping()?;
     let title = keys.required("title", Field::text);
-    let events = events(field, &mut keys, views);
-    let columns =
-        keys.optional_or("columns", COLUMNS.map(str::to_owned).into(), |field| field.list(Field::text));
+    let events = decode_event_query(field, &mut keys, views);
+    let columns = keys
+        .optional_or("columns", DEFAULT_COLUMNS.map(str::to_owned).into(), |field| field.list(Field::text));
     keys.finish();
     Some(Search { title: title?, events: events?, columns })
 }
 
-fn dashboard(field: &Field, views: &[String], searches: &[String]) -> Option<Dashboard> {
+fn decode_dashboard(field: &Field, views: &[String], searches: &[String]) -> Option<Dashboard> {
     let mut keys = field.mapping()?;
     let title = keys.required("title", Field::text);
-    let about = keys.optional("about", Field::text);
-    let since = keys.optional_or("since", SINCE.into(), Field::parse);
+    let description = keys.optional("about", Field::text);
+    let since = keys.optional_or("since", DEFAULT_TIME_RANGE.into(), Field::parse);
     let panels = keys.required("panels", |field| {
-        let panels = field.list(|it| panel(it, views, searches))?;
-        alike(field, &panels);
+        let panels = field.list(|field| decode_panel(field, views, searches))?;
+        check_unique_titles(field, &panels);
         Some(panels)
     });
     keys.finish();
-    Some(Dashboard { title: title?, about, since, panels: panels? })
+    Some(Dashboard { title: title?, description, since, panels: panels? })
 }
 
-/// The title tells a panel from the others, whatever their order is.
-fn alike(field: &Field, panels: &[Panel]) {
-    let mut known = BTreeMap::new();
+/// Reports chart titles that produce the same ID. IDs derive from titles, so that they survive reordering.
+fn check_unique_titles(field: &Field, panels: &[Panel]) {
+    let mut titles_by_slug = BTreeMap::new();
     for panel in panels {
-        let Shows::Chart(chart) = &panel.shows else { continue };
-        if let Some(other) = known.insert(step(&chart.title), &chart.title) {
-            field.report(format!("`{other}` and `{}` are too similar: change one title", chart.title));
+        let PanelContent::Chart(chart) = &panel.content else { continue };
+        if let Some(other_title) = titles_by_slug.insert(slug(&chart.title), &chart.title) {
+            field.report(format!("`{other_title}` and `{}` are too similar: change one title", chart.title));
         }
     }
 }
 
-/// A title as a part of an identifier.
-pub(crate) fn step(title: &str) -> String {
+/// Converts a title into a segment of an object ID.
+pub(crate) fn slug(title: &str) -> String {
     let lower = title.to_lowercase();
     let words = lower.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("-")
 }
 
-fn panel(field: &Field, views: &[String], searches: &[String]) -> Option<Panel> {
+fn decode_panel(field: &Field, views: &[String], searches: &[String]) -> Option<Panel> {
     let mut keys = field.mapping()?;
-    let kinds = ["count", "top", "number", "lines"].map(|word| (word, word));
+    let kinds = ["count", "top", "number", "lines"].map(|name| (name, name));
     let kind = keys.required("show", |field| field.one_of(&kinds));
-    let default = match kind {
+    let default_width = match kind {
         Some("lines") => 48,
         Some("number") => 12,
         _ => 24,
     };
-    let width = keys.optional_or("width", default, |field| field.one_of(&WIDTHS));
-    let shows = match kind? {
-        "lines" => keys.required("search", |field| one_of(field, searches)).map(Shows::Lines),
-        kind => chart(field, &mut keys, kind, views).map(Shows::Chart),
+    let width = keys.optional_or("width", default_width, |field| field.one_of(&WIDTHS));
+    let content = match kind? {
+        "lines" => keys.required("search", |field| one_of(field, searches)).map(PanelContent::SavedSearch),
+        kind => decode_chart(field, &mut keys, kind, views).map(PanelContent::Chart),
     };
     keys.finish();
-    Some(Panel { width, shows: shows? })
+    Some(Panel { width, content: content? })
 }
 
-fn chart(field: &Field, keys: &mut MappingReader, kind: &str, views: &[String]) -> Option<Chart> {
+fn decode_chart(field: &Field, keys: &mut MappingReader, kind: &str, views: &[String]) -> Option<Chart> {
     let title = keys.required("title", |field| {
         let title = field.text()?;
-        if step(&title).is_empty() {
+        if slug(&title).is_empty() {
             field.report("a title has letters or digits");
         }
         Some(title)
     });
-    let events = events(field, keys, views);
+    let events = decode_event_query(field, keys, views);
     let measure = keys.optional_or("measure", Measure::Count, Field::parse);
     let kind = match kind {
-        "count" => Some(Kind::Count { by: keys.optional("by", Field::text) }),
+        "count" => Some(ChartKind::Count { by: keys.optional("by", Field::text) }),
         "top" => {
             let by = keys.required("by", Field::text);
             let size = keys.optional_or("size", 10, |field| field.integer(1..=1000));
-            by.map(|by| Kind::Top { by, size })
+            by.map(|by| ChartKind::Top { by, size })
         }
-        _ => Some(Kind::Number),
+        _ => Some(ChartKind::Number),
     };
     Some(Chart { title: title?, events: events?, measure, kind: kind? })
 }
@@ -266,34 +270,38 @@ fn chart(field: &Field, keys: &mut MappingReader, kind: &str, views: &[String]) 
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> Vec<String> {
+    fn parse_errors(text: &str) -> Vec<String> {
         parse(text).unwrap_err().iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn what_is_named_and_not_there_is_told_with_its_line() {
+    fn reports_invalid_references_with_their_lines() {
         let text = "version: 1\nname: a\nviews: {logs: logs-*, web: web-*}\nsearches:\n  e: {title: E, view: log}\n\
             dashboards:\n  d:\n    title: D\n    panels:\n    - {show: lines, search: f}\n    - {show: number, title: N}\n";
-        let told = told(text);
-        assert_eq!(told.len(), 3, "{told:?}");
-        assert!(told[0].starts_with("line 5") && told[0].contains("did you mean `logs`?"), "{told:?}");
-        assert!(told[1].starts_with("line 10") && told[1].contains("not one of: e"), "{told:?}");
-        assert!(told[2].starts_with("line 11") && told[2].contains("which view?"), "{told:?}");
+        let errors = parse_errors(text);
+        assert_eq!(errors.len(), 3, "{errors:?}");
+        assert!(errors[0].starts_with("line 5") && errors[0].contains("did you mean `logs`?"), "{errors:?}");
+        assert!(errors[1].starts_with("line 10") && errors[1].contains("not one of: e"), "{errors:?}");
+        assert!(errors[2].starts_with("line 11") && errors[2].contains("which view?"), "{errors:?}");
     }
 
     #[test]
-    fn titles_that_make_the_same_identifier_are_refused() {
+    fn rejects_titles_with_the_same_slug() {
         let text = "version: 1\nname: a\nviews: {l: l-*}\ndashboards:\n  d:\n    title: D\n    panels:\n    \
             - {show: number, title: 'Errors!'}\n    - {show: number, title: errors}\n    - {show: number, title: Ошибки}\n";
-        assert!(told(text)[0].contains("`Errors!` and `errors` are too similar"), "{:?}", told(text));
+        assert!(
+            parse_errors(text)[0].contains("`Errors!` and `errors` are too similar"),
+            "{:?}",
+            parse_errors(text)
+        );
     }
 
     #[test]
-    fn the_only_view_needs_no_name() {
+    fn view_is_optional_if_there_is_only_one() {
         let text = "version: 1\nname: a\nviews: {l: {index: l-*, time: t}}\nsearches: {e: {title: E}}\n";
         let document = parse(text).unwrap();
         assert_eq!(
-            (document.searches["e"].events.view.as_str(), document.views["l"].time.as_str()),
+            (document.searches["e"].events.view.as_str(), document.views["l"].time_field.as_str()),
             ("l", "t")
         );
     }

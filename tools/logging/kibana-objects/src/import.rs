@@ -12,25 +12,32 @@ use serde_json::Value;
 
 use crate::client::Client;
 use crate::compare::is_same;
-use crate::object::{list, name, references, text};
+use crate::object::{array_items, name, references, str_field};
 
 /// Live objects by name; `None` if one does not exist.
-pub(crate) type Live = BTreeMap<String, Option<Value>>;
+pub(crate) type LiveObjects = BTreeMap<String, Option<Value>>;
 
-pub(crate) fn read_all(client: &Client, objects: &[&Value]) -> Result<Live> {
+pub(crate) fn read_all(client: &Client, objects: &[&Value]) -> Result<LiveObjects> {
     objects.iter().map(|object| Ok((name(object), client.find(&name(object))?))).collect()
 }
 
 /// Refuses the new objects whose import would replace a copy, and all that refer to them.
-pub(crate) fn refuse_copied(client: &Client, objects: &[&Value], live: &Live) -> Result<Vec<RefusedChange>> {
-    let new: Vec<_> = objects.iter().filter(|it| live.get(&name(it)).is_none_or(Option::is_none)).collect();
+pub(crate) fn refuse_copied(
+    client: &Client,
+    objects: &[&Value],
+    live: &LiveObjects,
+) -> Result<Vec<RefusedChange>> {
+    let new: Vec<_> =
+        objects.iter().filter(|object| live.get(&name(object)).is_none_or(Option::is_none)).collect();
     let mut refused = Vec::new();
-    for kind in new.iter().map(|it| text(it, "type")).collect::<BTreeSet<_>>() {
+    for kind in new.iter().map(|object| str_field(object, "type")).collect::<BTreeSet<_>>() {
         let existing = client.list(kind)?;
-        for object in new.iter().filter(|it| text(it, "type") == kind) {
-            let origin = object["originId"].as_str().unwrap_or(text(object, "id"));
-            if let Some(copy) = existing.iter().find(|it| it["id"] == origin || it["originId"] == origin) {
-                let title = text(&copy["attributes"], "title");
+        for object in new.iter().filter(|object| str_field(object, "type") == kind) {
+            let origin = object["originId"].as_str().unwrap_or(str_field(object, "id"));
+            if let Some(copy) =
+                existing.iter().find(|candidate| candidate["id"] == origin || candidate["originId"] == origin)
+            {
+                let title = str_field(&copy["attributes"], "title");
                 refused.push(RefusedChange {
                     name: name(object),
                     reason: format!(
@@ -49,11 +56,12 @@ pub(crate) fn refuse_copied(client: &Client, objects: &[&Value], live: &Live) ->
 /// Adds the objects that refer to a refused one, directly or not.
 fn refuse_dependents(objects: &[&Value], refused: &mut Vec<RefusedChange>) {
     let mut next = 0;
-    while let Some(missing) = refused.get(next).map(|it| it.name.clone()) {
-        for object in objects.iter().filter(|object| references(object).any(|it| it == missing)) {
-            if refused.iter().all(|it| it.name != name(object)) {
-                let by = format!("it refers to {missing}, which is not written");
-                refused.push(RefusedChange { name: name(object), reason: by, fix: None });
+    while let Some(missing) = refused.get(next).map(|rejection| rejection.name.clone()) {
+        for object in objects.iter().filter(|object| references(object).any(|reference| reference == missing))
+        {
+            if refused.iter().all(|rejection| rejection.name != name(object)) {
+                let reason = format!("it refers to {missing}, which is not written");
+                refused.push(RefusedChange { name: name(object), reason, fix: None });
             }
         }
         next += 1;
@@ -64,26 +72,27 @@ fn refuse_dependents(objects: &[&Value], refused: &mut Vec<RefusedChange>) {
 pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<RefusedChange>> {
     let before = read_all(client, objects)?;
     let mut refused = refuse_copied(client, objects, &before)?;
-    let is_refused =
-        |refused: &[RefusedChange], object: &Value| refused.iter().any(|it| it.name == name(object));
-    let objects: Vec<_> = objects.iter().copied().filter(|it| !is_refused(&refused, it)).collect();
+    let is_refused = |refused: &[RefusedChange], object: &Value| {
+        refused.iter().any(|rejection| rejection.name == name(object))
+    };
+    let objects: Vec<_> = objects.iter().copied().filter(|object| !is_refused(&refused, object)).collect();
     if objects.is_empty() {
         return Ok(refused);
     }
     let report = client.import(&objects)?;
-    refused.extend(list(&report["errors"]).map(refusal));
+    refused.extend(array_items(&report["errors"]).map(parse_import_error));
     for reverted in revert_redirected(client, &report, &objects, &before)? {
-        if refused.iter().all(|it| it.name != reverted.name) {
+        if refused.iter().all(|rejection| rejection.name != reverted.name) {
             refused.push(reverted);
         }
     }
     // After an error the server may have written the other objects, or none at all.
     for object in objects.iter().filter(|_| report["success"] != true) {
         if !is_refused(&refused, object)
-            && !client.find(&name(object))?.is_some_and(|it| is_same(&it, object))
+            && !client.find(&name(object))?.is_some_and(|live| is_same(&live, object))
         {
-            let by = "not written, since others are refused".to_owned();
-            refused.push(RefusedChange { name: name(object), reason: by, fix: None });
+            let reason = "not written, since others are refused".to_owned();
+            refused.push(RefusedChange { name: name(object), reason, fix: None });
         }
     }
     Ok(refused)
@@ -95,20 +104,21 @@ fn revert_redirected(
     client: &Client,
     report: &Value,
     objects: &[&Value],
-    before: &Live,
+    before: &LiveObjects,
 ) -> Result<Vec<RefusedChange>> {
     let mut refused = Vec::new();
     let mut created = Vec::new();
-    for result in list(&report["successResults"]).filter(|it| it["destinationId"].is_string()) {
-        let destination = format!("{}/{}", text(result, "type"), text(result, "destinationId"));
-        let (by, fix) = if result["overwrite"] == true {
+    for result in array_items(&report["successResults"]).filter(|result| result["destinationId"].is_string())
+    {
+        let destination = format!("{}/{}", str_field(result, "type"), str_field(result, "destinationId"));
+        let (reason, fix) = if result["overwrite"] == true {
             (format!("it was imported over {destination}, a copy that was made meanwhile"), None)
         } else {
             created.push(destination);
             let fix = "import it on another server, or write your own document".to_owned();
             ("another space has an object with this identifier".to_owned(), Some(fix))
         };
-        refused.push(RefusedChange { name: name(result), reason: by, fix });
+        refused.push(RefusedChange { name: name(result), reason, fix });
     }
     let redirected = refused.len();
     refuse_dependents(objects, &mut refused);
@@ -126,17 +136,21 @@ fn revert_redirected(
     Ok(refused)
 }
 
-/// What the server says of an object that it does not take.
-fn refusal(error: &Value) -> RefusedChange {
-    let why = &error["error"];
-    let missing: Vec<_> = list(&why["references"]).map(name).collect();
-    let more = if missing.is_empty() { text(why, "message").to_owned() } else { missing.join(", ") };
-    let by =
-        [text(why, "type"), &more].iter().filter(|it| !it.is_empty()).copied().collect::<Vec<_>>().join(": ");
-    let fix = match text(why, "type") {
+/// Converts an entry of the import report's `errors` into a rejection.
+fn parse_import_error(error: &Value) -> RefusedChange {
+    let cause = &error["error"];
+    let missing: Vec<_> = array_items(&cause["references"]).map(name).collect();
+    let detail = if missing.is_empty() { str_field(cause, "message").to_owned() } else { missing.join(", ") };
+    let reason = [str_field(cause, "type"), &detail]
+        .iter()
+        .filter(|part| !part.is_empty())
+        .copied()
+        .collect::<Vec<_>>()
+        .join(": ");
+    let fix = match str_field(cause, "type") {
         "missing_references" => Some("create what it refers to first"),
         "unsupported_type" => Some("this server has no such objects: take it out of the file"),
         _ => None,
     };
-    RefusedChange { name: name(error), reason: by, fix: fix.map(str::to_owned) }
+    RefusedChange { name: name(error), reason, fix: fix.map(str::to_owned) }
 }

@@ -91,6 +91,10 @@
 //! such dashboard; 2 invalid arguments or document, or the server refuses; 3 the server does not
 //! answer.
 
+// `document` parses the YAML and `render` turns it into saved objects; `saved` parses an exported file
+// instead. The plan/apply engine reads and writes the objects through `store::Store`, which uses `compare` to
+// detect differences, `import` to write, and `client` for requests. `object::Mark` records which document
+// owns an object.
 mod chart;
 mod client;
 mod compare;
@@ -119,11 +123,11 @@ use crate::store::{Owner, Store};
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Job,
+    command: Action,
 }
 
 #[derive(Subcommand)]
-enum Job {
+enum Action {
     /// Print the saved objects for a document
     Render {
         #[command(flatten)]
@@ -138,18 +142,18 @@ enum Job {
         #[arg(value_name = "TITLE")]
         titles: Vec<String>,
         #[command(flatten)]
-        place: Place,
+        target: SpaceOptions,
         /// Time limit for the whole run
         #[arg(long, value_name = "TIME", default_value = "5m")]
         timeout: Duration,
     },
     #[command(flatten)]
-    Keep(ObjectCommand<Kibana>),
+    Reconcile(ObjectCommand<ReconcileOptions>),
 }
 
-/// A server, and a space of it.
+/// Options that select a server and one of its spaces.
 #[derive(Clone, Debug, Group)]
-struct Place {
+struct SpaceOptions {
     /// Kibana space [default: the default space]
     #[arg(long, value_name = "NAME")]
     space: Option<String>,
@@ -157,11 +161,12 @@ struct Place {
     server: Server,
 }
 
-/// The server, and what may be done to others' objects there.
+/// Options of `check`, `plan`, `apply` and `undo`: the server, and whether objects may be overwritten or
+/// pruned.
 #[derive(Clone, Debug, Group)]
-struct Kibana {
+struct ReconcileOptions {
     #[command(flatten)]
-    place: Place,
+    target: SpaceOptions,
     /// Replace objects that others made or changed
     #[arg(long)]
     overwrite: bool,
@@ -170,91 +175,95 @@ struct Kibana {
     prune: bool,
 }
 
-/// What should be there.
+/// The saved objects that should exist on the server.
 #[derive(Default)]
-struct Kept {
+struct DesiredObjects {
     objects: Vec<Value>,
-    /// None for a file of objects.
+    /// Identifies the document's objects; `None` if the input is an export file.
     owner: Option<Owner>,
 }
 
-/// A file of objects may be as long as servers take one.
-const FILE_BYTES: u64 = 26_214_400;
+/// Maximum size of the input: the import limit of the servers.
+const MAX_FILE_BYTES: u64 = 26_214_400;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Job::Render { document, space } => {
-            let kept = kept(&document.file, space.as_deref())?;
-            kept.objects
+    match &args.command {
+        Action::Render { document, space } => {
+            let desired = read_desired(&document.file, space.as_deref())?;
+            desired
+                .objects
                 .iter()
-                .try_for_each(|it| out.write(format!("{}\n", object::packed(it)).as_bytes()))?;
+                .try_for_each(|object| out.write(format!("{}\n", object::to_wire(object)).as_bytes()))?;
             Ok(Answer::Yes)
         }
-        Job::Export { titles, place, timeout } => {
-            let look = RunContext::with_timeout(**timeout)?;
-            export::run(&place.client(&look)?, titles, out)
+        Action::Export { titles, target, timeout } => {
+            let limits = RunContext::with_timeout(**timeout)?;
+            export::run(&target.client(&limits)?, titles, out)
         }
-        Job::Keep(verb) => keep(verb, out),
+        Action::Reconcile(command) => reconcile(command, out),
     }
 }
 
-fn keep(verb: &ObjectCommand<Kibana>, out: &mut Out) -> cli::Result {
-    let space = match verb {
+fn reconcile(command: &ObjectCommand<ReconcileOptions>, out: &mut Out) -> cli::Result {
+    let space = match command {
         ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
-            job.options().place.space.as_deref()
+            job.options().target.space.as_deref()
         }
         ObjectCommand::Undo { .. } => None,
     };
-    // The document is read before the server is reached, and says how its objects are found there.
-    let read = RefCell::new(Kept::default());
-    let open = |kibana: &Kibana, look: &RunContext| {
-        let client = kibana.place.client(look)?;
-        let Kept { objects, owner } = read.take();
-        client.is_new_enough(&objects)?;
-        Store::open(client, &objects, owner, kibana.overwrite, kibana.prune)
+    // The input is read before the store is opened, and the store needs its objects and owner.
+    let loaded = RefCell::new(DesiredObjects::default());
+    let open = |options: &ReconcileOptions, limits: &RunContext| {
+        let client = options.target.client(limits)?;
+        let DesiredObjects { objects, owner } = loaded.take();
+        client.check_version(&objects)?;
+        Store::open(client, &objects, owner, options.overwrite, options.prune)
     };
-    verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
-        let kept = kept(input, space)?;
-        let wanted = kept
+    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+        let desired = read_desired(input, space)?;
+        let entries = desired
             .objects
             .iter()
-            .map(|it| DesiredObject { name: object::name(it), object: Some(it.clone()) })
+            .map(|object| DesiredObject { name: object::name(object), object: Some(object.clone()) })
             .collect();
-        read.replace(kept);
-        Ok(wanted)
+        loaded.replace(desired);
+        Ok(entries)
     })
 }
 
-impl Place {
-    fn client(&self, look: &RunContext) -> cli::Result<Client> {
+impl SpaceOptions {
+    fn client(&self, limits: &RunContext) -> cli::Result<Client> {
         let tenant =
             ["securitytenant", "security_tenant"].iter().find_map(|name| self.server.plain_header(name));
         Ok(Client {
-            site: self.server.site(look)?,
+            api: self.server.site(limits)?,
             space: self.space.clone(),
             tenant: tenant.map(str::to_owned),
         })
     }
 }
 
-/// Reads a document, or a file of objects.
-fn kept(input: &Input, space: Option<&str>) -> cli::Result<Kept> {
-    let kept = input.parse_document_with_limit(FILE_BYTES, |text| {
+/// Reads a YAML document or an export file.
+fn read_desired(input: &Input, space: Option<&str>) -> cli::Result<DesiredObjects> {
+    let desired = input.parse_document_with_limit(MAX_FILE_BYTES, |text| {
         if text.trim_start().starts_with('{') && text.contains("\"attributes\"") {
             let mut objects = saved::parse(text)?;
-            objects.iter_mut().for_each(Mark::put_of_file);
-            return Ok(Kept { objects, owner: None });
+            objects.iter_mut().for_each(Mark::stamp_exported);
+            return Ok(DesiredObjects { objects, owner: None });
         }
         let document = document::parse(text)
             .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>())?;
-        Ok(Kept { objects: render::objects(&document, space), owner: Some(Owner::new(&document, space)) })
+        Ok(DesiredObjects {
+            objects: render::objects(&document, space),
+            owner: Some(Owner::new(&document, space)),
+        })
     })?;
-    if kept.objects.is_empty() {
+    if desired.objects.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "there are no views, searches or dashboards"));
     }
-    Ok(kept)
+    Ok(desired)
 }

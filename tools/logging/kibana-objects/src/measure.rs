@@ -1,4 +1,4 @@
-//! What is measured of events: `count`, `sum(http.response.body.bytes)`.
+//! The metric of a chart, such as `count` or `sum(http.response.body.bytes)`.
 
 use std::str::FromStr;
 
@@ -6,33 +6,36 @@ use serde_json::{Value, json};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Measure {
-    /// How many there are.
+    /// The number of events.
     Count,
-    /// Something about the values of a field.
-    Of { what: &'static str, field: String },
+    /// An aggregation of the values of a field, such as `sum`.
+    Field { aggregation: &'static str, field: String },
 }
 
-/// Our words, and Kibana's.
-const WORDS: [(&str, &str); 5] =
+/// The name of each aggregation in the document, and in Kibana.
+const AGGREGATIONS: [(&str, &str); 5] =
     [("sum", "sum"), ("average", "avg"), ("min", "min"), ("max", "max"), ("unique", "cardinality")];
 
 impl Measure {
-    /// As the first aggregation of a chart.
+    /// Renders the measure as the first aggregation of a chart.
     pub(crate) fn aggregation(&self) -> Value {
         let (kind, params) = match self {
             Self::Count => ("count", json!({})),
-            Self::Of { what, field } => (*what, json!({"field": field})),
+            Self::Field { aggregation, field } => (*aggregation, json!({"field": field})),
         };
         json!({"id": "1", "enabled": true, "type": kind, "schema": "metric", "params": params})
     }
 
-    /// What stands at the axis.
+    /// Returns the label of the value axis.
     pub(crate) fn label(&self) -> String {
         match self {
             Self::Count => "Count".to_owned(),
-            Self::Of { what, field } => {
-                let word = WORDS.iter().find(|(_, theirs)| theirs == what).map_or(*what, |(ours, _)| ours);
-                format!("{word} of {field}")
+            Self::Field { aggregation, field } => {
+                let name = AGGREGATIONS
+                    .iter()
+                    .find(|(_, kibana_name)| kibana_name == aggregation)
+                    .map_or(*aggregation, |(name, _)| name);
+                format!("{name} of {field}")
             }
         }
     }
@@ -46,14 +49,16 @@ impl FromStr for Measure {
             return Ok(Self::Count);
         }
         let parts = text.strip_suffix(')').and_then(|text| text.split_once('('));
-        let known = parts.and_then(|(word, field)| {
-            let (_, what) = WORDS.iter().find(|(ours, _)| *ours == word.trim())?;
-            Some(Self::Of { what, field: field.trim().to_owned() })
+        let measure = parts.and_then(|(function, field)| {
+            let (_, aggregation) = AGGREGATIONS.iter().find(|(name, _)| *name == function.trim())?;
+            Some(Self::Field { aggregation, field: field.trim().to_owned() })
         });
-        known.filter(|it| !matches!(it, Self::Of { field, .. } if field.is_empty())).ok_or_else(|| {
-            let words = WORDS.map(|(ours, _)| format!("{ours}(FIELD)")).join(", ");
-            format!("`{text}` is not one of: count, {words}")
-        })
+        measure
+            .filter(|measure| !matches!(measure, Self::Field { field, .. } if field.is_empty()))
+            .ok_or_else(|| {
+                let choices = AGGREGATIONS.map(|(name, _)| format!("{name}(FIELD)")).join(", ");
+                format!("`{text}` is not one of: count, {choices}")
+            })
     }
 }
 
@@ -62,12 +67,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_measure_is_a_count_or_something_about_a_field() {
+    fn parses_field_aggregations_and_rejects_invalid_ones() {
         let average: Measure = "average(http.ms)".parse().unwrap();
         assert_eq!(average.aggregation()["type"], "avg");
         assert_eq!(average.label(), "average of http.ms");
-        for wrong in ["", "sum", "sum()", "median(x)", "sum(x"] {
-            assert!(wrong.parse::<Measure>().is_err(), "{wrong}");
+        for invalid in ["", "sum", "sum()", "median(x)", "sum(x"] {
+            assert!(invalid.parse::<Measure>().is_err(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Saved objects: their form between us and a server, what of it says something, and whose they are.
+//! Saved objects: conversion to and from the wire format, normalization for comparison, and ownership marks.
 //!
 //! <https://www.elastic.co/docs/extend/kibana/saved-objects/export>
 
@@ -6,13 +6,16 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-/// Attributes that are JSON in a text. Here they are JSON: a change of them can be read.
-const TEXTS: [&str; 5] = ["visState", "uiStateJSON", "searchSourceJSON", "panelsJSON", "optionsJSON"];
-/// What changes without anybody changing the object.
-const RESTLESS: [&str; 6] = ["version", "updated_at", "updated_by", "created_at", "created_by", "namespaces"];
-/// Names of what says something, in whatever depth. Servers add others of their own when they take an
-/// object, and again with later versions; these do not make it another one.
-pub(crate) const KNOWN: [&str; 34] = [
+/// Attributes that the server stores as JSON in a string. They are parsed here, so that a diff of them is
+/// readable.
+const JSON_STRING_ATTRIBUTES: [&str; 5] =
+    ["visState", "uiStateJSON", "searchSourceJSON", "panelsJSON", "optionsJSON"];
+/// Fields that the server sets, and that can change although the object was not edited.
+const VOLATILE_FIELDS: [&str; 6] =
+    ["version", "updated_at", "updated_by", "created_at", "created_by", "namespaces"];
+/// The keys, at any depth, that define the content of a rendered object. Servers add other keys on import and
+/// on upgrades; those do not count as changes.
+pub(crate) const SIGNIFICANT_KEYS: [&str; 34] = [
     "aggs",
     "attributes",
     "columns",
@@ -49,21 +52,21 @@ pub(crate) const KNOWN: [&str; 34] = [
     "y",
 ];
 
-/// What the servers call each kind.
+/// The saved object types, as the servers name them.
 pub(crate) const VIEW: &str = "index-pattern";
 pub(crate) const SEARCH: &str = "search";
 pub(crate) const CHART: &str = "visualization";
 pub(crate) const DASHBOARD: &str = "dashboard";
 
-/// Those that have a description, of what a dashboard may lead to.
-const DESCRIBED: [&str; 5] = [DASHBOARD, SEARCH, CHART, "lens", "map"];
+/// The types in a dashboard's export that have a description, and so can carry a [`Mark`].
+const TYPES_WITH_DESCRIPTION: [&str; 5] = [DASHBOARD, SEARCH, CHART, "lens", "map"];
 
-/// As a server gives it, made readable, without what changes by itself.
-pub(crate) fn unpacked(mut object: Value) -> Value {
+/// Converts an object from the wire format: parses the JSON strings and drops the volatile fields.
+pub(crate) fn from_wire(mut object: Value) -> Value {
     if let Some(fields) = object.as_object_mut() {
-        fields.retain(|name, _| !RESTLESS.contains(&name.as_str()));
+        fields.retain(|name, _| !VOLATILE_FIELDS.contains(&name.as_str()));
     }
-    each_text(&mut object["attributes"], &|value| {
+    for_each_json_attribute(&mut object["attributes"], &|value| {
         if let Some(Ok(content)) = value.as_str().map(serde_json::from_str::<Value>)
             && (content.is_object() || content.is_array())
         {
@@ -73,10 +76,10 @@ pub(crate) fn unpacked(mut object: Value) -> Value {
     object
 }
 
-/// As a server takes it.
-pub(crate) fn packed(object: &Value) -> Value {
+/// Converts an object to the wire format, with JSON strings.
+pub(crate) fn to_wire(object: &Value) -> Value {
     let mut object = object.clone();
-    each_text(&mut object["attributes"], &|value| {
+    for_each_json_attribute(&mut object["attributes"], &|value| {
         if !value.is_string() {
             *value = value.to_string().into();
         }
@@ -84,170 +87,179 @@ pub(crate) fn packed(object: &Value) -> Value {
     object
 }
 
-/// The innermost first, so that it is a text where what holds it becomes one.
-fn each_text(value: &mut Value, change: &impl Fn(&mut Value)) {
+/// Calls `change` on each of the `JSON_STRING_ATTRIBUTES`, at any depth.
+fn for_each_json_attribute(value: &mut Value, change: &impl Fn(&mut Value)) {
     for (name, value) in value.as_object_mut().into_iter().flatten() {
-        if TEXTS.contains(&name.as_str()) {
+        if JSON_STRING_ATTRIBUTES.contains(&name.as_str()) {
             change(value);
         } else {
-            each_text(value, change);
+            for_each_json_attribute(value, change);
         }
     }
 }
 
-/// `dashboard/bareplane.logs.overview`.
+/// Returns an object's name as `TYPE/ID`, such as `dashboard/bareplane.logs.overview`.
 pub(crate) fn name(object: &Value) -> String {
-    format!("{}/{}", text(object, "type"), text(object, "id"))
+    format!("{}/{}", str_field(object, "type"), str_field(object, "id"))
 }
 
-pub(crate) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
+pub(crate) fn str_field<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
-pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
 /// The names of the objects that an object refers to.
 pub(crate) fn references(object: &Value) -> impl Iterator<Item = String> {
-    list(&object["references"]).map(name)
+    array_items(&object["references"]).map(name)
 }
 
-/// What an object says, however a server has put it.
-pub(crate) fn meaning(object: &Value) -> Value {
+/// Returns the content of an object in a form that does not depend on the server's version.
+pub(crate) fn normalize(object: &Value) -> Value {
     let mut attributes = object["attributes"].clone();
-    lift_tab(&mut attributes);
-    let references: Vec<_> = list(&object["references"]).collect();
+    flatten_first_tab(&mut attributes);
+    let references: Vec<_> = array_items(&object["references"]).collect();
     let panels = attributes["panelsJSON"].as_array_mut().into_iter().flatten();
-    panels.filter(|panel| panel.is_object()).for_each(|panel| same_panel(panel, &references));
-    if let Some(about) = attributes["description"].as_str() {
-        attributes["description"] = Mark::split(about).0.into();
+    panels.filter(|panel| panel.is_object()).for_each(|panel| normalize_panel(panel, &references));
+    if let Some(description) = attributes["description"].as_str() {
+        attributes["description"] = Mark::split(description).0.into();
     }
-    // Lists of an index's fields are read again, and count how often each was looked at.
-    for lost in ["fields", "fieldAttrs"] {
-        take(&mut attributes, lost);
+    // The server refreshes the field lists and counts each field's use, so they are not content.
+    for key in ["fields", "fieldAttrs"] {
+        remove_key(&mut attributes, key);
     }
     if attributes["description"].is_null() {
-        take(&mut attributes, "description");
+        remove_key(&mut attributes, "description");
     }
     let references: BTreeSet<_> = references.into_iter().map(name).collect();
     json!({"attributes": attributes, "references": references})
 }
 
-/// A panel by what it shows and where. Servers name panels and references anew: `panel_1`, `1:panel_1`.
-fn same_panel(panel: &mut Value, references: &[&Value]) {
-    let link = text(panel, "panelRefName").to_owned();
-    let leads = |it: &&&Value| {
-        let theirs = text(it, "name");
-        theirs == link || theirs.ends_with(&format!(":{link}"))
+/// Reduces a panel to the object it shows and its position. Servers rename panels and references: `panel_1`,
+/// `1:panel_1`.
+fn normalize_panel(panel: &mut Value, references: &[&Value]) {
+    let ref_name = str_field(panel, "panelRefName").to_owned();
+    let is_target = |reference: &&&Value| {
+        let candidate = str_field(reference, "name");
+        candidate == ref_name || candidate.ends_with(&format!(":{ref_name}"))
     };
-    if let Some(shown) = references.iter().find(leads).filter(|_| !link.is_empty()) {
-        panel["shows"] = name(shown).into();
-        take(panel, "type");
+    if let Some(target) = references.iter().find(is_target).filter(|_| !ref_name.is_empty()) {
+        panel["shows"] = name(target).into();
+        remove_key(panel, "type");
     }
-    ["panelRefName", "panelIndex", "version"].iter().for_each(|name| take(panel, name));
-    take(&mut panel["gridData"], "i");
+    ["panelRefName", "panelIndex", "version"].iter().for_each(|name| remove_key(panel, name));
+    remove_key(&mut panel["gridData"], "i");
 }
 
-/// The newest servers keep a search in the first of its tabs.
-fn lift_tab(attributes: &mut Value) {
+/// Moves the attributes of a saved search's first tab to the top level. The newest servers store them in a
+/// tab.
+fn flatten_first_tab(attributes: &mut Value) {
     let Some(tabs) = attributes["tabs"].as_array_mut() else {
-        take(attributes, "tabs");
+        remove_key(attributes, "tabs");
         return;
     };
     let first = if tabs.is_empty() { Value::Null } else { tabs.remove(0) };
-    let is_only = tabs.is_empty();
+    let is_only_tab = tabs.is_empty();
     for (name, value) in first["attributes"].as_object().into_iter().flatten() {
         attributes[name] = value.clone();
     }
-    if is_only {
-        take(attributes, "tabs");
+    if is_only_tab {
+        remove_key(attributes, "tabs");
     }
 }
 
-fn take(value: &mut Value, name: &str) {
+fn remove_key(value: &mut Value, name: &str) {
     if let Some(fields) = value.as_object_mut() {
         fields.shift_remove(name);
     }
 }
 
-/// What stands at the end of a description: whose the object is, and what it said when it was written.
+/// The ownership mark at the end of a description: the object's document, and a digest of the content as it
+/// was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// The document.
-    pub(crate) of: String,
-    /// The same in a word that a search finds.
+    /// The name of the document.
+    pub(crate) document: String,
+    /// A hash of the document's name and space, as a single word that the server's search can find.
     pub(crate) token: String,
     pub(crate) digest: String,
 }
 
-const BEGINS: &str = "Kept as code (";
-/// In the place of a document's token: the object comes from a file of objects.
-pub(crate) const FILE: &str = "file";
+const MARK_PREFIX: &str = "Kept as code (";
+/// The token of an object that comes from an export file instead of a document.
+pub(crate) const EXPORT_TOKEN: &str = "file";
 
 impl Mark {
-    /// A description, and the mark at its end.
-    pub(crate) fn split(about: &str) -> (&str, Option<Self>) {
-        let found = about.rfind(BEGINS).and_then(|start| {
-            let mut words = about[start + BEGINS.len()..].trim_end().strip_suffix(')')?.split(' ');
-            let (of, token, digest) = (words.next()?, words.next()?, words.next()?);
-            let mark = Self { of: of.to_owned(), token: token.to_owned(), digest: digest.to_owned() };
-            words.next().is_none().then_some((start, mark))
+    /// Splits a description into the user's text and the mark at its end.
+    pub(crate) fn split(description: &str) -> (&str, Option<Self>) {
+        let found = description.rfind(MARK_PREFIX).and_then(|start| {
+            let mut parts = description[start + MARK_PREFIX.len()..].trim_end().strip_suffix(')')?.split(' ');
+            let (document, token, digest) = (parts.next()?, parts.next()?, parts.next()?);
+            let mark =
+                Self { document: document.to_owned(), token: token.to_owned(), digest: digest.to_owned() };
+            parts.next().is_none().then_some((start, mark))
         });
         match found {
-            Some((start, mark)) => (about[..start].trim_end(), Some(mark)),
-            None => (about, None),
+            Some((start, mark)) => (description[..start].trim_end(), Some(mark)),
+            None => (description, None),
         }
     }
 
-    /// The mark of an object.
-    pub(crate) fn of(object: &Value) -> Option<Self> {
+    /// Returns the mark in an object's description, if there is one.
+    pub(crate) fn from_object(object: &Value) -> Option<Self> {
         Self::split(object["attributes"]["description"].as_str()?).1
     }
 
-    /// Puts it at the end of the object's description, in the place of another.
-    pub(crate) fn put(object: &mut Value, of: &str, token: &str) {
-        let about = Self::split(text(&object["attributes"], "description")).0.to_owned();
-        object["attributes"]["description"] = about.as_str().into();
+    /// Appends a mark to the object's description, replacing any existing one.
+    pub(crate) fn stamp(object: &mut Value, document: &str, token: &str) {
+        let description = Self::split(str_field(&object["attributes"], "description")).0.to_owned();
+        object["attributes"]["description"] = description.as_str().into();
         let digest = digest(object, token);
-        let space = if about.is_empty() { "" } else { " " };
-        object["attributes"]["description"] = format!("{about}{space}{BEGINS}{of} {token} {digest})").into();
+        let separator = if description.is_empty() { "" } else { " " };
+        object["attributes"]["description"] =
+            format!("{description}{separator}{MARK_PREFIX}{document} {token} {digest})").into();
     }
 
-    /// Marks what comes from a file of objects, unless it still is as its document says.
-    pub(crate) fn put_of_file(object: &mut Value) {
-        let is_marked = Self::of(object).is_some_and(|mark| mark.token != FILE && mark.fits(object));
-        if DESCRIBED.contains(&text(object, "type")) && !is_marked {
-            Self::put(object, "export", FILE);
+    /// Marks an object from an export file, unless it has a document's mark and is unchanged since.
+    pub(crate) fn stamp_exported(object: &mut Value) {
+        let is_marked =
+            Self::from_object(object).is_some_and(|mark| mark.token != EXPORT_TOKEN && mark.matches(object));
+        if TYPES_WITH_DESCRIPTION.contains(&str_field(object, "type")) && !is_marked {
+            Self::stamp(object, "export", EXPORT_TOKEN);
         }
     }
 
-    /// Whether the object says what it said when it was written.
-    pub(crate) fn fits(&self, object: &Value) -> bool {
+    /// Whether the object's content is unchanged since the mark was written.
+    pub(crate) fn matches(&self, object: &Value) -> bool {
         self.digest == digest(object, &self.token)
     }
 }
 
-/// Eight digits of what an object says. In one that people made by hand, anything may say something.
+/// Returns eight hex digits of a hash of the object's content. For an exported object all keys count, because
+/// users may have set any of them.
 fn digest(object: &Value, token: &str) -> String {
-    let meaning = meaning(object);
-    let mut said = if token == FILE { meaning } else { known(&meaning) };
-    said.sort_all_objects();
-    word(&said.to_string())
+    let normalized = normalize(object);
+    let mut content = if token == EXPORT_TOKEN { normalized } else { significant_content(&normalized) };
+    content.sort_all_objects();
+    short_hash(&content.to_string())
 }
 
-/// A short word that stands for a text.
-pub(crate) fn word(text: &str) -> String {
+/// Returns the first eight hex digits of the SHA-256 of a text.
+pub(crate) fn short_hash(text: &str) -> String {
     files::sha256_hex(text.as_bytes())[..8].to_owned()
 }
 
-pub(crate) fn known(value: &Value) -> Value {
+pub(crate) fn significant_content(value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
-            let fields = fields.iter().filter(|(name, _)| KNOWN.contains(&name.as_str()));
-            Value::Object(fields.map(|(name, value)| (name.clone(), known(value))).collect::<Map<_, _>>())
+            let fields = fields.iter().filter(|(name, _)| SIGNIFICANT_KEYS.contains(&name.as_str()));
+            Value::Object(
+                fields.map(|(name, value)| (name.clone(), significant_content(value))).collect::<Map<_, _>>(),
+            )
         }
-        Value::Array(items) => items.iter().map(known).collect(),
+        Value::Array(items) => items.iter().map(significant_content).collect(),
         other => other.clone(),
     }
 }

@@ -1,17 +1,17 @@
-//! A file of saved objects, as `export` and the servers themselves make it.
+//! Parses an NDJSON file of saved objects, as written by `export` or by a server.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Deserializer, Value};
 
-use crate::object::{list, name, text, unpacked};
+use crate::object::{array_items, from_wire, name, str_field};
 
-/// Reads all objects; whatever one refers to has to be there as well.
+/// Parses all objects. Every referenced object must be in the file too.
 pub(crate) fn parse(input: &str) -> Result<Vec<Value>, Vec<String>> {
     let mut objects = Vec::new();
     for (n, value) in Deserializer::from_str(input).into_iter::<Value>().enumerate() {
         let value = value.map_err(|error| vec![format!("object {}: {error}", n + 1)])?;
-        // The servers end with a summary.
+        // A server's export ends with a summary line.
         if value["exportedCount"].is_number() {
             continue;
         }
@@ -23,21 +23,22 @@ pub(crate) fn parse(input: &str) -> Result<Vec<Value>, Vec<String>> {
                 n + 1
             )]);
         }
-        objects.push(unpacked(value));
+        objects.push(from_wire(value));
     }
     let names: BTreeSet<_> = objects.iter().map(name).collect();
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     if names.len() < objects.len() {
-        wrong.push("an object occurs twice".to_owned());
+        problems.push("an object occurs twice".to_owned());
     }
     for object in &objects {
-        let missing = list(&object["references"]).map(name).filter(|it| !names.contains(it));
-        let title = text(&object["attributes"], "title");
-        wrong.extend(
-            missing.map(|it| format!("{} ({title}) refers to {it}, which does not exist", name(object))),
-        );
+        let missing =
+            array_items(&object["references"]).map(name).filter(|reference| !names.contains(reference));
+        let title = str_field(&object["attributes"], "title");
+        problems.extend(missing.map(|reference| {
+            format!("{} ({title}) refers to {reference}, which does not exist", name(object))
+        }));
     }
-    if wrong.is_empty() { Ok(objects) } else { Err(wrong) }
+    if problems.is_empty() { Ok(objects) } else { Err(problems) }
 }
 
 #[cfg(test)]
@@ -45,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_object_refers_to_has_to_be_there() {
+    fn rejects_missing_references_and_duplicates() {
         let view = r#"{"type":"index-pattern","id":"v","attributes":{"title":"l-*"},"references":[]}"#;
         let search = r#"{"type":"search","id":"s","attributes":{"title":"S"},"references":[{"name":"i","type":"index-pattern","id":"v"}]}"#;
         let summary = r#"{"exportedCount":2,"missingRefCount":0,"missingReferences":[]}"#;
@@ -58,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_saved_object_is_refused() {
+    fn rejects_json_that_is_not_a_saved_object() {
         for text in ["{}", "{\"type\": 1", "[1]", "{\"type\":\"search\",\"id\":\"s\",\"attributes\":[]}"] {
             assert!(parse(text).is_err(), "{text}");
         }

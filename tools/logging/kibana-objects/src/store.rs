@@ -1,4 +1,4 @@
-//! The saved objects of a space, as objects of the change engine.
+//! Adapts the saved objects of a space to the plan/apply engine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::document::Document;
-use crate::import::{self, Live};
-use crate::object::{CHART, DASHBOARD, Mark, SEARCH, VIEW, name, references, text};
+use crate::import::{self, LiveObjects};
+use crate::object::{CHART, DASHBOARD, Mark, SEARCH, VIEW, name, references, str_field};
 use crate::{compare, render};
 
 /// The types that can refer to a view, a search or a chart.
@@ -32,30 +32,30 @@ impl Owner {
         Self { token: render::token(document, space), id_affixes: render::id_affixes(document, space) }
     }
 
-    /// A copy that a user saves has the mark too, but an ID of its own.
+    /// Checks both the ID and the mark, because a copy that a user saves has the mark too, but another ID.
     fn owns(&self, object: &Value) -> bool {
-        let (id, (prefix, suffix)) = (text(object, "id"), &self.id_affixes);
+        let (id, (prefix, suffix)) = (str_field(object, "id"), &self.id_affixes);
         id.starts_with(prefix)
             && id.ends_with(suffix)
-            && Mark::of(object).is_some_and(|it| it.token == self.token)
+            && Mark::from_object(object).is_some_and(|mark| mark.token == self.token)
     }
 }
 
 #[derive(Debug)]
 pub(crate) struct Store {
     client: Client,
-    /// None for a file of objects, and for undo.
+    /// Identifies the document's objects; `None` for an export file, and during `undo`.
     owner: Option<Owner>,
-    /// Replace what others have changed.
+    /// Whether to replace objects that users have changed.
     overwrite: bool,
-    /// Remove what the document no longer has.
+    /// Whether to delete objects that are no longer in the document.
     prune: bool,
-    cache: Live,
+    cache: LiveObjects,
     /// The objects that cannot be imported because of a copy.
-    copied: Vec<RefusedChange>,
-    /// The objects that stay without `prune`.
+    blocked_by_copies: Vec<RefusedChange>,
+    /// The objects that are no longer in the document, and stay because `prune` is off.
     unpruned: Vec<String>,
-    /// The live data views that undo replaces by a journal of an early release.
+    /// The live data views that `undo` replaces from a journal written by an early release.
     legacy_views: BTreeMap<String, Value>,
 }
 
@@ -69,14 +69,14 @@ impl Store {
     ) -> Result<Self> {
         let objects: Vec<_> = objects.iter().collect();
         let cache = import::read_all(&client, &objects)?;
-        let copied = import::refuse_copied(&client, &objects, &cache)?;
+        let blocked_by_copies = import::refuse_copied(&client, &objects, &cache)?;
         Ok(Self {
             client,
             owner,
             overwrite,
             prune,
             cache,
-            copied,
+            blocked_by_copies,
             unpruned: Vec::new(),
             legacy_views: BTreeMap::new(),
         })
@@ -88,22 +88,23 @@ impl Store {
         for kind in REFERRING_TYPES {
             referring.extend(self.client.list(kind)?);
         }
-        let mut unused: BTreeSet<_> = names.iter().map(|it| (*it).to_owned()).collect();
+        let mut unused: BTreeSet<_> = names.iter().map(|name| (*name).to_owned()).collect();
         let mut refused = Vec::new();
-        while let Some((used, user)) = referring
-            .iter()
-            .filter(|object| !unused.contains(&name(object)))
-            .find_map(|object| Some((references(object).find(|it| unused.contains(it))?, object)))
+        while let Some((used, referrer)) =
+            referring.iter().filter(|object| !unused.contains(&name(object))).find_map(|object| {
+                Some((references(object).find(|reference| unused.contains(reference))?, object))
+            })
         {
             unused.remove(&used);
-            let by = format!("{} ({}) refers to it", name(user), text(&user["attributes"], "title"));
+            let reason =
+                format!("{} ({}) refers to it", name(referrer), str_field(&referrer["attributes"], "title"));
             refused.push(RefusedChange {
                 name: used,
-                reason: by,
+                reason,
                 fix: Some("change or delete that object first".to_owned()),
             });
         }
-        names.iter().filter(|it| unused.contains(**it)).try_for_each(|it| self.client.delete(it))?;
+        names.iter().filter(|name| unused.contains(**name)).try_for_each(|name| self.client.delete(name))?;
         Ok(refused)
     }
 }
@@ -114,11 +115,12 @@ fn needs_overwrite(name: &str, reason: &str) -> RefusedChange {
 }
 
 impl ObjectServer for Store {
-    /// The UUID in Kibana's status belongs to one process of a deployment, so the URL has to do.
+    /// Identifies the target by its URL, because the UUID in Kibana's status differs for each process of a
+    /// deployment.
     fn target(&mut self) -> Result<ServerIdentity> {
-        let Client { site, space, tenant } = &self.client;
+        let Client { api, space, tenant } = &self.client;
         let target =
-            ServerIdentity::new("url", site.at("")).with("space", space.as_deref().unwrap_or("default"));
+            ServerIdentity::new("url", api.at("")).with("space", space.as_deref().unwrap_or("default"));
         Ok(target.with("tenant", tenant.as_deref().unwrap_or("default")))
     }
 
@@ -146,29 +148,31 @@ impl ObjectServer for Store {
         self.client.delete(name)
     }
 
-    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
-        compare::is_same(live, wanted)
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
+        compare::is_same(live, desired)
     }
 
     fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
-        wanted: &Value,
+        desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
-        match self.copied.iter().find(|it| it.name == name) {
+        match self.blocked_by_copies.iter().find(|rejection| rejection.name == name) {
             Some(refused) => Err(refused.clone()),
-            None => Ok(live.map_or_else(|| wanted.clone(), |live| compare::merge(live, wanted))),
+            None => Ok(live.map_or_else(|| desired.clone(), |live| compare::merge(live, desired))),
         }
     }
 
     fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
-        let reason = match Mark::of(live) {
+        let reason = match Mark::from_object(live) {
             _ if self.overwrite => return None,
-            Some(mark) if !mark.fits(live) => "it was changed since kibana-objects wrote it",
+            Some(mark) if !mark.matches(live) => "it was changed since kibana-objects wrote it",
             Some(_) if self.owner.as_ref().is_none_or(|owner| owner.owns(live)) => return None,
             Some(_) => "it was written from an export, or from another document",
-            None if text(live, "type") == VIEW => "it differs, and a view does not record who changed it",
+            None if str_field(live, "type") == VIEW => {
+                "it differs, and a view does not record who changed it"
+            }
             None => "not managed here: its description has no mark of kibana-objects",
         };
         Some(needs_overwrite(name, reason))
@@ -178,9 +182,10 @@ impl ObjectServer for Store {
         compare::is_edited(live, read_back)
     }
 
-    /// Such a journal cannot tell which formats users have added to a view since, so `make` keeps them all.
+    /// A journal of an early release does not show which formats users have added to a view since, so all of
+    /// them are kept.
     fn is_original(&mut self, name: &str, live: &Value, _applied_at: SystemTime) -> Result<bool> {
-        if text(live, "type") == VIEW {
+        if str_field(live, "type") == VIEW {
             self.legacy_views.insert(name.to_owned(), live.clone());
         }
         Ok(true)
@@ -191,24 +196,27 @@ impl ObjectServer for Store {
     }
 
     fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
-        let to_write = |one: &DesiredObject| {
-            let object = one.object.as_ref()?;
+        let to_write = |change: &DesiredObject| {
+            let object = change.object.as_ref()?;
             Some(
                 self.legacy_views
-                    .get(&one.name)
+                    .get(&change.name)
                     .map_or_else(|| object.clone(), |live| compare::merge(live, object)),
             )
         };
         let written: Vec<_> = changes.iter().filter_map(to_write).collect();
-        let removed: Vec<_> =
-            changes.iter().filter(|one| one.object.is_none()).map(|one| one.name.as_str()).collect();
+        let removed: Vec<_> = changes
+            .iter()
+            .filter(|change| change.object.is_none())
+            .map(|change| change.name.as_str())
+            .collect();
         let mut refused = import::run(&self.client, &written.iter().collect::<Vec<_>>())?;
         if !refused.is_empty() {
-            // What was refused may still show them.
-            let by = "not removed, since others are refused";
-            refused.extend(removed.iter().map(|it| RefusedChange {
-                name: (*it).to_owned(),
-                reason: by.to_owned(),
+            // The old versions of the rejected objects may still refer to the objects that would be removed.
+            let reason = "not removed, since others are refused";
+            refused.extend(removed.iter().map(|name| RefusedChange {
+                name: (*name).to_owned(),
+                reason: reason.to_owned(),
                 fix: None,
             }));
         } else if !removed.is_empty() {
@@ -217,15 +225,15 @@ impl ObjectServer for Store {
         Ok(refused)
     }
 
-    fn list_orphans(&mut self, wanted: &[DesiredObject]) -> Result<Vec<String>> {
+    fn list_orphans(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
         let Some(owner) = &self.owner else { return Ok(Vec::new()) };
-        let question =
+        let query =
             json!({"type": [DASHBOARD, SEARCH, CHART], "search": owner.token, "excludeExportDetails": true});
-        let found = self.client.export(&question)?.unwrap_or_default();
-        let ours = found.iter().filter(|it| owner.owns(it));
+        let found = self.client.export(&query)?.unwrap_or_default();
+        let owned = found.iter().filter(|object| owner.owns(object));
         let mut names: Vec<_> =
-            ours.map(name).filter(|it| wanted.iter().all(|one| one.name != *it)).collect();
-        // By their names dashboards go before what they show.
+            owned.map(name).filter(|name| desired.iter().all(|object| object.name != *name)).collect();
+        // Sorting by name puts dashboards before the searches and visualizations that they show.
         names.sort();
         if !self.prune && !names.is_empty() {
             cli::warn_with_hint(
@@ -237,7 +245,7 @@ impl ObjectServer for Store {
         Ok(names)
     }
 
-    fn unresolved_findings(&mut self, _wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, _desired: &[DesiredObject]) -> Result<Vec<Finding>> {
         Ok(self.unpruned.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)).collect())
     }
 }

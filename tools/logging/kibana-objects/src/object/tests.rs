@@ -1,3 +1,4 @@
+//! Tests of the wire format, normalization and ownership marks.
 use std::collections::BTreeSet;
 
 use plan_apply::is_superset;
@@ -5,20 +6,21 @@ use plan_apply::is_superset;
 use super::*;
 use crate::{document, render};
 
-const TEXT: &str = "version: 1\nname: a\nviews: {l: l-*}\nsearches: {e: {title: E}}\ndashboards:\n  d:\n    title: D\n    about: All of it.\n    \
+const DOCUMENT: &str = "version: 1\nname: a\nviews: {l: l-*}\nsearches: {e: {title: E}}\ndashboards:\n  d:\n    title: D\n    about: All of it.\n    \
     panels:\n    - {show: number, title: N}\n    - {show: count, title: C, by: f}\n    - {show: top, title: T, by: f}\n    - {show: lines, search: e}\n";
 
 fn rendered() -> Vec<Value> {
-    render::objects(&document::parse(TEXT).unwrap(), None)
+    render::objects(&document::parse(DOCUMENT).unwrap(), None)
 }
 
 fn dashboard() -> Value {
     rendered().pop().unwrap()
 }
 
-/// What Kibana 8 makes of a dashboard when it takes it: other names of references and panels, and more about each.
-fn taken(object: &Value) -> Value {
-    let mut object = unpacked(packed(object));
+/// Simulates the import of a dashboard into Kibana 8, which renames references and panels and adds fields to
+/// them.
+fn imported(object: &Value) -> Value {
+    let mut object = from_wire(to_wire(object));
     object["typeMigrationVersion"] = "10.2.0".into();
     let panels = object["attributes"]["panelsJSON"].as_array_mut().unwrap();
     for (n, panel) in panels.iter_mut().enumerate() {
@@ -33,98 +35,111 @@ fn taken(object: &Value) -> Value {
 }
 
 #[test]
-fn an_object_comes_back_from_its_form_for_servers_as_it_was() {
+fn round_trips_through_the_wire_format() {
     for object in rendered() {
-        let packed = packed(&object);
+        let wire = to_wire(&object);
         assert!(
-            TEXTS.iter().all(|name| packed["attributes"].get(name).is_none_or(Value::is_string)),
-            "{packed}"
+            JSON_STRING_ATTRIBUTES
+                .iter()
+                .all(|name| wire["attributes"].get(name).is_none_or(Value::is_string)),
+            "{wire}"
         );
-        assert_eq!(unpacked(packed), object);
+        assert_eq!(from_wire(wire), object);
     }
 }
 
 #[test]
-fn what_a_server_adds_and_names_anew_makes_no_other_object() {
-    let (ours, theirs) = (dashboard(), taken(&dashboard()));
-    assert!(is_superset(&meaning(&theirs), &meaning(&ours)));
-    assert!(Mark::of(&theirs).unwrap().fits(&theirs));
+fn ignores_fields_that_the_server_adds_or_renames() {
+    let (desired, live) = (dashboard(), imported(&dashboard()));
+    assert!(is_superset(&normalize(&live), &normalize(&desired)));
+    assert!(Mark::from_object(&live).unwrap().matches(&live));
 }
 
 #[test]
-fn a_search_in_a_tab_is_the_same_search() {
+fn search_moved_into_a_tab_is_unchanged() {
     let search = rendered().remove(1);
-    let mut theirs = search.clone();
-    let Value::Object(mut attributes) = theirs["attributes"].take() else { panic!() };
-    let head = json!({"title": attributes.shift_remove("title"), "description": attributes.shift_remove("description")});
-    theirs["attributes"] = head;
-    theirs["attributes"]["tabs"] = json!([{"id": "1", "label": "Untitled", "attributes": attributes}]);
-    assert!(is_superset(&meaning(&theirs), &meaning(&search)));
-    assert!(Mark::of(&theirs).unwrap().fits(&theirs));
-    theirs["attributes"]["tabs"].as_array_mut().unwrap().push(json!({"id": "2", "attributes": {}}));
-    assert!(!Mark::of(&theirs).unwrap().fits(&theirs), "somebody added a tab");
+    let mut live = search.clone();
+    let Value::Object(mut attributes) = live["attributes"].take() else { panic!() };
+    let top_level = json!({"title": attributes.shift_remove("title"), "description": attributes.shift_remove("description")});
+    live["attributes"] = top_level;
+    live["attributes"]["tabs"] = json!([{"id": "1", "label": "Untitled", "attributes": attributes}]);
+    assert!(is_superset(&normalize(&live), &normalize(&search)));
+    assert!(Mark::from_object(&live).unwrap().matches(&live));
+    live["attributes"]["tabs"].as_array_mut().unwrap().push(json!({"id": "2", "attributes": {}}));
+    assert!(!Mark::from_object(&live).unwrap().matches(&live), "a user added a tab");
 }
 
 #[test]
-fn what_somebody_changes_is_noticed() {
+fn detects_user_edits() {
     let changes: [fn(&mut Value); 5] = [
-        |it| it["title"] = "Mine".into(),
-        |it| it["description"] = it["description"].as_str().unwrap().replace("All", "None").into(),
-        |it| it["panelsJSON"][0]["gridData"]["w"] = 48.into(),
-        |it| drop(it["panelsJSON"].as_array_mut().unwrap().pop()),
-        |it| it["panelsJSON"][0]["panelRefName"] = "panel_1".into(),
+        |attributes| attributes["title"] = "Mine".into(),
+        |attributes| {
+            attributes["description"] =
+                attributes["description"].as_str().unwrap().replace("All", "None").into();
+        },
+        |attributes| attributes["panelsJSON"][0]["gridData"]["w"] = 48.into(),
+        |attributes| drop(attributes["panelsJSON"].as_array_mut().unwrap().pop()),
+        |attributes| attributes["panelsJSON"][0]["panelRefName"] = "panel_1".into(),
     ];
     for (n, change) in changes.iter().enumerate() {
-        let mut theirs = taken(&dashboard());
-        change(&mut theirs["attributes"]);
-        assert!(!Mark::of(&theirs).unwrap().fits(&theirs), "change {n}");
-        assert!(!is_superset(&meaning(&theirs), &meaning(&dashboard())), "change {n}");
+        let mut live = imported(&dashboard());
+        change(&mut live["attributes"]);
+        assert!(!Mark::from_object(&live).unwrap().matches(&live), "change {n}");
+        assert!(!is_superset(&normalize(&live), &normalize(&dashboard())), "change {n}");
     }
 }
 
 #[test]
-fn in_what_people_made_anything_may_say_something() {
+fn every_key_of_an_exported_object_is_significant() {
     let lens = json!({"type": "lens", "id": "l", "attributes": {"title": "L", "state": {"layers": [{"color": "red"}]}}});
     let mut marked = lens.clone();
-    Mark::put_of_file(&mut marked);
-    assert!(is_superset(&meaning(&marked), &meaning(&lens)) && Mark::of(&marked).unwrap().fits(&marked));
-    let mut again = marked.clone();
-    Mark::put_of_file(&mut again);
-    assert_eq!(again, marked);
+    Mark::stamp_exported(&mut marked);
+    assert!(
+        is_superset(&normalize(&marked), &normalize(&lens))
+            && Mark::from_object(&marked).unwrap().matches(&marked)
+    );
+    let mut marked_twice = marked.clone();
+    Mark::stamp_exported(&mut marked_twice);
+    assert_eq!(marked_twice, marked);
     marked["attributes"]["state"]["layers"][0]["color"] = "blue".into();
-    assert!(!Mark::of(&marked).unwrap().fits(&marked));
+    assert!(!Mark::from_object(&marked).unwrap().matches(&marked));
 }
 
 #[test]
-fn an_object_of_a_document_stays_one_in_a_file_until_somebody_changes_it() {
+fn export_keeps_the_document_mark_until_the_object_is_edited() {
     let mut object = dashboard();
-    Mark::put_of_file(&mut object);
+    Mark::stamp_exported(&mut object);
     assert_eq!(object, dashboard());
     object["attributes"]["title"] = "Mine".into();
-    Mark::put_of_file(&mut object);
-    let mark = Mark::of(&object).unwrap();
+    Mark::stamp_exported(&mut object);
+    let mark = Mark::from_object(&object).unwrap();
     assert!(
-        mark.token == FILE
-            && mark.fits(&object)
-            && text(&object["attributes"], "description").starts_with("All of it. Kept")
+        mark.token == EXPORT_TOKEN
+            && mark.matches(&object)
+            && str_field(&object["attributes"], "description").starts_with("All of it. Kept")
     );
 }
 
 #[test]
-fn a_mark_is_the_end_of_a_description_and_no_part_of_it() {
+fn splits_the_mark_from_the_description() {
     let object = dashboard();
-    let (about, mark) = Mark::split(text(&object["attributes"], "description"));
-    assert_eq!((about, mark.unwrap().of.as_str()), ("All of it.", "a"));
+    let (description, mark) = Mark::split(str_field(&object["attributes"], "description"));
+    assert_eq!((description, mark.unwrap().document.as_str()), ("All of it.", "a"));
     assert_eq!(Mark::split("Kept as code (by us)"), ("Kept as code (by us)", None));
 }
 
 #[test]
-fn every_name_that_says_something_is_written_by_us() {
-    fn names(value: &Value, all: &mut BTreeSet<String>) {
-        all.extend(value.as_object().into_iter().flat_map(Map::keys).cloned());
-        value.as_object().into_iter().flat_map(Map::values).chain(list(value)).for_each(|it| names(it, all));
+fn every_significant_key_occurs_in_rendered_objects() {
+    fn collect_keys(value: &Value, keys: &mut BTreeSet<String>) {
+        keys.extend(value.as_object().into_iter().flat_map(Map::keys).cloned());
+        value
+            .as_object()
+            .into_iter()
+            .flat_map(Map::values)
+            .chain(array_items(value))
+            .for_each(|child| collect_keys(child, keys));
     }
-    let mut all = BTreeSet::from(["tabs".to_owned()]);
-    rendered().iter().for_each(|object| names(&meaning(object), &mut all));
-    assert_eq!(KNOWN.iter().filter(|name| !all.contains(**name)).collect::<Vec<_>>(), [&""; 0]);
+    let mut keys = BTreeSet::from(["tabs".to_owned()]);
+    rendered().iter().for_each(|object| collect_keys(&normalize(object), &mut keys));
+    assert_eq!(SIGNIFICANT_KEYS.iter().filter(|name| !keys.contains(**name)).collect::<Vec<_>>(), [&""; 0]);
 }
