@@ -1,20 +1,20 @@
-//! An event, and what is added to it.
+//! Finds the pod UID in an event and appends fields to it, without parsing the JSON.
 
-/// What stands before the number of a pod, as log-parse writes it.
-const UID: &[u8] = b"\"kubernetes.pod.uid\":\"";
+/// The bytes that precede the pod UID in the output of log-parse.
+const POD_UID_KEY: &[u8] = b"\"kubernetes.pod.uid\":\"";
 
-/// The number of the event's pod; none if it is of no pod.
-pub(crate) fn uid(line: &[u8]) -> Option<&str> {
-    let at = memchr::memmem::find(line, UID)? + UID.len();
-    let length = memchr::memchr(b'"', &line[at..])?;
-    str::from_utf8(&line[at..at + length]).ok()
+/// Returns the UID of the event's pod, or `None` if the event has none.
+pub(crate) fn pod_uid(line: &[u8]) -> Option<&str> {
+    let start = memchr::memmem::find(line, POD_UID_KEY)? + POD_UID_KEY.len();
+    let length = memchr::memchr(b'"', &line[start..])?;
+    str::from_utf8(&line[start..start + length]).ok()
 }
 
-/// The event with these fields behind its own.
+/// Appends the event to `rows`, with `fields` inserted before its closing brace.
 pub(crate) fn write(line: &[u8], fields: Option<&str>, rows: &mut Vec<u8>) {
     match (fields, line.trim_ascii_end().strip_suffix(b"}")) {
-        (Some(fields), Some(own)) => {
-            rows.extend_from_slice(own);
+        (Some(fields), Some(unclosed)) => {
+            rows.extend_from_slice(unclosed);
             rows.push(b',');
             rows.extend_from_slice(fields.as_bytes());
             rows.push(b'}');
@@ -29,13 +29,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_keeps_its_own_fields_as_they_are() {
+    fn preserves_the_existing_fields_of_an_event() {
         let line = br#"{"message":"}","kubernetes.pod.uid":"7-a","n":1.50} "#;
-        assert_eq!(uid(line), Some("7-a"));
+        assert_eq!(pod_uid(line), Some("7-a"));
         let mut rows = Vec::new();
         write(line, Some(r#""a":1"#), &mut rows);
         write(b"{\"b\":2}", None, &mut rows);
-        let wanted = "{\"message\":\"}\",\"kubernetes.pod.uid\":\"7-a\",\"n\":1.50,\"a\":1}\n{\"b\":2}\n";
-        assert_eq!(String::from_utf8(rows).unwrap(), wanted);
+        let expected = "{\"message\":\"}\",\"kubernetes.pod.uid\":\"7-a\",\"n\":1.50,\"a\":1}\n{\"b\":2}\n";
+        assert_eq!(String::from_utf8(rows).unwrap(), expected);
     }
 }

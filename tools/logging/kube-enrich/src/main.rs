@@ -30,6 +30,8 @@
 //! 0 all events were passed on; 2 invalid arguments, kubeconfig or state, or an event of more than 16
 //! MiB; 3 reading or writing failed.
 
+// `line` finds the pod UID in each event and appends fields without parsing the JSON. `pods::PodCache`
+// supplies those fields, and refreshes them from the API server.
 mod line;
 mod pods;
 
@@ -42,7 +44,7 @@ use kube_options::ClusterArgs;
 use ndjson::{Line, LineReader};
 use process::StopSignal;
 
-use crate::pods::Pods;
+use crate::pods::PodCache;
 
 #[derive(Parser)]
 struct Args {
@@ -64,33 +66,33 @@ struct Args {
     state: StateArgs,
 }
 
-/// As efk-ship takes them.
-const LINE_BYTES: usize = 16 << 20;
-/// So much is written at once.
-const ROWS_BYTES: usize = 256 << 10;
+/// Maximum size of one event, the same as in efk-ship.
+const MAX_LINE_BYTES: usize = 16 << 20;
+/// Events are buffered up to this size before they are written.
+const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut pods = Pods::new(args)?;
+    let mut pods = PodCache::new(args)?;
     let mut rows = Vec::new();
-    let went = through(args, &mut pods, &mut rows, out);
+    let result = enrich_all(args, &mut pods, &mut rows, out);
     out.write(&rows)?;
-    went?;
+    result?;
     cli::verbose(pods.counts.to_string());
     Ok(Answer::Yes)
 }
 
-/// All events there are. What `rows` holds at the end is still to be written.
-fn through(args: &Args, pods: &mut Pods, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
+/// Enriches all input events. The caller must write the events that remain in `rows`, even after an error.
+fn enrich_all(args: &Args, pods: &mut PodCache, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-    let mut lines = LineReader::new(args.events.rows(&stop)?, LINE_BYTES);
+    let mut lines = LineReader::new(args.events.rows(&stop)?, MAX_LINE_BYTES);
     loop {
         while let Some(line) = lines.next_line() {
-            add(&line, pods, rows)?;
-            if rows.len() >= ROWS_BYTES {
+            enrich_line(&line, pods, rows)?;
+            if rows.len() >= WRITE_BUFFER_BYTES {
                 out.write(rows)?;
                 rows.clear();
             }
@@ -104,14 +106,14 @@ fn through(args: &Args, pods: &mut Pods, rows: &mut Vec<u8>, out: &mut Out) -> c
             break;
         }
     }
-    lines.unterminated_line().map_or(Ok(()), |line| add(&line, pods, rows))
+    lines.unterminated_line().map_or(Ok(()), |line| enrich_line(&line, pods, rows))
 }
 
-fn add(line: &Line, pods: &mut Pods, rows: &mut Vec<u8>) -> cli::Result<()> {
+fn enrich_line(line: &Line, pods: &mut PodCache, rows: &mut Vec<u8>) -> cli::Result<()> {
     if line.is_too_long() {
         return Err(Error::invalid(format!("reading line {}", line.number), "it is longer than 16 MiB"));
     }
-    let known = line::uid(line.bytes).map(|uid| pods.fields(uid)).transpose()?;
-    line::write(line.bytes, known.flatten(), rows);
+    let fields = line::pod_uid(line.bytes).map(|uid| pods.fields(uid)).transpose()?;
+    line::write(line.bytes, fields.flatten(), rows);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What is known of pods, and who is asked.
+//! A cache of pod metadata, refreshed from the API server and saved in the state file.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,149 +11,154 @@ use serde_json::Map;
 
 use crate::Args;
 
-/// The form of the state that is written now.
-const VERSION: u32 = 1;
-/// In seconds: the same question is not asked again before; what is older is asked for anew; what is
-/// gone is forgotten.
-const AGAIN: u64 = 5;
-const OLD: u64 = 60;
-const GONE: u64 = 600;
+/// Current format version of the state file.
+const STATE_VERSION: u32 = 1;
+/// Minimum time between two requests when an event names an unknown pod.
+const MIN_REFRESH_INTERVAL_SECS: u64 = 5;
+/// Age at which the cache is refreshed, even if all pods are known.
+const CACHE_TTL_SECS: u64 = 60;
+/// Time for which a deleted pod stays in the cache.
+const DELETED_POD_RETENTION_SECS: u64 = 600;
 
-/// Pods by their numbers.
-pub(crate) struct Pods {
+/// Pod metadata by pod UID.
+pub(crate) struct PodCache {
     client: Client,
     query: String,
     labels: Vec<String>,
-    wait: std::time::Duration,
+    request_timeout: std::time::Duration,
     state: StateArgs,
-    known: Known,
+    cached: CachedPods,
     pub(crate) counts: Counts,
-    /// What was told once is not told again.
-    told: bool,
+    /// Set after the first warning, because a run logs only one.
+    has_warned: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Known {
-    /// When the API was asked last, in seconds since 1970.
-    asked: u64,
+struct CachedPods {
+    /// Time of the last request to the API server, in seconds since the Unix epoch.
+    #[serde(rename = "asked")]
+    refreshed_at: u64,
     /// The `--node` and `--labels` of that request; absent in the states of early releases.
     #[serde(default)]
     selection: Option<(Option<String>, Vec<String>)>,
-    pods: BTreeMap<String, Entry>,
+    pods: BTreeMap<String, CachedPod>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Entry {
-    /// What is added to events.
+struct CachedPod {
+    /// The fields to add to the pod's events, as JSON without the braces.
     fields: String,
-    seen: u64,
+    #[serde(rename = "seen")]
+    last_seen_at: u64,
 }
 
-/// Events of pods.
+/// Numbers of events whose pod was, or was not, in the cache.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
-    known: u64,
-    unknown: u64,
+    hits: u64,
+    misses: u64,
 }
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} events of known pods, {} of unknown pods", self.known, self.unknown)
+        write!(f, "{} events of known pods, {} of unknown pods", self.hits, self.misses)
     }
 }
 
-impl Pods {
+impl PodCache {
     pub(crate) fn new(args: &Args) -> Result<Self> {
         let node = args
             .node
             .iter()
             .map(|node| format!("&fieldSelector=spec.nodeName%3D{}", http_client::percent_encode(node, "")));
-        let mut known: Known = args.state.load(VERSION)?.unwrap_or_default();
+        let mut cached: CachedPods = args.state.load(STATE_VERSION)?.unwrap_or_default();
         let selection = (args.node.clone(), args.labels.clone());
-        let is_other_selection = known.selection.as_ref().is_some_and(|saved| *saved != selection);
+        let is_other_selection = cached.selection.as_ref().is_some_and(|saved| *saved != selection);
         // After the clock was set back, the age of the cache is unknown.
-        if is_other_selection || known.asked > now() {
-            known.asked = 0;
+        if is_other_selection || cached.refreshed_at > unix_time() {
+            cached.refreshed_at = 0;
         }
-        known.selection = Some(selection);
+        cached.selection = Some(selection);
         Ok(Self {
             client: args.cluster.client()?,
-            // What the server has in memory is new enough.
+            // With `resourceVersion=0` the API server responds from its cache, which is recent enough.
             query: format!("resourceVersion=0{}", node.collect::<String>()),
             labels: args.labels.clone(),
-            wait: *args.wait,
+            request_timeout: *args.wait,
             state: args.state.clone(),
-            known,
+            cached,
             counts: Counts::default(),
-            told: false,
+            has_warned: false,
         })
     }
 
-    /// What is added to events of the pod; none if nobody knows it.
+    /// Returns the fields to add to a pod's events, refreshing the cache if needed. Returns `None` for an
+    /// unknown pod.
     pub(crate) fn fields(&mut self, uid: &str) -> Result<Option<&str>> {
-        let age = now().saturating_sub(self.known.asked);
-        if age >= OLD || age >= AGAIN && !self.known.pods.contains_key(uid) {
-            self.ask()?;
+        let age = unix_time().saturating_sub(self.cached.refreshed_at);
+        if age >= CACHE_TTL_SECS || age >= MIN_REFRESH_INTERVAL_SECS && !self.cached.pods.contains_key(uid) {
+            self.refresh()?;
         }
-        let entry = self.known.pods.get(uid);
+        let entry = self.cached.pods.get(uid);
         if entry.is_some() {
-            self.counts.known += 1;
+            self.counts.hits += 1;
         } else {
-            self.counts.unknown += 1;
+            self.counts.misses += 1;
         }
         Ok(entry.map(|entry| entry.fields.as_str()))
     }
 
-    /// Asks for all pods. Who does not answer holds nobody up: what was known still is.
-    fn ask(&mut self) -> Result<()> {
-        let pods = self.client.list::<Pod>("/api/v1/pods", &self.query, Instant::now() + self.wait);
-        self.known.asked = now();
+    /// Lists all pods and saves the state. If the request fails, logs a warning and keeps the cached pods.
+    fn refresh(&mut self) -> Result<()> {
+        let pods =
+            self.client.list::<Pod>("/api/v1/pods", &self.query, Instant::now() + self.request_timeout);
+        self.cached.refreshed_at = unix_time();
         match pods {
-            Ok(pods) => self.learn(&pods),
-            Err(error) => self.tell(format!("asking {}: {error}", self.client.server())),
+            Ok(pods) => self.update(&pods),
+            Err(error) => self.warn_once(format!("asking {}: {error}", self.client.server())),
         }
-        self.state.save(VERSION, &self.known)
+        self.state.save(STATE_VERSION, &self.cached)
     }
 
-    fn learn(&mut self, pods: &[Pod]) {
+    fn update(&mut self, pods: &[Pod]) {
         if pods.is_empty() {
-            self.tell("the API server has no pods there; is --node the node's name?".to_owned());
+            self.warn_once("the API server has no pods there; is --node the node's name?".to_owned());
         }
-        let has = |label: &String| pods.iter().any(|pod| pod.metadata.labels.contains_key(label));
-        if let Some(label) = self.labels.iter().find(|label| !pods.is_empty() && !has(label)) {
-            self.tell(format!("no pod has the label {label}"));
+        let is_used = |label: &String| pods.iter().any(|pod| pod.metadata.labels.contains_key(label));
+        if let Some(label) = self.labels.iter().find(|label| !pods.is_empty() && !is_used(label)) {
+            self.warn_once(format!("no pod has the label {label}"));
         }
-        let seen = self.known.asked;
+        let last_seen_at = self.cached.refreshed_at;
         for pod in pods {
-            let fields = fields(pod, &self.labels);
-            // The kubelet calls pods that it has from files by the hash of these.
+            let fields = render_fields(pod, &self.labels);
+            // The kubelet uses the hash of the manifest as the UID of a static pod.
             let hash = pod.metadata.annotations.get("kubernetes.io/config.hash");
             for uid in hash.into_iter().chain([&pod.metadata.uid]) {
-                self.known.pods.insert(uid.clone(), Entry { fields: fields.clone(), seen });
+                self.cached.pods.insert(uid.clone(), CachedPod { fields: fields.clone(), last_seen_at });
             }
         }
-        self.known.pods.retain(|_, entry| entry.seen + GONE >= seen);
+        self.cached.pods.retain(|_, entry| entry.last_seen_at + DELETED_POD_RETENTION_SECS >= last_seen_at);
     }
 
-    fn tell(&mut self, what: String) {
-        if !std::mem::replace(&mut self.told, true) {
-            cli::warn(what);
+    fn warn_once(&mut self, message: String) {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            cli::warn(message);
         }
     }
 }
 
-fn now() -> u64 {
+fn unix_time() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// Fields of an object, without its braces.
-fn fields(pod: &Pod, labels: &[String]) -> String {
-    let all = &pod.metadata.labels;
+/// Renders the metadata fields of a pod as a JSON object without its braces.
+fn render_fields(pod: &Pod, labels: &[String]) -> String {
+    let pod_labels = &pod.metadata.labels;
     let mut fields = Map::new();
     fields.insert("kubernetes.node.name".to_owned(), pod.spec.node_name.as_str().into());
     if let Some(owner) = pod.metadata.controller() {
-        // A deployment's pods belong to a set whose name ends with the hash of their template.
-        let hash = all.get("pod-template-hash").map(|hash| format!("-{hash}"));
+        // The pods of a Deployment belong to a ReplicaSet whose name ends with the pod template hash.
+        let hash = pod_labels.get("pod-template-hash").map(|hash| format!("-{hash}"));
         let deployment = hash.and_then(|hash| owner.name.strip_suffix(&hash));
         let (kind, name) = match deployment {
             Some(name) if owner.kind == "ReplicaSet" => ("deployment".to_owned(), name),
@@ -161,10 +166,10 @@ fn fields(pod: &Pod, labels: &[String]) -> String {
         };
         fields.insert(format!("kubernetes.{kind}.name"), name.into());
     }
-    let wanted = all.iter().filter(|(label, _)| labels.is_empty() || labels.contains(label));
-    let wanted: Map<_, _> = wanted.map(|(label, text)| (label.clone(), text.as_str().into())).collect();
-    if !wanted.is_empty() {
-        fields.insert("kubernetes.labels".to_owned(), wanted.into());
+    let selected = pod_labels.iter().filter(|(label, _)| labels.is_empty() || labels.contains(label));
+    let selected: Map<_, _> = selected.map(|(label, text)| (label.clone(), text.as_str().into())).collect();
+    if !selected.is_empty() {
+        fields.insert("kubernetes.labels".to_owned(), selected.into());
     }
     let text = serde_json::Value::from(fields).to_string();
     text[1..text.len() - 1].to_owned()
@@ -186,14 +191,16 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_its_deployments_and_has_the_labels_that_are_wanted() {
-        let told = fields(&pod("web-5d9c", "ReplicaSet"), &["app".to_owned()]);
-        let wanted = r#""kubernetes.deployment.name":"web","kubernetes.labels":{"app":"web \"1\""},"kubernetes.node.name":"w1""#;
-        let (told, wanted): (serde_json::Value, serde_json::Value) = (
-            serde_json::from_str(&format!("{{{told}}}")).unwrap(),
-            serde_json::from_str(&format!("{{{wanted}}}")).unwrap(),
+    fn renders_the_owner_and_the_selected_labels() {
+        let actual = render_fields(&pod("web-5d9c", "ReplicaSet"), &["app".to_owned()]);
+        let expected = r#""kubernetes.deployment.name":"web","kubernetes.labels":{"app":"web \"1\""},"kubernetes.node.name":"w1""#;
+        let (actual, expected): (serde_json::Value, serde_json::Value) = (
+            serde_json::from_str(&format!("{{{actual}}}")).unwrap(),
+            serde_json::from_str(&format!("{{{expected}}}")).unwrap(),
         );
-        assert_eq!(told, wanted);
-        assert!(fields(&pod("db", "StatefulSet"), &[]).contains(r#""kubernetes.statefulset.name":"db""#));
+        assert_eq!(actual, expected);
+        assert!(
+            render_fields(&pod("db", "StatefulSet"), &[]).contains(r#""kubernetes.statefulset.name":"db""#)
+        );
     }
 }
