@@ -58,6 +58,9 @@
 //! checkpoint, or another command between log-tail and log-parse changed the data; 3 reading or writing
 //! failed.
 
+// `blocks::BlockReader` splits the input into blocks of lines, each with the `log-lines` record that names
+// its source. `run` passes the blocks to the parser of the `log_lines` crate, writes the events, and saves
+// the checkpoint.
 mod blocks;
 mod run;
 
@@ -87,7 +90,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     checkpoint: Option<PathBuf>,
     #[command(flatten)]
-    at: cli::ClockArgs,
+    clock: cli::ClockArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }

@@ -1,4 +1,4 @@
-//! Lines in, rows out.
+//! Runs the parser over the input, writes the events, and handles `--checkpoint` and `--test`.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -10,54 +10,55 @@ use process::{InterruptibleReader, StopSignal};
 use text_input::InputReader;
 
 use crate::Args;
-use crate::blocks::Blocks;
+use crate::blocks::BlockReader;
 
-/// So much is written at once.
-const ROWS_BYTES: usize = 256 << 10;
+/// Events are buffered up to this size before they are written.
+const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-/// Makes rows of all lines.
+/// Parses all input lines and writes the events.
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut events = events(args);
-    let behind = match (&args.checkpoint, BatchId::current()?) {
+    let mut parser = new_parser(args);
+    let checkpoint = match (&args.checkpoint, BatchId::current()?) {
         (Some(path), Some(batch)) => {
-            let (behind, kept) = BatchState::open(path, &batch)?;
-            if let Some(kept) = kept {
-                events.restore(serde_json::from_slice(&kept).invalid(format!("reading {}", path.display()))?);
+            let (checkpoint, saved) = BatchState::open(path, &batch)?;
+            if let Some(saved) = saved {
+                parser
+                    .restore(serde_json::from_slice(&saved).invalid(format!("reading {}", path.display()))?);
             }
-            Some(behind)
+            Some(checkpoint)
         }
         (Some(_), None) => {
-            let why = "--checkpoint only applies under log-tail --into";
-            return Err(Error::invalid("reading arguments", why));
+            let reason = "--checkpoint only applies under log-tail --into";
+            return Err(Error::invalid("reading arguments", reason));
         }
         (None, _) => None,
     };
     let mut rows = Vec::new();
-    let went = through(args, &mut events, &mut rows, out);
-    match &behind {
-        Some(behind) if went.is_ok() => {
-            behind.save(&serde_json::to_vec(&events.pending()).invalid("writing the checkpoint")?)?;
+    let result = parse_all(args, &mut parser, &mut rows, out);
+    match &checkpoint {
+        Some(checkpoint) if result.is_ok() => {
+            checkpoint.save(&serde_json::to_vec(&parser.pending()).invalid("writing the checkpoint")?)?;
         }
         Some(_) => {}
-        // What a signal leaves behind is not lost.
-        None => events.flush(&mut rows),
+        // Without a checkpoint, write the unfinished events, so that a signal does not lose them.
+        None => parser.flush(&mut rows),
     }
     out.write(&rows)?;
     out.flush()?;
-    went.and_then(|()| told(args, events.counts()))
+    result.and_then(|()| report_counts(args, parser.counts()))
 }
 
-/// All lines there are.
-fn through(args: &Args, events: &mut LogParser, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
-    let mut blocks = blocks(&args.lines)?;
-    while let Some((head, lines)) = blocks.next()? {
-        events.parse_batch(head, lines, rows);
-        let is_waiting = blocks.is_waiting();
-        if rows.len() >= ROWS_BYTES || is_waiting {
+/// Parses all input lines. The caller must write the events that remain in `rows`.
+fn parse_all(args: &Args, parser: &mut LogParser, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
+    let mut blocks = open_input(&args.lines)?;
+    while let Some((header, lines)) = blocks.next_block()? {
+        parser.parse_batch(header, lines, rows);
+        let is_idle = blocks.would_block();
+        if rows.len() >= WRITE_BUFFER_BYTES || is_idle {
             out.write(rows)?;
             rows.clear();
         }
-        if is_waiting {
+        if is_idle {
             out.flush()?;
         }
         if out.is_closed() {
@@ -67,49 +68,49 @@ fn through(args: &Args, events: &mut LogParser, rows: &mut Vec<u8>, out: &mut Ou
     Ok(())
 }
 
-/// Says of each line how it is understood.
+/// Implements `--test`: prints the detected format of each line.
 pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
-    let (mut events, mut rows, mut known) = (events(args), Vec::new(), true);
-    let mut blocks = blocks(&args.lines)?;
-    while let Some((head, lines)) = blocks.next()? {
+    let (mut parser, mut rows, mut is_all_recognized) = (new_parser(args), Vec::new(), true);
+    let mut blocks = open_input(&args.lines)?;
+    while let Some((header, lines)) = blocks.next_block()? {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            let before = events.counts().clone();
-            events.parse_batch(&LogLines { quiet: false, ..head.clone() }, line, &mut rows);
-            let now = events.counts();
-            let like = like(&before, now);
-            known &= like != "text";
-            out.emit(&LogMatch { line: now.lines, like })?;
+            let before = parser.counts().clone();
+            parser.parse_batch(&LogLines { quiet: false, ..header.clone() }, line, &mut rows);
+            let after = parser.counts();
+            let format = detected_format(&before, after);
+            is_all_recognized &= format != "text";
+            out.emit(&LogMatch { line: after.lines, like: format })?;
             rows.clear();
         }
     }
-    Ok(Answer::from(known))
+    Ok(Answer::from(is_all_recognized))
 }
 
-fn events(args: &Args) -> LogParser {
+fn new_parser(args: &Args) -> LogParser {
     let rules = Rules { rules: args.rules.clone(), multiline_start: args.multiline_start.clone() };
-    LogParser::new(rules, &cli::rfc3339(args.at.time()).to_string())
+    LogParser::new(rules, &cli::rfc3339(args.clock.time()).to_string())
 }
 
-fn blocks(lines: &Input) -> cli::Result<Blocks<InputReader<InterruptibleReader<File>>>> {
+fn open_input(lines: &Input) -> cli::Result<BlockReader<InputReader<InterruptibleReader<File>>>> {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let input = lines.open().context(format!("reading {lines}"))?;
     let path = match lines {
         Input::Stdin => String::new(),
         Input::File(path) => path.display().to_string(),
     };
-    Ok(Blocks::new(InputReader::text(InterruptibleReader::new(input, &stop)), lines.to_string(), path))
+    Ok(BlockReader::new(InputReader::text(InterruptibleReader::new(input, &stop)), lines.to_string(), path))
 }
 
-/// What has one more than before.
-fn like(before: &Counts, now: &Counts) -> String {
-    let rules = before.rules.iter().zip(&now.rules).position(|(before, now)| before < now);
+/// Names the format of a line, by finding the counter that parsing it has increased.
+fn detected_format(before: &Counts, after: &Counts) -> String {
+    let rule_index = before.rules.iter().zip(&after.rules).position(|(before, after)| before < after);
     let kinds = [
-        (before.json < now.json, "json"),
-        (before.access < now.access, "access"),
-        (before.syslog < now.syslog, "syslog"),
-        (before.text < now.text, "text"),
+        (before.json < after.json, "json"),
+        (before.access < after.access, "access"),
+        (before.syslog < after.syslog, "syslog"),
+        (before.text < after.text, "text"),
     ];
-    match (rules, kinds.iter().find(|(more, _)| *more)) {
+    match (rule_index, kinds.iter().find(|(has_increased, _)| *has_increased)) {
         (Some(rule), _) => format!("rule {}", rule + 1),
         (None, Some((_, kind))) => (*kind).to_owned(),
         (None, None) => "goes on".to_owned(),
@@ -117,12 +118,12 @@ fn like(before: &Counts, now: &Counts) -> String {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-fn told(args: &Args, counts: &Counts) -> cli::Result {
+fn report_counts(args: &Args, counts: &Counts) -> cli::Result {
     let Counts { lines, joined, json, access, syslog, text, rules } = counts;
-    let own: u64 = rules.iter().sum();
-    let (text_of, events) = ("of no known form", counts.events());
+    let by_rules: u64 = rules.iter().sum();
+    let (text_label, events) = ("of no known form", counts.events());
     cli::verbose(format!(
-        "{lines} lines = {events} events + {joined} joined; {json} JSON, {access} requests, {syslog} syslog, {own} by rules, {text} {text_of}"
+        "{lines} lines = {events} events + {joined} joined; {json} JSON, {access} requests, {syslog} syslog, {by_rules} by rules, {text} {text_label}"
     ));
     args.metrics.write(&[
         ("log_parse_lines_total", "Lines read.", *lines as f64),
