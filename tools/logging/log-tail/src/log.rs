@@ -1,7 +1,7 @@
-//! A log: the file that is written, and those it was rotated into.
+//! A log: its active file, and the files that it was rotated into.
 //!
-//! Files are read one after the other, oldest first. They are known by what is in them: renamed,
-//! copied or compressed, a file is gone on with where reading was.
+//! The files are read in order, oldest first. They are identified by their content, so reading resumes at the
+//! same position after a file is renamed, copied or compressed.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -12,279 +12,318 @@ use cli::Context;
 use logging_records::LogLines;
 use serde::{Deserialize, Serialize};
 
-use crate::lookout::Seen;
 use crate::names::{self, Age};
-use crate::part::{Next, Node, Part, last_line_start, unpacked};
-use crate::place::{self, Place};
+use crate::position::{self, Position};
+use crate::scanner::OpenedFile;
+use crate::segment::{Inode, ReadOutcome, Segment, decompress, last_line_start};
 
-/// Nobody writes to a deleted file for longer, nor a line so slowly.
-const DELETED: Duration = Duration::from_secs(5);
-/// Programs that were not told of a rotation write on into the renamed file.
-const RENAMED: Duration = Duration::from_mins(1);
-/// So many files that are gone are remembered: one may come back compressed.
-const REMEMBERED: usize = 32;
-/// So much is read of one log before the others have their turn.
-const TURN_BYTES: u64 = 8 << 20;
+/// Idle time after which a deleted file, or an unterminated line in a rotated file, is considered complete.
+const DELETED_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Idle time after which a renamed file is closed. Programs that were not notified of a rotation keep writing
+/// to it.
+const RENAMED_IDLE_TIMEOUT: Duration = Duration::from_mins(1);
+/// Number of deleted files that are remembered, because one may reappear compressed.
+const MAX_FINISHED_SEGMENTS: usize = 32;
+/// Bytes that are read from one log before the other logs get their turn.
+const MAX_BYTES_PER_TURN: u64 = 8 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Log {
-    /// The name it is written under.
+    /// Path of the active file.
     pub(crate) path: PathBuf,
-    /// Whether lines came since it was last said to be quiet.
-    begun: bool,
-    /// Oldest first.
-    parts: Vec<Part>,
-    /// Since the last look.
+    /// Whether lines were read since the last `quiet` record.
+    #[serde(rename = "begun")]
+    is_active: bool,
+    /// The log's files, oldest first.
+    #[serde(rename = "parts")]
+    segments: Vec<Segment>,
+    /// Losses since the last scan.
     #[serde(skip)]
-    lost: Lost,
+    losses: Losses,
 }
 
-/// What a look has to know.
+/// Settings for one scan of a log's files.
 #[derive(Debug)]
-pub(crate) struct Look<'a> {
-    /// This machine's name.
+pub(crate) struct ScanOptions<'a> {
+    /// Name of this host.
     pub(crate) host: &'a str,
-    /// Where there is room for files that are unpacked.
-    pub(crate) room: &'a Path,
-    /// What is there now is passed over.
+    /// Directory for the temporary files that hold decompressed logs.
+    pub(crate) temp_dir: &'a Path,
+    /// Whether to skip the existing content of the files (`--from end`).
     pub(crate) from_end: bool,
-    /// Deleted files are held open for so many unread bytes.
-    pub(crate) hold_bytes: u64,
-    /// Nobody looks again soon: what is missing now is lost.
+    /// Deleted files stay open while their unread bytes do not exceed this limit.
+    pub(crate) max_deleted_bytes: u64,
+    /// Whether this is the run's last scan, so that the unread bytes of missing files count as lost
+    /// immediately.
     pub(crate) is_last: bool,
 }
 
-/// What nobody will read any more.
+/// Data that was deleted or truncated before it was read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Lost {
+pub(crate) struct Losses {
     pub(crate) bytes: u64,
-    /// How often a file was cut: what was written just before that, nobody can count.
-    pub(crate) cuts: u64,
+    /// Number of truncations. The bytes that were written just before one cannot be counted.
+    pub(crate) truncations: u64,
 }
 
 impl Log {
     pub(crate) fn new(path: PathBuf) -> Self {
-        Self { path, begun: false, parts: Vec::new(), lost: Lost::default() }
+        Self { path, is_active: false, segments: Vec::new(), losses: Losses::default() }
     }
 
-    /// Looks which files it has by now, and tells what is lost of those that are gone. `seen` are those that
-    /// came since, and may be gone already.
-    pub(crate) fn look(
+    /// Matches the log's current files to its segments, and returns the losses since the last scan. `opened`
+    /// holds the files that the scanner has found since then, which may already be deleted.
+    pub(crate) fn scan(
         &mut self,
-        look: &Look,
-        seen: Vec<Seen>,
-        refused: &mut impl FnMut(&Path, &io::Error),
-    ) -> Lost {
-        self.parts.iter_mut().for_each(|part| part.name = None);
-        let files = names::files(&self.path).unwrap_or_else(|error| {
+        options: &ScanOptions,
+        opened: Vec<OpenedFile>,
+        on_error: &mut impl FnMut(&Path, &io::Error),
+    ) -> Losses {
+        self.segments.iter_mut().for_each(|segment| segment.name = None);
+        let files = names::list_files(&self.path).unwrap_or_else(|error| {
             if error.kind() != ErrorKind::NotFound {
-                refused(&self.path, &error);
+                on_error(&self.path, &error);
             }
             Vec::new()
         });
-        let mut others = Vec::new();
+        let mut unmatched = Vec::new();
         for (age, path) in &files {
             match fs::metadata(path) {
-                Ok(about) if about.is_file() => {
-                    let node = Node::of(&about);
-                    match self.parts.iter_mut().find(|part| part.is_at(&node)) {
-                        Some(part) => part.found(name_of(path), node),
-                        None => others.push((age, path, node)),
+                Ok(metadata) if metadata.is_file() => {
+                    let inode = Inode::from_metadata(&metadata);
+                    match self.segments.iter_mut().find(|segment| segment.is_tracking(&inode)) {
+                        Some(segment) => segment.update_location(file_name(path), inode),
+                        None => unmatched.push((age, path, inode)),
                     }
                 }
                 Ok(_) => {}
-                // Renamed since: the next look finds it.
+                // The file was renamed after the listing. The next scan finds it.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => refused(path, &error),
+                Err(error) => on_error(path, &error),
             }
         }
-        self.find_cuts(&others);
-        for Seen { age, file } in seen {
-            let node = file.metadata().map(|about| Node::of(&about)).unwrap_or_default();
-            let is_there = others.iter().any(|(_, _, other)| other.identity() == node.identity());
-            if !is_there
-                && !self.parts.iter().any(|part| part.was_at(&node))
-                && let Err(error) = self.meet(file, None, age == Age::Now, look)
+        self.detect_truncations(&unmatched);
+        for OpenedFile { age, file } in opened {
+            let inode = file.metadata().map(|metadata| Inode::from_metadata(&metadata)).unwrap_or_default();
+            let is_listed = unmatched.iter().any(|(_, _, listed)| listed.identity() == inode.identity());
+            if !is_listed
+                && !self.segments.iter().any(|segment| segment.is_same_file(&inode))
+                && let Err(error) = self.adopt_file(file, None, age == Age::Current, options)
             {
-                refused(&self.path.clone(), &error);
+                on_error(&self.path.clone(), &error);
             }
         }
-        // A part that nothing was read of fits many files: it gets its own before it takes another.
-        others.sort_by_key(|(_, _, node)| !self.parts.iter().any(|part| part.is_unread_in(node)));
-        for (age, path, _) in others {
-            // Until whoever compresses it is done, the original is there.
+        // An unread segment matches many files, so handle its own file first.
+        unmatched
+            .sort_by_key(|(_, _, inode)| !self.segments.iter().any(|segment| segment.is_unread_in(inode)));
+        for (age, path, _) in unmatched {
+            // Skip a compressed file while its original exists, because compression has not finished.
             let original = path.with_extension("");
-            if original != *path && files.iter().any(|(other, path)| other == age && *path == original) {
+            if original != *path
+                && files.iter().any(|(other_age, path)| other_age == age && *path == original)
+            {
                 continue;
             }
-            let met =
-                File::open(path).and_then(|file| self.meet(file, name_of(path), *age == Age::Now, look));
-            match met {
-                Err(error) if error.kind() != ErrorKind::NotFound => refused(path, &error),
+            let result = File::open(path)
+                .and_then(|file| self.adopt_file(file, file_name(path), *age == Age::Current, options));
+            match result {
+                Err(error) if error.kind() != ErrorKind::NotFound => on_error(path, &error),
                 _ => {}
             }
         }
-        self.let_go(look);
-        std::mem::take(&mut self.lost)
+        self.release_files(options);
+        std::mem::take(&mut self.losses)
     }
 
-    /// Files that were cut while nobody ran.
-    fn find_cuts(&mut self, others: &[(&Age, &PathBuf, Node)]) {
-        for (_, _, node) in others {
-            if let Some(part) = self.parts.iter_mut().find(|part| part.is_cut_to(node)) {
-                part.lose_file();
-                self.lost.cuts += 1;
+    /// Detects files that were truncated while log-tail was not running.
+    fn detect_truncations(&mut self, unmatched: &[(&Age, &PathBuf, Inode)]) {
+        for (_, _, inode) in unmatched {
+            if let Some(segment) = self.segments.iter_mut().find(|segment| segment.is_truncated_to(inode)) {
+                segment.detach_file();
+                self.losses.truncations += 1;
             }
         }
     }
 
-    /// A file that was not there, or not like this, when somebody looked last.
-    fn meet(&mut self, file: File, name: Option<String>, is_written: bool, look: &Look) -> io::Result<()> {
-        let node = Node::of(&file.metadata()?);
-        if look.from_end {
-            let offset = if is_written { last_line_start(&file, node.bytes)? } else { node.bytes };
-            let place = Place::of(&file, offset)?;
-            self.parts.push(Part { place, bytes: node.bytes, name, ..Part::new(look.host, file, node) });
+    /// Handles a file that is new or has changed since the last scan: resumes a segment in it, or adds a
+    /// segment.
+    fn adopt_file(
+        &mut self,
+        file: File,
+        name: Option<String>,
+        is_current: bool,
+        options: &ScanOptions,
+    ) -> io::Result<()> {
+        let inode = Inode::from_metadata(&file.metadata()?);
+        if options.from_end {
+            let offset = if is_current { last_line_start(&file, inode.bytes)? } else { inode.bytes };
+            let position = Position::at_offset(&file, offset)?;
+            self.segments.push(Segment {
+                position,
+                bytes: inode.bytes,
+                name,
+                ..Segment::new(options.host, file, inode)
+            });
             return Ok(());
         }
-        let file = unpacked(file, look.room)?;
+        let file = decompress(file, options.temp_dir)?;
         let bytes = file.metadata()?.len();
-        if bytes == 0 && !is_written {
+        if bytes == 0 && !is_current {
             return Ok(());
         }
-        // One that was renamed while nobody looked, or copied, or compressed.
-        let nameless = self.parts.iter_mut().filter(|part| part.name.is_none());
-        let fitting = nameless.filter(|part| part.goes_on_in(&file, &node, bytes, is_written));
-        // One that nothing was read of fits many files: it has the last choice.
-        if let Some(part) = fitting.min_by_key(|part| (!part.was_at(&node), part.place.offset == 0)) {
-            self.lost.bytes += part.go_on_in(file, bytes, node, name)?;
+        // The file may continue a segment that was renamed, copied or compressed since the last scan.
+        let unlinked = self.segments.iter_mut().filter(|segment| segment.name.is_none());
+        let candidates = unlinked.filter(|segment| segment.can_resume_in(&file, &inode, bytes, is_current));
+        // An unread segment matches many files, so it has the lowest priority.
+        if let Some(segment) =
+            candidates.min_by_key(|segment| (!segment.is_same_file(&inode), segment.position.offset == 0))
+        {
+            self.losses.bytes += segment.resume_in(file, bytes, inode, name)?;
             return Ok(());
         }
-        // Somebody copies what is there, to cut it then; or has, and the next reading will notice.
-        let is_copy = |part: &Part| {
-            let whole = part.file.as_ref().filter(|_| part.name.is_some());
-            whole.is_some_and(|whole| place::begins(&file, whole) || !part.place.fits(whole))
+        // Skip the copy of a `copytruncate` rotation for the moment. The next read detects the truncation.
+        let is_copy = |segment: &Segment| {
+            let original = segment.file.as_ref().filter(|_| segment.name.is_some());
+            original.is_some_and(|original| {
+                position::is_prefix_of(&file, original) || !segment.position.matches(original)
+            })
         };
-        if !is_written && self.parts.iter().any(is_copy) {
+        if !is_current && self.segments.iter().any(is_copy) {
             return Ok(());
         }
-        self.parts.push(Part { bytes, name, ..Part::new(look.host, file, node) });
+        self.segments.push(Segment { bytes, name, ..Segment::new(options.host, file, inode) });
         Ok(())
     }
 
-    /// Closes what nothing comes of any more, and forgets what is long gone.
-    fn let_go(&mut self, look: &Look) {
-        let log = name_of(&self.path);
-        let held = self.parts.iter().filter(|part| part.name.is_none() && part.file.is_some());
-        let mut held: u64 = held.map(Part::unread).sum();
-        for part in self.parts.iter_mut().filter(|part| part.name != log || part.name.is_none()) {
-            let is_deleted = part.name.is_none();
-            if is_deleted && held > look.hold_bytes && part.file.take().is_some() {
-                held -= part.unread();
-                self.lost.bytes += part.give_up();
+    /// Closes idle or excess files, counts their unread bytes as lost, and drops the oldest finished
+    /// segments.
+    fn release_files(&mut self, options: &ScanOptions) {
+        let current_name = file_name(&self.path);
+        let deleted_segments =
+            self.segments.iter().filter(|segment| segment.name.is_none() && segment.file.is_some());
+        let mut deleted_bytes: u64 = deleted_segments.map(Segment::unread_bytes).sum();
+        for segment in
+            self.segments.iter_mut().filter(|segment| segment.name != current_name || segment.name.is_none())
+        {
+            let is_deleted = segment.name.is_none();
+            if is_deleted && deleted_bytes > options.max_deleted_bytes && segment.file.take().is_some() {
+                deleted_bytes -= segment.unread_bytes();
+                self.losses.bytes += segment.discard_unread();
             }
-            if part.unread() == 0 && part.is_quiet(if is_deleted { DELETED } else { RENAMED }) {
-                part.file = None;
+            if segment.unread_bytes() == 0
+                && segment.is_idle_for(if is_deleted { DELETED_IDLE_TIMEOUT } else { RENAMED_IDLE_TIMEOUT })
+            {
+                segment.file = None;
             }
-            if is_deleted && part.file.is_none() && (look.is_last || part.is_quiet(DELETED)) {
-                self.lost.bytes += part.give_up();
+            if is_deleted
+                && segment.file.is_none()
+                && (options.is_last || segment.is_idle_for(DELETED_IDLE_TIMEOUT))
+            {
+                self.losses.bytes += segment.discard_unread();
             }
         }
-        let mut too_many = self.parts.iter().filter(|part| part.is_over()).count().saturating_sub(REMEMBERED);
-        self.parts.retain(|part| {
-            let goes = too_many > 0 && part.is_over();
-            too_many -= usize::from(goes);
-            !goes
+        let mut excess = self
+            .segments
+            .iter()
+            .filter(|segment| segment.is_finished())
+            .count()
+            .saturating_sub(MAX_FINISHED_SEGMENTS);
+        self.segments.retain(|segment| {
+            let should_drop = excess > 0 && segment.is_finished();
+            excess -= usize::from(should_drop);
+            !should_drop
         });
     }
 
-    /// Whether it is gone with all its files, and all of it was given.
-    pub(crate) fn is_over(&self) -> bool {
-        !self.begun && self.parts.iter().all(Part::is_over)
+    /// Whether all of the log's files are deleted, and all of its lines were delivered.
+    pub(crate) fn is_finished(&self) -> bool {
+        !self.is_active && self.segments.iter().all(Segment::is_finished)
     }
 
-    /// Whether it has no file, and never had.
+    /// Whether no file of the log was ever found.
     pub(crate) fn is_missing(&self) -> bool {
-        self.parts.is_empty()
+        self.segments.is_empty()
     }
 
-    /// Whether a last line without an end waits for the rest of it.
-    pub(crate) fn unread(&self) -> u64 {
-        self.parts.iter().map(Part::unread).sum()
+    /// Returns the number of bytes that are not read yet, such as those of an unterminated last line.
+    pub(crate) fn unread_bytes(&self) -> u64 {
+        self.segments.iter().map(Segment::unread_bytes).sum()
     }
 
-    /// Gives the lines that came. True if there may be more, or a look has to come first; `all` gives a
-    /// last line without an end too.
+    /// Passes new lines to `emit`. Returns true if there may be more, or if a scan is needed first. With
+    /// `flush_partial`, an unterminated last line is included.
     pub(crate) fn read(
         &mut self,
-        room: &mut Vec<u8>,
-        all: bool,
-        give: &mut impl FnMut(LogLines, &[u8]) -> cli::Result<()>,
+        buffer: &mut Vec<u8>,
+        flush_partial: bool,
+        emit: &mut impl FnMut(LogLines, &[u8]) -> cli::Result<()>,
     ) -> cli::Result<bool> {
-        let doing = format!("reading {}", self.path.display());
-        // From the newest to the oldest: what is written to a new file comes after all that was
-        // written to the one before, so that is in it by then.
-        for part in self.parts.iter_mut().rev() {
-            part.measure().context(&doing)?;
+        let context = format!("reading {}", self.path.display());
+        // Measure the newest file first. Writes to a newer file follow all writes to the older ones, so the
+        // older sizes then include everything that precedes them.
+        for segment in self.segments.iter_mut().rev() {
+            segment.measure().context(&context)?;
         }
-        let (mut at, mut given) = (0, 0);
-        while at < self.parts.len() && given < TURN_BYTES {
-            let is_followed = self.parts[at + 1..].iter().any(|newer| newer.bytes > 0);
-            let part = &mut self.parts[at];
-            let is_done = all || (is_followed || part.name.is_none()) && part.is_quiet(DELETED);
-            match part.next(room, is_done).context(&doing)? {
-                Next::Lines { from, upto, offset } if from < upto => {
-                    let ends = room[upto - 1] == b'\n';
-                    if !ends {
-                        room.truncate(upto);
-                        room.push(b'\n');
+        let (mut index, mut emitted_bytes) = (0, 0);
+        while index < self.segments.len() && emitted_bytes < MAX_BYTES_PER_TURN {
+            let has_newer_data = self.segments[index + 1..].iter().any(|newer| newer.bytes > 0);
+            let segment = &mut self.segments[index];
+            let is_complete = flush_partial
+                || (has_newer_data || segment.name.is_none()) && segment.is_idle_for(DELETED_IDLE_TIMEOUT);
+            match segment.read_lines(buffer, is_complete).context(&context)? {
+                ReadOutcome::Lines { start, end, offset } if start < end => {
+                    let has_newline = buffer[end - 1] == b'\n';
+                    if !has_newline {
+                        buffer.truncate(end);
+                        buffer.push(b'\n');
                     }
-                    let lines = &room[from..upto + usize::from(!ends)];
-                    let (id, bytes) = (part.id.clone(), lines.len() as u64);
-                    self.begun = true;
-                    given += bytes;
-                    give(LogLines { id, offset, bytes, ..self.head() }, lines)?;
+                    let lines = &buffer[start..end + usize::from(!has_newline)];
+                    let (id, bytes) = (segment.id.clone(), lines.len() as u64);
+                    self.is_active = true;
+                    emitted_bytes += bytes;
+                    emit(LogLines { id, offset, bytes, ..self.header() }, lines)?;
                 }
-                Next::Lines { .. } => {}
-                Next::Nothing => at += 1,
-                Next::Cut => {
-                    self.cut(at);
+                ReadOutcome::Lines { .. } => {}
+                ReadOutcome::Pending => index += 1,
+                ReadOutcome::Truncated => {
+                    self.handle_truncation(index);
                     return Ok(true);
                 }
             }
         }
-        Ok(given >= TURN_BYTES)
+        Ok(emitted_bytes >= MAX_BYTES_PER_TURN)
     }
 
-    /// Says once that nothing came for a while, or never will.
-    pub(crate) fn quiet(&mut self, after: Duration) -> Option<LogLines> {
-        let is_quiet = self.begun && self.parts.iter().all(|part| part.is_quiet(after));
-        self.begun &= !is_quiet;
-        is_quiet.then(|| LogLines { quiet: true, ..self.head() })
+    /// Returns a `quiet` record, once, when no line has arrived for the duration `after`.
+    pub(crate) fn take_quiet_record(&mut self, after: Duration) -> Option<LogLines> {
+        let is_quiet = self.is_active && self.segments.iter().all(|segment| segment.is_idle_for(after));
+        self.is_active &= !is_quiet;
+        is_quiet.then(|| LogLines { quiet: true, ..self.header() })
     }
 
-    fn head(&self) -> LogLines {
+    fn header(&self) -> LogLines {
         LogLines { path: self.path.display().to_string(), ..LogLines::default() }
     }
 
-    /// The file of a part has other content now. What it had may be in a copy, which a look finds.
-    fn cut(&mut self, at: usize) {
-        let part = &mut self.parts[at];
-        let (file, name, node) = part.lose_file();
-        self.lost.cuts += 1;
+    /// Starts a new segment for a truncated file. The old content may be in a copy, which the next scan
+    /// finds.
+    fn handle_truncation(&mut self, index: usize) {
+        let segment = &mut self.segments[index];
+        let (file, name, inode) = segment.detach_file();
+        self.losses.truncations += 1;
         if let Some(file) = file {
-            let new = Part::new(&format!("{} {:?}", part.id, SystemTime::now()), file, node);
-            self.parts.insert(at + 1, Part { name, ..new });
+            let new = Segment::new(&format!("{} {:?}", segment.id, SystemTime::now()), file, inode);
+            self.segments.insert(index + 1, Segment { name, ..new });
         }
     }
 
-    /// Whether a file was cut, and it was not looked since where its lines are.
-    pub(crate) fn was_cut(&self) -> bool {
-        self.lost.cuts > 0
+    /// Whether a file was truncated since the last scan, so that a scan must search for its copy.
+    pub(crate) fn was_truncated(&self) -> bool {
+        self.losses.truncations > 0
     }
 }
 
-fn name_of(path: &Path) -> Option<String> {
+fn file_name(path: &Path) -> Option<String> {
     path.file_name().and_then(|name| name.to_str()).map(str::to_owned)
 }
 

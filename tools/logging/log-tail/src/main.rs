@@ -51,15 +51,19 @@
 //! 0 ended by a signal, or with `--until end` at the end; 1 lines were lost, or no file matches; 2
 //! invalid arguments or state; 3 the disk is full, or a command of `--into` failed: run it again.
 
-mod alarm;
+// `run::Tailer` finds logs (`names`) and keeps a `log::Log` for each: the list of its current and rotated
+// files (`segment::Segment`), each with a read `position::Position`. `scanner` opens new files on a
+// background thread, and `watcher` wakes the loop through inotify. `sink::Sink` writes the lines and saves
+// the `state`.
 mod log;
-mod lookout;
 mod names;
-mod part;
-mod place;
+mod position;
 mod run;
+mod scanner;
+mod segment;
 mod sink;
 mod state;
+mod watcher;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -74,7 +78,7 @@ struct Args {
     logs: Vec<String>,
     /// Where to start without saved state
     #[arg(long, value_name = "WHERE", default_value = "start")]
-    from: From,
+    from: StartAt,
     /// When to stop [default: on a signal]
     #[arg(long, value_name = "WHEN")]
     until: Option<Until>,
@@ -94,7 +98,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum From {
+enum StartAt {
     /// The oldest line
     Start,
     /// Only new lines
@@ -112,5 +116,5 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    run::Run::new(args, out)?.all()
+    run::Tailer::new(args, out)?.run()
 }

@@ -1,142 +1,149 @@
-//! The names of logs: those that are asked for, and those a rotated file gets.
+//! File names: expands the log patterns, and recognizes the names of rotated files.
 
 use std::cmp::Reverse;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// How old a file of a log is by its name: older ones come first.
+/// The age of a log file according to its name. Older files sort first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Age {
     /// `app.log-20260131`, `0.log.20260131-120000.gz`, `app.2026-01-31.log`.
     Dated(String),
     /// `app.log.2` is older than `app.log.1`.
-    Counted(Reverse<u32>),
-    /// `app.log`, which is written.
-    Now,
+    Numbered(Reverse<u32>),
+    /// `app.log`, the active file.
+    Current,
 }
 
 impl Age {
-    /// What a name says about a file of the log `log`; `None` if it is none of its files.
-    pub(crate) fn of(name: &str, log: &str) -> Option<Self> {
+    /// Parses `name` as a file of the log named `log`. Returns `None` if the file does not belong to that
+    /// log.
+    pub(crate) fn from_name(name: &str, log: &str) -> Option<Self> {
         if name == log {
-            return Some(Self::Now);
+            return Some(Self::Current);
         }
-        let name = [".gz", ".zst"].iter().find_map(|ending| name.strip_suffix(ending)).unwrap_or(name);
-        let same = name.bytes().zip(log.bytes()).take_while(|(one, other)| one == other).count();
-        let (before, rest) = log.split_at_checked(same)?;
-        let stamp = name.strip_prefix(before)?.strip_suffix(rest)?;
+        let name = [".gz", ".zst"].iter().find_map(|extension| name.strip_suffix(extension)).unwrap_or(name);
+        let common_length = name.bytes().zip(log.bytes()).take_while(|(a, b)| a == b).count();
+        let (prefix, suffix) = log.split_at_checked(common_length)?;
+        let stamp = name.strip_prefix(prefix)?.strip_suffix(suffix)?;
         let digits = stamp.bytes().filter(u8::is_ascii_digit).count();
         let is_stamp = stamp.bytes().all(|byte| byte.is_ascii_digit() || b"-_.:TZ".contains(&byte));
         match stamp.strip_prefix('.').map(str::parse) {
-            Some(Ok(number)) if rest.is_empty() && digits < 8 => Some(Self::Counted(Reverse(number))),
-            // Shorter numbers in the middle of a name are another program's: worker-1.log, worker-2.log.
+            Some(Ok(number)) if suffix.is_empty() && digits < 8 => Some(Self::Numbered(Reverse(number))),
+            // A shorter number within a name belongs to another log: worker-1.log, worker-2.log.
             _ if is_stamp && digits >= 6 => Some(Self::Dated(stamp.to_owned())),
             _ => None,
         }
     }
 }
 
-/// The files a log has, oldest first.
-pub(crate) fn files(log: &Path) -> io::Result<Vec<(Age, PathBuf)>> {
-    let folder = log.parent().unwrap_or(Path::new("/"));
-    let written = log.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+/// Lists the active and the rotated files of a log, oldest first.
+pub(crate) fn list_files(log: &Path) -> io::Result<Vec<(Age, PathBuf)>> {
+    let directory = log.parent().unwrap_or(Path::new("/"));
+    let current_name = log.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let name = entry?.file_name();
-        if let Some(age) = name.to_str().and_then(|name| Age::of(name, written)) {
-            files.push((age, folder.join(name)));
+        if let Some(age) = name.to_str().and_then(|name| Age::from_name(name, current_name)) {
+            files.push((age, directory.join(name)));
         }
     }
     files.sort();
     Ok(files)
 }
 
-/// The logs a pattern names, without those that are older files of others: `*` and `?` stand for parts
-/// of a name, `**` for folders. What could not be looked at is told by `refused`.
-pub(crate) fn find(pattern: &str, refused: &mut impl FnMut(&Path, &io::Error)) -> Vec<PathBuf> {
+/// Returns the logs that match a pattern, without the rotated files of other matches. `*` and `?` match
+/// within a name, and `**` matches directories. Unreadable directories are passed to `on_error`.
+pub(crate) fn find_logs(pattern: &str, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<PathBuf> {
     let mut found = vec![PathBuf::from(if pattern.starts_with('/') { "/" } else { "." })];
-    for part in pattern.split('/').filter(|part| !part.is_empty() && *part != ".") {
+    for component in pattern.split('/').filter(|component| !component.is_empty() && *component != ".") {
         let mut next = Vec::new();
-        for place in found {
-            if part == "**" {
-                folders(place, &mut next, refused);
-            } else if part.contains(['*', '?']) {
-                let names = names(&place, refused).into_iter().filter(|name| fits(part, name));
-                next.extend(names.map(|name| place.join(name)));
+        for base in found {
+            if component == "**" {
+                collect_directories(base, &mut next, on_error);
+            } else if component.contains(['*', '?']) {
+                let names =
+                    entry_names(&base, on_error).into_iter().filter(|name| matches_glob(component, name));
+                next.extend(names.map(|name| base.join(name)));
             } else {
-                next.push(place.join(part));
+                next.push(base.join(component));
             }
         }
         found = next;
     }
-    let has_choice = pattern.contains(['*', '?']);
-    found.retain(|path| !has_choice || path.is_file());
-    // Those of /var/log/containers lead to /var/log/pods, and are rotated there.
-    let whole =
+    let has_wildcard = pattern.contains(['*', '?']);
+    found.retain(|path| !has_wildcard || path.is_file());
+    // Resolve symlinks: those in /var/log/containers point to /var/log/pods, where the rotation happens.
+    let resolve =
         |path: PathBuf| fs::canonicalize(&path).or_else(|_| std::path::absolute(&path)).unwrap_or(path);
-    let mut found: Vec<_> = found.into_iter().map(whole).collect();
+    let mut found: Vec<_> = found.into_iter().map(resolve).collect();
     found.sort();
     found.dedup();
-    found.iter().filter(|path| !found.iter().any(|log| is_older(path, log))).cloned().collect()
+    found.iter().filter(|path| !found.iter().any(|log| is_rotated_file(path, log))).cloned().collect()
 }
 
 /// Whether `path` is the name of a rotated file of `log`.
-pub(crate) fn is_older(path: &Path, log: &Path) -> bool {
+pub(crate) fn is_rotated_file(path: &Path, log: &Path) -> bool {
     let names = || path.file_name()?.to_str().zip(log.file_name()?.to_str());
     path != log
         && path.parent() == log.parent()
-        && names().is_some_and(|(name, log)| Age::of(name, log).is_some())
+        && names().is_some_and(|(name, log)| Age::from_name(name, log).is_some())
 }
 
-/// A folder and all below it; links are not followed.
-fn folders(place: PathBuf, to: &mut Vec<PathBuf>, refused: &mut impl FnMut(&Path, &io::Error)) {
-    for name in names(&place, refused) {
-        let below = place.join(name);
-        if fs::symlink_metadata(&below).is_ok_and(|about| about.is_dir()) {
-            folders(below, to, refused);
+/// Appends a directory and all its subdirectories to `out`, without following symlinks.
+fn collect_directories(
+    directory: PathBuf,
+    out: &mut Vec<PathBuf>,
+    on_error: &mut impl FnMut(&Path, &io::Error),
+) {
+    for name in entry_names(&directory, on_error) {
+        let child = directory.join(name);
+        if fs::symlink_metadata(&child).is_ok_and(|metadata| metadata.is_dir()) {
+            collect_directories(child, out, on_error);
         }
     }
-    to.push(place);
+    out.push(directory);
 }
 
-fn names(place: &Path, refused: &mut impl FnMut(&Path, &io::Error)) -> Vec<String> {
-    let entries = match fs::read_dir(place) {
+fn entry_names(directory: &Path, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<String> {
+    let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             return Vec::new();
         }
         Err(error) => {
-            refused(place, &error);
+            on_error(directory, &error);
             return Vec::new();
         }
     };
     entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
-/// Whether a name fits a pattern of `*` and `?`.
-fn fits(pattern: &str, name: &str) -> bool {
+/// Whether a name matches a pattern with the wildcards `*` and `?`.
+fn matches_glob(pattern: &str, name: &str) -> bool {
     let (pattern, name): (Vec<_>, Vec<_>) = (pattern.chars().collect(), name.chars().collect());
-    let (mut at, mut place) = (0, 0);
-    // Behind the last star, and where what it stands for ends.
+    let (mut pattern_pos, mut name_pos) = (0, 0);
+    // The backtracking point: the pattern position after the last `*`, and the name position where its match
+    // ends.
     let mut star = None;
-    while place < name.len() {
-        match (pattern.get(at), star) {
+    while name_pos < name.len() {
+        match (pattern.get(pattern_pos), star) {
             (Some('*'), _) => {
-                at += 1;
-                star = Some((at, place));
+                pattern_pos += 1;
+                star = Some((pattern_pos, name_pos));
             }
-            (Some(wanted), _) if *wanted == '?' || *wanted == name[place] => {
-                (at, place) = (at + 1, place + 1);
+            (Some(expected), _) if *expected == '?' || *expected == name[name_pos] => {
+                (pattern_pos, name_pos) = (pattern_pos + 1, name_pos + 1);
             }
-            (_, Some((behind, upto))) => {
-                star = Some((behind, upto + 1));
-                (at, place) = (behind, upto + 1);
+            (_, Some((after_star, match_end))) => {
+                star = Some((after_star, match_end + 1));
+                (pattern_pos, name_pos) = (after_star, match_end + 1);
             }
             _ => return false,
         }
     }
-    pattern[at..].iter().all(|wanted| *wanted == '*')
+    pattern[pattern_pos..].iter().all(|c| *c == '*')
 }
 
 #[cfg(test)]
@@ -144,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_older_files_of_a_log_come_oldest_first() {
+    fn sorts_rotated_files_oldest_first() {
         let mut names = [
             "app.log",
             "app.log.1",
@@ -153,7 +160,7 @@ mod tests {
             "app.log-20260102",
             "app.2026-01-01.log.gz",
         ];
-        names.sort_by_key(|name| Age::of(name, "app.log"));
+        names.sort_by_key(|name| Age::from_name(name, "app.log"));
         assert_eq!(
             names,
             [
@@ -165,12 +172,15 @@ mod tests {
                 "app.log"
             ]
         );
-        assert!(Age::of("0.log.20260101-000000.gz", "0.log") < Age::of("0.log.20260102-000000", "0.log"));
+        assert!(
+            Age::from_name("0.log.20260101-000000.gz", "0.log")
+                < Age::from_name("0.log.20260102-000000", "0.log")
+        );
     }
 
     #[test]
-    fn another_programs_log_is_no_older_file() {
-        for other in [
+    fn similar_names_are_not_rotated_files() {
+        for name in [
             "app2.log",
             "app-2.log",
             "app.log.old",
@@ -180,17 +190,17 @@ mod tests {
             "1.log",
             "app.log.gz",
         ] {
-            assert_eq!(Age::of(other, "app.log"), None, "{other}");
+            assert_eq!(Age::from_name(name, "app.log"), None, "{name}");
         }
-        assert_eq!(Age::of("1.log", "0.log"), None);
-        assert_eq!(Age::of("app.log", "app.log.1"), None);
+        assert_eq!(Age::from_name("1.log", "0.log"), None);
+        assert_eq!(Age::from_name("app.log", "app.log.1"), None);
     }
 
     #[test]
-    fn a_pattern_finds_logs_and_not_their_older_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| fs::canonicalize(folder.path()).unwrap().join(name);
-        fs::create_dir_all(at("pods/a/web")).unwrap();
+    fn pattern_matches_logs_but_not_their_rotated_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| fs::canonicalize(dir.path()).unwrap().join(name);
+        fs::create_dir_all(path("pods/a/web")).unwrap();
         for name in [
             "pods/a/web/0.log",
             "pods/a/web/0.log.20260101-000000",
@@ -198,21 +208,22 @@ mod tests {
             "one.log",
             "one.log.1",
         ] {
-            fs::write(at(name), "x\n").unwrap();
+            fs::write(path(name), "x\n").unwrap();
         }
-        std::os::unix::fs::symlink(at("pods/a/web/0.log"), at("linked.log")).unwrap();
-        let find = |pattern: &str| find(&at(pattern).display().to_string(), &mut |_, _| panic!("refused"));
-        assert_eq!(find("pods/*/*/*.log*"), [at("pods/a/web/0.log")]);
-        assert_eq!(find("**/?.log"), [at("pods/a/web/0.log")]);
-        assert_eq!(find("*.log*"), [at("one.log"), at("pods/a/web/0.log")]);
-        // What is named outright may come later.
-        assert_eq!(find("later.log"), [at("later.log")]);
+        std::os::unix::fs::symlink(path("pods/a/web/0.log"), path("linked.log")).unwrap();
+        let find =
+            |pattern: &str| find_logs(&path(pattern).display().to_string(), &mut |_, _| panic!("refused"));
+        assert_eq!(find("pods/*/*/*.log*"), [path("pods/a/web/0.log")]);
+        assert_eq!(find("**/?.log"), [path("pods/a/web/0.log")]);
+        assert_eq!(find("*.log*"), [path("one.log"), path("pods/a/web/0.log")]);
+        // A path without wildcards is returned even if it does not exist yet.
+        assert_eq!(find("later.log"), [path("later.log")]);
         assert!(find("nobody/*.log").is_empty());
     }
 
     #[test]
-    fn many_stars_take_no_time() {
-        assert!(!fits(&"*a".repeat(40), &"a".repeat(39)));
-        assert!(fits("*a?c*", "xaabcabd") && fits("*", "") && !fits("?", ""));
+    fn many_wildcards_cause_no_exponential_backtracking() {
+        assert!(!matches_glob(&"*a".repeat(40), &"a".repeat(39)));
+        assert!(matches_glob("*a?c*", "xaabcabd") && matches_glob("*", "") && !matches_glob("?", ""));
     }
 }

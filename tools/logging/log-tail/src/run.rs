@@ -1,4 +1,4 @@
-//! Looks, reads, gives; again and again.
+//! The main loop: scans for log files, reads new lines, and writes them to the sink.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,45 +11,45 @@ use logging_records::LogLines;
 use process::StopSignal;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::alarm::Alarm;
-use crate::log::{Log, Look, Lost};
-use crate::lookout::{LOOK, Lookout};
+use crate::log::{Log, Losses, ScanOptions};
+use crate::scanner::{SCAN_INTERVAL, Scanner};
 use crate::sink::Sink;
-use crate::state::{Content, State};
-use crate::{Args, From, Until, names};
+use crate::state::{StateContent, StateFile};
+use crate::watcher::Watcher;
+use crate::{Args, StartAt, Until, names};
 
-/// Lines that come one by one are read together.
-const REST: Duration = Duration::from_millis(50);
-/// A log that gave nothing for so long has ended what it began.
-const QUIET: Duration = Duration::from_secs(3);
-const MISSING: &str = "no file matches yet";
-/// How often the counts are written.
-const COUNT: Duration = Duration::from_secs(15);
+/// Pause after a read, so that lines that arrive one by one are read together.
+const COALESCE_DELAY: Duration = Duration::from_millis(50);
+/// Idle time after which a `quiet` record signals that a log's last multi-line event is complete.
+const QUIET_TIMEOUT: Duration = Duration::from_secs(3);
+const NO_MATCH_MESSAGE: &str = "no file matches yet";
+/// Interval between writes of the metrics file.
+const METRICS_INTERVAL: Duration = Duration::from_secs(15);
 
-pub(crate) struct Run<'a> {
+pub(crate) struct Tailer<'a> {
     args: &'a Args,
     host: String,
     logs: Vec<Log>,
     sink: Sink<'a>,
-    lost: Lost,
-    /// What somebody was told of already.
-    told: BTreeSet<String>,
-    alarm: Alarm,
-    lookout: Arc<Lookout>,
+    losses: Losses,
+    /// The warnings that were already logged.
+    logged_warnings: BTreeSet<String>,
+    watcher: Watcher,
+    scanner: Arc<Scanner>,
     stop: Arc<StopSignal>,
-    /// What is there at the first look is passed over.
+    /// Whether the next scan skips the existing content. Set only for the first scan with `--from end`.
     from_end: bool,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Tailer<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-        let (state, kept) = args.state.as_deref().map(State::open).transpose()?.unzip();
-        let kept = kept.flatten();
-        let from_end = args.from == From::End && kept.is_none();
-        let logs = kept.unwrap_or_default();
-        let into = match &state {
-            Some(state) => args.into.open(&state.path, &state.lock, &Content::of(&logs), &stop)?,
+        let (state, saved_logs) = args.state.as_deref().map(StateFile::open).transpose()?.unzip();
+        let saved_logs = saved_logs.flatten();
+        let from_end = args.from == StartAt::End && saved_logs.is_none();
+        let logs = saved_logs.unwrap_or_default();
+        let spool = match &state {
+            Some(state) => args.into.open(&state.path, &state.lock, &StateContent::new(&logs), &stop)?,
             None => None,
         };
         let host = cli::host_name(args.host.as_deref())?;
@@ -57,167 +57,188 @@ impl<'a> Run<'a> {
             args,
             host,
             logs,
-            sink: Sink { out, into, state, since: None, lines: 0, bytes: 0 },
-            lost: Lost::default(),
-            told: BTreeSet::new(),
-            alarm: Alarm::of_lines().context("watching folders")?,
-            lookout: Lookout::start(args.logs.clone(), &stop).context("watching folders")?,
+            sink: Sink { out, spool, state, dirty_since: None, lines: 0, bytes: 0 },
+            losses: Losses::default(),
+            logged_warnings: BTreeSet::new(),
+            watcher: Watcher::for_writes().context("watching folders")?,
+            scanner: Scanner::start(args.logs.clone(), &stop).context("watching folders")?,
             stop,
             from_end,
         })
     }
 
-    pub(crate) fn all(mut self) -> cli::Result {
-        // Each file that is read, and each that is gone and not read yet, is open.
-        let most = getrlimit(Resource::Nofile).maximum;
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
-        let went = self.follow();
-        let kept = went.and_then(|()| self.sink.flush(&self.logs, true));
-        let endless = self.args.until.is_none();
-        let handed = self.sink.into.take().map_or(Ok(()), |into| {
-            batch_options::finish(into, &Content::of(&self.logs), &self.stop, endless)
+    pub(crate) fn run(mut self) -> cli::Result {
+        // Raise the file descriptor limit: every file that is being read, or is deleted but unread, stays
+        // open.
+        let hard_limit = getrlimit(Resource::Nofile).maximum;
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit });
+        let followed = self.follow();
+        let saved = followed.and_then(|()| self.sink.flush(&self.logs, true));
+        let is_following = self.args.until.is_none();
+        let finished = self.sink.spool.take().map_or(Ok(()), |spool| {
+            batch_options::finish(spool, &StateContent::new(&self.logs), &self.stop, is_following)
         });
-        let Lost { bytes, cuts } = self.lost;
-        let counts = format!(
-            "{} lines ({} bytes) read, {bytes} bytes lost, {cuts} files cut",
+        let Losses { bytes, truncations } = self.losses;
+        let summary = format!(
+            "{} lines ({} bytes) read, {bytes} bytes lost, {truncations} files cut",
             self.sink.lines, self.sink.bytes
         );
-        cli::verbose(counts);
-        let counted = self.count();
-        match (kept, handed) {
-            (Err(error), Err(beside)) => {
-                cli::warn(beside.to_string());
+        cli::verbose(summary);
+        let reported = self.write_metrics();
+        match (saved, finished) {
+            (Err(error), Err(spool_error)) => {
+                cli::warn(spool_error.to_string());
                 Err(error)
             }
-            (kept, handed) => kept
-                .and(handed)
-                .and(counted)
+            (saved, finished) => saved
+                .and(finished)
+                .and(reported)
                 .map(|()| Answer::from(bytes == 0 && !self.logs.iter().all(Log::is_missing))),
         }
     }
 
     fn follow(&mut self) -> cli::Result<()> {
         let until_end = self.args.until == Some(Until::End);
-        // A line that is not whole waits for the next run, if there is one.
-        let all = until_end && self.sink.state.is_none();
-        let (mut looked, mut counted) = (None::<Instant>, Instant::now());
-        let (mut room, mut is_last) = (Vec::new(), false);
+        // With a state file, an unterminated last line is left for the next run.
+        let flush_partial = until_end && self.sink.state.is_none();
+        let (mut scanned_at, mut metrics_written_at) = (None::<Instant>, Instant::now());
+        let (mut buffer, mut is_last) = (Vec::new(), false);
         loop {
-            let is_due = looked.is_none_or(|looked| looked.elapsed() >= LOOK);
-            if is_due || self.lookout.has_changed() || self.logs.iter().any(Log::was_cut) {
-                self.look(is_last);
-                // Otherwise the next run would start at the end again, and skip what comes until then.
+            let is_due = scanned_at.is_none_or(|scanned_at| scanned_at.elapsed() >= SCAN_INTERVAL);
+            if is_due || self.scanner.has_changed() || self.logs.iter().any(Log::was_truncated) {
+                self.scan(is_last);
+                // Save the position immediately, or the next run would start at the end again and skip the
+                // lines in between.
                 if std::mem::take(&mut self.from_end) {
                     self.sink.save_start(&self.logs)?;
                 }
-                looked = Some(Instant::now());
+                scanned_at = Some(Instant::now());
             }
-            let more = self.sink.has_room() && self.read(&mut room, all)?;
+            let has_more = self.sink.has_capacity() && self.read_logs(&mut buffer, flush_partial)?;
             self.sink.flush(&self.logs, false)?;
-            if counted.elapsed() >= COUNT {
-                self.count()?;
-                counted = Instant::now();
+            if metrics_written_at.elapsed() >= METRICS_INTERVAL {
+                self.write_metrics()?;
+                metrics_written_at = Instant::now();
             }
             if self.stop.is_requested() || !self.sink.is_open() {
                 return Ok(());
             }
-            if until_end && !more && self.sink.has_room() {
+            if until_end && !has_more && self.sink.has_capacity() {
                 if is_last {
-                    return self.end();
+                    return self.finish();
                 }
-                // A rotation may have hidden a file so far: one more look, and what it finds is read.
-                (looked, is_last) = (None, true);
-            } else if !more {
-                self.stop.sleep(REST);
-                self.alarm.wait(&self.stop, LOOK);
+                // A rotation may have hidden a file from the last scan, so scan and read once more.
+                (scanned_at, is_last) = (None, true);
+            } else if !has_more {
+                self.stop.sleep(COALESCE_DELAY);
+                self.watcher.wait(&self.stop, SCAN_INTERVAL);
             }
         }
     }
 
-    /// Gives what came; true if there may be more.
-    fn read(&mut self, room: &mut Vec<u8>, all: bool) -> cli::Result<bool> {
-        let mut more = false;
+    /// Writes the new lines of each log to the sink. Returns true if there may be more.
+    fn read_logs(&mut self, buffer: &mut Vec<u8>, flush_partial: bool) -> cli::Result<bool> {
+        let mut has_more = false;
         let time = cli::rfc3339(SystemTime::now()).to_string();
-        for at in 0..self.logs.len() {
+        for i in 0..self.logs.len() {
             let (sink, host) = (&mut self.sink, &self.host);
-            let mut give = |head: LogLines, lines: &[u8]| {
-                sink.give(&LogLines { host: host.clone(), time: time.clone(), ..head }, lines)
+            let mut emit = |header: LogLines, lines: &[u8]| {
+                sink.write(&LogLines { host: host.clone(), time: time.clone(), ..header }, lines)
             };
-            more |= self.logs[at].read(room, all, &mut give)?;
-            if let Some(head) = self.logs[at].quiet(QUIET).filter(|_| self.args.until.is_none()) {
-                give(head, b"")?;
+            has_more |= self.logs[i].read(buffer, flush_partial, &mut emit)?;
+            if let Some(header) =
+                self.logs[i].take_quiet_record(QUIET_TIMEOUT).filter(|_| self.args.until.is_none())
+            {
+                emit(header, b"")?;
             }
-            self.sink.mark(&self.logs)?;
-            if !self.sink.has_room() || !self.sink.is_open() {
+            self.sink.checkpoint(&self.logs)?;
+            if !self.sink.has_capacity() || !self.sink.is_open() {
                 return Ok(true);
             }
         }
-        Ok(more)
+        Ok(has_more)
     }
 
-    /// All was read that was there.
-    fn end(&mut self) -> cli::Result<()> {
+    /// Ends a run with `--until end`: warns about unterminated lines, and writes `quiet` records for
+    /// `--into`.
+    fn finish(&mut self) -> cli::Result<()> {
         let time = cli::rfc3339(SystemTime::now()).to_string();
         for log in &mut self.logs {
-            if log.unread() > 0 {
-                let why = format!("{} bytes of an unfinished line are left for the next run", log.unread());
-                cli::warn(format!("{}: {why}", log.path.display()));
-            } else if let Some(head) = log.quiet(Duration::ZERO).filter(|_| self.sink.into.is_some()) {
-                self.sink.give(&LogLines { host: self.host.clone(), time: time.clone(), ..head }, b"")?;
+            if log.unread_bytes() > 0 {
+                let message =
+                    format!("{} bytes of an unfinished line are left for the next run", log.unread_bytes());
+                cli::warn(format!("{}: {message}", log.path.display()));
+            } else if let Some(header) =
+                log.take_quiet_record(Duration::ZERO).filter(|_| self.sink.spool.is_some())
+            {
+                self.sink.write(&LogLines { host: self.host.clone(), time: time.clone(), ..header }, b"")?;
             }
         }
-        self.sink.mark(&self.logs)
+        self.sink.checkpoint(&self.logs)
     }
 
-    /// Looks which logs there are, and which files they have.
-    fn look(&mut self, is_last: bool) {
-        let told = &mut self.told;
-        let mut refused = |path: &Path, error: &io::Error| {
+    /// Expands the patterns to find new logs, scans the files of each log, and reports losses.
+    fn scan(&mut self, is_last: bool) {
+        let logged_warnings = &mut self.logged_warnings;
+        let mut warn_once = |path: &Path, error: &io::Error| {
             let message = format!("reading {}: {error}", path.display());
-            if told.insert(message.clone()) {
+            if logged_warnings.insert(message.clone()) {
                 cli::warn(message);
             }
         };
-        let mut named = BTreeSet::new();
+        let mut matched = BTreeSet::new();
         for pattern in &self.args.logs {
-            let found = names::find(pattern, &mut refused);
+            let found = names::find_logs(pattern, &mut warn_once);
             if found.is_empty() {
-                refused(Path::new(pattern), &io::Error::other(MISSING));
+                warn_once(Path::new(pattern), &io::Error::other(NO_MATCH_MESSAGE));
             }
-            named.extend(found);
+            matched.extend(found);
         }
         // A log that no pattern finds may just have been rotated, and must keep its position.
-        self.logs.retain(|log| !log.is_over() || named.contains(&log.path) || !log.path.exists());
-        let known: BTreeSet<PathBuf> = self.logs.iter().map(|log| log.path.clone()).collect();
+        self.logs.retain(|log| !log.is_finished() || matched.contains(&log.path) || !log.path.exists());
+        let tracked: BTreeSet<PathBuf> = self.logs.iter().map(|log| log.path.clone()).collect();
         // Between a rotation and the next line, a pattern such as `app.log*` finds only older files.
-        let new = named.difference(&known).filter(|path| !known.iter().any(|log| names::is_older(path, log)));
+        let new = matched
+            .difference(&tracked)
+            .filter(|path| !tracked.iter().any(|log| names::is_rotated_file(path, log)));
         self.logs.extend(new.cloned().map(Log::new));
-        let room =
-            self.args.state.as_deref().and_then(Path::parent).filter(|folder| !folder.as_os_str().is_empty());
-        let (host, hold_bytes, from_end) = (&*self.host, self.args.max_deleted_bytes.bytes, self.from_end);
-        let look = Look { host, room: room.unwrap_or(Path::new(".")), from_end, hold_bytes, is_last };
+        let temp_dir = self
+            .args
+            .state
+            .as_deref()
+            .and_then(Path::parent)
+            .filter(|directory| !directory.as_os_str().is_empty());
+        let (host, max_deleted_bytes, from_end) =
+            (&*self.host, self.args.max_deleted_bytes.bytes, self.from_end);
+        let options = ScanOptions {
+            host,
+            temp_dir: temp_dir.unwrap_or(Path::new(".")),
+            from_end,
+            max_deleted_bytes,
+            is_last,
+        };
         for log in &mut self.logs {
-            if let Some(folder) = log.path.parent() {
-                self.alarm.watch(folder);
+            if let Some(directory) = log.path.parent() {
+                self.watcher.watch(directory);
             }
-            let lost = log.look(&look, self.lookout.take(&log.path), &mut refused);
+            let losses = log.scan(&options, self.scanner.take(&log.path), &mut warn_once);
             if log.is_missing() {
-                refused(&log.path, &io::Error::other(MISSING));
+                warn_once(&log.path, &io::Error::other(NO_MATCH_MESSAGE));
             }
-            // A loss is reported by one run, not by each.
-            if lost != Lost::default() {
-                self.sink.touch();
+            // Save the state, so that later runs do not report the same loss again.
+            if losses != Losses::default() {
+                self.sink.mark_dirty();
             }
-            self.lost.bytes += lost.bytes;
-            self.lost.cuts += lost.cuts;
-            if lost.bytes > 0 {
+            self.losses.bytes += losses.bytes;
+            self.losses.truncations += losses.truncations;
+            if losses.bytes > 0 {
                 cli::warn(format!(
                     "{}: {} bytes were deleted before they were read",
                     log.path.display(),
-                    lost.bytes
+                    losses.bytes
                 ));
             }
-            if lost.cuts > 0 {
+            if losses.truncations > 0 {
                 let message =
                     "was truncated: lines written between copy and truncation are lost and cannot be counted";
                 cli::warn_with_hint(
@@ -226,28 +247,28 @@ impl<'a> Run<'a> {
                 );
             }
         }
-        self.logs.retain(|log| !log.is_over() || named.contains(&log.path));
-        if let Some(error) = self.alarm.refused.take() {
+        self.logs.retain(|log| !log.is_finished() || matched.contains(&log.path));
+        if let Some(error) = self.watcher.watch_error.take() {
             let message = format!("watching folders: {error}; checking them ten times a second instead");
-            if self.told.insert(message.clone()) {
+            if self.logged_warnings.insert(message.clone()) {
                 cli::warn_with_hint(message, "sysctl fs.inotify.max_user_watches=1000000");
             }
-            self.alarm.refused = Some(error);
+            self.watcher.watch_error = Some(error);
         }
     }
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    fn count(&self) -> cli::Result<()> {
-        let unread: u64 = self.logs.iter().map(Log::unread).sum();
+    fn write_metrics(&self) -> cli::Result<()> {
+        let unread: u64 = self.logs.iter().map(Log::unread_bytes).sum();
         self.args.metrics.write(&[
             ("log_tail_lines_total", "Lines read.", self.sink.lines as f64),
             ("log_tail_bytes_total", "Bytes read.", self.sink.bytes as f64),
             ("log_tail_unread_bytes", "Bytes not read yet.", unread as f64),
-            ("log_tail_lost_bytes_total", "Bytes deleted before they were read.", self.lost.bytes as f64),
+            ("log_tail_lost_bytes_total", "Bytes deleted before they were read.", self.losses.bytes as f64),
             (
                 "log_tail_truncations_total",
                 "Files that were truncated, such as by copytruncate.",
-                self.lost.cuts as f64,
+                self.losses.truncations as f64,
             ),
         ])
     }

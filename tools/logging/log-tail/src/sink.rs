@@ -1,4 +1,4 @@
-//! Where lines go, and the state that knows of them.
+//! Writes lines to standard output or to the `--into` spool, and saves the read positions.
 
 use std::time::{Duration, Instant};
 
@@ -7,83 +7,86 @@ use cli::{Context, Out};
 use logging_records::LogLines;
 
 use crate::log::Log;
-use crate::state::{Content, State};
+use crate::state::{StateContent, StateFile};
 
-/// How often the state is kept where lines are printed.
-const KEEP: Duration = Duration::from_secs(1);
+/// Interval between saves of the state when lines go to standard output.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
-const HANDING: &str = "keeping lines for --into";
+const SPOOL_CONTEXT: &str = "keeping lines for --into";
 
 pub(crate) struct Sink<'a> {
     pub(crate) out: &'a mut Out,
-    pub(crate) into: Option<Spool>,
-    pub(crate) state: Option<State>,
-    /// When the state was kept; none if it knows all that was given.
-    pub(crate) since: Option<Instant>,
+    pub(crate) spool: Option<Spool>,
+    pub(crate) state: Option<StateFile>,
+    /// Time of the first change that the saved state does not cover; `None` if the state is up to date.
+    pub(crate) dirty_since: Option<Instant>,
     pub(crate) lines: u64,
     pub(crate) bytes: u64,
 }
 
 impl Sink<'_> {
-    /// Whether lines are taken without waiting. While they are not, logs are still looked at, so that no
-    /// file is deleted unseen.
-    pub(crate) fn has_room(&self) -> bool {
-        self.into.as_ref().is_none_or(Spool::has_capacity)
+    /// Whether lines can be written without blocking. While they cannot, the caller keeps scanning, so that
+    /// no file is deleted unnoticed.
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.spool.as_ref().is_none_or(Spool::has_capacity)
     }
 
-    /// Whether anybody takes them at all.
+    /// Whether the reader or the `--into` pipeline still accepts lines.
     pub(crate) fn is_open(&self) -> bool {
-        !self.out.is_closed() && self.into.as_ref().is_none_or(Spool::is_open)
+        !self.out.is_closed() && self.spool.as_ref().is_none_or(Spool::is_open)
     }
 
-    /// Gives lines as they are, behind a record that says whose they are.
-    pub(crate) fn give(&mut self, head: &LogLines, lines: &[u8]) -> cli::Result<()> {
-        let mut line = serde_json::to_vec(head).invalid("writing lines")?;
-        line.push(b'\n');
+    /// Writes a `log-lines` record, followed by the unchanged lines that it describes.
+    pub(crate) fn write(&mut self, header: &LogLines, lines: &[u8]) -> cli::Result<()> {
+        let mut record = serde_json::to_vec(header).invalid("writing lines")?;
+        record.push(b'\n');
         let count = memchr::memchr_iter(b'\n', lines).count() as u64;
-        match &mut self.into {
-            Some(into) => into.write(&line, 0).and_then(|()| into.write(lines, count)).context(HANDING)?,
-            None => self.out.write(&line).and_then(|()| self.out.write(lines))?,
+        match &mut self.spool {
+            Some(spool) => {
+                spool.write(&record, 0).and_then(|()| spool.write(lines, count)).context(SPOOL_CONTEXT)?;
+            }
+            None => self.out.write(&record).and_then(|()| self.out.write(lines))?,
         }
         self.lines += count;
         self.bytes += lines.len() as u64;
-        self.touch();
+        self.mark_dirty();
         Ok(())
     }
 
-    /// Saves the state before any line is given.
+    /// Saves the start positions, before any line is written.
     pub(crate) fn save_start(&mut self, logs: &[Log]) -> cli::Result<()> {
-        match (&mut self.into, &self.state) {
-            (Some(into), _) => into.seal(&Content::of(logs)).context(HANDING),
-            (None, Some(state)) => state.keep(logs),
+        match (&mut self.spool, &self.state) {
+            (Some(spool), _) => spool.seal(&StateContent::new(logs)).context(SPOOL_CONTEXT),
+            (None, Some(state)) => state.save(logs),
             (None, None) => Ok(()),
         }
     }
 
     /// Notes that the state has changed, so that it is saved even if no line follows.
-    pub(crate) fn touch(&mut self) {
-        self.since.get_or_insert_with(Instant::now);
+    pub(crate) fn mark_dirty(&mut self) {
+        self.dirty_since.get_or_insert_with(Instant::now);
     }
 
-    /// Reading could go on from here.
-    pub(crate) fn mark(&mut self, logs: &[Log]) -> cli::Result<()> {
-        let Some(into) = &mut self.into else { return Ok(()) };
-        if self.since.take().is_some() {
-            into.mark(&Content::of(logs)).map(drop).context(HANDING)
+    /// Records the current positions in the spool, as a point from which reading can resume.
+    pub(crate) fn checkpoint(&mut self, logs: &[Log]) -> cli::Result<()> {
+        let Some(spool) = &mut self.spool else { return Ok(()) };
+        if self.dirty_since.take().is_some() {
+            spool.mark(&StateContent::new(logs)).map(drop).context(SPOOL_CONTEXT)
         } else {
-            into.seal_if_due(&Content::of(logs)).map(drop).context(HANDING)
+            spool.seal_if_due(&StateContent::new(logs)).map(drop).context(SPOOL_CONTEXT)
         }
     }
 
-    /// Hands out what was printed, and keeps the state now and then, or at once if this is the end.
+    /// Flushes standard output. Saves the state if `SAVE_INTERVAL` has passed, or if this is the last flush.
     pub(crate) fn flush(&mut self, logs: &[Log], is_last: bool) -> cli::Result<()> {
         self.out.flush()?;
-        let is_due = self.since.is_some_and(|since| is_last || since.elapsed() >= KEEP);
-        if let Some(state) = self.state.as_ref().filter(|_| self.into.is_none() && is_due) {
-            // What the reader leaves in the pipe when it goes was not given.
+        let is_due = self.dirty_since.is_some_and(|since| is_last || since.elapsed() >= SAVE_INTERVAL);
+        if let Some(state) = self.state.as_ref().filter(|_| self.spool.is_none() && is_due) {
+            // Lines that the reader left in the pipe when it exited were not delivered, so the state must not
+            // cover them.
             if self.out.wait_until_consumed()? {
-                state.keep(logs)?;
-                self.since = None;
+                state.save(logs)?;
+                self.dirty_since = None;
             }
         }
         Ok(())

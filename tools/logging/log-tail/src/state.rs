@@ -1,4 +1,4 @@
-//! The state file: how far each log was read.
+//! The state file, which holds the read positions of all logs.
 
 use std::path::{Path, PathBuf};
 
@@ -7,57 +7,58 @@ use serde::{Deserialize, Serialize};
 
 use crate::log::Log;
 
-/// Thousands of logs.
-const LIMIT_BYTES: u64 = 64 << 20;
-/// The newest form of a state.
-const VERSION: u64 = 1;
+/// Maximum size of the state file: enough for thousands of logs.
+const MAX_STATE_BYTES: u64 = 64 << 20;
+/// Current format version of the state file.
+const STATE_VERSION: u64 = 1;
 
-/// The state file, held against other runs.
+/// The state file, locked against concurrent runs.
 #[derive(Debug)]
-pub(crate) struct State {
+pub(crate) struct StateFile {
     pub(crate) path: PathBuf,
     pub(crate) lock: files::Lock,
 }
 
-/// What is in it.
+/// The content of the state file.
 #[derive(Debug, Serialize)]
-pub(crate) struct Content<'a> {
+pub(crate) struct StateContent<'a> {
     version: u64,
     logs: &'a [Log],
 }
 
-impl<'a> Content<'a> {
-    pub(crate) fn of(logs: &'a [Log]) -> Self {
-        Self { version: VERSION, logs }
+impl<'a> StateContent<'a> {
+    pub(crate) fn new(logs: &'a [Log]) -> Self {
+        Self { version: STATE_VERSION, logs }
     }
 }
 
-impl State {
-    /// Takes hold of it; with the logs that were kept there, if any were.
+impl StateFile {
+    /// Locks the state file. Also returns the saved logs, if the file exists.
     pub(crate) fn open(path: &Path) -> cli::Result<(Self, Option<Vec<Log>>)> {
         #[derive(Deserialize)]
-        struct Kept {
+        struct StoredState {
             logs: Vec<Log>,
         }
         let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
-        let this = Self { path: path.to_owned(), lock };
-        let doing = format!("reading {}", path.display());
-        if !path.try_exists().context(&doing)? {
-            return Ok((this, None));
+        let state = Self { path: path.to_owned(), lock };
+        let context = format!("reading {}", path.display());
+        if !path.try_exists().context(&context)? {
+            return Ok((state, None));
         }
-        let text = files::read_versioned(path, LIMIT_BYTES, VERSION).context("reading the state")?;
-        let kept: Kept = serde_json::from_slice(&text).map_err(|error| {
-            Error::invalid(&doing, format!("not a state file of log-tail: {error}"))
+        let text =
+            files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
+        let stored: StoredState = serde_json::from_slice(&text).map_err(|error| {
+            Error::invalid(&context, format!("not a state file of log-tail: {error}"))
                 .hint("use another file to start over")
         })?;
-        Ok((this, Some(kept.logs)))
+        Ok((state, Some(stored.logs)))
     }
 
-    /// What was read so far is given.
-    pub(crate) fn keep(&self, logs: &[Log]) -> cli::Result<()> {
-        let doing = "writing the state";
-        let mut line = serde_json::to_vec(&Content::of(logs)).invalid(doing)?;
+    /// Atomically saves the positions of `logs`. All lines before them must have been delivered.
+    pub(crate) fn save(&self, logs: &[Log]) -> cli::Result<()> {
+        let context = "writing the state";
+        let mut line = serde_json::to_vec(&StateContent::new(logs)).invalid(context)?;
         line.push(b'\n');
-        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).context(doing)
+        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).context(context)
     }
 }

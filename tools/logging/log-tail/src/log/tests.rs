@@ -1,3 +1,4 @@
+//! Tests that each line is read exactly once across rotations, compression and restarts.
 use std::io::Write;
 use std::time::Instant;
 
@@ -7,120 +8,126 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn packed(text: &[u8]) -> Vec<u8> {
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
-    gzip.write_all(text).unwrap();
-    gzip.finish().unwrap()
+fn gzip(text: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(text).unwrap();
+    encoder.finish().unwrap()
 }
 
-fn look(log: &mut Log) -> Lost {
-    let room = log.path.parent().unwrap().to_owned();
-    let look = Look { host: "h", room: &room, from_end: false, hold_bytes: u64::MAX, is_last: false };
-    log.look(&look, Vec::new(), &mut |_, error| panic!("{error}"))
+fn scan(log: &mut Log) -> Losses {
+    let temp_dir = log.path.parent().unwrap().to_owned();
+    let options = ScanOptions {
+        host: "h",
+        temp_dir: &temp_dir,
+        from_end: false,
+        max_deleted_bytes: u64::MAX,
+        is_last: false,
+    };
+    log.scan(&options, Vec::new(), &mut |_, error| panic!("{error}"))
 }
 
 fn read(log: &mut Log) -> String {
     let mut text = String::new();
-    let mut give = |_, lines: &[u8]| {
+    let mut emit = |_, lines: &[u8]| {
         text += str::from_utf8(lines).unwrap();
         Ok(())
     };
-    while log.read(&mut Vec::new(), false, &mut give).unwrap() {}
+    while log.read(&mut Vec::new(), false, &mut emit).unwrap() {}
     text
 }
 
-/// Nothing has come for as long as any file is waited for.
-fn wait(part: &mut Part) {
-    part.since = Instant::now().checked_sub(RENAMED).unwrap();
+/// Makes a segment idle for the longest of the idle timeouts.
+fn expire(segment: &mut Segment) {
+    segment.last_read_at = Instant::now().checked_sub(RENAMED_IDLE_TIMEOUT).unwrap();
 }
 
-fn kept(log: &Log) -> Log {
+fn reload(log: &Log) -> Log {
     serde_json::from_value(serde_json::to_value(log).unwrap()).unwrap()
 }
 
-/// What the next run makes of the state; it finds nothing lost.
-fn next_run(log: &Log) -> Log {
-    let mut log = kept(log);
-    assert_eq!(look(&mut log), Lost::default());
+/// Simulates a restart from the saved state, and asserts that the first scan finds no loss.
+fn restart(log: &Log) -> Log {
+    let mut log = reload(log);
+    assert_eq!(scan(&mut log), Losses::default());
     log
 }
 
 fn log_with(name: &str, content: &[u8]) -> (tempfile::TempDir, File, Log) {
-    let folder = tempfile::tempdir().unwrap();
-    let mut file = File::create(folder.path().join(name)).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let mut file = File::create(dir.path().join(name)).unwrap();
     file.write_all(content).unwrap();
-    let mut log = Log::new(folder.path().join("a.log"));
-    look(&mut log);
-    (folder, file, log)
+    let mut log = Log::new(dir.path().join("a.log"));
+    scan(&mut log);
+    (dir, file, log)
 }
 
 #[test]
-fn the_next_run_reads_what_is_left_of_a_file_that_has_not_changed() {
+fn restart_reads_the_rest_of_an_unchanged_file() {
     let text = "one\n".repeat(1000);
     for (name, content) in
-        [("a.log", text.as_bytes()), ("a.log.1", text.as_bytes()), ("a.log.2.gz", &packed(text.as_bytes()))]
+        [("a.log", text.as_bytes()), ("a.log.1", text.as_bytes()), ("a.log.2.gz", &gzip(text.as_bytes()))]
     {
-        let (_folder, _, log) = log_with(name, content);
-        let mut log = next_run(&log);
+        let (_dir, _, log) = log_with(name, content);
+        let mut log = restart(&log);
         assert!(read(&mut log) == text, "{name}");
-        assert_eq!(read(&mut next_run(&log)), "", "{name}");
+        assert_eq!(read(&mut restart(&log)), "", "{name}");
     }
 }
 
 #[test]
-fn a_compressed_file_that_was_read_beyond_its_size_on_the_disk_was_not_cut() {
-    let (_folder, _, mut log) = log_with("a.log.2.gz", &packed(&b"one\n".repeat(1000)));
-    let part = &mut log.parts[0];
-    part.place = Place::of(part.file.as_ref().unwrap(), 3996).unwrap();
-    assert_eq!(read(&mut next_run(&log)), "one\n");
+fn offset_beyond_the_compressed_size_is_not_a_truncation() {
+    let (_dir, _, mut log) = log_with("a.log.2.gz", &gzip(&b"one\n".repeat(1000)));
+    let segment = &mut log.segments[0];
+    segment.position = Position::at_offset(segment.file.as_ref().unwrap(), 3996).unwrap();
+    assert_eq!(read(&mut restart(&log)), "one\n");
 }
 
 #[test]
-fn the_next_run_reads_what_came_between_the_last_reading_and_the_last_look() {
-    let (_folder, mut file, mut log) = log_with("a.log", b"one\n");
+fn restart_reads_lines_written_between_the_last_read_and_the_last_scan() {
+    let (_dir, mut file, mut log) = log_with("a.log", b"one\n");
     assert_eq!(read(&mut log), "one\n");
     file.write_all(b"two\n").unwrap();
-    look(&mut log);
-    assert_eq!(read(&mut next_run(&log)), "two\n");
+    scan(&mut log);
+    assert_eq!(read(&mut restart(&log)), "two\n");
 }
 
 #[test]
-fn the_next_run_notices_a_cut_that_was_only_looked_at() {
-    let (_folder, _, mut log) = log_with("a.log", b"before the cut\n");
+fn restart_detects_a_truncation_that_was_scanned_but_not_read() {
+    let (_dir, _, mut log) = log_with("a.log", b"before the cut\n");
     read(&mut log);
     fs::write(&log.path, "after\n").unwrap();
-    look(&mut log);
-    let mut log = kept(&log);
-    assert_eq!(look(&mut log), Lost { bytes: 0, cuts: 1 });
+    scan(&mut log);
+    let mut log = reload(&log);
+    assert_eq!(scan(&mut log), Losses { bytes: 0, truncations: 1 });
     assert_eq!(read(&mut log), "after\n");
 }
 
 #[test]
-fn a_line_that_comes_as_a_renamed_file_is_closed_is_read() {
-    let (_folder, mut file, mut log) = log_with("a.log.1", b"one\n");
+fn reads_a_line_written_just_as_a_renamed_file_is_closed() {
+    let (_dir, mut file, mut log) = log_with("a.log.1", b"one\n");
     assert_eq!(read(&mut log), "one\n");
-    wait(&mut log.parts[0]);
+    expire(&mut log.segments[0]);
     file.write_all(b"two\n").unwrap();
-    look(&mut log);
-    look(&mut log);
+    scan(&mut log);
+    scan(&mut log);
     assert_eq!(read(&mut log), "two\n");
 }
 
-/// What may happen to a log, and what a run may do next.
+/// An action of the logging program, of the rotation or of log-tail.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     Write,
-    /// The writer has not heard of the last rotation.
+    /// Writes to the previous file, like a program that was not notified of the last rotation.
     WriteLate,
     Rotate,
     Compress,
-    Look,
+    Scan,
     Read,
     Wait,
     Restart,
 }
 
-/// A log's files, oldest first, and all lines that went into them.
+/// Simulates the logging program and the rotation. Holds the files, oldest first, and all lines written.
 struct Writer {
     files: Vec<PathBuf>,
     compressed: usize,
@@ -128,7 +135,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Into the file that has so many newer ones, if it is there and not compressed.
+    /// Appends a line to the file that has `newer` newer files, if it exists and is not compressed.
     fn write(&mut self, newer: usize) {
         if let Some(path) = self.files[self.compressed..].iter().nth_back(newer) {
             let line = format!("{:03} {}", self.lines.len(), "and what else there is to say ".repeat(3));
@@ -147,55 +154,55 @@ impl Writer {
 
     fn compress(&mut self) {
         if let [path, _, ..] = &self.files[self.compressed..] {
-            fs::write(path.with_added_extension("gz"), packed(&fs::read(path).unwrap())).unwrap();
+            fs::write(path.with_added_extension("gz"), gzip(&fs::read(path).unwrap())).unwrap();
             fs::remove_file(path).unwrap();
             self.compressed += 1;
         }
     }
 }
 
-fn each_line_comes_once(steps: &[Step]) {
-    let (_folder, _, mut log) = log_with("a.log", b"");
+fn assert_exactly_once(steps: &[Step]) {
+    let (_dir, _, mut log) = log_with("a.log", b"");
     let mut writer = Writer { files: vec![log.path.clone()], compressed: 0, lines: Vec::new() };
-    let mut given = String::new();
-    for step in steps.iter().chain(&[Step::Look, Step::Read, Step::Look, Step::Read]) {
+    let mut delivered = String::new();
+    for step in steps.iter().chain(&[Step::Scan, Step::Read, Step::Scan, Step::Read]) {
         match step {
             Step::Write => writer.write(0),
             Step::WriteLate => writer.write(1),
             Step::Rotate => writer.rotate(),
             Step::Compress => writer.compress(),
-            Step::Look => assert_eq!(look(&mut log), Lost::default(), "{steps:?}"),
-            Step::Read => given += &read(&mut log),
-            Step::Wait => log.parts.iter_mut().for_each(wait),
-            Step::Restart => log = next_run(&log),
+            Step::Scan => assert_eq!(scan(&mut log), Losses::default(), "{steps:?}"),
+            Step::Read => delivered += &read(&mut log),
+            Step::Wait => log.segments.iter_mut().for_each(expire),
+            Step::Restart => log = restart(&log),
         }
     }
-    let mut given: Vec<_> = given.lines().collect();
-    given.sort_unstable();
-    assert_eq!(given, writer.lines, "{steps:?}");
+    let mut delivered: Vec<_> = delivered.lines().collect();
+    delivered.sort_unstable();
+    assert_eq!(delivered, writer.lines, "{steps:?}");
 }
 
 #[test]
-fn a_file_that_nothing_was_read_of_is_known_again_and_taken_for_no_other() {
-    use Step::{Compress, Look, Read, Restart, Rotate, Wait, Write, WriteLate};
-    each_line_comes_once(&[Write, Rotate, Compress]);
-    each_line_comes_once(&[
+fn unread_segment_is_matched_to_its_own_file() {
+    use Step::{Compress, Read, Restart, Rotate, Scan, Wait, Write, WriteLate};
+    assert_exactly_once(&[Write, Rotate, Compress]);
+    assert_exactly_once(&[
         Rotate, Rotate, Restart, WriteLate, Restart, Read, WriteLate, Write, Restart, Restart,
     ]);
-    each_line_comes_once(&[Rotate, Rotate, Write, Look, WriteLate, Compress, Look, Compress, Restart, Wait]);
+    assert_exactly_once(&[Rotate, Rotate, Write, Scan, WriteLate, Compress, Scan, Compress, Restart, Wait]);
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    use Step::{Compress, Look, Read, Restart, Rotate, Wait, Write, WriteLate};
-    let all = vec![Write, Write, WriteLate, Rotate, Compress, Look, Look, Read, Wait, Restart];
-    prop::collection::vec(prop::sample::select(all), 0..24)
+    use Step::{Compress, Read, Restart, Rotate, Scan, Wait, Write, WriteLate};
+    let choices = vec![Write, Write, WriteLate, Rotate, Compress, Scan, Scan, Read, Wait, Restart];
+    prop::collection::vec(prop::sample::select(choices), 0..24)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn each_line_comes_once_in_whatever_order_things_happen(steps in steps()) {
-        each_line_comes_once(&steps);
+    fn reads_each_line_exactly_once_for_any_sequence_of_steps(steps in steps()) {
+        assert_exactly_once(&steps);
     }
 }

@@ -1,0 +1,87 @@
+//! A background thread that opens the files of logs as soon as they appear.
+//!
+//! The main loop can block on the disk or on a slow reader. A file that is deleted in the meantime stays
+//! readable, because this thread has already opened it.
+
+use std::collections::{HashMap, HashSet};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{io, thread};
+
+use process::StopSignal;
+
+use crate::names::{self, Age};
+use crate::segment::Inode;
+use crate::watcher::Watcher;
+
+/// Interval between directory scans, even if inotify reports no change.
+pub(crate) const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A log file that the scanner has opened.
+#[derive(Debug)]
+pub(crate) struct OpenedFile {
+    pub(crate) age: Age,
+    pub(crate) file: File,
+}
+
+/// Handle to the scanner thread, which holds the files that the main loop has not taken yet.
+#[derive(Debug, Default)]
+pub(crate) struct Scanner {
+    opened: Mutex<HashMap<PathBuf, Vec<OpenedFile>>>,
+    changed: AtomicBool,
+}
+
+impl Scanner {
+    /// Starts the thread, which scans until a shutdown signal arrives.
+    pub(crate) fn start(patterns: Vec<String>, stop: &Arc<StopSignal>) -> io::Result<Arc<Self>> {
+        let (scanner, stop) = (Arc::new(Self::default()), Arc::clone(stop));
+        let (mut watcher, background) = (Watcher::for_directory_changes()?, Arc::clone(&scanner));
+        thread::Builder::new().name("lookout".to_owned()).spawn(move || {
+            let mut known_inodes = HashSet::new();
+            while !stop.is_requested() {
+                background.scan(&patterns, &mut known_inodes, &mut watcher);
+                if watcher.wait(&stop, SCAN_INTERVAL) {
+                    background.changed.store(true, Ordering::Release);
+                }
+            }
+        })?;
+        Ok(scanner)
+    }
+
+    /// Whether a file was created, deleted or renamed since the last call.
+    pub(crate) fn has_changed(&self) -> bool {
+        self.changed.swap(false, Ordering::AcqRel)
+    }
+
+    /// Takes the newly opened files of a log, oldest first. Some may already be deleted.
+    pub(crate) fn take(&self, log: &Path) -> Vec<OpenedFile> {
+        self.lock_opened().remove(log).unwrap_or_default()
+    }
+
+    fn lock_opened(&self) -> MutexGuard<'_, HashMap<PathBuf, Vec<OpenedFile>>> {
+        self.opened.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn scan(&self, patterns: &[String], known_inodes: &mut HashSet<Inode>, watcher: &mut Watcher) {
+        // Errors are ignored here, because the main loop reports them.
+        let logs = patterns.iter().flat_map(|pattern| names::find_logs(pattern, &mut |_, _| ()));
+        let mut present = HashSet::new();
+        for log in logs {
+            watcher.watch(log.parent().unwrap_or(Path::new("/")));
+            let Ok(files) = names::list_files(&log) else { continue };
+            for (age, path) in files {
+                let file = File::open(&path)
+                    .and_then(|file| Ok((Inode::from_metadata(&file.metadata()?).identity(), file)));
+                let Ok((inode, file)) = file else { continue };
+                present.insert(inode);
+                if known_inodes.insert(inode) {
+                    self.lock_opened().entry(log.clone()).or_default().push(OpenedFile { age, file });
+                }
+            }
+        }
+        known_inodes.retain(|inode| present.contains(inode));
+    }
+}
