@@ -1,4 +1,4 @@
-//! How controllers are asked.
+//! Login and retry options for BMCs.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use cli::{Duration, Result, RunContext, read_secret};
 use fault::SecretRef;
 use ipmi::{Cipher, Privilege, SessionOptions};
 
-/// The options that say how. Only places of secrets stand here, never one itself.
+/// Login options. They hold only references to secrets, never the secrets themselves.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Login options")]
 pub(crate) struct Options {
@@ -22,10 +22,10 @@ pub(crate) struct Options {
     kg: Option<SecretRef>,
     /// Privilege level to request
     #[arg(long, value_name = "LEVEL", default_value = "user")]
-    privilege: Level,
+    privilege: PrivilegeLevel,
     /// Cipher suite
     #[arg(long, value_name = "SUITE", default_value = "auto")]
-    cipher: Suite,
+    cipher: CipherSuite,
     /// Time limit for each request
     #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "2s")]
     request_timeout: Duration,
@@ -35,7 +35,7 @@ pub(crate) struct Options {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Level {
+enum PrivilegeLevel {
     /// User: enough for reading
     User,
     Operator,
@@ -43,7 +43,7 @@ enum Level {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Suite {
+enum CipherSuite {
     /// 17, or 3 if the machine does not support it
     Auto,
     /// HMAC-SHA256 and AES-128
@@ -55,26 +55,26 @@ enum Suite {
 }
 
 impl Options {
-    /// What a look needs to know.
-    pub(crate) fn of(&self, look: &RunContext) -> Result<SessionOptions> {
+    /// Reads the secrets and builds the session settings for one collection cycle.
+    pub(crate) fn to_access(&self, cycle: &RunContext) -> Result<SessionOptions> {
         Ok(SessionOptions {
             user: self.user.clone(),
             password: read_secret(&self.password)?,
             kg: self.kg.as_ref().map(read_secret).transpose()?,
             cipher: match self.cipher {
-                Suite::Auto => None,
-                Suite::Seventeen => Some(Cipher::Suite17),
-                Suite::Three => Some(Cipher::Suite3),
+                CipherSuite::Auto => None,
+                CipherSuite::Seventeen => Some(Cipher::Suite17),
+                CipherSuite::Three => Some(Cipher::Suite3),
             },
             privilege: match self.privilege {
-                Level::User => Privilege::User,
-                Level::Operator => Privilege::Operator,
-                Level::Admin => Privilege::Admin,
+                PrivilegeLevel::User => Privilege::User,
+                PrivilegeLevel::Operator => Privilege::Operator,
+                PrivilegeLevel::Admin => Privilege::Admin,
             },
             response_timeout: self.request_timeout.into(),
             max_tries: self.tries,
-            deadline: look.deadline,
-            stop: Arc::clone(&look.stop),
+            deadline: cycle.deadline,
+            stop: Arc::clone(&cycle.stop),
         })
     }
 }

@@ -48,6 +48,8 @@
 //! 0 everything was read; 1 something is missing: see the `scrape` records; 2 or 3 no machine could be
 //! read. To check the values, use thresh(1).
 
+// `run` reads every target with the `ipmi` crate, using the login from `access`. `SavedState` keeps each
+// machine's sensor list and event log position between runs.
 mod access;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +72,7 @@ struct Args {
     #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = choice_parser(&Group::ALL))]
     groups: Vec<Group>,
     #[command(flatten)]
-    shown: MetricOutputArgs,
+    output: MetricOutputArgs,
     #[command(flatten)]
     state: StateArgs,
     #[command(flatten)]
@@ -79,19 +81,19 @@ struct Args {
     access: access::Options,
 }
 
-/// What earlier runs learnt, by machine.
+/// Content of the `--state` file: the cached sensor list and event log position of each machine.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-struct Learnt {
-    machines: BTreeMap<String, Machine>,
+struct SavedState {
+    machines: BTreeMap<String, MachineState>,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-struct Machine {
+struct MachineState {
     sensors: SdrCache,
     log: SelCursor,
 }
 
-/// The newest form of [`Learnt`].
+/// Newest format version of [`SavedState`].
 const STATE_VERSION: u32 = 1;
 
 const HELP: &[(&str, &str)] = &[
@@ -107,33 +109,33 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let machines = args.targets.resolve(|host| host.bmc.as_ref().map(|bmc| bmc.address.to_string()))?;
-    let mut learnt: Learnt = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let groups = groups(args);
-    args.watch.run(out, |look, out| {
-        let access = args.access.of(look)?;
-        let now = Mutex::new(learnt.clone());
+    let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let groups = selected_groups(args);
+    args.watch.run(out, |cycle, out| {
+        let access = args.access.to_access(cycle)?;
+        let new_state = Mutex::new(saved_state.clone());
         let job = ScrapeJob { source: "ipmi", help: HELP };
-        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.shown, look, out, |target| {
-            let mut machine = learnt.machines.get(&target.name).cloned().unwrap_or_default();
-            let reading = one(&groups, target, &access, &mut machine);
-            let mut now = now.lock().unwrap_or_else(PoisonError::into_inner);
-            now.machines.insert(target.name.clone(), machine);
+        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |target| {
+            let mut machine = saved_state.machines.get(&target.name).cloned().unwrap_or_default();
+            let reading = read_machine(&groups, target, &access, &mut machine);
+            let mut new_state = new_state.lock().unwrap_or_else(PoisonError::into_inner);
+            new_state.machines.insert(target.name.clone(), machine);
             reading
         });
-        let now = now.into_inner().unwrap_or_else(PoisonError::into_inner);
-        if now != learnt && args.state.commit(out, STATE_VERSION, &now)? {
-            learnt = now;
+        let new_state = new_state.into_inner().unwrap_or_else(PoisonError::into_inner);
+        if new_state != saved_state && args.state.commit(out, STATE_VERSION, &new_state)? {
+            saved_state = new_state;
         }
         answer
     })
 }
 
-/// What one machine tells; what it taught us is kept in `machine`.
-fn one(
+/// Reads one BMC, and updates the sensor cache and log position in `machine`.
+fn read_machine(
     groups: &BTreeSet<Group>,
     target: &ScrapeTarget,
     access: &SessionOptions,
-    machine: &mut Machine,
+    machine: &mut MachineState,
 ) -> Reading {
     let mut bmc = match Bmc::open(&target.address, access, machine.sensors.cipher()) {
         Ok(bmc) => bmc,
@@ -141,26 +143,26 @@ fn one(
             return Reading { failure: Some(error.reason), ..Reading::default() };
         }
     };
-    let wanted = ReadOptions {
+    let request = ReadOptions {
         groups: groups.clone(),
         sdr_cache: machine.sensors.clone(),
         sel_cursor: machine.log.clone(),
     };
-    let told = ipmi::read(&mut bmc, &wanted);
-    (machine.sensors, machine.log) = (told.sdr_cache, told.sel_cursor);
+    let result = ipmi::read(&mut bmc, &request);
+    (machine.sensors, machine.log) = (result.sdr_cache, result.sel_cursor);
     Reading {
-        metrics: told.metrics,
-        events: told.events,
-        missed: told.missed,
+        metrics: result.metrics,
+        events: result.events,
+        missed: result.missed,
         requests: bmc.requests(),
-        failure: told.fatal_error.map(|error| error.reason),
+        failure: result.fatal_error.map(|error| error.reason),
     }
 }
 
-fn groups(args: &Args) -> BTreeSet<Group> {
-    let usual = [Group::Sensors, Group::Power, Group::System];
+fn selected_groups(args: &Args) -> BTreeSet<Group> {
+    let defaults = [Group::Sensors, Group::Power, Group::System];
     let mut groups =
-        if args.groups.is_empty() { usual.into() } else { args.groups.iter().copied().collect() };
-    args.shown.skip_logs_on_page(&mut groups, &Group::Logs);
+        if args.groups.is_empty() { defaults.into() } else { args.groups.iter().copied().collect() };
+    args.output.skip_logs_on_page(&mut groups, &Group::Logs);
     groups
 }
