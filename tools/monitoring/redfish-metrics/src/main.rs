@@ -70,7 +70,7 @@ struct Args {
     #[arg(long, value_name = "GROUP", value_delimiter = ',', value_parser = choice_parser(&Group::ALL))]
     groups: Vec<Group>,
     #[command(flatten)]
-    shown: MetricOutputArgs,
+    output: MetricOutputArgs,
     #[command(flatten)]
     state: StateArgs,
     #[command(flatten)]
@@ -79,7 +79,7 @@ struct Args {
     server: http_options::Access,
     /// Authentication method
     #[arg(long, value_name = "WAY", default_value = "auto")]
-    auth: Way,
+    auth: AuthMethod,
     /// Number of requests to one machine at the same time; some machines handle only one
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..=16))]
     parallel: u8,
@@ -95,7 +95,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Way {
+enum AuthMethod {
     /// Session login, or basic authentication if the machine has no session left
     Auto,
     /// Session login
@@ -104,13 +104,13 @@ enum Way {
     Basic,
 }
 
-/// The entries of logs that earlier runs printed, by machine and log.
+/// Content of the `--state` file: the log entries that earlier runs printed, by machine and log.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Logs {
+struct SavedState {
     logs: BTreeMap<String, BTreeMap<String, SeenEntries>>,
 }
 
-/// The newest form of [`Logs`].
+/// Newest format version of [`SavedState`].
 const STATE_VERSION: u32 = 1;
 
 const HELP: &[(&str, &str)] = &[
@@ -126,8 +126,8 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let machines = match &args.replay {
-        Some(folder) => {
-            let name = folder.file_name().unwrap_or(folder.as_os_str());
+        Some(dir) => {
+            let name = dir.file_name().unwrap_or(dir.as_os_str());
             vec![ScrapeTarget { name: name.to_string_lossy().into_owned(), address: String::new() }]
         }
         None => args.targets.resolve(|host| {
@@ -138,54 +138,58 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if args.save.is_some() && machines.len() > 1 {
         return Err(cli::Error::invalid("reading arguments", "--save needs a single machine"));
     }
-    let mut known: Logs = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let wanted = wanted(args);
-    args.watch.run(out, |look, out| {
-        let access = access(args, look)?;
-        let now = Mutex::new(known.clone());
+    let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let request = build_request(args);
+    args.watch.run(out, |cycle, out| {
+        let access = build_access(args, cycle)?;
+        let new_state = Mutex::new(saved_state.clone());
         let job = ScrapeJob { source: "redfish", help: HELP };
-        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
-            let logs = known.logs.get(&machine.name).cloned().unwrap_or_default();
-            let (reading, seen) =
-                one(args, machine, &access, CollectOptions { seen_entries: logs, ..wanted.clone() });
-            if !seen.is_empty() {
-                let mut now = now.lock().unwrap_or_else(PoisonError::into_inner);
-                now.logs.insert(machine.name.clone(), seen);
+        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |machine| {
+            let logs = saved_state.logs.get(&machine.name).cloned().unwrap_or_default();
+            let (reading, log_entries) = read_machine(
+                args,
+                machine,
+                &access,
+                CollectOptions { seen_entries: logs, ..request.clone() },
+            );
+            if !log_entries.is_empty() {
+                let mut new_state = new_state.lock().unwrap_or_else(PoisonError::into_inner);
+                new_state.logs.insert(machine.name.clone(), log_entries);
             }
             reading
         });
-        let now = now.into_inner().unwrap_or_else(PoisonError::into_inner);
-        if args.state.commit(out, STATE_VERSION, &now)? {
-            known = now;
+        let new_state = new_state.into_inner().unwrap_or_else(PoisonError::into_inner);
+        if args.state.commit(out, STATE_VERSION, &new_state)? {
+            saved_state = new_state;
         }
         answer
     })
 }
 
-fn access(args: &Args, look: &RunContext) -> cli::Result<ConnectOptions> {
+fn build_access(args: &Args, cycle: &RunContext) -> cli::Result<ConnectOptions> {
     let mut options = args.server.options()?;
     options.token = options.token.filter(|token| !matches!(token, http_client::Token::Login { .. }));
     Ok(ConnectOptions {
         client: http_client::Client::new(&options).context("preparing to ask")?,
         credentials: args.server.login()?,
         auth: match args.auth {
-            Way::Auto => Auth::Auto,
-            Way::Session => Auth::Session,
-            Way::Basic => Auth::Basic,
+            AuthMethod::Auto => Auth::Auto,
+            AuthMethod::Session => Auth::Session,
+            AuthMethod::Basic => Auth::Basic,
         },
         request_timeout: args.server.request_timeout.into(),
         max_attempts: args.server.tries,
-        deadline: look.deadline,
-        stop: Arc::clone(&look.stop),
+        deadline: cycle.deadline,
+        stop: Arc::clone(&cycle.stop),
     })
 }
 
-fn wanted(args: &Args) -> CollectOptions {
+fn build_request(args: &Args) -> CollectOptions {
     use Group::{Memory, Network, Power, Processors, Storage, System, Thermal};
-    let usual = [Thermal, Power, System, Storage, Memory, Processors, Network];
+    let defaults = [Thermal, Power, System, Storage, Memory, Processors, Network];
     let mut groups =
-        if args.groups.is_empty() { usual.into() } else { args.groups.iter().copied().collect() };
-    args.shown.skip_logs_on_page(&mut groups, &Group::Logs);
+        if args.groups.is_empty() { defaults.into() } else { args.groups.iter().copied().collect() };
+    args.output.skip_logs_on_page(&mut groups, &Group::Logs);
     CollectOptions {
         groups,
         expand: !args.no_expand,
@@ -194,45 +198,45 @@ fn wanted(args: &Args) -> CollectOptions {
     }
 }
 
-/// What one machine tells, and the entries its logs have.
-fn one(
+/// Reads one BMC, or the `--replay` tree. Also returns the entries of its logs, for the state file.
+fn read_machine(
     args: &Args,
     machine: &ScrapeTarget,
     access: &ConnectOptions,
-    wanted: CollectOptions,
+    request: CollectOptions,
 ) -> (Reading, BTreeMap<String, SeenEntries>) {
     let failed = |error| Reading { failure: Some(error), ..Reading::default() };
-    if let Some(folder) = &args.replay {
-        return match SavedTree::open(folder) {
-            Ok(tree) => read(&tree, args.save.as_deref(), &wanted),
-            Err(error) => (failed(error), wanted.seen_entries),
+    if let Some(dir) = &args.replay {
+        return match SavedTree::open(dir) {
+            Ok(tree) => read_source(&tree, args.save.as_deref(), &request),
+            Err(error) => (failed(error), request.seen_entries),
         };
     }
     match Bmc::open(&machine.address, access) {
         Ok(bmc) => {
-            let (mut reading, seen) = read(&bmc, args.save.as_deref(), &wanted);
+            let (mut reading, log_entries) = read_source(&bmc, args.save.as_deref(), &request);
             reading.requests = bmc.request_count();
-            (reading, seen)
+            (reading, log_entries)
         }
-        Err(error) => (failed(error), wanted.seen_entries),
+        Err(error) => (failed(error), request.seen_entries),
     }
 }
 
-fn read(
+fn read_source(
     source: &dyn Source,
     save: Option<&Path>,
-    wanted: &CollectOptions,
+    request: &CollectOptions,
 ) -> (Reading, BTreeMap<String, SeenEntries>) {
-    let told = match save {
-        Some(folder) => redfish::collect(&RecordingSource::new(source, folder.to_owned()), wanted),
-        None => redfish::collect(source, wanted),
+    let result = match save {
+        Some(dir) => redfish::collect(&RecordingSource::new(source, dir.to_owned()), request),
+        None => redfish::collect(source, request),
     };
     let reading = Reading {
-        metrics: told.metrics,
-        events: told.events,
-        missed: told.missed,
+        metrics: result.metrics,
+        events: result.events,
+        missed: result.missed,
         requests: 0,
-        failure: told.fatal_error,
+        failure: result.fatal_error,
     };
-    (reading, told.seen_entries)
+    (reading, result.seen_entries)
 }
