@@ -1,4 +1,4 @@
-//! Who asks, and how patiently.
+//! SNMP credentials, timeouts and retries.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use fault::SecretRef;
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
 use snmp_agent::{AgentConfig, Credentials};
 
-/// The options of it. Only places of secrets stand here, never one itself.
+/// SNMP options. They hold only references to secrets, never the secrets themselves.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "SNMP options")]
 pub(crate) struct Options {
@@ -47,34 +47,36 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Who asks. A password becomes a key here, once for all machines.
-    pub(crate) fn who(&self) -> cli::Result<Credentials> {
+    /// Reads the secrets and builds the credentials. Keys are derived from the passwords here, once for all
+    /// machines.
+    pub(crate) fn credentials(&self) -> cli::Result<Credentials> {
         let Some(user) = &self.user else {
             let community = self.community.as_ref().map(read_secret).transpose()?;
             let community = community.unwrap_or_else(|| "public".to_owned());
             return Ok(if self.v1 { Credentials::V1(community) } else { Credentials::V2c(community) });
         };
-        let read = |place: &Option<SecretRef>| match place.as_ref().map(|place| (place, read_secret(place))) {
-            Some((place, Ok(text))) if text.is_empty() => {
-                Err(Error::invalid(format!("reading the secret {place}"), "it is empty"))
-            }
-            found => found.map(|(_, text)| text).transpose(),
-        };
-        let (password, privacy) = (read(&self.password)?, read(&self.privacy_password)?);
+        let read_secret =
+            |source: &Option<SecretRef>| match source.as_ref().map(|source| (source, read_secret(source))) {
+                Some((source, Ok(text))) if text.is_empty() => {
+                    Err(Error::invalid(format!("reading the secret {source}"), "it is empty"))
+                }
+                result => result.map(|(_, text)| text).transpose(),
+            };
+        let (password, privacy) = (read_secret(&self.password)?, read_secret(&self.privacy_password)?);
         let auth = password.as_deref().map(|password| (self.auth, password));
         let login = UsmUser::new(user, auth, privacy.as_deref().map(|password| (self.privacy, password)));
         Ok(Credentials::V3(login, self.context.clone()))
     }
 
-    /// The same, for one look.
-    pub(crate) fn within(&self, who: Credentials, look: &RunContext) -> AgentConfig {
+    /// Builds the agent settings for one collection cycle.
+    pub(crate) fn to_access(&self, credentials: Credentials, cycle: &RunContext) -> AgentConfig {
         AgentConfig {
-            credentials: who,
+            credentials,
             attempt_timeout: self.request_timeout.into(),
             max_attempts: self.tries,
             max_repetitions: self.max_repetitions,
-            deadline: look.deadline,
-            stop: Arc::clone(&look.stop),
+            deadline: cycle.deadline,
+            stop: Arc::clone(&cycle.stop),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The profiles that come with the command.
+//! Profiles that are embedded in the binary.
 
 use cli::{Error, Result};
 
@@ -8,28 +8,28 @@ macro_rules! profiles {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("../profiles/", $name, ".yaml")))),*] };
 }
 
-const ALL: &[(&str, &str)] =
+const PROFILES: &[(&str, &str)] =
     profiles!("host" "ucd" "interfaces" "ups" "apc-pdu" "apc-pdu-old" "hpe" "dell" "supermicro");
 
-/// The text of one.
+/// Returns the YAML text of the bundled profile `name`.
 pub(crate) fn text(name: &str) -> Result<&'static str> {
-    ALL.iter().find(|(known, _)| *known == name).map(|(_, text)| *text).ok_or_else(|| {
-        let names: Vec<_> = ALL.iter().map(|(name, _)| *name).collect();
+    PROFILES.iter().find(|(candidate, _)| *candidate == name).map(|(_, text)| *text).ok_or_else(|| {
+        let names: Vec<_> = PROFILES.iter().map(|(name, _)| *name).collect();
         let hint =
             format!("there are {}; a path to your own file must contain a `.` or a `/`", names.join(", "));
         Error::invalid("reading arguments", format!("no bundled profile named `{name}`")).hint(hint)
     })
 }
 
-/// All of them.
+/// Parses all bundled profiles.
 pub(crate) fn all() -> Result<Vec<Profile>> {
-    ALL.iter().map(|(name, text)| Profile::parse(name, text)).collect()
+    PROFILES.iter().map(|(name, text)| Profile::parse(name, text)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn every_bundled_profile_is_right() {
+    fn all_bundled_profiles_parse() {
         for profile in super::all().unwrap() {
             assert!(!profile.groups.is_empty(), "{}", profile.name);
         }

@@ -56,12 +56,14 @@
 //! 0 everything was read; 1 something is missing: see the `scrape` records; 2 or 3 no machine could be
 //! read. To check the values, use thresh(1).
 
+// A `Profile` (`profile`, `bundled`) lists the OIDs to read and what their values mean. `read` fetches them
+// from each agent, and `row` converts every table row to metrics. `walk` implements `--walk`.
 mod access;
 mod bundled;
 mod profile;
-mod raw;
 mod read;
 mod row;
+mod walk;
 
 use std::net::IpAddr;
 use std::process::ExitCode;
@@ -81,7 +83,7 @@ struct Args {
     #[arg(long = "profile", value_name = "NAME|FILE")]
     profiles: Vec<String>,
     #[command(flatten)]
-    shown: MetricOutputArgs,
+    output: MetricOutputArgs,
     /// Print all values below OID, one machine after the other
     #[arg(long, value_name = "OID", conflicts_with_all = ["profiles", "out"])]
     walk: Option<Oid>,
@@ -114,29 +116,29 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let profiles = args.profiles.iter().map(|name| Profile::open(name)).collect::<cli::Result<Vec<_>>>()?;
     let machines = args.targets.resolve(|host| {
-        let controller = || host.bmc.as_ref().map(|bmc| bmc.address);
-        let itself = || host.ip.map(IpAddr::from).or(host.ip6.map(IpAddr::from));
-        if args.bmc { controller() } else { itself() }.map(|address| address.to_string())
+        let bmc_address = || host.bmc.as_ref().map(|bmc| bmc.address);
+        let host_address = || host.ip.map(IpAddr::from).or(host.ip6.map(IpAddr::from));
+        if args.bmc { bmc_address() } else { host_address() }.map(|address| address.to_string())
     })?;
-    if args.walk.is_some() && args.shown.is_exposition() {
+    if args.walk.is_some() && args.output.is_exposition() {
         return Err(Error::invalid("reading arguments", "--walk also prints values that are not numbers"));
     }
     let bundled = if profiles.is_empty() { bundled::all()? } else { Vec::new() };
-    let who = args.access.who()?;
-    args.watch.run(out, |look, out| {
-        let access = args.access.within(who.clone(), look);
-        if let Some(below) = &args.walk {
-            return raw::walk(&machines, below, &access, out);
+    let credentials = args.access.credentials()?;
+    args.watch.run(out, |cycle, out| {
+        let access = args.access.to_access(credentials.clone(), cycle);
+        if let Some(root) = &args.walk {
+            return walk::walk_all(&machines, root, &access, out);
         }
         let job = ScrapeJob { source: "snmp", help: HELP };
-        scrape_all(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
+        scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |machine| {
             let mut reading = Reading::default();
-            let read = Agent::open(&machine.address, &access).and_then(|mut agent| {
-                let read = read::read(&mut agent, &profiles, &bundled, &mut reading);
+            let result = Agent::open(&machine.address, &access).and_then(|mut agent| {
+                let result = read::read_profiles(&mut agent, &profiles, &bundled, &mut reading);
                 reading.requests = agent.requests();
-                read
+                result
             });
-            reading.failure = read.err();
+            reading.failure = result.err();
             reading
         })
     })

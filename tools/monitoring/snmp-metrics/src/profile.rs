@@ -1,4 +1,4 @@
-//! Profiles: what machines of a kind tell, and what it means.
+//! Parses profiles, which map the OIDs of one kind of device to metrics.
 
 use std::path::Path;
 
@@ -7,171 +7,170 @@ use monitoring_records::Health;
 use snmp::Oid;
 use yaml::{Field, MappingReader, Problem, Problems, Value};
 
-/// What machines of a kind tell.
+/// The OIDs to read from one kind of device, and their metrics.
 #[derive(Clone, Debug)]
 pub(crate) struct Profile {
-    /// Its name.
     pub(crate) name: String,
-    /// A machine that has nothing below it has nothing of this profile.
-    pub(crate) below: Oid,
-    /// A machine that has something below it tells the same there, and more.
-    pub(crate) unless: Option<Oid>,
+    /// The profile applies only to agents that have a value under this OID (`below`).
+    pub(crate) root: Oid,
+    /// Agents with a value under this OID skip the profile, because that subtree has the same data and more.
+    pub(crate) superseded_by: Option<Oid>,
     pub(crate) groups: Vec<Group>,
 }
 
-/// Values about one thing, or about each row of a table.
+/// A table whose rows become metrics, or a set of scalars that is treated as one row.
 #[derive(Clone, Debug)]
 pub(crate) struct Group {
-    /// What its ids begin with.
+    /// Group name; part of each metric's `id` label.
     pub(crate) name: String,
     pub(crate) is_table: bool,
-    /// What kind of part each row is.
+    /// Kind of hardware in each row; becomes the `part` label of `part_health`.
     pub(crate) part: Option<String>,
     pub(crate) labels: Vec<(String, Column)>,
-    /// The label that ids are made of, in the place of the index.
+    /// Label whose value replaces the row index in the `id` label.
     pub(crate) key: Option<String>,
-    /// Says whether a row is in use.
+    /// Column that shows whether a row is enabled.
     pub(crate) state: Option<Column>,
-    /// Which rows count.
-    pub(crate) only: Option<Only>,
-    pub(crate) measures: Vec<Measure>,
+    /// Filter that selects the rows to report (`only`).
+    pub(crate) filter: Option<RowFilter>,
+    pub(crate) metrics: Vec<MetricSpec>,
 }
 
-/// Rows whose column has one of these values, and none of those.
+/// Selects the rows whose value in column `oid` matches a pattern of `include` and none of `exclude`.
 #[derive(Clone, Debug)]
-pub(crate) struct Only {
+pub(crate) struct RowFilter {
     pub(crate) oid: Oid,
-    pub(crate) is: Vec<String>,
-    pub(crate) not: Vec<String>,
+    pub(crate) include: Vec<String>,
+    pub(crate) exclude: Vec<String>,
 }
 
-/// A column, or a value that is there once.
+/// A table column or a scalar.
 #[derive(Clone, Debug)]
 pub(crate) struct Column {
     pub(crate) oid: Oid,
-    /// What its numbers stand for.
-    pub(crate) means: Vec<(String, Meaning)>,
-    /// Whether machines need not have it.
+    /// Meaning of each value of an enumerated column.
+    pub(crate) enum_values: Vec<(String, MappedValue)>,
+    /// Whether the column may be missing without making the scrape incomplete.
     pub(crate) is_optional: bool,
 }
 
-/// What a number of a list stands for.
+/// Interpretation of one value of an enumerated column.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Meaning {
+pub(crate) enum MappedValue {
     Number(f64),
     Health(Health),
-    Word(String),
+    Text(String),
 }
 
-/// A metric.
+/// Definition of one metric in a profile.
 #[derive(Clone, Debug)]
-pub(crate) struct Measure {
+pub(crate) struct MetricSpec {
     pub(crate) name: String,
     pub(crate) unit: String,
     pub(crate) column: Column,
     pub(crate) scale: f64,
-    /// A column to multiply with.
-    pub(crate) times: Option<Oid>,
-    /// Numbers that stand for nothing known.
-    pub(crate) none: Vec<f64>,
-    /// Where the machine's own limits are, lowest first.
+    /// Column whose value multiplies the reading (`times`).
+    pub(crate) multiplier: Option<Oid>,
+    /// Sentinel values that mean "no reading" (`none`).
+    pub(crate) null_values: Vec<f64>,
+    /// Columns with the device's own thresholds, from `lower_fatal` to `upper_fatal`.
     pub(crate) limits: [Option<Oid>; 6],
 }
 
 impl Profile {
-    /// A bundled profile, or the one of a file.
+    /// Loads the bundled profile `name`, or a file if `name` contains `.` or `/`.
     pub(crate) fn open(name: &str) -> Result<Self> {
         if !name.contains(['.', '/']) {
             return Self::parse(name, crate::bundled::text(name)?);
         }
         let stem = Path::new(name).file_stem().map_or_else(|| name.into(), |stem| stem.to_string_lossy());
-        Input::File(name.into()).parse_document(|text| read(&stem, text))
+        Input::File(name.into()).parse_document(|text| parse_profile(&stem, text))
     }
 
     pub(crate) fn parse(name: &str, text: &str) -> Result<Self> {
-        read(name, text)
+        parse_profile(name, text)
             .map_err(|problems| Error::invalid_all(format!("reading the profile {name}"), problems))
     }
 }
 
-fn read(name: &str, text: &str) -> std::result::Result<Profile, Vec<Problem>> {
+fn parse_profile(name: &str, text: &str) -> std::result::Result<Profile, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
     let profile = Field::root(&tree, &problems).mapping().and_then(|mut keys| {
         keys.required("version", |field| field.integer(1..=1_u32));
-        let below = keys.required("below", |field| oid(field, None));
-        let unless = keys.optional("unless", |field| oid(field, None));
+        let root = keys.required("below", |field| parse_oid(field, None));
+        let superseded_by = keys.optional("unless", |field| parse_oid(field, None));
         let groups = keys.required("groups", |field| {
-            Some(field.entries()?.into_iter().filter_map(|(name, field)| group(name, &field)).collect())
+            Some(field.entries()?.into_iter().filter_map(|(name, field)| parse_group(name, &field)).collect())
         });
         keys.finish();
-        Some(Profile { name: name.to_owned(), below: below?, unless, groups: groups? })
+        Some(Profile { name: name.to_owned(), root: root?, superseded_by, groups: groups? })
     });
-    let found = problems.into_sorted();
+    let errors = problems.into_sorted();
     match profile {
-        Some(profile) if found.is_empty() => Ok(profile),
-        _ => Err(found),
+        Some(profile) if errors.is_empty() => Ok(profile),
+        _ => Err(errors),
     }
 }
 
-fn group(name: &str, field: &Field) -> Option<Group> {
+fn parse_group(name: &str, field: &Field) -> Option<Group> {
     let mut keys = field.mapping()?;
-    let (table, at) = (keys.get("table"), keys.get("at"));
-    if table.is_some() == at.is_some() {
+    let (table, scalars) = (keys.get("table"), keys.get("at"));
+    if table.is_some() == scalars.is_some() {
         field.report("`table` or `at` is missing: one of them gives the place of its values");
     }
     let is_table = table.is_some();
-    let base = Base { oid: oid(&table.or(at)?, None)?, is_table };
+    let base = BaseOid { oid: parse_oid(&table.or(scalars)?, None)?, is_table };
     let is_optional = keys.optional_or("optional", false, Field::boolean);
     let labels = keys.optional("labels", |field| {
-        let each = field.entries()?.into_iter().filter_map(|(label, field)| {
-            // A machine that names nothing is measured all the same.
-            Some((label.to_owned(), Column { is_optional: true, ..column(&field, &base)? }))
+        let columns = field.entries()?.into_iter().filter_map(|(label, field)| {
+            // A row without a label value still yields its metrics.
+            Some((label.to_owned(), Column { is_optional: true, ..parse_column(&field, &base)? }))
         });
-        Some(each.collect::<Vec<_>>())
+        Some(columns.collect::<Vec<_>>())
     });
     let labels = labels.unwrap_or_default();
     let key = keys.optional("key", |field| {
         let names: Vec<_> = labels.iter().map(|(name, _)| (name.as_str(), name.clone())).collect();
         field.one_of(&names)
     });
-    let only = keys.optional("only", |field| {
+    let filter = keys.optional("only", |field| {
         let mut keys = field.mapping()?;
-        let column = keys.required("oid", |field| oid(field, Some(&base)));
-        let is = keys.required("is", |field| field.list(plain));
-        let not = keys.optional_or("not", Vec::new(), |field| field.list(plain));
+        let column = keys.required("oid", |field| parse_oid(field, Some(&base)));
+        let include = keys.required("is", |field| field.list(scalar_text));
+        let exclude = keys.optional_or("not", Vec::new(), |field| field.list(scalar_text));
         keys.finish();
-        Some(Only { oid: column?, is: is?, not })
+        Some(RowFilter { oid: column?, include: include?, exclude })
     });
     let part = keys.optional("part", Field::text);
     let state = keys.optional("state", |field| {
-        let column = column(field, &base)?;
+        let column = parse_column(field, &base)?;
         Some(Column { is_optional: column.is_optional || is_optional, ..column })
     });
-    let measures = keys.required("metrics", |field| {
+    let metrics = keys.required("metrics", |field| {
         let entries = field.entries()?.into_iter();
-        Some(entries.filter_map(|(name, field)| measure(name, &field, &base, is_optional)).collect())
+        Some(entries.filter_map(|(name, field)| parse_metric(name, &field, &base, is_optional)).collect())
     });
     keys.finish();
-    Some(Group { name: name.to_owned(), is_table, part, labels, key, state, only, measures: measures? })
+    Some(Group { name: name.to_owned(), is_table, part, labels, key, state, filter, metrics: metrics? })
 }
 
-fn measure(name: &str, field: &Field, base: &Base, is_optional: bool) -> Option<Measure> {
-    let well = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
-    if !well || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
+fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) -> Option<MetricSpec> {
+    let has_valid_chars = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
+    if !has_valid_chars || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
         field.report(format!("`{name}` is not a valid metric name: use lower-case letters, digits and `_`"));
     }
     let mut keys = field.mapping()?;
-    let column = inner(&mut keys, base);
+    let column = parse_column_keys(&mut keys, base);
     let scale = keys.optional_or("scale", 1.0, |field| {
-        plain(field)?.parse().map_err(|_| field.report("not a number")).ok()
+        scalar_text(field)?.parse().map_err(|_| field.report("not a number")).ok()
     });
-    let none = keys.optional_or("none", Vec::new(), |field| {
-        field.list(|one| plain(one)?.parse().map_err(|_| one.report("not a number")).ok())
+    let null_values = keys.optional_or("none", Vec::new(), |field| {
+        field.list(|item| scalar_text(item)?.parse().map_err(|_| item.report("not a number")).ok())
     });
     let limits = keys.optional("limits", |field| {
         let mut keys = field.mapping()?;
-        let found = [
+        let oids = [
             "lower_fatal",
             "lower_critical",
             "lower_caution",
@@ -179,84 +178,94 @@ fn measure(name: &str, field: &Field, base: &Base, is_optional: bool) -> Option<
             "upper_critical",
             "upper_fatal",
         ]
-        .map(|limit| keys.optional(limit, |field| oid(field, Some(base))));
+        .map(|limit| keys.optional(limit, |field| parse_oid(field, Some(base))));
         keys.finish();
-        Some(found)
+        Some(oids)
     });
     let unit = keys.optional_or("unit", String::new(), Field::text);
-    let times = keys.optional("times", |field| oid(field, Some(base)));
+    let multiplier = keys.optional("times", |field| parse_oid(field, Some(base)));
     keys.finish();
     let column = column.map(|column| Column { is_optional: column.is_optional || is_optional, ..column })?;
-    Some(Measure {
+    Some(MetricSpec {
         name: name.to_owned(),
         unit,
         column,
         scale,
-        times,
-        none,
+        multiplier,
+        null_values,
         limits: limits.unwrap_or_default(),
     })
 }
 
-/// Where the OIDs of a group go on from.
-struct Base {
+/// The OID to which a group's relative OIDs are appended.
+struct BaseOid {
     oid: Oid,
     is_table: bool,
 }
 
 /// `3`, or `{oid: 3, enum_values: {1: ok}}`.
-fn column(field: &Field, base: &Base) -> Option<Column> {
+fn parse_column(field: &Field, base: &BaseOid) -> Option<Column> {
     if !matches!(field.value(), Value::Map(_)) {
-        return Some(Column { oid: oid(field, Some(base))?, means: Vec::new(), is_optional: false });
+        return Some(Column {
+            oid: parse_oid(field, Some(base))?,
+            enum_values: Vec::new(),
+            is_optional: false,
+        });
     }
     let mut keys = field.mapping()?;
-    let column = inner(&mut keys, base);
+    let column = parse_column_keys(&mut keys, base);
     keys.finish();
     column
 }
 
-fn inner(keys: &mut MappingReader, base: &Base) -> Option<Column> {
-    let means = keys.optional_with_alias("enum_values", "means", |field| {
-        let each = field.entries()?.into_iter();
-        Some(each.filter_map(|(number, field)| Some((number.to_owned(), meaning(&plain(&field)?)))).collect())
+fn parse_column_keys(keys: &mut MappingReader, base: &BaseOid) -> Option<Column> {
+    let enum_values = keys.optional_with_alias("enum_values", "means", |field| {
+        let entries = field.entries()?.into_iter();
+        Some(
+            entries
+                .filter_map(|(number, field)| {
+                    Some((number.to_owned(), parse_mapped_value(&scalar_text(&field)?)))
+                })
+                .collect(),
+        )
     });
     let is_optional = keys.optional_or("optional", false, Field::boolean);
-    let oid = keys.required("oid", |field| oid(field, Some(base)));
-    Some(Column { oid: oid?, means: means.unwrap_or_default(), is_optional })
+    let oid = keys.required("oid", |field| parse_oid(field, Some(base)));
+    Some(Column { oid: oid?, enum_values: enum_values.unwrap_or_default(), is_optional })
 }
 
-fn meaning(text: &str) -> Meaning {
+fn parse_mapped_value(text: &str) -> MappedValue {
     match text {
-        "ok" => Meaning::Health(Health::Ok),
-        "warning" => Meaning::Health(Health::Warning),
-        "critical" => Meaning::Health(Health::Critical),
-        other => other.parse().map_or_else(|_| Meaning::Word(other.to_owned()), Meaning::Number),
+        "ok" => MappedValue::Health(Health::Ok),
+        "warning" => MappedValue::Health(Health::Warning),
+        "critical" => MappedValue::Health(Health::Critical),
+        other => other.parse().map_or_else(|_| MappedValue::Text(other.to_owned()), MappedValue::Number),
     }
 }
 
-/// A number or a word, as it is written.
-fn plain(field: &Field) -> Option<String> {
+/// Returns a YAML number or string as its source text.
+fn scalar_text(field: &Field) -> Option<String> {
     match field.value() {
-        Value::Number(written) => Some(written.clone()),
+        Value::Number(text) => Some(text.clone()),
         _ => field.text(),
     }
 }
 
-fn oid(field: &Field, base: Option<&Base>) -> Option<Oid> {
-    let text = plain(field)?;
-    let whole = text.starts_with("1.3.6.");
+fn parse_oid(field: &Field, base: Option<&BaseOid>) -> Option<Oid> {
+    let text = scalar_text(field)?;
+    let is_absolute = text.starts_with("1.3.6.");
     let text = match base {
-        Some(base) if !whole => format!("{}.{text}{}", base.oid, if base.is_table { "" } else { ".0" }),
+        Some(base) if !is_absolute => format!("{}.{text}{}", base.oid, if base.is_table { "" } else { ".0" }),
         _ => text,
     };
-    text.parse().map_err(|why: String| field.report(why)).ok()
+    text.parse().map_err(|error: String| field.report(error)).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const GOOD: &str = "version: 1
+    const VALID_PROFILE: &str = "version: 1
 below: 1.3.6.1.4.1.9
 groups:
   fan:
@@ -271,24 +280,26 @@ groups:
 ";
 
     #[test]
-    fn columns_stand_below_their_table_and_single_values_end_in_zero() {
-        let profile = read("x", GOOD).unwrap();
+    fn resolves_table_columns_and_appends_zero_to_scalars() {
+        let profile = parse_profile("x", VALID_PROFILE).unwrap();
         let [fan, system] = &profile.groups[..] else { panic!("two groups") };
-        assert_eq!(fan.measures[0].column.oid.to_string(), "1.3.6.1.4.1.9.1.3.10");
-        assert_eq!(system.measures[0].column.oid.to_string(), "1.3.6.1.4.1.9.2.1.0");
-        let means: Vec<_> =
-            system.measures[0].column.means.iter().map(|(_, meaning)| meaning.clone()).collect();
-        let wanted = [Meaning::Health(Health::Ok), Meaning::Word("absent".into()), Meaning::Number(1.0)];
-        assert_eq!(means, wanted);
+        assert_eq!(fan.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.1.3.10");
+        assert_eq!(system.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.2.1.0");
+        let mapped: Vec<_> =
+            system.metrics[0].column.enum_values.iter().map(|(_, meaning)| meaning.clone()).collect();
+        let expected =
+            [MappedValue::Health(Health::Ok), MappedValue::Text("absent".into()), MappedValue::Number(1.0)];
+        assert_eq!(mapped, expected);
     }
 
     #[test]
-    fn all_that_is_wrong_is_told_at_once() {
-        let bad = GOOD
+    fn reports_all_problems_at_once() {
+        let bad = VALID_PROFILE
             .replace("unit: rpm", "units: rpm")
             .replace("at: 1", "table: x1")
             .replace("below: 1.", "below: y");
-        let problems: Vec<_> = read("x", &bad).unwrap_err().iter().map(ToString::to_string).collect();
+        let problems: Vec<_> =
+            parse_profile("x", &bad).unwrap_err().iter().map(ToString::to_string).collect();
         assert_eq!(problems.len(), 3, "{problems:#?}");
     }
 }

@@ -1,4 +1,4 @@
-//! One machine, asked for what profiles name.
+//! Fetches the OIDs of the profiles from one agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -11,149 +11,158 @@ use snmp_agent::{Agent, Result};
 use crate::profile::{Column, Group, Profile};
 use crate::row::{self, Cells};
 
-/// More rows than this a table of a machine does not have.
-const ROWS: usize = 100_000;
+/// A table walk stops with an error beyond this many rows.
+const MAX_ROWS: usize = 100_000;
 
-/// Reads what these profiles name; without any, what those of the others name that the machine has
-/// something of.
-pub(crate) fn read(
+/// Reads the `requested` profiles. If there are none, reads those of `bundled` that match the agent.
+pub(crate) fn read_profiles(
     agent: &mut Agent,
-    named: &[Profile],
-    others: &[Profile],
+    requested: &[Profile],
+    bundled: &[Profile],
     reading: &mut Reading,
 ) -> Result<()> {
-    for profile in named {
-        one(agent, profile, reading)?;
+    for profile in requested {
+        read_profile(agent, profile, reading)?;
     }
-    if named.is_empty() {
-        let found = of_it(agent, others)?;
-        if found.is_empty() {
-            let why = "no bundled profile fits this machine; --walk 1.3.6.1 shows its values";
-            reading.record_missed("profiles", "absent", why);
+    if requested.is_empty() {
+        let matching = matching_profiles(agent, bundled)?;
+        if matching.is_empty() {
+            let reason = "no bundled profile fits this machine; --walk 1.3.6.1 shows its values";
+            reading.record_missed("profiles", "absent", reason);
         }
-        for profile in found {
-            one(agent, profile, reading)?;
+        for profile in matching {
+            read_profile(agent, profile, reading)?;
         }
     }
     Ok(())
 }
 
-/// The profiles that a machine has something of, by one question.
-fn of_it<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<Vec<&'a Profile>> {
-    let trees: BTreeSet<_> =
-        profiles.iter().flat_map(|one| [Some(&one.below), one.unless.as_ref()]).flatten().collect();
-    let trees: Vec<_> = trees.into_iter().cloned().collect();
-    let next = agent.get_next(&trees)?;
-    let there: BTreeSet<_> = trees
+/// Returns the profiles whose subtree the agent has, using one `GetNext` request.
+fn matching_profiles<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<Vec<&'a Profile>> {
+    let subtrees: BTreeSet<_> = profiles
+        .iter()
+        .flat_map(|profile| [Some(&profile.root), profile.superseded_by.as_ref()])
+        .flatten()
+        .collect();
+    let subtrees: Vec<_> = subtrees.into_iter().cloned().collect();
+    let next = agent.get_next(&subtrees)?;
+    let present: BTreeSet<_> = subtrees
         .iter()
         .zip(next)
-        .filter(|(tree, next)| {
-            next.as_ref().is_ok_and(|next| next.value.is_present() && next.oid.strip_prefix(tree).is_some())
+        .filter(|(subtree, next)| {
+            next.as_ref()
+                .is_ok_and(|next| next.value.is_present() && next.oid.strip_prefix(subtree).is_some())
         })
-        .map(|(tree, _)| tree)
+        .map(|(subtree, _)| subtree)
         .collect();
-    let has = |tree: &Oid| there.contains(tree);
-    Ok(profiles.iter().filter(|one| has(&one.below) && !one.unless.as_ref().is_some_and(has)).collect())
+    let has_subtree = |subtree: &Oid| present.contains(subtree);
+    Ok(profiles
+        .iter()
+        .filter(|profile| {
+            has_subtree(&profile.root) && !profile.superseded_by.as_ref().is_some_and(has_subtree)
+        })
+        .collect())
 }
 
-fn one(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> Result<()> {
+fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> Result<()> {
     for group in &profile.groups {
-        let wanted = columns(group);
-        let names: Vec<_> = wanted.keys().map(|name| (*name).clone()).collect();
-        let (rows, mut failed) = if group.is_table { table(agent, &names)? } else { single(agent, &names)? };
-        for (name, is_optional) in &wanted {
-            let is_there = rows.values().any(|cells| cells.contains_key(name));
-            if !is_optional && !is_there && !failed.iter().any(|(failed, ..)| failed == *name) {
-                let why =
+        let columns = group_columns(group);
+        let oids: Vec<_> = columns.keys().map(|oid| (*oid).clone()).collect();
+        let (rows, mut failed) =
+            if group.is_table { fetch_table(agent, &oids)? } else { fetch_scalars(agent, &oids)? };
+        for (oid, is_optional) in &columns {
+            let is_present = rows.values().any(|cells| cells.contains_key(oid));
+            if !is_optional && !is_present && !failed.iter().any(|(failed, ..)| failed == *oid) {
+                let reason =
                     format!("no such value, but the profile {} names it for {}", profile.name, group.name);
-                failed.push(((*name).clone(), "absent", why));
+                failed.push(((*oid).clone(), "absent", reason));
             }
         }
-        let mut odd = Vec::new();
-        reading.metrics.extend(told(profile, group, &rows, &mut odd));
-        failed.extend(odd.into_iter().map(|(name, why)| (name, "unknown", why)));
-        failed.iter().for_each(|(name, word, why)| reading.record_missed(name, word, why));
+        let mut unknown_values = Vec::new();
+        reading.metrics.extend(rows_to_metrics(profile, group, &rows, &mut unknown_values));
+        failed.extend(unknown_values.into_iter().map(|(oid, reason)| (oid, "unknown", reason)));
+        failed.iter().for_each(|(oid, code, reason)| reading.record_missed(oid, code, reason));
     }
     Ok(())
 }
 
-/// All columns of a group, and whether a machine need not have them.
-fn columns(group: &Group) -> BTreeMap<&Oid, bool> {
+/// Returns all columns of a group, each with whether it is optional.
+fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
     let mut columns = BTreeMap::new();
     let mut add = |oid, is_optional| *columns.entry(oid).or_insert(true) &= is_optional;
     let labels = group.labels.iter().map(|(_, column)| column);
     labels.chain(&group.state).for_each(|Column { oid, is_optional, .. }| add(oid, *is_optional));
-    for measure in &group.measures {
-        let is_optional = measure.column.is_optional;
-        add(&measure.column.oid, is_optional);
-        measure.times.iter().for_each(|oid| add(oid, is_optional));
-        // A machine that has no limits has none.
-        measure.limits.iter().flatten().for_each(|oid| add(oid, true));
+    for spec in &group.metrics {
+        let is_optional = spec.column.is_optional;
+        add(&spec.column.oid, is_optional);
+        spec.multiplier.iter().for_each(|oid| add(oid, is_optional));
+        // Threshold columns are always optional: many devices have none.
+        spec.limits.iter().flatten().for_each(|oid| add(oid, true));
     }
-    group.only.iter().for_each(|only| add(&only.oid, true));
+    group.filter.iter().for_each(|only| add(&only.oid, true));
     columns
 }
 
-/// Rows by their index, and the columns that could not be read to their end.
-type Found<'a> = (BTreeMap<Vec<u32>, Cells<'a>>, Vec<(Oid, &'static str, String)>);
+/// Rows by index, and the OID, error code and message of each column that could not be read completely.
+type FetchedRows<'a> = (BTreeMap<Vec<u32>, Cells<'a>>, Vec<(Oid, &'static str, String)>);
 
-fn table<'a>(agent: &mut Agent, names: &'a [Oid]) -> Result<Found<'a>> {
-    let (mut rows, mut failed) = Found::default();
-    agent.walk(names, &mut |at, found| {
-        match found {
+fn fetch_table<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'a>> {
+    let (mut rows, mut failed) = FetchedRows::default();
+    agent.walk(oids, &mut |column, result| {
+        match result {
             Ok(binding) => {
-                let index = binding.oid.strip_prefix(&names[at]).unwrap_or_default().to_vec();
-                rows.entry(index).or_default().insert(&names[at], binding.value);
+                let index = binding.oid.strip_prefix(&oids[column]).unwrap_or_default().to_vec();
+                rows.entry(index).or_default().insert(&oids[column], binding.value);
             }
-            Err(error) => failed.push((names[at].clone(), error.code, error.message)),
+            Err(error) => failed.push((oids[column].clone(), error.code, error.message)),
         }
-        if rows.len() <= ROWS {
+        if rows.len() <= MAX_ROWS {
             return ControlFlow::Continue(());
         }
-        failed.push((names[at].clone(), "too-big", format!("its table has more than {ROWS} rows")));
+        failed.push((oids[column].clone(), "too-big", format!("its table has more than {MAX_ROWS} rows")));
         ControlFlow::Break(())
     })?;
     Ok((rows, failed))
 }
 
-fn single<'a>(agent: &mut Agent, names: &'a [Oid]) -> Result<Found<'a>> {
+fn fetch_scalars<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'a>> {
     let (mut cells, mut failed) = (Cells::new(), Vec::new());
-    for (name, found) in names.iter().zip(agent.get(names)?) {
-        match found {
-            Ok(value) if value.is_present() => drop(cells.insert(name, value)),
+    for (oid, result) in oids.iter().zip(agent.get(oids)?) {
+        match result {
+            Ok(value) if value.is_present() => drop(cells.insert(oid, value)),
             Ok(_) => {}
-            Err(error) => failed.push((name.clone(), error.code, error.message)),
+            Err(error) => failed.push((oid.clone(), error.code, error.message)),
         }
     }
-    let is_there = !cells.is_empty();
-    Ok((is_there.then_some((Vec::new(), cells)).into_iter().collect(), failed))
+    let has_values = !cells.is_empty();
+    Ok((has_values.then_some((Vec::new(), cells)).into_iter().collect(), failed))
 }
 
-/// The metrics of all rows, each with an id that no other row of any profile has.
-fn told(
+/// Converts all rows to metrics. Each row gets an `id` label that is unique across profiles.
+fn rows_to_metrics(
     profile: &Profile,
     group: &Group,
     rows: &BTreeMap<Vec<u32>, Cells>,
-    odd: &mut Vec<row::Odd>,
+    unknown_values: &mut Vec<row::UnknownValue>,
 ) -> Vec<Metric> {
     let rows: Vec<_> = rows
         .iter()
         .map(|(index, cells)| {
             let index = index.iter().map(u32::to_string).collect::<Vec<_>>().join(".");
-            row::metrics(group, &index, cells, odd)
+            row::metrics(group, &index, cells, unknown_values)
         })
         .collect();
-    let called = |row: &Vec<Metric>| row.first()?.labels.get(group.key.as_ref()?).cloned();
-    let mut names = BTreeMap::<_, usize>::new();
-    rows.iter().filter_map(called).for_each(|name| *names.entry(name).or_default() += 1);
+    let row_key = |row: &Vec<Metric>| row.first()?.labels.get(group.key.as_ref()?).cloned();
+    let mut key_counts = BTreeMap::<_, usize>::new();
+    rows.iter().filter_map(row_key).for_each(|key| *key_counts.entry(key).or_default() += 1);
     let mut metrics = Vec::new();
     for mut row in rows {
-        let own = called(&row).filter(|name| names[name] == 1);
+        let unique_key = row_key(&row).filter(|key| key_counts[key] == 1);
         for metric in &mut row {
             let id = metric.labels.entry("id".to_owned()).or_default();
-            let above = format!("{}/{}", profile.name, group.name);
-            let last = own.as_ref().unwrap_or(id);
-            *id = if last.is_empty() { above } else { format!("{above}/{last}") };
+            let prefix = format!("{}/{}", profile.name, group.name);
+            let suffix = unique_key.as_ref().unwrap_or(id);
+            *id = if suffix.is_empty() { prefix } else { format!("{prefix}/{suffix}") };
         }
         metrics.append(&mut row);
     }
