@@ -1,4 +1,4 @@
-//! The document of limits.
+//! Parses the limits file and matches metrics to its entries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,37 +6,37 @@ use std::time::Duration;
 use monitoring_records::Metric;
 use yaml::{Field, Problem, Problems, Value};
 
-/// All limits, and when a value counts as missing.
+/// The limits file: its entries, and the time after which a value counts as missing.
 #[derive(Debug)]
 pub(crate) struct Limits {
-    pub(crate) all: Vec<Limit>,
+    pub(crate) entries: Vec<Limit>,
     pub(crate) missing: Option<Duration>,
 }
 
-/// Which metrics, and where they begin to be bad.
+/// One entry of the limits file: a metric selector and its thresholds.
 #[derive(Debug, Default)]
 pub(crate) struct Limit {
     metric: Option<String>,
     target: Option<String>,
     labels: BTreeMap<String, String>,
-    pub(crate) above: Edge,
-    pub(crate) below: Edge,
+    pub(crate) above: AlarmThresholds,
+    pub(crate) below: AlarmThresholds,
     pub(crate) from_machine: bool,
     pub(crate) ignore: bool,
     pub(crate) hysteresis: f64,
     pub(crate) after: Duration,
-    /// Where it begins, from 1.
+    /// Line of the entry in the file, starting at 1.
     pub(crate) line: u32,
 }
 
-/// Two numbers a value may pass.
+/// Warning and critical thresholds in one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Edge {
+pub(crate) struct AlarmThresholds {
     pub(crate) warning: Option<f64>,
     pub(crate) critical: Option<f64>,
 }
 
-/// Reads the document; everything that is wrong is told in one go.
+/// Parses the limits file. Returns all its problems at once.
 pub(crate) fn parse(text: &str) -> Result<Limits, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
@@ -50,13 +50,13 @@ pub(crate) fn parse(text: &str) -> Result<Limits, Vec<Problem>> {
 fn decode(root: &Field) -> Option<Limits> {
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
-    let all = keys.required("limits", |field| field.list(limit));
-    let missing = keys.optional("missing", duration);
+    let entries = keys.required("limits", |field| field.list(parse_limit));
+    let missing = keys.optional("missing", parse_duration);
     keys.finish();
-    Some(Limits { all: all?, missing })
+    Some(Limits { entries: entries?, missing })
 }
 
-fn limit(field: &Field) -> Option<Limit> {
+fn parse_limit(field: &Field) -> Option<Limit> {
     let mut keys = field.mapping()?;
     let limit = Limit {
         metric: keys.optional("metric", Field::text),
@@ -65,89 +65,90 @@ fn limit(field: &Field) -> Option<Limit> {
             let entries = field.entries()?.into_iter();
             Some(entries.filter_map(|(label, text)| Some((label.to_owned(), text.text()?))).collect())
         }),
-        above: keys.optional_or("above", Edge::default(), edge),
-        below: keys.optional_or("below", Edge::default(), edge),
+        above: keys.optional_or("above", AlarmThresholds::default(), parse_thresholds),
+        below: keys.optional_or("below", AlarmThresholds::default(), parse_thresholds),
         from_machine: keys.optional_or("from", false, |field| field.one_of(&[("machine", true)])),
         ignore: keys.optional_or("ignore", false, Field::boolean),
         hysteresis: keys.optional_with_alias("hysteresis", "margin", Field::float).unwrap_or(0.0),
-        after: keys.optional_or("after", Duration::ZERO, duration),
+        after: keys.optional_or("after", Duration::ZERO, parse_duration),
         line: field.line(),
     };
     keys.finish();
-    let has =
-        |key: &str| matches!(field.value(), Value::Map(all) if all.iter().any(|entry| entry.key == key));
-    let ways = [has("above") || has("below"), has("from"), has("ignore")];
-    if ways.iter().filter(|way| **way).count() != 1 {
+    let has_key = |key: &str| matches!(field.value(), Value::Map(entries) if entries.iter().any(|entry| entry.key == key));
+    let modes = [has_key("above") || has_key("below"), has_key("from"), has_key("ignore")];
+    if modes.iter().filter(|is_used| **is_used).count() != 1 {
         field.report("use one of: above and below, from: machine, ignore: true");
     }
     Some(limit)
 }
 
-fn edge(field: &Field) -> Option<Edge> {
+fn parse_thresholds(field: &Field) -> Option<AlarmThresholds> {
     let mut keys = field.mapping()?;
-    let edge = Edge {
+    let thresholds = AlarmThresholds {
         warning: keys.optional("warning", Field::float),
         critical: keys.optional("critical", Field::float),
     };
     keys.finish();
-    if matches!(field.value(), Value::Map(all) if all.is_empty()) {
+    if matches!(field.value(), Value::Map(entries) if entries.is_empty()) {
         field.report("use {warning: N, critical: N}, or one of them");
     }
-    Some(edge)
+    Some(thresholds)
 }
 
-fn duration(field: &Field) -> Option<Duration> {
+fn parse_duration(field: &Field) -> Option<Duration> {
     Some(*field.parse::<cli::Duration>()?)
 }
 
 impl Limits {
-    /// The first entry that fits a metric, with its number.
-    pub(crate) fn of(&self, metric: &Metric) -> Option<(usize, &Limit)> {
-        self.all.iter().enumerate().find(|(_, limit)| limit.fits(metric))
+    /// Returns the first entry that matches `metric`, with its index.
+    pub(crate) fn find_match(&self, metric: &Metric) -> Option<(usize, &Limit)> {
+        self.entries.iter().enumerate().find(|(_, limit)| limit.matches(metric))
     }
 
-    /// What only makes sense with a memory of earlier runs.
-    pub(crate) fn remembers(&self) -> Option<&'static str> {
-        let any = |is: fn(&Limit) -> bool| self.all.iter().any(is);
-        let all = [
+    /// Returns the first key in use that needs `--state`, if any.
+    pub(crate) fn stateful_key(&self) -> Option<&'static str> {
+        let any = |predicate: fn(&Limit) -> bool| self.entries.iter().any(predicate);
+        let keys = [
             (self.missing.is_some(), "missing"),
             (any(|limit| limit.after > Duration::ZERO), "after"),
             (any(|limit| limit.hysteresis > 0.0), "hysteresis"),
         ];
-        all.iter().find(|(is, _)| *is).map(|(_, what)| *what)
+        keys.iter().find(|(is_used, _)| *is_used).map(|(_, key)| *key)
     }
 }
 
 impl Limit {
-    fn fits(&self, metric: &Metric) -> bool {
-        let is = |wanted: &Option<String>, text: &str| {
-            wanted.as_deref().is_none_or(|wanted| matches(wanted, text))
+    fn matches(&self, metric: &Metric) -> bool {
+        let field_matches = |pattern: &Option<String>, text: &str| {
+            pattern.as_deref().is_none_or(|pattern| matches_glob(pattern, text))
         };
-        let has = |(label, wanted): (&String, &String)| {
-            metric.labels.get(label).is_some_and(|of| matches(wanted, of))
+        let label_matches = |(label, pattern): (&String, &String)| {
+            metric.labels.get(label).is_some_and(|value| matches_glob(pattern, value))
         };
-        is(&self.metric, &metric.name) && is(&self.target, &metric.target) && self.labels.iter().all(has)
+        field_matches(&self.metric, &metric.name)
+            && field_matches(&self.target, &metric.target)
+            && self.labels.iter().all(label_matches)
     }
 
-    /// What it names; none if it is for all.
-    pub(crate) fn names(&self) -> Option<String> {
-        let named = [("metric", &self.metric), ("target", &self.target)];
-        let named = named.iter().filter_map(|(what, name)| Some(format!("{what} {}", name.as_deref()?)));
+    /// Describes the entry's selector, or returns `None` if it matches every metric.
+    pub(crate) fn describe_selector(&self) -> Option<String> {
+        let fields = [("metric", &self.metric), ("target", &self.target)];
+        let fields = fields.iter().filter_map(|(key, name)| Some(format!("{key} {}", name.as_deref()?)));
         let labels = self.labels.iter().map(|(label, text)| format!("{label} {text}"));
-        let all: Vec<_> = named.chain(labels).filter(|name| !name.ends_with(" *")).collect();
-        (!all.is_empty()).then(|| all.join(", "))
+        let conditions: Vec<_> = fields.chain(labels).filter(|name| !name.ends_with(" *")).collect();
+        (!conditions.is_empty()).then(|| conditions.join(", "))
     }
 }
 
-/// Whether a text is the one wanted, where `*` stands for any.
-fn matches(wanted: &str, text: &str) -> bool {
-    let Some((start, rest)) = wanted.split_once('*') else { return wanted == text };
+/// Returns whether `text` matches `pattern`, in which `*` matches any text.
+fn matches_glob(pattern: &str, text: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(mut text) = text.strip_prefix(start) else { return false };
     let mut parts: Vec<_> = rest.split('*').collect();
     let end = parts.pop().unwrap_or_default();
     for part in parts {
         match text.find(part) {
-            Some(at) => text = &text[at + part.len()..],
+            Some(index) => text = &text[index + part.len()..],
             None => return false,
         }
     }
@@ -159,8 +160,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
-        for (wanted, text, is) in [
+    fn star_matches_any_text() {
+        for (pattern, text, expected) in [
             ("*", "", true),
             ("cp*", "cp1", true),
             ("*fan*speed", "cpu fan 1 speed", true),
@@ -168,7 +169,7 @@ mod tests {
             ("ab*b", "ab", false),
             ("cp", "cp1", false),
         ] {
-            assert_eq!(matches(wanted, text), is, "{wanted} {text}");
+            assert_eq!(matches_glob(pattern, text), expected, "{pattern} {text}");
         }
     }
 

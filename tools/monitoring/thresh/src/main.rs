@@ -43,16 +43,18 @@
 //! 0 no problems, or warnings only; 1 a finding is critical or unknown; 2 invalid arguments, limits or
 //! records.
 
-mod judge;
+// `limits` parses the limits file. `LimitChecker` matches each metric of the input to a `Limit`, and
+// `AlarmState` (`alarm`) evaluates it against the series' previous level.
+mod alarm;
 mod limits;
 
 use std::io::{BufRead, BufReader};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use alarm::AlarmState;
 use clap::Parser;
 use cli::{Answer, ClockArgs, Context, Input, Out, StateArgs};
-use judge::Memory;
 use limits::Limits;
 use monitoring_records::Metric;
 use process::StopSignal;
@@ -75,14 +77,14 @@ struct Args {
     at: ClockArgs,
 }
 
-/// What kind of record a line holds.
+/// The `record` field of an input line, which gives its type.
 #[derive(Deserialize)]
-struct Head {
+struct RecordHeader {
     #[serde(default)]
     record: String,
 }
 
-/// The newest form of [`Memory`].
+/// Newest format version of [`AlarmState`].
 const STATE_VERSION: u32 = 1;
 
 fn main() -> ExitCode {
@@ -92,34 +94,33 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limits = args.limits.parse_document(limits::parse)?;
     if args.state.path().is_none()
-        && let Some(what) = limits.remembers()
+        && let Some(key) = limits.stateful_key()
     {
-        let why = format!("`{what}` compares with earlier runs");
-        return Err(
-            cli::Error::invalid(format!("reading {}", args.limits), why).hint("keep them with --state FILE")
-        );
+        let message = format!("`{key}` compares with earlier runs");
+        return Err(cli::Error::invalid(format!("reading {}", args.limits), message)
+            .hint("keep them with --state FILE"));
     }
-    let mut memory: Memory = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let mut alarms: AlarmState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-    let doing = format!("reading {}", args.metrics);
+    let context = format!("reading {}", args.metrics);
     let mut rows = BufReader::with_capacity(64 << 10, args.metrics.rows(&stop)?);
-    let mut run = Run {
+    let mut checker = LimitChecker {
         limits: &limits,
-        memory: &mut memory,
-        used: vec![false; limits.all.len()],
-        unjudged: 0,
-        well: true,
+        alarms: &mut alarms,
+        matched: vec![false; limits.entries.len()],
+        unchecked_metrics: 0,
+        is_ok: true,
     };
     let mut line = Vec::new();
     let mut dropped_events = 0_u64;
-    while rows.read_until(b'\n', &mut line).context(&doing)? > 0 {
-        let head: Head = serde_json::from_slice(&line).invalid(&doing)?;
+    while rows.read_until(b'\n', &mut line).context(&context)? > 0 {
+        let header: RecordHeader = serde_json::from_slice(&line).invalid(&context)?;
         if !args.findings_only {
-            pass_on(&line, out)?;
+            forward_record(&line, out)?;
         }
-        match head.record.as_str() {
-            "metric" => run.metric(&serde_json::from_slice(&line).invalid(&doing)?, out)?,
-            // One machine is through: whoever watches hears of it now.
+        match header.record.as_str() {
+            "metric" => checker.check_metric(&serde_json::from_slice(&line).invalid(&context)?, out)?,
+            // A `scrape` record ends one machine's metrics, so flush them to the next command.
             "scrape" => out.flush()?,
             "hardware-event" if args.findings_only => dropped_events += 1,
             _ => {}
@@ -130,12 +131,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let message = format!("--findings-only drops {dropped_events} log entries");
         cli::warn_with_hint(message, "read --groups logs in a run of its own, whose output is stored");
     }
-    let answer = run.end(args, out)?;
-    args.state.commit(out, STATE_VERSION, &memory)?;
+    let answer = checker.finish(args, out)?;
+    args.state.commit(out, STATE_VERSION, &alarms)?;
     Ok(answer)
 }
 
-fn pass_on(line: &[u8], out: &mut Out) -> cli::Result<()> {
+fn forward_record(line: &[u8], out: &mut Out) -> cli::Result<()> {
     if out.is_json() {
         return out.write(line);
     }
@@ -143,47 +144,58 @@ fn pass_on(line: &[u8], out: &mut Out) -> cli::Result<()> {
     out.emit(&record)
 }
 
-struct Run<'a> {
+struct LimitChecker<'a> {
     limits: &'a Limits,
-    memory: &'a mut Memory,
-    /// Which entries of the limits fitted something.
-    used: Vec<bool>,
-    unjudged: u64,
-    well: bool,
+    alarms: &'a mut AlarmState,
+    /// Whether each entry of `limits` has matched a metric.
+    matched: Vec<bool>,
+    unchecked_metrics: u64,
+    is_ok: bool,
 }
 
-impl Run<'_> {
-    fn metric(&mut self, metric: &Metric, out: &mut Out) -> cli::Result<()> {
-        let Some((number, limit)) = self.limits.of(metric) else {
-            self.unjudged += 1;
+impl LimitChecker<'_> {
+    fn check_metric(&mut self, check_metric: &Metric, out: &mut Out) -> cli::Result<()> {
+        let Some((index, limit)) = self.limits.find_match(check_metric) else {
+            self.unchecked_metrics += 1;
             return Ok(());
         };
-        self.used[number] = true;
-        let finding = self.memory.judge(metric, limit);
-        self.say(finding, out)
+        self.matched[index] = true;
+        let finding = self.alarms.evaluate(check_metric, limit);
+        self.emit_findings(finding, out)
     }
 
-    fn say(&mut self, findings: impl IntoIterator<Item = Finding>, out: &mut Out) -> cli::Result<()> {
-        self.well &= out.emit_findings(findings)? == Answer::Yes;
+    fn emit_findings(
+        &mut self,
+        findings: impl IntoIterator<Item = Finding>,
+        out: &mut Out,
+    ) -> cli::Result<()> {
+        self.is_ok &= out.emit_findings(findings)? == Answer::Yes;
         Ok(())
     }
 
-    fn end(mut self, args: &Args, out: &mut Out) -> cli::Result {
+    fn finish(mut self, args: &Args, out: &mut Out) -> cli::Result {
         if let Some(missing) = self.limits.missing {
-            let gone = self.memory.missing(args.at.time(), missing);
-            self.say(gone, out)?;
+            let findings = self.alarms.find_missing(args.at.time(), missing);
+            self.emit_findings(findings, out)?;
         }
-        for (limit, _) in
-            self.limits.all.iter().zip(&self.used).filter(|(limit, used)| !**used && !limit.ignore)
+        for (limit, _) in self
+            .limits
+            .entries
+            .iter()
+            .zip(&self.matched)
+            .filter(|(limit, is_matched)| !**is_matched && !limit.ignore)
         {
-            if let Some(what) = limit.names() {
-                cli::warn(format!("{}: no metric matches line {}: {what}", args.limits, limit.line));
+            if let Some(selector) = limit.describe_selector() {
+                cli::warn(format!("{}: no metric matches line {}: {selector}", args.limits, limit.line));
             }
         }
-        if self.unjudged > 0 {
-            let way = "a last entry `from: machine` uses the limits that machines report";
-            cli::warn_with_hint(format!("{} metrics have no limit in {}", self.unjudged, args.limits), way);
+        if self.unchecked_metrics > 0 {
+            let hint = "a last entry `from: machine` uses the limits that machines report";
+            cli::warn_with_hint(
+                format!("{} metrics have no limit in {}", self.unchecked_metrics, args.limits),
+                hint,
+            );
         }
-        Ok(Answer::from(self.well))
+        Ok(Answer::from(self.is_ok))
     }
 }
