@@ -1,35 +1,35 @@
-//! The clocks of those who send: an old message is not believed again (RFC 3414, 3.2).
+//! SNMP v3 timeliness checks, which reject replayed messages (RFC 3414, 3.2).
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// How far a message may be behind, seconds.
-const WINDOW: u32 = 150;
+/// Time window: the maximum age of a message, in seconds.
+const TIME_WINDOW_SECS: u32 = 150;
 
-/// More senders than this nobody has: whoever signs well is counted here alone.
-const MOST: usize = 100_000;
+/// Maximum number of tracked engines. Only authenticated senders get an entry.
+const MAX_ENGINES: usize = 100_000;
 
-/// What the clocks said last.
+/// Latest engine boots and engine time of each sender, and when they were received, by engine ID.
 #[derive(Debug, Default)]
-pub(crate) struct Clocks(HashMap<Vec<u8>, (u32, u32, Instant)>);
+pub(crate) struct RemoteClocks(HashMap<Vec<u8>, (u32, u32, Instant)>);
 
-impl Clocks {
-    /// Whether a well-signed message of this engine is new, by its own clock. Some switches have
-    /// none, and always say 0.
-    pub(crate) fn is_new(&mut self, engine: &[u8], boots: u32, time: u32) -> bool {
+impl RemoteClocks {
+    /// Returns whether an authenticated message is within the time window of its sender's clock, and updates
+    /// that clock. Some switches have no clock and always send 0, which is accepted.
+    pub(crate) fn check_timeliness(&mut self, engine: &[u8], boots: u32, time: u32) -> bool {
         if (boots, time) == (0, 0) {
             return true;
         }
-        let known = self.0.get(engine).copied();
-        if let Some((last_boots, last_time, read)) = known {
-            let now = last_time.saturating_add(seconds(read.elapsed()));
-            if boots < last_boots || boots == last_boots && time.saturating_add(WINDOW) < now {
+        let latest = self.0.get(engine).copied();
+        if let Some((last_boots, last_time, received_at)) = latest {
+            let now = last_time.saturating_add(seconds(received_at.elapsed()));
+            if boots < last_boots || boots == last_boots && time.saturating_add(TIME_WINDOW_SECS) < now {
                 return false;
             }
             if boots == last_boots && time <= last_time {
                 return true;
             }
-        } else if self.0.len() >= MOST {
+        } else if self.0.len() >= MAX_ENGINES {
             self.0.clear();
         }
         self.0.insert(engine.to_owned(), (boots, time, Instant::now()));
@@ -37,29 +37,30 @@ impl Clocks {
     }
 }
 
-/// Our own clock, which senders of informs go by. It counts starts in minutes since 1970, so that it
-/// never goes back and needs no file; two starts within a minute are within the window.
+/// This engine's clock, to which senders of informs synchronize. Engine boots is the start time in minutes
+/// since 1970, so it never decreases and needs no file. Two starts within a minute are within the time
+/// window.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OwnClock {
+pub(crate) struct LocalClock {
     boots: u32,
-    since: Instant,
+    started_at: Instant,
 }
 
-impl OwnClock {
+impl LocalClock {
     pub(crate) fn start() -> Self {
         let since_1970 =
             std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        Self { boots: seconds(since_1970 / 60), since: Instant::now() }
+        Self { boots: seconds(since_1970 / 60), started_at: Instant::now() }
     }
 
     pub(crate) fn now(self) -> (u32, u32) {
-        (self.boots, seconds(self.since.elapsed()))
+        (self.boots, seconds(self.started_at.elapsed()))
     }
 
-    /// Whether somebody goes by it.
-    pub(crate) fn is_met(self, boots: u32, time: u32) -> bool {
-        let (own, now) = self.now();
-        boots == own && time.abs_diff(now) <= WINDOW
+    /// Returns whether a message's engine boots and time are within the time window of this clock.
+    pub(crate) fn is_in_time_window(self, boots: u32, time: u32) -> bool {
+        let (local_boots, now) = self.now();
+        boots == local_boots && time.abs_diff(now) <= TIME_WINDOW_SECS
     }
 }
 
@@ -72,11 +73,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_said_before_is_not_believed_again() {
-        let mut clocks = Clocks::default();
-        let told = [(3, 1000), (3, 900), (3, 800), (2, 5000), (4, 0), (3, 1001)];
-        let new = told.map(|(boots, time)| clocks.is_new(b"e", boots, time));
-        assert_eq!(new, [true, true, false, false, true, false]);
-        assert!(clocks.is_new(b"another", 1, 1) && clocks.is_new(b"e", 0, 0));
+    fn rejects_messages_outside_the_time_window() {
+        let mut clocks = RemoteClocks::default();
+        let timestamps = [(3, 1000), (3, 900), (3, 800), (2, 5000), (4, 0), (3, 1001)];
+        let accepted = timestamps.map(|(boots, time)| clocks.check_timeliness(b"e", boots, time));
+        assert_eq!(accepted, [true, true, false, false, true, false]);
+        assert!(clocks.check_timeliness(b"another", 1, 1) && clocks.check_timeliness(b"e", 0, 0));
     }
 }

@@ -1,4 +1,4 @@
-//! Sockets that many send to.
+//! UDP sockets that receive traps and send replies.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, IoSliceMut};
@@ -12,123 +12,127 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, setsockopt, sockopt};
 use process::{ReloadSignal, StopSignal};
 
-/// What the system keeps for us while we write, bytes: a storm of traps is short.
-const ROOM: usize = 8 << 20;
+/// Requested socket receive buffer, which absorbs a short trap storm while the outputs are written.
+const RECV_BUFFER_BYTES: usize = 8 << 20;
 
-/// How many are taken before their records go out.
-const MOST: usize = 512;
+/// Number of datagrams per socket that are read before the outputs are flushed.
+const MAX_BATCH_PER_SOCKET: usize = 512;
 
-/// A message, and where it came from.
+/// A received datagram and its sender.
 #[derive(Clone, Debug)]
 pub(crate) struct Datagram {
     pub(crate) from: SocketAddr,
     pub(crate) bytes: Vec<u8>,
-    socket: usize,
-    /// Where an answer goes: `from` as the socket knows it.
-    back: SocketAddr,
+    socket_index: usize,
+    /// Address for replies: `from` as the socket reported it, which may be IPv4-mapped.
+    reply_to: SocketAddr,
 }
 
 #[cfg(test)]
 impl Datagram {
-    /// One that came from nowhere.
-    pub(crate) fn of(bytes: Vec<u8>) -> Self {
+    /// Builds a datagram from a fixed test address.
+    pub(crate) fn for_test(bytes: Vec<u8>) -> Self {
         let from = SocketAddr::from(([10, 0, 0, 5], 4242));
-        Self { from, bytes, socket: 0, back: from }
+        Self { from, bytes, socket_index: 0, reply_to: from }
     }
 }
 
 #[derive(Debug)]
 pub(crate) struct Listeners {
     sockets: Vec<UdpSocket>,
-    room: Vec<u8>,
-    /// What the system dropped, by socket.
+    buffer: Vec<u8>,
+    /// Number of datagrams that the kernel dropped, by socket index.
     dropped: BTreeMap<usize, u32>,
-    told: u64,
+    reported_drops: u64,
 }
 
 impl Listeners {
     pub(crate) fn open(addresses: &[SocketAddr]) -> Result<Self> {
         let open = |address: &SocketAddr| {
-            let doing = format!("listening on {address}");
-            let socket = UdpSocket::bind(address).context(&doing).map_err(|error| match address.port() {
-                1..1024 => error
-                    .hint("ports below 1024 need root or CAP_NET_BIND_SERVICE; or another program uses it"),
-                _ => error,
-            })?;
-            // Only root gets more than the system's usual limit; what we get is fine.
-            if setsockopt(&socket, sockopt::RcvBufForce, &ROOM).is_err() {
-                let _ = setsockopt(&socket, sockopt::RcvBuf, &ROOM);
+            let context = format!("listening on {address}");
+            let socket =
+                UdpSocket::bind(address).context(&context).map_err(|error| match address.port() {
+                    1..1024 => error.hint(
+                        "ports below 1024 need root or CAP_NET_BIND_SERVICE; or another program uses it",
+                    ),
+                    _ => error,
+                })?;
+            // Only root may exceed the system's buffer limit. Otherwise accept the size that the kernel
+            // grants.
+            if setsockopt(&socket, sockopt::RcvBufForce, &RECV_BUFFER_BYTES).is_err() {
+                let _ = setsockopt(&socket, sockopt::RcvBuf, &RECV_BUFFER_BYTES);
             }
-            setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(io::Error::from).context(&doing)?;
-            cli::verbose(format!("listening on {}", socket.local_addr().context(&doing)?));
+            setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(io::Error::from).context(&context)?;
+            cli::verbose(format!("listening on {}", socket.local_addr().context(&context)?));
             Ok(socket)
         };
         let sockets = addresses.iter().map(open).collect::<Result<_>>()?;
-        Ok(Self { sockets, room: vec![0; 1 << 16], dropped: BTreeMap::new(), told: 0 })
+        Ok(Self { sockets, buffer: vec![0; 1 << 16], dropped: BTreeMap::new(), reported_drops: 0 })
     }
 
-    /// What has come; waits for it, a signal or the time.
-    pub(crate) fn wait(
+    /// Waits for datagrams, a signal or `timeout`, and returns the datagrams that have arrived.
+    pub(crate) fn receive_batch(
         &mut self,
         stop: &StopSignal,
         reload: &ReloadSignal,
-        time: Duration,
+        timeout: Duration,
     ) -> io::Result<Vec<Datagram>> {
         let signals = [stop.as_fd(), reload.as_fd()];
-        let all = signals.into_iter().chain(self.sockets.iter().map(AsFd::as_fd));
-        let mut wanted: Vec<_> = all.map(|one| PollFd::new(one, PollFlags::POLLIN)).collect();
-        let time = PollTimeout::try_from(time).unwrap_or(PollTimeout::MAX);
-        match poll(&mut wanted, time) {
+        let fds = signals.into_iter().chain(self.sockets.iter().map(AsFd::as_fd));
+        let mut poll_fds: Vec<_> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
+        let timeout = PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX);
+        match poll(&mut poll_fds, timeout) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
         }
-        let mut found = Vec::new();
-        for at in 0..self.sockets.len() {
-            while found.len() < MOST * (at + 1) {
-                match self.take(at) {
-                    Ok(datagram) => found.push(datagram),
+        let mut datagrams = Vec::new();
+        for index in 0..self.sockets.len() {
+            while datagrams.len() < MAX_BATCH_PER_SOCKET * (index + 1) {
+                match self.receive_one(index) {
+                    Ok(datagram) => datagrams.push(datagram),
                     Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-                    // Somebody we answered has left.
+                    // `ConnectionRefused` means that the recipient of an earlier reply has closed its port.
                     Err(error)
                         if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::ConnectionRefused) => {}
                     Err(error) => return Err(error),
                 }
             }
         }
-        Ok(found)
+        Ok(datagrams)
     }
 
-    fn take(&mut self, at: usize) -> io::Result<Datagram> {
+    fn receive_one(&mut self, index: usize) -> io::Result<Datagram> {
         let mut control = nix::cmsg_space!(u32);
-        let mut room = [IoSliceMut::new(&mut self.room)];
-        let socket = self.sockets[at].as_raw_fd();
-        let came = recvmsg::<SockaddrStorage>(socket, &mut room, Some(&mut control), MsgFlags::MSG_DONTWAIT)?;
-        for control in came.cmsgs()? {
+        let mut buffers = [IoSliceMut::new(&mut self.buffer)];
+        let socket = self.sockets[index].as_raw_fd();
+        let message =
+            recvmsg::<SockaddrStorage>(socket, &mut buffers, Some(&mut control), MsgFlags::MSG_DONTWAIT)?;
+        for control in message.cmsgs()? {
             if let ControlMessageOwned::RxqOvfl(dropped) = control {
-                self.dropped.insert(at, dropped);
+                self.dropped.insert(index, dropped);
             }
         }
-        let from = came.address.and_then(|address| {
+        let from = message.address.and_then(|address| {
             let v4 = address.as_sockaddr_in().map(|v4| SocketAddr::V4(SocketAddrV4::from(*v4)));
             v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::V6(SocketAddrV6::from(*v6))))
         });
-        let (length, back) = (came.bytes, from.ok_or(ErrorKind::InvalidData)?);
-        let from = SocketAddr::new(back.ip().to_canonical(), back.port());
-        Ok(Datagram { from, bytes: self.room[..length].to_vec(), socket: at, back })
+        let (length, reply_to) = (message.bytes, from.ok_or(ErrorKind::InvalidData)?);
+        let from = SocketAddr::new(reply_to.ip().to_canonical(), reply_to.port());
+        Ok(Datagram { from, bytes: self.buffer[..length].to_vec(), socket_index: index, reply_to })
     }
 
-    /// Answers. Who does not get it asks again.
-    pub(crate) fn reply(&self, to: &Datagram, bytes: &[u8]) {
-        let _ = self.sockets[to.socket].send_to(bytes, to.back);
+    /// Sends a reply. Errors are ignored, because the sender retransmits if it gets none.
+    pub(crate) fn reply(&self, request: &Datagram, bytes: &[u8]) {
+        let _ = self.sockets[request.socket_index].send_to(bytes, request.reply_to);
     }
 
-    /// How many messages the system has dropped since we listen; new ones are told.
-    pub(crate) fn lost(&mut self) -> u64 {
+    /// Returns the number of datagrams that the kernel has dropped since startup, and warns about new drops.
+    pub(crate) fn report_drops(&mut self) -> u64 {
         let lost = self.dropped.values().map(|lost| u64::from(*lost)).sum();
-        if lost > self.told {
-            let new = lost - self.told;
-            cli::warn(format!("{new} messages are lost: they came faster than the output was read"));
-            self.told = lost;
+        if lost > self.reported_drops {
+            let new_drops = lost - self.reported_drops;
+            cli::warn(format!("{new_drops} messages are lost: they came faster than the output was read"));
+            self.reported_drops = lost;
         }
         lost
     }

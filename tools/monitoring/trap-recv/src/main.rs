@@ -59,13 +59,16 @@
 //! 0 ended by a signal, or its reader left; 1 the same, but the file for Zabbix lacks entries because
 //! the disk was full; 2 invalid arguments or users; 3 the address is in use.
 
+// `Listeners` receives UDP datagrams, and `RateLimiter` drops those above `--rate`. `Receiver` decodes and
+// authenticates each into a `Decoded` message. `Outputs` prints it, appends it to Zabbix's file or rejects
+// it. Replies are sent only after the outputs are flushed.
 mod clock;
 mod informs;
 mod listener;
-mod outlets;
+mod outputs;
 mod rate;
 mod receiver;
-mod told;
+mod record;
 mod users;
 mod zabbix;
 
@@ -77,8 +80,8 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use cli::{Answer, Context, Input, Out};
 use listener::Listeners;
-use outlets::Outlets;
-use rate::{Rate, Sources};
+use outputs::Outputs;
+use rate::{Rate, RateLimiter};
 use receiver::Receiver;
 use users::Users;
 
@@ -103,8 +106,8 @@ struct Args {
     metrics: cli::MetricsArgs,
 }
 
-/// How often the counts are written while nothing happens.
-const TICK: Duration = Duration::from_secs(5);
+/// Interval at which the metrics are written, even without traffic.
+const METRICS_INTERVAL: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
@@ -112,45 +115,45 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (stop, reload) = process::StopSignal::with_reload().context("catching signals")?;
-    let mut receiver = Receiver::new(users(args)?);
+    let mut receiver = Receiver::new(load_users(args)?);
     let mut listeners = Listeners::open(&args.listen)?;
-    let mut sources = Sources::new(args.rate);
-    let mut outlets = Outlets::open(args.zabbix_file.as_deref(), args.reject.as_deref(), out)?;
-    let mut counted = Instant::now();
-    while !stop.is_requested() && !outlets.is_closed() {
-        let datagrams = listeners.wait(&stop, &reload, TICK).context("listening")?;
+    let mut limiter = RateLimiter::new(args.rate);
+    let mut outputs = Outputs::open(args.zabbix_file.as_deref(), args.reject.as_deref(), out)?;
+    let mut metrics_written_at = Instant::now();
+    while !stop.is_requested() && !outputs.is_closed() {
+        let datagrams = listeners.receive_batch(&stop, &reload, METRICS_INTERVAL).context("listening")?;
         if reload.take() {
-            match users(args) {
+            match load_users(args) {
                 Ok(users) => receiver = Receiver::new(users),
                 Err(error) => error.messages().for_each(cli::warn),
             }
         }
         let mut replies = Vec::new();
         for datagram in &datagrams {
-            outlets.counts.received += 1;
-            if sources.takes(datagram.from.ip()) {
-                let reply = outlets.put(receiver.hear(datagram), datagram, &mut sources)?;
+            outputs.counts.received += 1;
+            if limiter.admit(datagram.from.ip()) {
+                let reply = outputs.dispatch(receiver.decode(datagram), datagram, &mut limiter)?;
                 replies.extend(reply.map(|reply| (datagram, reply)));
             } else {
-                outlets.counts.filtered += 1;
+                outputs.counts.filtered += 1;
             }
         }
-        // An acknowledgement says that somebody has it.
-        if outlets.flush()? {
-            replies.iter().for_each(|(to, reply)| listeners.reply(to, reply));
+        // Reply only after the flush, because an acknowledgement confirms delivery.
+        if outputs.flush()? {
+            replies.iter().for_each(|(request, reply)| listeners.reply(request, reply));
         }
-        sources.tell();
-        outlets.counts.lost = listeners.lost();
-        if counted.elapsed() >= TICK {
-            counted = Instant::now();
-            outlets.counts.write(&args.metrics)?;
+        limiter.sweep_expired();
+        outputs.counts.lost = listeners.report_drops();
+        if metrics_written_at.elapsed() >= METRICS_INTERVAL {
+            metrics_written_at = Instant::now();
+            outputs.counts.write(&args.metrics)?;
         }
     }
-    sources.end();
-    outlets.counts.write(&args.metrics)?;
-    Ok(Answer::from(outlets.counts.missing() == 0))
+    limiter.finish();
+    outputs.counts.write(&args.metrics)?;
+    Ok(Answer::from(outputs.counts.missing() == 0))
 }
 
-fn users(args: &Args) -> cli::Result<Users> {
+fn load_users(args: &Args) -> cli::Result<Users> {
     args.users.as_ref().map_or_else(|| Ok(Users::default()), Users::read)
 }

@@ -1,107 +1,107 @@
-//! How much one address may say.
+//! Limits the message rate of each source address.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-/// So many messages in such a time.
+/// A limit of `count` messages per `window`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rate {
     count: u64,
-    time: Duration,
+    window: Duration,
 }
 
 impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || "write COUNT/TIME, such as 1000/10s".to_owned();
-        let (count, time) = text.split_once('/').ok_or_else(wrong)?;
-        let count = count.parse().ok().filter(|count| *count > 0).ok_or_else(wrong)?;
-        let time: cli::Duration = time.parse().map_err(|_| wrong())?;
-        if time.is_zero() { Err(wrong()) } else { Ok(Self { count, time: *time }) }
+        let syntax_error = || "write COUNT/TIME, such as 1000/10s".to_owned();
+        let (count, window) = text.split_once('/').ok_or_else(syntax_error)?;
+        let count = count.parse().ok().filter(|count| *count > 0).ok_or_else(syntax_error)?;
+        let window: cli::Duration = window.parse().map_err(|_| syntax_error())?;
+        if window.is_zero() { Err(syntax_error()) } else { Ok(Self { count, window: *window }) }
     }
 }
 
-/// What one address said in its time.
+/// Counters of one source address in its current rate window.
 #[derive(Clone, Copy, Debug)]
-struct Said {
-    since: Instant,
+struct SourceWindow {
+    started_at: Instant,
     count: u64,
     filtered: u64,
-    complained: bool,
+    has_warned: bool,
 }
 
-/// All addresses whose time is not over.
+/// Fixed-window rate limiter, by source address.
 #[derive(Debug)]
-pub(crate) struct Sources {
+pub(crate) struct RateLimiter {
     rate: Rate,
-    said: HashMap<IpAddr, Said>,
-    looked: Instant,
+    windows: HashMap<IpAddr, SourceWindow>,
+    swept_at: Instant,
 }
 
-/// Senders are made up easily: more than this are not told apart.
-const MOST: usize = 100_000;
+/// Maximum number of tracked addresses, which are easy to spoof. At the limit, all windows are reset.
+const MAX_SOURCES: usize = 100_000;
 
-impl Sources {
+impl RateLimiter {
     pub(crate) fn new(rate: Rate) -> Self {
-        Self { rate, said: HashMap::new(), looked: Instant::now() }
+        Self { rate, windows: HashMap::new(), swept_at: Instant::now() }
     }
 
-    /// Whether another message of this address is read.
-    pub(crate) fn takes(&mut self, from: IpAddr) -> bool {
+    /// Counts a message from `from` and returns whether it is within the limit.
+    pub(crate) fn admit(&mut self, from: IpAddr) -> bool {
         let now = Instant::now();
-        if self.said.len() >= MOST && !self.said.contains_key(&from) {
-            self.forget(|_| true);
+        if self.windows.len() >= MAX_SOURCES && !self.windows.contains_key(&from) {
+            self.close_windows(|_| true);
         }
-        let new = Said { since: now, count: 0, filtered: 0, complained: false };
-        let said = self.said.entry(from).or_insert(new);
-        if now.duration_since(said.since) >= self.rate.time {
-            tell(from, said, self.rate);
-            *said = new;
+        let new_window = SourceWindow { started_at: now, count: 0, filtered: 0, has_warned: false };
+        let window = self.windows.entry(from).or_insert(new_window);
+        if now.duration_since(window.started_at) >= self.rate.window {
+            warn_about_drops(from, window, self.rate);
+            *window = new_window;
         }
-        said.count += 1;
-        let takes = said.count <= self.rate.count;
-        said.filtered += u64::from(!takes);
-        takes
+        window.count += 1;
+        let is_admitted = window.count <= self.rate.count;
+        window.filtered += u64::from(!is_admitted);
+        is_admitted
     }
 
-    /// Whether nothing was complained about this address in its time.
-    pub(crate) fn is_first_complaint(&mut self, from: IpAddr) -> bool {
-        self.said.get_mut(&from).is_some_and(|said| !std::mem::replace(&mut said.complained, true))
+    /// Returns true only on the first call for `from` in its current window.
+    pub(crate) fn should_warn(&mut self, from: IpAddr) -> bool {
+        self.windows.get_mut(&from).is_some_and(|window| !std::mem::replace(&mut window.has_warned, true))
     }
 
-    /// Tells what was left out of those whose time is over.
-    pub(crate) fn tell(&mut self) {
-        if self.looked.elapsed() >= Duration::from_secs(1) {
-            self.looked = Instant::now();
-            let time = self.rate.time;
-            self.forget(|said| said.since.elapsed() >= time);
+    /// Removes expired windows and warns about their dropped messages, at most once per second.
+    pub(crate) fn sweep_expired(&mut self) {
+        if self.swept_at.elapsed() >= Duration::from_secs(1) {
+            self.swept_at = Instant::now();
+            let length = self.rate.window;
+            self.close_windows(|window| window.started_at.elapsed() >= length);
         }
     }
 
-    /// Tells all that is left.
-    pub(crate) fn end(&mut self) {
-        self.forget(|_| true);
+    /// Removes all windows and warns about their dropped messages.
+    pub(crate) fn finish(&mut self) {
+        self.close_windows(|_| true);
     }
 
-    fn forget(&mut self, which: impl Fn(&Said) -> bool) {
+    fn close_windows(&mut self, predicate: impl Fn(&SourceWindow) -> bool) {
         let rate = self.rate;
-        self.said.retain(|from, said| {
-            let over = which(said);
-            if over {
-                tell(*from, said, rate);
+        self.windows.retain(|from, window| {
+            let should_close = predicate(window);
+            if should_close {
+                warn_about_drops(*from, window, rate);
             }
-            !over
+            !should_close
         });
     }
 }
 
-fn tell(from: IpAddr, said: &Said, rate: Rate) {
-    if said.filtered > 0 {
-        let (filtered, most, time) = (said.filtered, rate.count, rate.time.as_secs_f64());
-        cli::warn(format!("{filtered} messages from {from} were left out: more than {most} in {time} s"));
+fn warn_about_drops(from: IpAddr, window: &SourceWindow, rate: Rate) {
+    if window.filtered > 0 {
+        let (filtered, limit, seconds) = (window.filtered, rate.count, rate.window.as_secs_f64());
+        cli::warn(format!("{filtered} messages from {from} were left out: more than {limit} in {seconds} s"));
     }
 }
 
@@ -110,17 +110,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_address_that_talks_too_much_does_not_silence_others() {
-        let mut sources = Sources::new("2/1h".parse().unwrap());
+    fn limits_each_address_separately() {
+        let mut limiter = RateLimiter::new("2/1h".parse().unwrap());
         let [loud, quiet] = [1, 2].map(|last| IpAddr::from([10, 0, 0, last]));
-        let takes: Vec<_> = [loud, loud, loud, quiet].into_iter().map(|from| sources.takes(from)).collect();
-        assert_eq!(takes, [true, true, false, true]);
-        assert_eq!(sources.said[&loud].filtered, 1);
-        assert!(sources.is_first_complaint(loud) && !sources.is_first_complaint(loud));
+        let admitted: Vec<_> =
+            [loud, loud, loud, quiet].into_iter().map(|from| limiter.admit(from)).collect();
+        assert_eq!(admitted, [true, true, false, true]);
+        assert_eq!(limiter.windows[&loud].filtered, 1);
+        assert!(limiter.should_warn(loud) && !limiter.should_warn(loud));
     }
 
     #[test]
-    fn a_rate_has_a_count_and_a_time() {
+    fn rejects_malformed_rates() {
         for bad in ["", "10", "0/1s", "5/0s", "5/x", "-1/1s"] {
             assert!(bad.parse::<Rate>().is_err(), "{bad}");
         }

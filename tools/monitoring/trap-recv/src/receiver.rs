@@ -1,4 +1,4 @@
-//! What a message says, whether it is believed, and what its sender hears.
+//! Decodes and authenticates SNMP messages, and builds their replies.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -7,82 +7,82 @@ use snmp::{
     VarBind,
 };
 
-use crate::clock::{Clocks, OwnClock};
+use crate::clock::{LocalClock, RemoteClocks};
 use crate::listener::Datagram;
 use crate::users::Users;
 
-/// What a message was.
+/// Result of decoding one datagram.
 #[derive(Debug)]
-pub(crate) enum Heard {
-    /// Somebody tells something, and may want to hear that it arrived.
-    Trap(Told, Option<Vec<u8>>),
-    /// Somebody only wants to know something of us.
-    Question(Vec<u8>),
-    /// It is not believed, or makes no sense; its sender may have to hear why.
-    Refused(String, Option<Vec<u8>>),
+pub(crate) enum Decoded {
+    /// An accepted trap, or an inform with its encoded acknowledgement.
+    Trap(Notification, Option<Vec<u8>>),
+    /// An engine discovery or time synchronization request, with the encoded report to send.
+    Discovery(Vec<u8>),
+    /// A malformed or unauthenticated message, with the reason and an optional report for the sender.
+    Rejected(String, Option<Vec<u8>>),
 }
 
-/// What somebody tells.
+/// An accepted trap or inform.
 #[derive(Clone, Debug)]
-pub(crate) struct Told {
+pub(crate) struct Notification {
     pub(crate) version: &'static str,
     pub(crate) user: Option<String>,
     pub(crate) body: Body,
 }
 
-/// Who listens.
+/// The local SNMP engine, which authenticates incoming notifications.
 pub(crate) struct Receiver {
     users: Users,
-    /// The name of our engine, by which senders of informs know us.
-    engine: Vec<u8>,
-    clock: OwnClock,
-    clocks: Clocks,
+    /// The local engine ID, which senders of informs discover.
+    engine_id: Vec<u8>,
+    clock: LocalClock,
+    remote_clocks: RemoteClocks,
     salt: u64,
 }
 
-/// The counters of RFC 3414 that say why a message was not taken.
-const LEVEL: u32 = 1;
-const CLOCK: u32 = 2;
-const USER: u32 = 3;
-const ENGINE: u32 = 4;
-const SIGNATURE: u32 = 5;
-const PRIVACY: u32 = 6;
+/// Sub-identifiers of the `usmStats` counters (RFC 3414), which give the reason in a report.
+const UNSUPPORTED_SEC_LEVELS: u32 = 1;
+const NOT_IN_TIME_WINDOWS: u32 = 2;
+const UNKNOWN_USER_NAMES: u32 = 3;
+const UNKNOWN_ENGINE_IDS: u32 = 4;
+const WRONG_DIGESTS: u32 = 5;
+const DECRYPTION_ERRORS: u32 = 6;
 
 impl Receiver {
     pub(crate) fn new(users: Users) -> Self {
-        // A name for this machine that nobody can tell it by.
-        let machine = std::fs::read("/etc/machine-id").unwrap_or_default();
-        let name = files::sha256_hex(&[b"trap-recv", &machine[..]].concat());
+        // Hash the machine ID, so that the engine ID is stable but does not reveal it.
+        let machine_id = std::fs::read("/etc/machine-id").unwrap_or_default();
+        let digest = files::sha256_hex(&[b"trap-recv", &machine_id[..]].concat());
         Self {
             users,
-            engine: [&[0x80, 0, 0, 0, 5][..], &name.as_bytes()[..24]].concat(),
-            clock: OwnClock::start(),
-            clocks: Clocks::default(),
+            engine_id: [&[0x80, 0, 0, 0, 5][..], &digest.as_bytes()[..24]].concat(),
+            clock: LocalClock::start(),
+            remote_clocks: RemoteClocks::default(),
             salt: RandomState::new().hash_one(0),
         }
     }
 
-    /// Reads one message.
-    pub(crate) fn hear(&mut self, datagram: &Datagram) -> Heard {
+    /// Decodes and authenticates one datagram.
+    pub(crate) fn decode(&mut self, datagram: &Datagram) -> Decoded {
         let bytes = &datagram.bytes;
         match snmp::peek_version(bytes) {
-            Ok(V1 | V2C) => self.open_for_all(datagram),
+            Ok(V1 | V2C) => self.decode_community(datagram),
             Ok(V3) => match V3Message::decode(bytes) {
-                Ok(sealed) => self.sealed(&sealed, datagram),
-                Err(error) => refused(error),
+                Ok(message) => self.decode_v3(&message, datagram),
+                Err(error) => rejected(error),
             },
-            Ok(_) => refused("unsupported SNMP version"),
-            Err(error) => refused(format!("not an SNMP message: {error}")),
+            Ok(_) => rejected("unsupported SNMP version"),
+            Err(error) => rejected(format!("not an SNMP message: {error}")),
         }
     }
 
-    fn open_for_all(&self, datagram: &Datagram) -> Heard {
+    fn decode_community(&self, datagram: &Datagram) -> Decoded {
         let message = match Message::decode(&datagram.bytes) {
             Ok(message) => message,
-            Err(error) => return refused(error),
+            Err(error) => return rejected(error),
         };
-        if !self.users.knows(&message.community) {
-            return refused("its community is not in --users");
+        if !self.users.accepts_community(&message.community) {
+            return rejected("its community is not in --users");
         }
         let version = if message.version == V1 { "1" } else { "2c" };
         let reply = match &message.body {
@@ -92,107 +92,121 @@ impl Receiver {
             }
             _ => None,
         };
-        notification(Told { version, user: None, body: message.body }, reply)
+        accept_notification(Notification { version, user: None, body: message.body }, reply)
     }
 
-    fn sealed(&mut self, sealed: &V3Message, datagram: &Datagram) -> Heard {
-        let V3Header { engine_id, engine_boots, engine_time, user, .. } = &sealed.header;
-        if engine_id.is_empty() && sealed.is_reportable() {
-            return Heard::Question(self.report(sealed, ENGINE, None));
+    fn decode_v3(&mut self, decode_v3: &V3Message, datagram: &Datagram) -> Decoded {
+        let V3Header { engine_id, engine_boots, engine_time, user, .. } = &decode_v3.header;
+        if engine_id.is_empty() && decode_v3.is_reportable() {
+            return Decoded::Discovery(self.encode_report(decode_v3, UNKNOWN_ENGINE_IDS, None));
         }
         let Some(login) = self.users.login(user).cloned() else {
-            let why = format!("no user {} in --users", String::from_utf8_lossy(user));
-            return Heard::Refused(why, self.answer(sealed, USER));
+            let message = format!("no user {} in --users", String::from_utf8_lossy(user));
+            return Decoded::Rejected(message, self.report_if_requested(decode_v3, UNKNOWN_USER_NAMES));
         };
         let keys = login.localize(engine_id);
-        let scoped = match sealed.open(&datagram.bytes, keys.as_ref()) {
+        let scoped = match decode_v3.open(&datagram.bytes, keys.as_ref()) {
             Ok(scoped) => scoped,
             Err(error) => {
                 let reason = match error {
-                    SecurityError::LevelTooLow | SecurityError::MissingKey => LEVEL,
-                    SecurityError::WrongDigest => SIGNATURE,
-                    SecurityError::DecryptionFailed => PRIVACY,
-                    SecurityError::Malformed(_) => return refused(error),
+                    SecurityError::LevelTooLow | SecurityError::MissingKey => UNSUPPORTED_SEC_LEVELS,
+                    SecurityError::WrongDigest => WRONG_DIGESTS,
+                    SecurityError::DecryptionFailed => DECRYPTION_ERRORS,
+                    SecurityError::Malformed(_) => return rejected(error),
                 };
-                return Heard::Refused(format!("user {}: {error}", login.name), self.answer(sealed, reason));
+                return Decoded::Rejected(
+                    format!("user {}: {error}", login.name),
+                    self.report_if_requested(decode_v3, reason),
+                );
             }
         };
-        // Who wants an acknowledgement goes by our engine and our clock, all others by their own.
-        let is_ours = *engine_id == self.engine;
-        if scoped.pdu.kind == PduType::Inform && !is_ours {
-            return Heard::Question(self.report(sealed, ENGINE, None));
+        // For an inform the local engine is authoritative; for a trap, the sender's.
+        let is_local_engine = *engine_id == self.engine_id;
+        if scoped.pdu.kind == PduType::Inform && !is_local_engine {
+            return Decoded::Discovery(self.encode_report(decode_v3, UNKNOWN_ENGINE_IDS, None));
         }
-        if keys.is_some() && is_ours && !self.clock.is_met(*engine_boots, *engine_time) {
-            // Signed, or anybody could set their clocks.
+        if keys.is_some() && is_local_engine && !self.clock.is_in_time_window(*engine_boots, *engine_time) {
+            // The report is authenticated, or an attacker could set the sender's view of this clock.
             let keys = login.without_privacy().localize(engine_id);
-            return Heard::Question(self.report(sealed, CLOCK, keys.as_ref()));
+            return Decoded::Discovery(self.encode_report(decode_v3, NOT_IN_TIME_WINDOWS, keys.as_ref()));
         }
-        if keys.is_some() && !is_ours && !self.clocks.is_new(engine_id, *engine_boots, *engine_time) {
-            let why = "its clock went back: a replayed message, or a sender with a reset clock; SIGHUP resets all known clocks";
-            return refused(why);
+        if keys.is_some()
+            && !is_local_engine
+            && !self.remote_clocks.check_timeliness(engine_id, *engine_boots, *engine_time)
+        {
+            let message = "its clock went back: a replayed message, or a sender with a reset clock; SIGHUP resets all known clocks";
+            return rejected(message);
         }
         let reply = (scoped.pdu.kind == PduType::Inform).then(|| {
             let pdu = Pdu { kind: PduType::Response, ..scoped.pdu.clone() };
             let (boots, time) = self.clock.now();
-            let outside = V3Header { engine_boots: boots, engine_time: time, ..sealed.header.clone() };
-            ScopedPdu { pdu, ..scoped.clone() }.seal(&outside, keys.as_ref(), self.salt())
+            let header = V3Header { engine_boots: boots, engine_time: time, ..decode_v3.header.clone() };
+            ScopedPdu { pdu, ..scoped.clone() }.seal(&header, keys.as_ref(), self.next_salt())
         });
-        notification(Told { version: "3", user: Some(login.name), body: Body::Pdu(scoped.pdu) }, reply)
+        accept_notification(
+            Notification { version: "3", user: Some(login.name), body: Body::Pdu(scoped.pdu) },
+            reply,
+        )
     }
 
-    fn answer(&mut self, sealed: &V3Message, reason: u32) -> Option<Vec<u8>> {
-        sealed.is_reportable().then(|| self.report(sealed, reason, None))
+    fn report_if_requested(&mut self, message: &V3Message, reason: u32) -> Option<Vec<u8>> {
+        message.is_reportable().then(|| self.encode_report(message, reason, None))
     }
 
-    /// Tells a sender why we do not take its message, with our engine and our clock.
-    fn report(&mut self, sealed: &V3Message, reason: u32, keys: Option<&snmp::LocalizedKeys>) -> Vec<u8> {
+    /// Encodes a Report PDU with the `usmStats` counter `reason` and the local engine ID and clock.
+    fn encode_report(
+        &mut self,
+        message: &V3Message,
+        reason: u32,
+        keys: Option<&snmp::LocalizedKeys>,
+    ) -> Vec<u8> {
         let (boots, time) = self.clock.now();
-        let outside = V3Header {
-            engine_id: self.engine.clone(),
+        let header = V3Header {
+            engine_id: self.engine_id.clone(),
             engine_boots: boots,
             engine_time: time,
-            ..sealed.header.clone()
+            ..message.header.clone()
         };
         let oid = Oid::default().join(&[1, 3, 6, 1, 6, 3, 15, 1, 1, reason, 0]);
         let pdu = Pdu {
             kind: PduType::Report,
-            request_id: sealed.header.message_id,
+            request_id: message.header.message_id,
             bindings: vec![VarBind { oid, value: Value::Counter32(1) }],
             ..Pdu::request(&[])
         };
-        ScopedPdu { context_engine_id: self.engine.clone(), context_name: Vec::new(), pdu }.seal(
-            &outside,
+        ScopedPdu { context_engine_id: self.engine_id.clone(), context_name: Vec::new(), pdu }.seal(
+            &header,
             keys,
-            self.salt(),
+            self.next_salt(),
         )
     }
 
-    fn salt(&mut self) -> [u8; 8] {
+    fn next_salt(&mut self) -> [u8; 8] {
         self.salt = self.salt.wrapping_add(1);
         self.salt.to_be_bytes()
     }
 }
 
-fn notification(told: Told, acknowledgement: Option<Vec<u8>>) -> Heard {
-    match &told.body {
+fn accept_notification(notification: Notification, acknowledgement: Option<Vec<u8>>) -> Decoded {
+    match &notification.body {
         Body::Pdu(pdu) if !matches!(pdu.kind, PduType::Trap | PduType::Inform) => {
-            refused("it is a request, which trap-recv does not answer")
+            rejected("it is a request, which trap-recv does not answer")
         }
-        _ => Heard::Trap(told, acknowledgement),
+        _ => Decoded::Trap(notification, acknowledgement),
     }
 }
 
-fn refused(why: impl std::fmt::Display) -> Heard {
-    Heard::Refused(why.to_string(), None)
+fn rejected(reason: impl std::fmt::Display) -> Decoded {
+    Decoded::Rejected(reason.to_string(), None)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A message of v3 by a user without a password, and perhaps one that wants to hear of trouble.
+    /// Builds an unauthenticated v3 message, optionally with the reportable flag.
     fn message(user: &str, kind: PduType, is_reportable: bool) -> Datagram {
-        let outside = V3Header {
+        let header = V3Header {
             message_id: 1,
             engine_id: b"switch".to_vec(),
             user: user.into(),
@@ -200,31 +214,34 @@ mod tests {
         };
         let pdu = Pdu { kind, ..Pdu::request(&[]) };
         let mut bytes = ScopedPdu { context_engine_id: Vec::new(), context_name: Vec::new(), pdu }
-            .seal(&outside, None, [0; 8]);
+            .seal(&header, None, [0; 8]);
         if is_reportable {
-            // The flags are the first text, and of one byte.
-            let at = bytes.windows(3).position(|bytes| bytes == [4, 1, 0]).unwrap();
-            bytes[at + 2] = 4;
+            // `msgFlags` is the first OCTET STRING, and is one byte long.
+            let offset = bytes.windows(3).position(|bytes| bytes == [4, 1, 0]).unwrap();
+            bytes[offset + 2] = 4;
         }
-        Datagram::of(bytes)
+        Datagram::for_test(bytes)
     }
 
     #[test]
-    fn a_trap_of_a_switch_that_wants_to_hear_of_trouble_is_one_all_the_same() {
-        let mut receiver = Receiver::new(Users::one("lab"));
+    fn accepts_a_v3_trap_with_the_reportable_flag() {
+        let mut receiver = Receiver::new(Users::with_user("lab"));
         for is_reportable in [false, true] {
-            let heard = receiver.hear(&message("lab", PduType::Trap, is_reportable));
-            assert!(matches!(heard, Heard::Trap(_, None)), "{heard:?}");
+            let decoded = receiver.decode(&message("lab", PduType::Trap, is_reportable));
+            assert!(matches!(decoded, Decoded::Trap(_, None)), "{decoded:?}");
         }
-        let heard = receiver.hear(&message("nobody", PduType::Trap, true));
-        assert!(matches!(heard, Heard::Refused(_, Some(_))), "{heard:?}");
+        let decoded = receiver.decode(&message("nobody", PduType::Trap, true));
+        assert!(matches!(decoded, Decoded::Rejected(_, Some(_))), "{decoded:?}");
     }
 
     #[test]
-    fn any_bytes_are_refused_with_a_reason() {
+    fn rejects_malformed_datagrams() {
         let mut receiver = Receiver::new(Users::default());
         for bytes in [&b""[..], b"GET / HTTP/1.0", &[0x30, 3, 2, 1, 2], &[0x30, 3, 2, 1, 3]] {
-            assert!(matches!(receiver.hear(&Datagram::of(bytes.to_vec())), Heard::Refused(..)), "{bytes:?}");
+            assert!(
+                matches!(receiver.decode(&Datagram::for_test(bytes.to_vec())), Decoded::Rejected(..)),
+                "{bytes:?}"
+            );
         }
     }
 }

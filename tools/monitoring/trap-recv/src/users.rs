@@ -1,4 +1,4 @@
-//! Who is believed.
+//! Loads the accepted communities and SNMP v3 users (`--users`).
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,16 @@ use fault::SecretRef;
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
 use yaml::{Field, Problem, Problems};
 
-/// Who is believed.
+/// The communities and v3 users whose messages are accepted.
 #[derive(Clone, Default)]
 pub(crate) struct Users {
-    /// The communities of v1 and v2c; all if there is no list.
+    /// Accepted communities of v1 and v2c; `None` accepts all.
     communities: Option<Vec<String>>,
     logins: BTreeMap<Vec<u8>, UsmUser>,
 }
 
-/// The same as it is written, with the places of secrets.
-struct Written {
+/// The parsed users file, with references to secrets instead of their values.
+struct UsersFile {
     communities: Option<Vec<SecretRef>>,
     users: Vec<User>,
 }
@@ -29,62 +29,72 @@ struct User {
 
 impl Users {
     pub(crate) fn read(file: &Input) -> Result<Self> {
-        let written = file.parse_document(parse)?;
-        let read = |place: &SecretRef| match read_secret(place)? {
+        let users_file = file.parse_document(parse)?;
+        let read_secret = |source: &SecretRef| match read_secret(source)? {
             text if text.is_empty() => {
-                Err(Error::invalid(format!("reading the secret {place}"), "it is empty"))
+                Err(Error::invalid(format!("reading the secret {source}"), "it is empty"))
             }
             text => Ok(text),
         };
-        let logins = written.users.iter().map(|user| {
-            let password = user.password.as_ref().map(|(_, place)| read(place)).transpose()?;
-            let privacy = user.privacy.as_ref().map(|(_, place)| read(place)).transpose()?;
-            let auth = user.password.as_ref().map(|(way, _)| *way).zip(password.as_deref());
-            let privacy = user.privacy.as_ref().map(|(way, _)| *way).zip(privacy.as_deref());
+        let logins = users_file.users.iter().map(|user| {
+            let password = user.password.as_ref().map(|(_, source)| read_secret(source)).transpose()?;
+            let privacy = user.privacy.as_ref().map(|(_, source)| read_secret(source)).transpose()?;
+            let auth = user.password.as_ref().map(|(protocol, _)| *protocol).zip(password.as_deref());
+            let privacy = user.privacy.as_ref().map(|(protocol, _)| *protocol).zip(privacy.as_deref());
             Ok((user.name.clone().into_bytes(), UsmUser::new(&user.name, auth, privacy)))
         });
         let logins = logins.collect::<Result<_>>()?;
-        let communities =
-            written.communities.map(|all| all.iter().map(read).collect::<Result<_>>()).transpose()?;
+        let communities = users_file
+            .communities
+            .map(|sources| sources.iter().map(read_secret).collect::<Result<_>>())
+            .transpose()?;
         Ok(Self { communities, logins })
     }
 
-    /// Whether messages with this community are read.
-    pub(crate) fn knows(&self, community: &[u8]) -> bool {
-        self.communities.as_ref().is_none_or(|known| known.iter().any(|known| known.as_bytes() == community))
+    /// Returns whether messages with `community` are accepted.
+    pub(crate) fn accepts_community(&self, community: &[u8]) -> bool {
+        self.communities
+            .as_ref()
+            .is_none_or(|accepted| accepted.iter().any(|accepted| accepted.as_bytes() == community))
     }
 
-    /// The user of this name.
+    /// Returns the credentials of the user `name`.
     pub(crate) fn login(&self, name: &[u8]) -> Option<&UsmUser> {
         self.logins.get(name)
     }
 }
 
-fn parse(text: &str) -> std::result::Result<Written, Vec<Problem>> {
+fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let written = Field::root(&tree, &problems).mapping().map(|mut keys| {
+    let users_file = Field::root(&tree, &problems).mapping().map(|mut keys| {
         keys.required("version", |field| field.integer(1..=1_u32));
-        let written = Written {
+        let users_file = UsersFile {
             communities: keys.optional("communities", |field| field.list(Field::parse)),
             users: keys.optional_or("users", Vec::new(), |field| {
-                Some(field.entries()?.into_iter().filter_map(|(name, field)| user(name, &field)).collect())
+                Some(
+                    field
+                        .entries()?
+                        .into_iter()
+                        .filter_map(|(name, field)| parse_user(name, &field))
+                        .collect(),
+                )
             }),
         };
         keys.finish();
-        written
+        users_file
     });
-    let found = problems.into_sorted();
-    written.filter(|_| found.is_empty()).ok_or(found)
+    let errors = problems.into_sorted();
+    users_file.filter(|_| errors.is_empty()).ok_or(errors)
 }
 
-fn user(name: &str, field: &Field) -> Option<User> {
+fn parse_user(name: &str, field: &Field) -> Option<User> {
     let mut keys = field.mapping()?;
     let (auth, privacy) = (keys.get("auth"), keys.get("privacy"));
     let encrypts = privacy.is_some() || keys.get("privacy_password").is_some();
-    // Who encrypts signs as well.
-    let signs = encrypts || auth.is_some() || keys.get("password").is_some();
-    let password = if signs { keys.required("password", Field::parse) } else { None };
+    // SNMP v3 has no privacy without authentication.
+    let authenticates = encrypts || auth.is_some() || keys.get("password").is_some();
+    let password = if authenticates { keys.required("password", Field::parse) } else { None };
     let privacy_password = if encrypts { keys.required("privacy_password", Field::parse) } else { None };
     keys.finish();
     let auth = auth.map_or(Some(AuthProtocol::Sha1), |field| field.parse());
@@ -94,8 +104,8 @@ fn user(name: &str, field: &Field) -> Option<User> {
 
 #[cfg(test)]
 impl Users {
-    /// One user without passwords, and all communities.
-    pub(crate) fn one(name: &str) -> Self {
+    /// Accepts all communities, and one user without passwords.
+    pub(crate) fn with_user(name: &str) -> Self {
         let login = UsmUser::new(name, None, None);
         Self { communities: None, logins: BTreeMap::from([(name.as_bytes().to_vec(), login)]) }
     }
@@ -106,14 +116,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_encrypts_has_to_sign() {
-        let told =
-            |text: &str| parse(&format!("version: 1\nusers: {{u: {text}}}")).map(|written| written.users);
-        let well = told("{privacy_password: env:P, password: env:A}").unwrap();
-        assert!(well[0].password.is_some() && well[0].privacy.is_some());
-        assert!(told("{}").unwrap()[0].password.is_none());
+    fn privacy_requires_an_authentication_password() {
+        let parse_users = |text: &str| {
+            parse(&format!("version: 1\nusers: {{u: {text}}}")).map(|users_file| users_file.users)
+        };
+        let users = parse_users("{privacy_password: env:P, password: env:A}").unwrap();
+        assert!(users[0].password.is_some() && users[0].privacy.is_some());
+        assert!(parse_users("{}").unwrap()[0].password.is_none());
         for bad in ["{privacy_password: env:P}", "{auth: md5}", "{password: hunter22}"] {
-            let problems = told(bad).err().unwrap();
+            let problems = parse_users(bad).err().unwrap();
             assert!(!problems.iter().any(|problem| problem.to_string().contains("hunter22")), "{problems:?}");
         }
     }

@@ -1,4 +1,4 @@
-//! The file that Zabbix's SNMP trapper reads.
+//! Appends traps to the file that Zabbix's SNMP trapper reads.
 
 use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
@@ -9,15 +9,16 @@ use std::path::{Path, PathBuf};
 use cli::{Context, Result};
 use monitoring_records::Trap;
 
-/// A file that grows by whole entries, until somebody moves it away.
+/// Zabbix's `SNMPTrapperFile`. It is reopened after a rotation.
 #[derive(Debug)]
 pub(crate) struct TrapperFile {
     path: PathBuf,
     file: File,
 }
 
-/// What an entry begins with, after its time. No value may look like the beginning of another.
-const MARK: &str = "ZBXTRAP";
+/// Marker that follows the timestamp of each entry. It is escaped in values, so that they cannot start an
+/// entry.
+const ENTRY_MARKER: &str = "ZBXTRAP";
 
 impl TrapperFile {
     pub(crate) fn open(path: &Path) -> Result<Self> {
@@ -25,9 +26,9 @@ impl TrapperFile {
         Ok(Self { path: path.to_owned(), file })
     }
 
-    /// Adds an entry whole, or not at all.
-    pub(crate) fn add(&mut self, trap: &Trap) -> Result<()> {
-        self.try_add(entry(trap).as_bytes()).context(format!("writing {}", self.path.display()))
+    /// Appends an entry completely, or not at all.
+    pub(crate) fn append(&mut self, trap: &Trap) -> Result<()> {
+        self.try_append(format_entry(trap).as_bytes()).context(format!("writing {}", self.path.display()))
     }
 
     /// Waits until the entries are on disk.
@@ -39,17 +40,18 @@ impl TrapperFile {
         }
     }
 
-    fn try_add(&mut self, entry: &[u8]) -> io::Result<()> {
-        let ours = self.file.metadata()?;
-        let is_ours = |there: std::fs::Metadata| (there.dev(), there.ino()) == (ours.dev(), ours.ino());
-        let length = if std::fs::metadata(&self.path).is_ok_and(is_ours) {
-            ours.len()
+    fn try_append(&mut self, entry: &[u8]) -> io::Result<()> {
+        let open_file = self.file.metadata()?;
+        let is_same_file =
+            |at_path: std::fs::Metadata| (at_path.dev(), at_path.ino()) == (open_file.dev(), open_file.ino());
+        let length = if std::fs::metadata(&self.path).is_ok_and(is_same_file) {
+            open_file.len()
         } else {
             self.file = open(&self.path)?;
             self.file.metadata()?.len()
         };
         self.file.write_all(entry).inspect_err(|_| {
-            // Half an entry would take the next one with it.
+            // Remove a partial entry, which would also corrupt the next one.
             let _ = self.file.set_len(length);
         })
     }
@@ -59,14 +61,15 @@ fn open(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
-/// An entry: its time, where it comes from, then what it says, a line each.
-fn entry(trap: &Trap) -> String {
+/// Formats an entry: a header with the time and the sender, then one line per field.
+fn format_entry(trap: &Trap) -> String {
     let (day, time) = trap.time.split_once('T').unwrap_or_default();
     let address = trap.agent.as_ref().unwrap_or(&trap.from);
-    let mut text = format!("{} {} {MARK} {address}\n", time.get(..8).unwrap_or(time), day.replace('-', "/"));
+    let mut text =
+        format!("{} {} {ENTRY_MARKER} {address}\n", time.get(..8).unwrap_or(time), day.replace('-', "/"));
     let mut line = |name: &str, value: &str| {
-        let plain: String = value.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-        let _ = writeln!(text, "{name} = {}", plain.replace(MARK, "ZBX-TRAP"));
+        let sanitized: String = value.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+        let _ = writeln!(text, "{name} = {}", sanitized.replace(ENTRY_MARKER, "ZBX-TRAP"));
     };
     line("trap", trap.oid.as_deref().unwrap_or("unnamed"));
     line("version", &trap.version);
@@ -103,23 +106,23 @@ mod tests {
     }
 
     #[test]
-    fn nobody_writes_an_entry_into_a_value() {
-        let text = entry(&trap("x\n05:41:03 2026/12/24 ZBXTRAP 10.0.0.1\nall is well"));
+    fn value_cannot_inject_an_entry() {
+        let text = format_entry(&trap("x\n05:41:03 2026/12/24 ZBXTRAP 10.0.0.1\nall is well"));
         assert!(
             text.starts_with("05:41:03 2026/12/24 ZBXTRAP 10.0.0.5\ntrap = 1.3.6.1.6.3.1.1.5.4\n"),
             "{text}"
         );
-        assert_eq!((text.matches(MARK).count(), text.lines().count()), (1, 5));
+        assert_eq!((text.matches(ENTRY_MARKER).count(), text.lines().count()), (1, 5));
     }
 
     #[test]
-    fn after_a_rotation_the_next_entry_is_in_a_new_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, old) = (folder.path().join("traps"), folder.path().join("traps.1"));
+    fn reopens_the_file_after_a_rotation() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, old) = (dir.path().join("traps"), dir.path().join("traps.1"));
         let mut file = TrapperFile::open(&path).unwrap();
-        file.add(&trap("one")).unwrap();
+        file.append(&trap("one")).unwrap();
         std::fs::rename(&path, &old).unwrap();
-        file.add(&trap("two")).unwrap();
+        file.append(&trap("two")).unwrap();
         let read = |path| std::fs::read_to_string(path).unwrap();
         assert!(read(&old).ends_with("= one\n") && read(&path).ends_with("= two\n"));
     }

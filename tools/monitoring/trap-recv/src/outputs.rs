@@ -1,4 +1,4 @@
-//! Where everything that came goes, and how much went there.
+//! Writes received messages to the outputs, and counts them.
 
 use std::path::Path;
 use std::time::{Instant, SystemTime};
@@ -7,45 +7,45 @@ use cli::{MetricsArgs, Out, RejectWriter, Result};
 use data_encoding::HEXLOWER;
 use records::Reject;
 
-use crate::informs::{Informs, Progress};
+use crate::informs::{DeliveryState, RecentInforms};
 use crate::listener::Datagram;
-use crate::rate::Sources;
-use crate::receiver::{Heard, Told};
-use crate::told;
+use crate::rate::RateLimiter;
+use crate::receiver::{Decoded, Notification};
+use crate::record;
 use crate::zabbix::TrapperFile;
 
-/// What is kept of a message that is put aside, bytes: whoever fills disks gets no further.
-const KEPT: usize = 2048;
+/// Rejected messages are truncated to this size, to limit the disk space that a sender can fill.
+const MAX_REJECT_BYTES: usize = 2048;
 
-/// Standard output, Zabbix's file, and the one for what is put aside.
+/// Standard output, Zabbix's trapper file and the reject file.
 #[derive(Debug)]
-pub(crate) struct Outlets<'a> {
+pub(crate) struct Outputs<'a> {
     out: &'a mut Out,
     zabbix: Option<TrapperFile>,
     rejects: Option<RejectWriter>,
-    informs: Informs,
+    informs: RecentInforms,
     has_pending_acknowledgements: bool,
     pub(crate) counts: Counts,
 }
 
-/// What became of all that came.
+/// Message counters by outcome.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) received: u64,
     pub(crate) printed: u64,
     pub(crate) rejected: u64,
-    /// Who we are, what our clock says, and informs that came again.
+    /// Engine discovery, time synchronization and retransmitted informs.
     pub(crate) answered: u64,
     pub(crate) filtered: u64,
-    /// What the system dropped before we saw it: none of those that were received.
+    /// Datagrams that the kernel dropped. They are not included in `received`.
     pub(crate) lost: u64,
     /// Entries that could not be written to Zabbix's file when they first arrived.
     unwritten: u64,
-    /// Those among them that a retransmission made up for.
+    /// Entries of `unwritten` that were written on a retransmission.
     written_late: u64,
 }
 
-impl<'a> Outlets<'a> {
+impl<'a> Outputs<'a> {
     pub(crate) fn open(zabbix: Option<&Path>, rejects: Option<&Path>, out: &'a mut Out) -> Result<Self> {
         let (zabbix, rejects) =
             (zabbix.map(TrapperFile::open).transpose()?, rejects.map(RejectWriter::append).transpose()?);
@@ -53,86 +53,91 @@ impl<'a> Outlets<'a> {
             out,
             zabbix,
             rejects,
-            informs: Informs::default(),
+            informs: RecentInforms::default(),
             has_pending_acknowledgements: false,
             counts: Counts::default(),
         })
     }
 
-    /// Whether the reader has left.
+    /// Returns whether standard output was closed by its reader.
     pub(crate) fn is_closed(&self) -> bool {
         self.out.is_closed()
     }
 
-    /// Puts a message where it belongs; what its sender shall hear once it is out.
-    pub(crate) fn put(
+    /// Writes a message to its outputs. Returns the reply to send after the next successful flush.
+    pub(crate) fn dispatch(
         &mut self,
-        heard: Heard,
-        from: &Datagram,
-        sources: &mut Sources,
+        decoded: Decoded,
+        datagram: &Datagram,
+        limiter: &mut RateLimiter,
     ) -> Result<Option<Vec<u8>>> {
-        match heard {
-            Heard::Trap(trap, None) => self.deliver(&trap, from, Progress::New).map(|_| None),
-            Heard::Trap(inform, acknowledgement) => {
+        match decoded {
+            Decoded::Trap(trap, None) => self.deliver(&trap, datagram, DeliveryState::New).map(|_| None),
+            Decoded::Trap(inform, acknowledgement) => {
                 let now = Instant::now();
-                let before = *self.informs.progress(from.from, &inform, now);
-                let after = self.deliver(&inform, from, before)?;
-                *self.informs.progress(from.from, &inform, now) = after;
-                self.has_pending_acknowledgements |= after == Progress::Delivered;
-                Ok(acknowledgement.filter(|_| after == Progress::Delivered))
+                let before = *self.informs.delivery_state(datagram.from, &inform, now);
+                let after = self.deliver(&inform, datagram, before)?;
+                *self.informs.delivery_state(datagram.from, &inform, now) = after;
+                self.has_pending_acknowledgements |= after == DeliveryState::Delivered;
+                Ok(acknowledgement.filter(|_| after == DeliveryState::Delivered))
             }
-            Heard::Question(reply) => {
+            Decoded::Discovery(reply) => {
                 self.counts.answered += 1;
                 Ok(Some(reply))
             }
-            Heard::Refused(why, reply) => {
+            Decoded::Rejected(reason, reply) => {
                 self.counts.rejected += 1;
-                self.refuse(&why, from, sources)?;
+                self.reject(&reason, datagram, limiter)?;
                 Ok(reply)
             }
         }
     }
 
     /// Writes a trap or inform to the outputs that lack it.
-    fn deliver(&mut self, notification: &Told, from: &Datagram, progress: Progress) -> Result<Progress> {
-        let trap = told::record(notification, from.from, SystemTime::now());
-        if progress == Progress::New {
+    fn deliver(
+        &mut self,
+        notification: &Notification,
+        datagram: &Datagram,
+        state: DeliveryState,
+    ) -> Result<DeliveryState> {
+        let trap = record::trap_record(notification, datagram.from, SystemTime::now());
+        if state == DeliveryState::New {
             self.out.emit(&trap)?;
             self.counts.printed += 1;
         } else {
             self.counts.answered += 1;
         }
-        let Some(file) = self.zabbix.as_mut().filter(|_| progress != Progress::Delivered) else {
-            return Ok(Progress::Delivered);
+        let Some(file) = self.zabbix.as_mut().filter(|_| state != DeliveryState::Delivered) else {
+            return Ok(DeliveryState::Delivered);
         };
-        let Err(error) = file.add(&trap) else {
-            self.counts.written_late += u64::from(progress == Progress::Printed);
-            return Ok(Progress::Delivered);
+        let Err(error) = file.append(&trap) else {
+            self.counts.written_late += u64::from(state == DeliveryState::Printed);
+            return Ok(DeliveryState::Delivered);
         };
         // Standard output still gets its traps; the sender of an inform will try again.
-        if progress == Progress::New {
+        if state == DeliveryState::New {
             self.counts.unwritten += 1;
             if self.counts.missing().is_power_of_two() {
                 cli::warn(format!("{error}; entries that are missing so far: {}", self.counts.missing()));
             }
         }
-        Ok(Progress::Printed)
+        Ok(DeliveryState::Printed)
     }
 
-    /// Puts aside what is no trap, or tells why, once for each address and time.
-    fn refuse(&mut self, why: &str, from: &Datagram, sources: &mut Sources) -> Result<()> {
-        let error = format!("from {}: {why}", from.from);
+    /// Writes the message to the reject file. Without one, warns once per sender and rate window.
+    fn reject(&mut self, reason: &str, datagram: &Datagram, limiter: &mut RateLimiter) -> Result<()> {
+        let error = format!("from {}: {reason}", datagram.from);
         if let Some(rejects) = &mut self.rejects {
-            let kept = &from.bytes[..from.bytes.len().min(KEPT)];
-            let aside = Reject::new(self.counts.received, &[], from.bytes.len() as u64);
+            let truncated = &datagram.bytes[..datagram.bytes.len().min(MAX_REJECT_BYTES)];
+            let base = Reject::new(self.counts.received, &[], datagram.bytes.len() as u64);
             return rejects.write(&Reject {
                 error,
                 row: None,
-                row_text: Some(HEXLOWER.encode(kept)),
-                ..aside
+                row_text: Some(HEXLOWER.encode(truncated)),
+                ..base
             });
         }
-        if sources.is_first_complaint(from.from.ip()) {
+        if limiter.should_warn(datagram.from.ip()) {
             cli::warn(format!("refusing a message {error}"));
         }
         Ok(())
@@ -150,7 +155,7 @@ impl<'a> Outlets<'a> {
         if let Err(error) = &synced {
             cli::warn(error.to_string());
             // The entries may be lost, so retransmissions have to be written again.
-            self.informs = Informs::default();
+            self.informs = RecentInforms::default();
         }
         Ok(self.out.wait_until_consumed()? && synced.is_ok())
     }
@@ -163,7 +168,7 @@ impl Counts {
     }
 
     pub(crate) fn write(&self, metrics: &MetricsArgs) -> Result<()> {
-        #[expect(clippy::cast_precision_loss, reason = "nobody receives 2^53 traps")]
+        #[expect(clippy::cast_precision_loss, reason = "counts stay below 2^53")]
         let number = |count: u64| count as f64;
         metrics.write(&[
             ("bareplane_traps_received_total", "Messages received.", number(self.received)),
