@@ -37,8 +37,10 @@
 //! 0 every target has its discovery; 1 some have none: a message names each; 2 invalid arguments or
 //! records, or no metrics.
 
+// `read_input` groups the records by target into `Targets`, and `discovery` converts each complete target to
+// rows of Zabbix macros. `display_name` makes the names in those rows readable and unique.
 mod discovery;
-mod title;
+mod display_name;
 
 use std::process::ExitCode;
 
@@ -50,7 +52,7 @@ use serde_json::Value;
 use crate::discovery::Targets;
 
 #[derive(Parser)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent command-line flag")]
 struct Args {
     /// File with metrics; `-` is standard input
     #[arg(value_name = "FILE", default_value = "-")]
@@ -72,8 +74,8 @@ struct Args {
     template: bool,
 }
 
-/// Far above what any farm has.
-const RECORDS: usize = 2_000_000;
+/// Input limit; far above the number of records of any real fleet.
+const MAX_RECORDS: usize = 2_000_000;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
@@ -84,10 +86,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.write(include_bytes!("../template.yaml"))?;
         return Ok(Answer::Yes);
     }
-    let (targets, passed) = read(args)?;
-    let mut well = true;
+    let (targets, passthrough) = read_input(args)?;
+    let mut all_discovered = true;
     let (count, mut printed) = (targets.len(), 0);
-    for (target, discovery) in targets.judged(args.no_scrape) {
+    for (target, discovery) in targets.into_discoveries(args.no_scrape) {
         match discovery {
             Ok(value) if args.raw && count == 1 => out.write(format!("{value}\n").as_bytes())?,
             Ok(_) if args.raw => {
@@ -97,9 +99,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 ));
             }
             Ok(value) => out.emit(&ZabbixValue { host: target, key: args.key.clone(), value })?,
-            Err(why) => {
-                well = false;
-                cli::warn_with_hint(format!("no discovery of {target}: {}", why.text), why.hint);
+            Err(reason) => {
+                all_discovered = false;
+                cli::warn_with_hint(format!("no discovery of {target}: {}", reason.text), reason.hint);
                 continue;
             }
         }
@@ -109,36 +111,41 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
     }
     cli::verbose(format!("{count} targets = {printed} discoveries + {} refused", count - printed));
-    passed.iter().try_for_each(|record| out.emit(record))?;
-    Ok(Answer::from(well))
+    passthrough.iter().try_for_each(|record| out.emit(record))?;
+    Ok(Answer::from(all_discovered))
 }
 
-/// What the targets have, and the records to pass on.
-fn read(args: &Args) -> cli::Result<(Targets, Vec<Value>)> {
-    let (mut targets, mut passed) = (Targets::default(), Vec::new());
-    let doing = format!("reading {}", args.input);
+/// Reads the input. Returns the metrics by target, and the records to print again with `--passthrough`.
+fn read_input(args: &Args) -> cli::Result<(Targets, Vec<Value>)> {
+    let (mut targets, mut passthrough) = (Targets::default(), Vec::new());
+    let context = format!("reading {}", args.input);
     for (number, record) in args.input.records::<Value>()?.enumerate() {
         let record = record?;
-        if number == RECORDS {
-            return Err(Error::invalid(&doing, format!("more than {RECORDS} records")));
+        if number == MAX_RECORDS {
+            return Err(Error::invalid(&context, format!("more than {MAX_RECORDS} records")));
         }
-        let at = || format!("{doing} record {}", number + 1);
+        let record_context = || format!("{context} record {}", number + 1);
         match record["record"].as_str() {
             Some("metric") => {
-                let metric: Metric = serde_json::from_value(record.clone()).invalid(at())?;
-                targets.metric(&metric);
+                let metric: Metric = serde_json::from_value(record.clone()).invalid(record_context())?;
+                targets.add_metric(&metric);
             }
             Some("scrape") => {
-                let scrape: Scrape = serde_json::from_value(record.clone()).invalid(at())?;
-                targets.scrape(&scrape);
+                let scrape: Scrape = serde_json::from_value(record.clone()).invalid(record_context())?;
+                targets.add_scrape(&scrape);
             }
-            // Findings and events are no business of a discovery.
+            // Findings and events do not affect a discovery.
             Some(_) => {}
-            None => return Err(Error::invalid(at(), "not a record of Bareplane: it has no field `record`")),
+            None => {
+                return Err(Error::invalid(
+                    record_context(),
+                    "not a record of Bareplane: it has no field `record`",
+                ));
+            }
         }
         if args.passthrough {
-            passed.push(record);
+            passthrough.push(record);
         }
     }
-    Ok((targets, passed))
+    Ok((targets, passthrough))
 }
