@@ -1,4 +1,4 @@
-//! Giving values to Zabbix, and finding out which ones it did not take.
+//! Sends values to Zabbix with retries, and identifies the values that it dropped.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,33 +10,33 @@ use process::StopSignal;
 use serde::Serialize;
 use zabbix::{Counts, Sender, Value};
 
-/// The first pause between tries, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
-/// How often an item may come or go while its values are sent.
-const ROUNDS: usize = 5;
+/// Initial and maximum delay between retries.
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+/// Maximum number of times that a batch is sent while items appear or disappear.
+const MAX_SEND_ROUNDS: usize = 5;
 
-/// Whoever takes values, asked with patience.
+/// A Zabbix sender with retries and a cache of unknown items.
 #[derive(Debug)]
 pub(crate) struct Delivery {
     pub(crate) sender: Sender,
-    pub(crate) tries: u32,
+    pub(crate) max_attempts: u32,
     pub(crate) stop: Arc<StopSignal>,
-    /// Items that Zabbix is known not to have.
-    unknown: BTreeSet<(String, String)>,
+    /// Host and key of the items that Zabbix is known not to have.
+    unknown_items: BTreeSet<(String, String)>,
 }
 
-/// A question whether Zabbix has an item: without a value it stores nothing. One that is not
-/// supported would be so no more, so it is told the reason again.
+/// Request that tests whether an item exists. It has no value, so Zabbix stores nothing. That would clear an
+/// item's "not supported" state, so such an item gets its reason again.
 #[derive(Serialize)]
 struct Probe<'a> {
     host: &'a str,
     key: &'a str,
     #[serde(flatten)]
-    again: Option<Reason<'a>>,
+    unsupported: Option<UnsupportedReason<'a>>,
 }
 
 #[derive(Serialize)]
-struct Reason<'a> {
+struct UnsupportedReason<'a> {
     value: &'a str,
     clock: i64,
     ns: u32,
@@ -44,75 +44,82 @@ struct Reason<'a> {
 }
 
 impl Delivery {
-    pub(crate) fn new(sender: Sender, tries: u32, stop: &Arc<StopSignal>) -> Self {
-        Self { sender, tries, stop: Arc::clone(stop), unknown: BTreeSet::new() }
+    pub(crate) fn new(sender: Sender, max_attempts: u32, stop: &Arc<StopSignal>) -> Self {
+        Self { sender, max_attempts, stop: Arc::clone(stop), unknown_items: BTreeSet::new() }
     }
 
-    /// Gives it these values, and returns those it has no item for. `before_search` is called before
-    /// these are searched for.
-    pub(crate) fn give(
+    /// Sends `values` and returns those for which Zabbix has no item. Calls `before_search` before it probes
+    /// for unknown items.
+    pub(crate) fn send_values(
         &mut self,
         values: &[Value],
         mut before_search: impl FnMut() -> Result<()>,
     ) -> Result<Vec<Value>> {
-        for _ in 0..ROUNDS {
-            let counts = self.ask(values)?;
+        for _ in 0..MAX_SEND_ROUNDS {
+            let counts = self.send_with_retries(values)?;
             if counts.failed == 0 {
                 return Ok(Vec::new());
             }
             if counts.failed == values.len() {
                 return Ok(values.to_vec());
             }
-            if self.refused(values).len() != counts.failed {
+            if self.values_of_unknown_items(values).len() != counts.failed {
                 before_search()?;
-                self.search(values)?;
+                self.find_unknown_items(values)?;
             }
-            let refused = self.refused(values);
-            if refused.len() == counts.failed {
-                return Ok(refused);
+            let dropped = self.values_of_unknown_items(values);
+            if dropped.len() == counts.failed {
+                return Ok(dropped);
             }
-            // An item came or went meanwhile. Nobody can tell any more whose values were dropped: all
-            // go again, with the same time.
+            // An item appeared or disappeared meanwhile, so the dropped values cannot be identified. Resend
+            // all of them with the same timestamps.
         }
         Err(Error::unavailable("sending", "Zabbix's items change all the time"))
     }
 
-    fn refused(&self, values: &[Value]) -> Vec<Value> {
-        let is_unknown = |value: &&Value| self.unknown.contains(&(value.host.clone(), value.key.clone()));
-        if self.unknown.is_empty() { Vec::new() } else { values.iter().filter(is_unknown).cloned().collect() }
+    fn values_of_unknown_items(&self, values: &[Value]) -> Vec<Value> {
+        let is_unknown =
+            |value: &&Value| self.unknown_items.contains(&(value.host.clone(), value.key.clone()));
+        if self.unknown_items.is_empty() {
+            Vec::new()
+        } else {
+            values.iter().filter(is_unknown).cloned().collect()
+        }
     }
 
-    /// Finds out which of these items Zabbix does not have.
-    fn search(&mut self, values: &[Value]) -> Result<()> {
+    /// Probes which of the values' items Zabbix lacks, and updates `unknown_items`.
+    fn find_unknown_items(&mut self, values: &[Value]) -> Result<()> {
         let mut seen = BTreeSet::new();
         let items: Vec<_> =
             values.iter().rev().filter(|value| seen.insert((&value.host, &value.key))).collect();
-        let mut ask =
-            |some: &[&Value]| self.ask(&some.iter().map(|value| Probe::of(value)).collect::<Vec<_>>());
-        let refused = ask(&items)?.failed;
-        let places = zabbix::find_rejected(&items, refused, |some| ask(some).map(|counts| counts.failed))?;
+        let mut probe = |subset: &[&Value]| {
+            self.send_with_retries(&subset.iter().map(|value| Probe::for_value(value)).collect::<Vec<_>>())
+        };
+        let unknown_count = probe(&items)?.failed;
+        let indices =
+            zabbix::find_rejected(&items, unknown_count, |subset| probe(subset).map(|counts| counts.failed))?;
         for item in &items {
-            self.unknown.remove(&(item.host.clone(), item.key.clone()));
+            self.unknown_items.remove(&(item.host.clone(), item.key.clone()));
         }
-        let unknown = places.into_iter().map(|place| (items[place].host.clone(), items[place].key.clone()));
-        self.unknown.extend(unknown);
+        let unknown = indices.into_iter().map(|index| (items[index].host.clone(), items[index].key.clone()));
+        self.unknown_items.extend(unknown);
         Ok(())
     }
 
-    fn ask<T: Serialize>(&mut self, data: &[T]) -> Result<Counts> {
+    fn send_with_retries<T: Serialize>(&mut self, data: &[T]) -> Result<Counts> {
         let json = zabbix::encode_request(data);
-        let mut tried = 0;
+        let mut attempts = 0;
         loop {
             let mut failures = match self.sender.send(&json, data.len()) {
                 Ok(counts) => return Ok(counts),
                 Err(failures) => failures,
             };
-            tried += 1;
+            attempts += 1;
             let Some((server, error)) = failures.pop() else {
                 return Err(Error::invalid("sending", "no server given"));
             };
-            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tried);
-            if error.kind() == FaultKind::Invalid || tried >= self.tries || self.stop.sleep(pause) {
+            let delay = process::backoff_delay(RETRY_BACKOFF.0, RETRY_BACKOFF.1, attempts);
+            if error.kind() == FaultKind::Invalid || attempts >= self.max_attempts || self.stop.sleep(delay) {
                 failures.iter().for_each(|(server, error)| cli::warn(format!("asking {server}: {error}")));
                 if self.stop.is_requested() {
                     return Err(Error::unavailable(format!("asking {server}"), self.stop.reason()));
@@ -124,9 +131,10 @@ impl Delivery {
 }
 
 impl<'a> Probe<'a> {
-    fn of(value: &'a Value) -> Self {
+    fn for_value(value: &'a Value) -> Self {
         let Value { host, key, value, clock, ns, state } = value;
-        let again = (*state != 0).then_some(Reason { value, clock: *clock, ns: *ns, state: *state });
-        Self { host, key, again }
+        let unsupported =
+            (*state != 0).then_some(UnsupportedReason { value, clock: *clock, ns: *ns, state: *state });
+        Self { host, key, unsupported }
     }
 }

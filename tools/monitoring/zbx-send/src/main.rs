@@ -49,9 +49,12 @@
 //! arguments or records, or access denied; 3 no server answers: values in `--spool` are counted.
 //! `zabbix_sender(1)` uses 2 and 1 where zbx-send uses 1 and 3.
 
+// `Shipper` converts input lines to values (`ValueParser`), batches them, saves each batch in the `Spool` and
+// hands it to `Delivery`, which retries and finds the unknown items. With `--url`, `SupportChecker` queries
+// the frontend for items that became unsupported.
 mod delivery;
-mod post;
-mod reading;
+mod parser;
+mod shipper;
 mod spool;
 mod support;
 
@@ -67,7 +70,7 @@ use http_options::Access;
 use process::StopSignal;
 use zabbix::{KeyTemplate, Sender, Template, Tls};
 
-use crate::post::Post;
+use crate::shipper::Shipper;
 
 #[derive(Parser)]
 struct Args {
@@ -110,12 +113,12 @@ struct Args {
     #[arg(long, value_name = "TIME")]
     timeout: Option<Duration>,
     #[command(flatten)]
-    aside: cli::RejectArgs,
+    reject_options: cli::RejectArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
 
-/// A server of Zabbix, whose port is 10051 unless it says otherwise.
+/// Address of a Zabbix server or proxy. The default port is 10051.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Server(HostPort);
 
@@ -125,13 +128,13 @@ impl FromStr for Server {
     fn from_str(text: &str) -> Result<Self, String> {
         let has_port =
             text.rsplit_once(':').is_some_and(|(host, _)| !host.contains(':') || host.ends_with(']'));
-        let bare = text.contains(':') && !text.starts_with('[') && !has_port;
-        let whole = match (has_port, bare) {
+        let is_bare_ipv6 = text.contains(':') && !text.starts_with('[') && !has_port;
+        let address = match (has_port, is_bare_ipv6) {
             (true, _) => text.to_owned(),
             (_, true) => format!("[{text}]:10051"),
             _ => format!("{text}:10051"),
         };
-        whole.parse().map(Self)
+        address.parse().map(Self)
     }
 }
 
@@ -140,36 +143,36 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let limit = args.timeout.map(|limit| Instant::now() + *limit);
+    let deadline = args.timeout.map(|deadline| Instant::now() + *deadline);
     let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?,
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
-    let servers = args.server.iter().map(|Server(place)| (place.host.clone(), place.port)).collect();
-    let tls = tls(args)?;
+    let servers = args.server.iter().map(|Server(address)| (address.host.clone(), address.port)).collect();
+    let tls = tls_config(args)?;
     let sender = Sender::new(servers, tls.as_ref(), args.compress, *args.access.request_timeout, &stop)
         .context("preparing to send")?;
-    let mut post = Post::open(args, sender, &stop)?;
-    let answer = match post.all(&args.input) {
-        Ok(()) => post.finish(out),
-        Err(error) => post.tell(out).and(Err(error)),
+    let mut shipper = Shipper::open(args, sender, &stop)?;
+    let answer = match shipper.ship_all(&args.input) {
+        Ok(()) => shipper.finish(out),
+        Err(error) => shipper.report_unknown_items(out).and(Err(error)),
     };
-    post.counts.say();
-    args.metrics.write(&post.counts.metrics())?;
+    shipper.counts.log_summary();
+    args.metrics.write(&shipper.counts.metrics())?;
     answer
 }
 
-fn tls(args: &Args) -> cli::Result<Option<Tls>> {
-    if let (Some(identity), Some(place)) = (&args.psk_identity, &args.psk) {
-        let digits = read_secret(place)?;
-        let key = digits.trim().as_bytes().chunks(2).map(|two| {
-            std::str::from_utf8(two)
+fn tls_config(args: &Args) -> cli::Result<Option<Tls>> {
+    if let (Some(identity), Some(source)) = (&args.psk_identity, &args.psk) {
+        let digits = read_secret(source)?;
+        let key = digits.trim().as_bytes().chunks(2).map(|pair| {
+            std::str::from_utf8(pair)
                 .ok()
-                .filter(|two| two.len() == 2)
-                .and_then(|two| u8::from_str_radix(two, 16).ok())
+                .filter(|pair| pair.len() == 2)
+                .and_then(|pair| u8::from_str_radix(pair, 16).ok())
         });
         let key: Option<Vec<u8>> = key.collect();
         let key = key.filter(|key| key.len() >= 16).ok_or_else(|| {
-            Error::invalid(format!("reading the secret {place}"), "not 32 or more hexadecimal digits")
+            Error::invalid(format!("reading the secret {source}"), "not 32 or more hexadecimal digits")
                 .hint("openssl rand -hex 32")
         })?;
         return Ok(Some(Tls::Psk { identity: identity.clone(), key }));
@@ -193,14 +196,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_has_zabbixs_port_unless_it_says_otherwise() {
-        for (text, whole) in [
+    fn server_port_defaults_to_10051() {
+        for (text, expected) in [
             ("zabbix.lan", "zabbix.lan:10051"),
             ("10.0.0.1:17051", "10.0.0.1:17051"),
             ("2001:db8::1", "[2001:db8::1]:10051"),
             ("[2001:db8::1]:7", "[2001:db8::1]:7"),
         ] {
-            assert_eq!(text.parse::<Server>().unwrap().0.to_string(), whole);
+            assert_eq!(text.parse::<Server>().unwrap().0.to_string(), expected);
         }
         assert!("a:b".parse::<Server>().is_err());
     }

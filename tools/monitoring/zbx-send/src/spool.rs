@@ -1,4 +1,4 @@
-//! Values on disk, until Zabbix has answered.
+//! Keeps batches on disk until Zabbix has accepted them (`--spool`).
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
@@ -9,71 +9,72 @@ use cli::{Context, Result};
 use files::{Attributes, Lock};
 use zabbix::Value;
 
-/// Far above any batch.
-const FILE_BYTES: u64 = 256 << 20;
+/// Size limit for a spool file; far above any batch.
+const MAX_FILE_BYTES: u64 = 256 << 20;
 
-/// A folder of batches, one a file, whose names sort by age.
+/// A directory with one file per batch. The file names sort by age.
 #[derive(Debug)]
 pub(crate) struct Spool {
-    folder: PathBuf,
-    number: u32,
+    dir: PathBuf,
+    sequence: u32,
 }
 
 impl Spool {
-    pub(crate) fn open(folder: &Path) -> Result<Self> {
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        made.context(format!("making {}", folder.display()))?;
-        Ok(Self { folder: folder.to_owned(), number: 0 })
+    pub(crate) fn open(dir: &Path) -> Result<Self> {
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+        created.context(format!("making {}", dir.display()))?;
+        Ok(Self { dir: dir.to_owned(), sequence: 0 })
     }
 
-    /// What earlier runs left, the oldest first, and the right to send it; none while another run
-    /// is at it. Values that go twice do no harm.
-    pub(crate) fn earlier(&self) -> Result<Option<(Lock, Vec<PathBuf>)>> {
-        let doing = format!("reading {}", self.folder.display());
-        let lock = match Lock::acquire(&self.folder.join(".lock")) {
+    /// Locks the spool and lists the files of earlier runs, oldest first. Returns `None` while another run
+    /// holds the lock. Sending a value twice is harmless.
+    pub(crate) fn lock_pending(&self) -> Result<Option<(Lock, Vec<PathBuf>)>> {
+        let context = format!("reading {}", self.dir.display());
+        let lock = match Lock::acquire(&self.dir.join(".lock")) {
             Err(files::Error::Locked { .. }) => return Ok(None),
-            lock => lock.context(&doing)?,
+            lock => lock.context(&context)?,
         };
         let mut files = Vec::new();
-        for entry in fs::read_dir(&self.folder).context(&doing)? {
-            files.push(entry.context(&doing)?.path());
+        for entry in fs::read_dir(&self.dir).context(&context)? {
+            files.push(entry.context(&context)?.path());
         }
-        files.retain(|path| path.extension().is_some_and(|end| end == "ndjson"));
+        files.retain(|path| path.extension().is_some_and(|extension| extension == "ndjson"));
         files.sort();
         Ok(Some((lock, files)))
     }
 
-    /// Puts a batch on disk; it survives a power cut.
-    pub(crate) fn keep(&mut self, values: &[Value]) -> Result<PathBuf> {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        self.number += 1;
-        let name = format!("{:020}-{}-{:06}.ndjson", since.as_millis(), std::process::id(), self.number);
-        let path = self.folder.join(name);
+    /// Writes a batch to a new file, durably enough to survive a power failure.
+    pub(crate) fn save(&mut self, values: &[Value]) -> Result<PathBuf> {
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        self.sequence += 1;
+        let name =
+            format!("{:020}-{}-{:06}.ndjson", since_epoch.as_millis(), std::process::id(), self.sequence);
+        let path = self.dir.join(name);
         replace(&path, values)?;
         Ok(path)
     }
 }
 
-/// Writes a batch anew.
+/// Atomically writes `values` as the content of a spool file.
 pub(crate) fn replace(path: &Path, values: &[Value]) -> Result<()> {
-    let doing = format!("writing {}", path.display());
+    let context = format!("writing {}", path.display());
     let mut text = Vec::new();
     for value in values {
-        serde_json::to_writer(&mut text, value).invalid(&doing)?;
+        serde_json::to_writer(&mut text, value).invalid(&context)?;
         text.push(b'\n');
     }
-    files::replace(path, &text, &Attributes::mode(0o600)).context(doing)
+    files::replace(path, &text, &Attributes::mode(0o600)).context(context)
 }
 
-/// Reads a batch; none if another run has sent it meanwhile.
+/// Reads a batch. Returns `None` if another run has sent and removed it meanwhile.
 pub(crate) fn load(path: &Path) -> Result<Option<Vec<Value>>> {
-    let doing = format!("reading {}", path.display());
+    let context = format!("reading {}", path.display());
     if !path.exists() {
         return Ok(None);
     }
-    let text = files::read(path, FILE_BYTES).context(&doing)?;
+    let text = files::read(path, MAX_FILE_BYTES).context(&context)?;
     let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-    lines.map(|line| serde_json::from_slice(line).invalid(&doing)).collect::<Result<_>>().map(Some)
+    lines.map(|line| serde_json::from_slice(line).invalid(&context)).collect::<Result<_>>().map(Some)
 }
 
 pub(crate) fn remove(path: &Path) -> Result<()> {
@@ -85,14 +86,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_come_back_in_the_order_they_were_kept() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut spool = Spool::open(&folder.path().join("new")).unwrap();
+    fn lists_batches_in_the_order_they_were_saved() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut spool = Spool::open(&dir.path().join("new")).unwrap();
         let batches: Vec<_> = (0..12).map(|clock| vec![Value { clock, ..Value::default() }]).collect();
-        batches.iter().for_each(|batch| drop(spool.keep(batch).unwrap()));
-        let (_lock, files) = spool.earlier().unwrap().unwrap();
-        let read: Vec<_> = files.iter().map(|path| load(path).unwrap().unwrap()).collect();
-        assert_eq!(read, batches);
-        assert!(spool.earlier().unwrap().is_none(), "one run at a time sends them");
+        batches.iter().for_each(|batch| drop(spool.save(batch).unwrap()));
+        let (_lock, files) = spool.lock_pending().unwrap().unwrap();
+        let loaded: Vec<_> = files.iter().map(|path| load(path).unwrap().unwrap()).collect();
+        assert_eq!(loaded, batches);
+        assert!(spool.lock_pending().unwrap().is_none(), "one run at a time sends them");
     }
 }

@@ -1,4 +1,5 @@
-//! Items that take values and can make nothing of them: Zabbix says so only afterwards.
+//! Finds items that accepted a value but could not use it. Zabbix marks them "not supported" only later, so
+//! this polls the frontend's API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,12 +14,12 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use zabbix::Value;
 
-/// Values are in the database after a second or two. Not all ever are: an item may keep no history,
-/// or drop what did not change.
-const ROUNDS: u32 = 6;
-const ROUND: Duration = Duration::from_secs(1);
-/// How long all answers together may take.
-const PATIENCE: Duration = Duration::from_mins(2);
+/// Maximum number of polls. Values usually reach the database within two seconds, but some never do: an item
+/// may keep no history, or discard unchanged values.
+const MAX_POLLS: u32 = 6;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for all API requests of one check.
+const API_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The requested fields of an `item.get` result. Zabbix sends numbers as strings.
 #[derive(Debug, Deserialize)]
@@ -50,75 +51,77 @@ fn parse_result<T: DeserializeOwned>(method: &str, result: Json, doing: &str) ->
         .map_err(|error| Error::unavailable(doing, format!("unexpected response to {method}: {error}")))
 }
 
-/// The items that were given values, and those that could not use them.
+/// Tracks the items that were sent values, and finds those that became unsupported.
 #[derive(Debug)]
-pub(crate) struct Support {
+pub(crate) struct SupportChecker {
     url: String,
     access: Access,
     stop: Arc<StopSignal>,
-    /// By host and key, with the newest time.
-    given: BTreeMap<String, BTreeMap<String, i64>>,
-    unusable: BTreeMap<(String, String), ZabbixItem>,
+    /// Newest timestamp that was sent, by host and item key.
+    sent: BTreeMap<String, BTreeMap<String, i64>>,
+    unsupported: BTreeMap<(String, String), ZabbixItem>,
 }
 
-impl Support {
+impl SupportChecker {
     pub(crate) fn new(url: &Url, access: &Access, stop: &Arc<StopSignal>) -> Self {
-        let (given, unusable) = (BTreeMap::new(), BTreeMap::new());
-        Self { url: url.to_string(), access: access.clone(), stop: Arc::clone(stop), given, unusable }
+        let (sent, unsupported) = (BTreeMap::new(), BTreeMap::new());
+        Self { url: url.to_string(), access: access.clone(), stop: Arc::clone(stop), sent, unsupported }
     }
 
-    pub(crate) fn note(&mut self, values: &[Value]) {
-        // What was said to be not supported is so by our own word.
+    pub(crate) fn record_sent(&mut self, values: &[Value]) {
+        // Skip values that zbx-send itself marked as not supported.
         for value in values.iter().filter(|value| value.state == 0) {
-            let items = self.given.entry(value.host.clone()).or_default();
+            let items = self.sent.entry(value.host.clone()).or_default();
             let clock = items.entry(value.key.clone()).or_default();
             *clock = value.clock.max(*clock);
         }
     }
 
-    /// Asks the front end which items could not use what they were given, and returns all that are
-    /// known by now.
-    pub(crate) fn look(&mut self) -> Result<impl Iterator<Item = &ZabbixItem>> {
-        if !self.given.is_empty() {
-            let found = self.ask()?;
-            self.unusable.extend(found.into_iter().map(|item| ((item.host.clone(), item.key.clone()), item)));
-            self.given.clear();
+    /// Queries the frontend about the items sent since the last call. Returns all unsupported items found so
+    /// far.
+    pub(crate) fn check(&mut self) -> Result<impl Iterator<Item = &ZabbixItem>> {
+        if !self.sent.is_empty() {
+            let items = self.poll_unsupported()?;
+            self.unsupported
+                .extend(items.into_iter().map(|item| ((item.host.clone(), item.key.clone()), item)));
+            self.sent.clear();
         }
-        Ok(self.unusable.values())
+        Ok(self.unsupported.values())
     }
 
-    fn ask(&self) -> Result<Vec<ZabbixItem>> {
-        let doing = format!("asking {}", self.url);
-        let api = zabbix_options::connect(&self.url, &self.access, Instant::now() + PATIENCE, &self.stop)?;
-        let names: Vec<_> = self.given.keys().collect();
+    fn poll_unsupported(&self) -> Result<Vec<ZabbixItem>> {
+        let context = format!("asking {}", self.url);
+        let api = zabbix_options::connect(&self.url, &self.access, Instant::now() + API_TIMEOUT, &self.stop)?;
+        let names: Vec<_> = self.sent.keys().collect();
         let hosts = api.query("host.get", &json!({"output": ["hostid"], "filter": {"host": names}}));
-        let hosts: Vec<Host> = parse_result("host.get", hosts.context(&doing)?, &doing)?;
+        let hosts: Vec<Host> = parse_result("host.get", hosts.context(&context)?, &context)?;
         let ids: Vec<_> = hosts.iter().map(|host| &host.hostid).collect();
-        let question = json!({
+        let params = json!({
             "output": ["key_", "state", "error", "lastclock"], "selectHosts": ["host"], "hostids": ids,
-            "filter": {"type": [TRAPPER]},
+            "filter": {"type": [TRAPPER_ITEM_TYPE]},
         });
-        let mut round = 0;
+        let mut polls = 0;
         loop {
-            round += 1;
-            let items = api.query("item.get", &question).context(&doing)?;
-            let (unusable, arrived) = self.judge(parse_result("item.get", items, &doing)?);
-            if arrived || round == ROUNDS || self.stop.sleep(ROUND) {
-                return Ok(unusable);
+            polls += 1;
+            let items = api.query("item.get", &params).context(&context)?;
+            let (unsupported, all_arrived) = self.classify(parse_result("item.get", items, &context)?);
+            if all_arrived || polls == MAX_POLLS || self.stop.sleep(POLL_INTERVAL) {
+                return Ok(unsupported);
             }
         }
     }
 
-    /// The items that are not supported, and whether all others have their values.
-    fn judge(&self, items: Vec<Item>) -> (Vec<ZabbixItem>, bool) {
-        let (mut unusable, mut arrived) = (Vec::new(), true);
+    /// Returns the unsupported items among those that were sent values, and whether all the others have
+    /// stored their values.
+    fn classify(&self, items: Vec<Item>) -> (Vec<ZabbixItem>, bool) {
+        let (mut unsupported, mut all_arrived) = (Vec::new(), true);
         for item in items {
             let Some(ItemHost { host }) = item.hosts.into_iter().next() else { continue };
-            let Some(clock) = self.given.get(&host).and_then(|items| items.get(&item.key)) else {
+            let Some(clock) = self.sent.get(&host).and_then(|items| items.get(&item.key)) else {
                 continue;
             };
             if item.state == "1" {
-                unusable.push(ZabbixItem {
+                unsupported.push(ZabbixItem {
                     host,
                     key: item.key,
                     error: "not_supported".to_owned(),
@@ -126,22 +129,22 @@ impl Support {
                     values: None,
                 });
             } else {
-                arrived &= item.lastclock.parse().is_ok_and(|last: i64| last >= *clock);
+                all_arrived &= item.lastclock.parse().is_ok_and(|last: i64| last >= *clock);
             }
         }
-        (unusable, arrived)
+        (unsupported, all_arrived)
     }
 }
 
-/// The type of items that wait for values.
-const TRAPPER: u8 = 2;
+/// Item type "Zabbix trapper" in the API.
+const TRAPPER_ITEM_TYPE: u8 = 2;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn only_items_that_were_given_values_are_told_of_and_waited_for() {
+    fn considers_only_items_that_were_sent_values() {
         #[derive(clap::Parser)]
         struct Args {
             #[command(flatten)]
@@ -149,7 +152,7 @@ mod tests {
         }
         let access = <Args as clap::Parser>::parse_from(["t"]).access;
         let stop = Arc::new(StopSignal::on_signals().unwrap());
-        let mut support = Support::new(&"http://127.0.0.1:1".parse().unwrap(), &access, &stop);
+        let mut checker = SupportChecker::new(&"http://127.0.0.1:1".parse().unwrap(), &access, &stop);
         let value = |key: &str, state| Value {
             host: "h".into(),
             key: key.into(),
@@ -157,14 +160,14 @@ mod tests {
             state,
             ..Value::default()
         };
-        support.note(&[value("a", 0), value("b", 0), value("c", 1)]);
+        checker.record_sent(&[value("a", 0), value("b", 0), value("c", 1)]);
         let item = |key: &str, state: &str, last: &str| json!({"key_": key, "state": state, "error": "no number", "lastclock": last, "hosts": [{"host": "h"}]});
         let items =
             json!([item("a", "1", "0"), item("b", "0", "6"), item("c", "1", "0"), item("d", "1", "0")]);
         let parse = |items: Json| parse_result("item.get", items, "asking").unwrap();
-        let (unusable, arrived) = support.judge(parse(items));
-        assert_eq!((unusable.len(), unusable[0].key.as_str(), arrived), (1, "a", false));
-        assert!(support.judge(parse(json!([item("b", "0", "7")]))).1);
+        let (unsupported, all_arrived) = checker.classify(parse(items));
+        assert_eq!((unsupported.len(), unsupported[0].key.as_str(), all_arrived), (1, "a", false));
+        assert!(checker.classify(parse(json!([item("b", "0", "7")]))).1);
     }
 
     #[test]
