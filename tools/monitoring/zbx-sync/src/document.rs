@@ -1,4 +1,4 @@
-//! The host that a record and the options describe.
+//! Builds the desired host from a `host` record and the options.
 
 use std::collections::BTreeSet;
 
@@ -6,70 +6,79 @@ use host_records::HostEntry;
 use serde_json::{Value, json};
 use zabbix::Template;
 
-use crate::Zabbix;
+use crate::SyncOptions;
 use crate::host::{Host, INTERFACES, OWNER_TAG, Section};
 
-/// How Zabbix reaches a host itself.
+/// Type of a Zabbix host interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Interface {
+pub(crate) enum InterfaceType {
     Agent,
     Snmp,
     Ipmi,
 }
 
 /// Returns the host of a record, or the reason why Zabbix would reject it.
-pub(crate) fn wanted(record: &HostEntry, site: &Zabbix) -> Result<Host, String> {
+pub(crate) fn desired_host(record: &HostEntry, options: &SyncOptions) -> Result<Host, String> {
     if record.cluster.is_empty() {
         return Err("its cluster is empty".to_owned());
     }
     let mut host = Host::default();
-    for group in site.groups.iter().flat_map(|text| texts(text, record)) {
+    for group in options.groups.iter().flat_map(|text| expand_pattern(text, record)) {
         if group.split('/').any(str::is_empty) {
             return Err(format!("the group `{group}` has an empty part"));
         }
         host.insert(Section::Groups, &group, &Value::Null);
     }
-    for template in &site.templates {
+    for template in &options.templates {
         host.insert(Section::Templates, template, &Value::Null);
     }
     host.add_tag(OWNER_TAG, &record.cluster);
-    for tag in &site.tags {
-        for value in texts(&tag.text, record) {
+    for tag in &options.tags {
+        for value in expand_pattern(&tag.text, record) {
             host.add_tag(&tag.name, &value);
         }
     }
-    for one in &site.macros {
-        let entry = match (&one.secret, site.renew_secrets) {
+    for user_macro in &options.macros {
+        let entry = match (&user_macro.secret, options.renew_secrets) {
             (Some(_), true) => json!({"secret": true, "renew": true}),
             (Some(_), false) => json!({"secret": true}),
-            (None, _) => json!({"value": one.text.render(|name| field(record, name))}),
+            (None, _) => json!({"value": user_macro.text.render(|name| placeholder_value(record, name))}),
         };
-        host.insert(Section::Macros, &one.name, &entry);
+        host.insert(Section::Macros, &user_macro.name, &entry);
     }
-    for &how in &site.interfaces {
-        let (kind, _, port) = INTERFACES[how as usize];
-        if let Some(address) = address(how, record) {
+    for &interface in &options.interfaces {
+        let (kind, _, port) = INTERFACES[interface as usize];
+        if let Some(address) = interface_address(interface, record) {
             host.add_interface(kind, true, &json!({"address": address, "port": port}));
         }
     }
     Ok(host)
 }
 
-/// A name in braces that no record has anything under: a slip of the pen would be an empty text.
-pub(crate) fn unknown<'a>(site: &'a Zabbix, records: &[HostEntry]) -> Option<&'a str> {
-    let pairs = site.tags.iter().chain(&site.macros).map(|one| &one.text);
-    let mut names = site.groups.iter().chain(pairs).flat_map(Template::fields);
-    names.find(|name| records.iter().all(|record| field(record, name).is_empty()))
+/// Returns a placeholder that is empty for every record. It is probably a typo, and would silently expand to
+/// nothing.
+pub(crate) fn find_unknown_placeholder<'a>(
+    options: &'a SyncOptions,
+    records: &[HostEntry],
+) -> Option<&'a str> {
+    let patterns = options.tags.iter().chain(&options.macros).map(|assignment| &assignment.text);
+    let mut names = options.groups.iter().chain(patterns).flat_map(Template::fields);
+    names.find(|name| records.iter().all(|record| placeholder_value(record, name).is_empty()))
 }
 
-/// A text for each role if it names them, one otherwise.
-fn texts(text: &Template, record: &HostEntry) -> BTreeSet<String> {
-    let of =
-        |role: &str| text.render(|name| if name == "role" { role.to_owned() } else { field(record, name) });
-    if record.roles.is_empty() { [of("")].into() } else { record.roles.iter().map(|role| of(role)).collect() }
+/// Expands `pattern` for `record`: once per role if it has `{role}`, otherwise once.
+fn expand_pattern(pattern: &Template, record: &HostEntry) -> BTreeSet<String> {
+    let for_role = |role: &str| {
+        pattern.render(|name| if name == "role" { role.to_owned() } else { placeholder_value(record, name) })
+    };
+    if record.roles.is_empty() {
+        [for_role("")].into()
+    } else {
+        record.roles.iter().map(|role| for_role(role)).collect()
+    }
 }
 
-fn field(record: &HostEntry, name: &str) -> String {
+fn placeholder_value(record: &HostEntry, name: &str) -> String {
     match name {
         "name" => record.name.clone(),
         "cluster" => record.cluster.clone(),
@@ -80,9 +89,9 @@ fn field(record: &HostEntry, name: &str) -> String {
     }
 }
 
-fn address(how: Interface, record: &HostEntry) -> Option<String> {
-    match how {
-        Interface::Ipmi => record.bmc.as_ref().map(|bmc| bmc.address.to_string()),
+fn interface_address(interface: InterfaceType, record: &HostEntry) -> Option<String> {
+    match interface {
+        InterfaceType::Ipmi => record.bmc.as_ref().map(|bmc| bmc.address.to_string()),
         _ => record.ip.map(|ip| ip.to_string()).or_else(|| record.ip6.map(|ip| ip.to_string())),
     }
 }

@@ -17,7 +17,7 @@ pub(crate) const INTERFACES: [(&str, &str, &str); 3] =
 
 pub(crate) type Fields = Map<String, Value>;
 
-/// The lists of a host.
+/// The lists of entries that a host has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Section {
     Groups,
@@ -50,12 +50,12 @@ impl Section {
         }
     }
 
-    fn agree(self, a: &Fields, b: &Fields) -> bool {
+    fn managed_fields_match(self, a: &Fields, b: &Fields) -> bool {
         self.managed_fields().iter().all(|field| a.get(*field) == b.get(*field))
     }
 }
 
-/// Entries are keyed by name, so that undo can revert one and keep the others.
+/// A Zabbix host. Its entries are keyed by section and name, so that undo can revert one and keep the others.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Host {
     entries: BTreeMap<(Section, String), Fields>,
@@ -65,7 +65,7 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// Reads an object of a plan or journal. Earlier releases wrote lists where there are maps now.
+    /// Reads an object of a plan or journal. Sections may be maps, or lists as earlier releases wrote them.
     pub(crate) fn from_value(object: &Value) -> Self {
         let mut host = Self { settings: fields(&object["settings"]), ..Self::default() };
         for section in Section::ALL {
@@ -101,7 +101,7 @@ impl Host {
     }
 
     pub(crate) fn section(&self, section: Section) -> impl Iterator<Item = (&str, &Fields)> {
-        let entries = self.entries.iter().filter(move |((of, _), _)| *of == section);
+        let entries = self.entries.iter().filter(move |((entry_section, _), _)| *entry_section == section);
         entries.map(|((_, name), entry)| (name.as_str(), entry))
     }
 
@@ -125,8 +125,9 @@ impl Host {
     /// Adds an interface and returns its name: the type, with a number for all but the default one.
     pub(crate) fn add_interface(&mut self, kind: &str, is_default: bool, entry: &Value) -> String {
         let prefix = format!("{kind} ");
-        let further = self.section(Section::Interfaces).filter(|(name, _)| name.starts_with(&prefix)).count();
-        let name = if is_default { kind.to_owned() } else { format!("{prefix}{}", further + 2) };
+        let extra_count =
+            self.section(Section::Interfaces).filter(|(name, _)| name.starts_with(&prefix)).count();
+        let name = if is_default { kind.to_owned() } else { format!("{prefix}{}", extra_count + 2) };
         self.insert(Section::Interfaces, &name, entry);
         name
     }
@@ -150,8 +151,8 @@ impl Host {
         self.get(Section::Macros, name).map(|entry| text(entry, "value"))
     }
 
-    /// Without the list of managed entries, a host is of an earlier release, which managed all entries, or
-    /// is being handed over.
+    /// Returns whether zbx-sync manages an entry. A host without `MANAGED_MACRO` is either from an earlier
+    /// release, which managed all entries, or is being handed over.
     fn is_managed(&self, section: Section, name: &str) -> bool {
         if is_bookkeeping(section, name)
             || section == Section::Interfaces && INTERFACES.iter().all(|(kind, ..)| *kind != name)
@@ -166,56 +167,56 @@ impl Host {
             }
     }
 
-    fn managed(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
+    fn managed_entries(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
         self.entries.iter().filter(|((section, name), _)| self.is_managed(*section, name))
     }
 
-    fn manual(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
+    fn manual_entries(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
         let entries = self.entries.iter().filter(|((section, name), _)| !is_bookkeeping(*section, name));
         entries.filter(|((section, name), _)| !self.is_managed(*section, name))
     }
 
-    /// Whether this host has all that `wanted` manages, and no managed entry that `wanted` lacks.
-    pub(crate) fn satisfies(&self, wanted: &Self) -> bool {
-        wanted
-            .managed()
-            .all(|(key, entry)| self.entries.get(key).is_some_and(|live| key.0.agree(live, entry)))
-            && self.managed().all(|(key, _)| wanted.entries.contains_key(key))
+    /// Returns whether this host has every managed entry of `desired`, and no managed entry that `desired`
+    /// lacks.
+    pub(crate) fn satisfies(&self, desired: &Self) -> bool {
+        desired.managed_entries().all(|(key, entry)| {
+            self.entries.get(key).is_some_and(|live| key.0.managed_fields_match(live, entry))
+        }) && self.managed_entries().all(|(key, _)| desired.entries.contains_key(key))
     }
 
-    /// Returns this host, named `name`, with its managed entries replaced by those of the document.
-    pub(crate) fn merged(&self, name: &str, wanted: &Self) -> Self {
+    /// Returns this host, named `name`, with its managed entries replaced by those of `desired`.
+    pub(crate) fn merged(&self, name: &str, desired: &Self) -> Self {
         let mut merged = Self { settings: self.settings.clone(), ..Self::default() };
         merged.keep_manual_entries(self);
         let mut hashes = vec![hash("host", name)];
-        for (key @ (section, name), entry) in &wanted.entries {
+        for (key @ (section, name), entry) in &desired.entries {
             let live = self.entries.get(key);
             let mut fields = live.cloned().unwrap_or_default();
-            let is_as_wanted = live.is_some_and(|live| section.agree(live, entry));
-            if !is_as_wanted {
+            let is_up_to_date = live.is_some_and(|live| section.managed_fields_match(live, entry));
+            if !is_up_to_date {
                 fields.retain(|field, _| !section.managed_fields().contains(&field.as_str()));
             }
             fields.extend(entry.clone());
             merged.entries.insert(key.clone(), fields);
-            // An entry that the administrator added first stays theirs.
-            if !is_as_wanted || self.is_managed(*section, name) {
+            // An entry that the administrator added first stays unmanaged.
+            if !is_up_to_date || self.is_managed(*section, name) {
                 hashes.push(hash(section.name(), name));
             }
         }
         merged.insert(Section::Macros, MANAGED_MACRO, &json!({"value": hashes.join(" ")}));
-        merged.note_unlinked_templates(self);
+        merged.record_unlinked_templates(self);
         merged
     }
 
     /// Adds the entries that were set by hand on `live`, unless this host has them.
     pub(crate) fn keep_manual_entries(&mut self, live: &Self) {
-        for (key, entry) in live.manual() {
+        for (key, entry) in live.manual_entries() {
             self.entries.entry(key.clone()).or_insert_with(|| entry.clone());
         }
     }
 
     /// Records the templates that `live` has or had, and that this host lacks.
-    pub(crate) fn note_unlinked_templates(&mut self, live: &Self) {
+    pub(crate) fn record_unlinked_templates(&mut self, live: &Self) {
         let mut names = live.unlinked_templates();
         names.extend(live.names(Section::Templates));
         let names: Vec<_> =
@@ -227,10 +228,10 @@ impl Host {
         }
     }
 
-    /// Names what was set by hand, and would be lost with the host.
+    /// Lists the entries, fields and settings that were set by hand, and would be lost with the host.
     pub(crate) fn manual_parts(&self) -> Vec<String> {
-        let entries = self.manual().map(|((section, name), _)| format!("{} {name}", section.name()));
-        let fields = self.managed().flat_map(|((section, name), entry)| {
+        let entries = self.manual_entries().map(|((section, name), _)| format!("{} {name}", section.name()));
+        let fields = self.managed_entries().flat_map(|((section, name), entry)| {
             let fields = entry.keys().filter(|field| !section.managed_fields().contains(&field.as_str()));
             fields.map(move |field| format!("{field} of {name}"))
         });
@@ -239,7 +240,7 @@ impl Host {
         entries.chain(fields).chain(settings).collect()
     }
 
-    /// Returns an entry of which only fields set by hand are left: undo has removed the others.
+    /// Returns the name of an entry that has only manually set fields, because undo removed the managed ones.
     pub(crate) fn orphaned_entry(&self) -> Option<&str> {
         let is_orphaned = |section: Section, entry: &Fields| {
             !entry.is_empty() && section.managed_fields().iter().all(|field| !entry.contains_key(*field))
@@ -275,24 +276,24 @@ mod tests {
     }
 
     #[test]
-    fn what_the_document_omits_goes_and_what_was_added_by_hand_stays() {
+    fn merge_removes_omitted_entries_and_keeps_manual_ones() {
         let mut live = Host::default().merged("w1", &in_groups("prod", &["a", "b"]));
         live.insert(Section::Groups, "manual", &Value::Null);
         assert!(live.satisfies(&in_groups("prod", &["a", "b"])));
         assert!(!live.satisfies(&in_groups("prod", &["a"])));
-        let named_too = live.merged("w1", &in_groups("prod", &["a", "manual"]));
+        let with_manual_listed = live.merged("w1", &in_groups("prod", &["a", "manual"]));
         assert_eq!(
-            named_too.merged("w1", &in_groups("prod", &["c"])).names(Section::Groups),
+            with_manual_listed.merged("w1", &in_groups("prod", &["c"])).names(Section::Groups),
             ["c", "manual"]
         );
     }
 
     #[test]
-    fn a_host_of_an_earlier_release_is_managed_whole_and_one_that_is_handed_over_keeps_its_entries() {
-        let wanted = in_groups("prod", &["a"]);
-        assert!(wanted.satisfies(&wanted));
-        assert_eq!(in_groups("prod", &["old"]).merged("w1", &wanted).names(Section::Groups), ["a"]);
-        let handed_over = in_groups("", &["old"]).merged("w1", &wanted);
+    fn legacy_host_is_fully_managed_and_handed_over_host_keeps_its_entries() {
+        let desired = in_groups("prod", &["a"]);
+        assert!(desired.satisfies(&desired));
+        assert_eq!(in_groups("prod", &["old"]).merged("w1", &desired).names(Section::Groups), ["a"]);
+        let handed_over = in_groups("", &["old"]).merged("w1", &desired);
         assert_eq!(handed_over.names(Section::Groups), ["a", "old"]);
         assert_eq!(handed_over.clusters(), ["prod"].into());
     }

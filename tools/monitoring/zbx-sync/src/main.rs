@@ -60,6 +60,9 @@
 //! or `undo` refuses; 2 invalid arguments or records, a host that zbx-sync did not create, or access denied;
 //! 3 Zabbix does not answer: try again.
 
+// `document` builds the desired `Host` from each record and the options. `Store` gives the plan/apply engine
+// access to Zabbix's hosts: it reads them through `Server` and `reply`, merges in the managed entries
+// (`host`), and writes them with `request`.
 mod document;
 mod host;
 mod reply;
@@ -79,7 +82,7 @@ use http_options::{Access, Url};
 use plan_apply::{DesiredObject, ObjectCommand};
 use zabbix::Template;
 
-use crate::document::Interface;
+use crate::document::InterfaceType;
 use crate::host::{MANAGED_MACRO, UNLINKED_MACRO};
 use crate::server::Server;
 use crate::store::Store;
@@ -87,12 +90,12 @@ use crate::store::Store;
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: ObjectCommand<Zabbix>,
+    command: ObjectCommand<SyncOptions>,
 }
 
-/// Zabbix, and what hosts have there.
+/// Options for the Zabbix API and for the desired hosts.
 #[derive(Clone, Debug, Group)]
-struct Zabbix {
+struct SyncOptions {
     /// URL of the Zabbix frontend, such as <https://zabbix.lan>
     #[arg(long, value_name = "URL")]
     url: Url,
@@ -104,13 +107,13 @@ struct Zabbix {
     templates: Vec<String>,
     /// Host tag; can be repeated
     #[arg(long = "tag", value_name = "NAME=TEXT")]
-    tags: Vec<Pair>,
+    tags: Vec<Assignment>,
     /// Host macro; its value can come from a variable or a file; can be repeated
-    #[arg(long = "macro", value_name = "NAME=TEXT|env:NAME|file:PATH", value_parser = user_macro)]
-    macros: Vec<Pair>,
+    #[arg(long = "macro", value_name = "NAME=TEXT|env:NAME|file:PATH", value_parser = parse_macro)]
+    macros: Vec<Assignment>,
     /// Interfaces of the hosts: `agent`, `snmp`, or `ipmi` at their management controllers
     #[arg(long, visible_alias = "reach", value_name = "HOW", value_delimiter = ',')]
-    interfaces: Vec<Interface>,
+    interfaces: Vec<InterfaceType>,
     /// Write secret macros again, even if they exist
     #[arg(long)]
     renew_secrets: bool,
@@ -121,15 +124,15 @@ struct Zabbix {
     access: Access,
 }
 
-/// `NAME=TEXT`.
+/// A tag or macro given as `NAME=TEXT`. `secret` is set if the text is `env:NAME` or `file:PATH`.
 #[derive(Clone, Debug)]
-struct Pair {
+struct Assignment {
     name: String,
     text: Template,
     secret: Option<SecretRef>,
 }
 
-impl FromStr for Pair {
+impl FromStr for Assignment {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -139,18 +142,18 @@ impl FromStr for Pair {
     }
 }
 
-fn user_macro(text: &str) -> Result<Pair, String> {
+fn parse_macro(text: &str) -> Result<Assignment, String> {
     if !text.contains('=') && text.starts_with("{$") && text.ends_with('}') {
         return format!("{text}=").parse();
     }
-    let pair: Pair = text.parse()?;
-    if [MANAGED_MACRO, UNLINKED_MACRO].contains(&pair.name.as_str()) {
+    let assignment: Assignment = text.parse()?;
+    if [MANAGED_MACRO, UNLINKED_MACRO].contains(&assignment.name.as_str()) {
         return Err("zbx-sync sets this macro itself".to_owned());
     }
-    if text.len() == pair.name.len() + 1 {
+    if text.len() == assignment.name.len() + 1 {
         return Err("the value is empty; if that is intended, give the name without `=`".to_owned());
     }
-    Ok(pair)
+    Ok(assignment)
 }
 
 fn main() -> ExitCode {
@@ -158,47 +161,48 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let site = match &args.verb {
+    let sync_options = match &args.command {
         ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
             Some(job.options())
         }
         ObjectCommand::Undo { .. } => None,
     };
-    let is_undoing = site.is_none();
-    let open = |options: &Zabbix, look: &cli::RunContext| open(options, look, is_undoing);
-    args.verb.run(env!("CARGO_PKG_NAME"), out, open, |input| wanted(input, site))
+    let is_undoing = sync_options.is_none();
+    let open = |options: &SyncOptions, cycle: &cli::RunContext| open_store(options, cycle, is_undoing);
+    args.command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options))
 }
 
-fn open(site: &Zabbix, look: &cli::RunContext, is_undoing: bool) -> cli::Result<Store> {
-    let url = site.url.to_string();
+fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) -> cli::Result<Store> {
+    let url = options.url.to_string();
     let mut secrets = BTreeMap::new();
-    for one in &site.macros {
-        let Some(place) = &one.secret else { continue };
-        let text = read_secret(place)?;
+    for user_macro in &options.macros {
+        let Some(source) = &user_macro.secret else { continue };
+        let text = read_secret(source)?;
         if text.is_empty() {
-            return Err(Error::invalid(format!("reading the secret {place}"), "it is empty"));
+            return Err(Error::invalid(format!("reading the secret {source}"), "it is empty"));
         }
-        secrets.insert(one.name.clone(), text);
+        secrets.insert(user_macro.name.clone(), text);
     }
-    let server = Server { api: zabbix_options::connect(&url, &site.access, look.deadline, &look.stop)?, url };
-    server.templates(&site.templates.iter().map(String::as_str).collect::<Vec<_>>())?;
-    let (is_renewing, is_pruning) = (site.renew_secrets && !is_undoing, site.prune);
+    let server =
+        Server { api: zabbix_options::connect(&url, &options.access, cycle.deadline, &cycle.stop)?, url };
+    server.templates(&options.templates.iter().map(String::as_str).collect::<Vec<_>>())?;
+    let (is_renewing, is_pruning) = (options.renew_secrets && !is_undoing, options.prune);
     Ok(Store { server, secrets, is_renewing, is_pruning, is_undoing, cache: BTreeMap::new() })
 }
 
-fn wanted(input: &Input, site: Option<&Zabbix>) -> cli::Result<Vec<DesiredObject>> {
-    let Some(site) = site else { return Ok(Vec::new()) };
+fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Vec<DesiredObject>> {
+    let Some(options) = options else { return Ok(Vec::new()) };
     let records = input.records::<HostEntry>()?.collect::<cli::Result<Vec<_>>>()?;
     if records.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "no hosts"));
     }
-    if let Some(name) = document::unknown(site, &records) {
+    if let Some(name) = document::find_unknown_placeholder(options, &records) {
         return Err(Error::invalid("reading arguments", format!("no host has a field or a label `{name}`")));
     }
     let mut hosts = BTreeMap::new();
     for record in &records {
-        let host = document::wanted(record, site)
-            .map_err(|why| Error::invalid(format!("reading host {}", record.name), why))?;
+        let host = document::desired_host(record, options)
+            .map_err(|reason| Error::invalid(format!("reading host {}", record.name), reason))?;
         if hosts.insert(record.name.clone(), host.to_value()).is_some() {
             return Err(Error::invalid(
                 format!("reading {input}"),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::host::{Fields, Host, INTERFACES, Section};
 
-/// Stands for a password in plans and journals.
+/// Placeholder for a password in plans and journals.
 pub(crate) const REDACTED: &str = "(secret)";
 
 /// The writable properties of a host in 6.0 to 7.4, with their defaults.
@@ -98,7 +98,7 @@ struct Interface {
 pub(crate) struct LiveHost {
     pub(crate) id: String,
     pub(crate) host: Host,
-    /// Of macros and interfaces.
+    /// Zabbix's IDs of the macros and interfaces.
     pub(crate) entry_ids: BTreeMap<(Section, String), String>,
 }
 
@@ -115,16 +115,18 @@ impl HostReply {
         for tag in &self.tags {
             host.add_tag(&tag.tag, &tag.value);
         }
-        for one in self.macros {
-            host.insert(Section::Macros, &one.name, &one.entry());
-            entry_ids.insert((Section::Macros, one.name), one.hostmacroid);
+        for user_macro in self.macros {
+            host.insert(Section::Macros, &user_macro.name, &user_macro.entry());
+            entry_ids.insert((Section::Macros, user_macro.name), user_macro.hostmacroid);
         }
-        self.interfaces.sort_by_key(|one| one.interfaceid.parse::<u64>().ok());
-        for one in self.interfaces {
-            let kind =
-                INTERFACES.iter().find(|(_, kind, _)| one.kind == *kind).map_or("jmx", |(name, ..)| name);
-            let name = host.add_interface(kind, one.main == "1", &one.entry());
-            entry_ids.insert((Section::Interfaces, name), one.interfaceid);
+        self.interfaces.sort_by_key(|interface| interface.interfaceid.parse::<u64>().ok());
+        for interface in self.interfaces {
+            let kind = INTERFACES
+                .iter()
+                .find(|(_, kind, _)| interface.kind == *kind)
+                .map_or("jmx", |(name, ..)| name);
+            let name = host.add_interface(kind, interface.main == "1", &interface.entry());
+            entry_ids.insert((Section::Interfaces, name), interface.interfaceid);
         }
         LiveHost { id: self.hostid, host, entry_ids }
     }
@@ -136,7 +138,7 @@ impl HostReply {
                 settings.insert(name.to_owned(), redacted(name, value));
             }
         }
-        // Items fill an automatic inventory, so its content is no edit.
+        // Items fill an automatic inventory, so its content is not a manual edit.
         if settings.get("inventory_mode").is_none_or(|mode| mode != "1") {
             let inventory = self.properties.get("inventory").and_then(Value::as_object).into_iter().flatten();
             let is_set =

@@ -10,7 +10,7 @@ use crate::reply::{LiveHost, REDACTED, default_snmp_details};
 /// The bit of `tls_connect` and `tls_accept` for a pre-shared key.
 const TLS_PSK: u8 = 2;
 
-/// A write of one host.
+/// Builder for the request that creates or updates one host.
 pub(crate) struct Request<'a> {
     pub(crate) host: &'a Host,
     pub(crate) live: Option<&'a LiveHost>,
@@ -21,8 +21,8 @@ pub(crate) struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// Whether a section has to be sent. Zabbix keeps those that are not.
-    pub(crate) fn changes(&self, section: Section) -> bool {
+    /// Returns whether a section has changed and must be sent. Zabbix keeps omitted sections.
+    pub(crate) fn has_changed(&self, section: Section) -> bool {
         self.live.is_none_or(|live| !live.host.section(section).eq(self.host.section(section)))
     }
 
@@ -33,14 +33,14 @@ impl Request<'_> {
             None => self.new_host(name),
         };
         let host = self.host;
-        if self.changes(Section::Tags) {
+        if self.has_changed(Section::Tags) {
             parameters["tags"] = host.section(Section::Tags).map(|(_, tag)| tag.clone()).collect();
         }
-        if self.changes(Section::Macros) {
+        if self.has_changed(Section::Macros) {
             let macros = host.section(Section::Macros);
             parameters["macros"] = macros.filter_map(|(name, entry)| self.user_macro(name, entry)).collect();
         }
-        if self.changes(Section::Interfaces) {
+        if self.has_changed(Section::Interfaces) {
             let interfaces = host.section(Section::Interfaces);
             parameters["interfaces"] = interfaces.map(|(name, entry)| self.interface(name, entry)).collect();
         }
@@ -65,17 +65,18 @@ impl Request<'_> {
         self.live?.entry_ids.get(&(section, name.to_owned())).map(String::as_str)
     }
 
-    /// An existing secret keeps its text, unless the entry asks to renew it.
+    /// Builds a macro's parameters, or `None` if its secret is lost. An existing secret keeps its text unless
+    /// the entry has `renew`.
     fn user_macro(&mut self, name: &str, entry: &Fields) -> Option<Value> {
-        let mut one = json!({"macro": name, "description": text(entry, "description")});
+        let mut params = json!({"macro": name, "description": text(entry, "description")});
         if let Some(id) = self.id(Section::Macros, name) {
-            one["hostmacroid"] = id.into();
+            params["hostmacroid"] = id.into();
         }
         let (kind, value) = if entry.contains_key("secret") {
             let live = self.live.and_then(|live| live.host.get(Section::Macros, name));
             if live.is_some_and(|live| live.contains_key("secret")) && !entry.contains_key("renew") {
-                one["type"] = "1".into();
-                return Some(one);
+                params["type"] = "1".into();
+                return Some(params);
             }
             let Some(secret) = self.secrets.get(name) else {
                 self.lost_secrets.push(name.to_owned());
@@ -87,18 +88,19 @@ impl Request<'_> {
         } else {
             ("0", text(entry, "value"))
         };
-        one["type"] = kind.into();
-        one["value"] = value.into();
-        Some(one)
+        params["type"] = kind.into();
+        params["value"] = value.into();
+        Some(params)
     }
 
-    /// An existing interface keeps its ID, to which items refer, and all but its address and port.
+    /// Builds an interface's parameters. An existing interface keeps its ID, to which items refer, and every
+    /// field but its address and port.
     fn interface(&mut self, name: &str, entry: &Fields) -> Value {
         let kind =
             INTERFACES.iter().find(|(kind, ..)| name.starts_with(kind)).map_or("4", |(_, kind, _)| kind);
         let live = self.live.and_then(|live| live.host.get(Section::Interfaces, name));
         let manual = live.unwrap_or(entry);
-        let mut one = json!({
+        let mut params = json!({
             "type": kind,
             "main": if name.contains(' ') { "0" } else { "1" },
             "useip": manual.get("useip").unwrap_or(&json!("1")),
@@ -107,16 +109,16 @@ impl Request<'_> {
             "port": text(entry, "port"),
         });
         if let Some(id) = self.id(Section::Interfaces, name) {
-            one["interfaceid"] = id.into();
+            params["interfaceid"] = id.into();
         } else if name.starts_with("snmp") {
-            one["details"] = default_snmp_details();
+            params["details"] = default_snmp_details();
             let mut details = entry.get("details").and_then(Value::as_object).cloned().unwrap_or_default();
             self.drop_redacted(&mut details);
             for (field, value) in details {
-                one["details"][field] = value;
+                params["details"][field] = value;
             }
         }
-        one
+        params
     }
 
     fn drop_redacted(&mut self, fields: &mut Fields) {

@@ -53,17 +53,18 @@ struct HostGroup {
 
 impl Server {
     fn list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
-        let doing = format!("asking {}", self.url);
-        serde_json::from_value(self.api.query(method, parameters).context(&doing)?)
-            .map_err(|error| Error::unavailable(doing, format!("unexpected response to {method}: {error}")))
+        let context = format!("asking {}", self.url);
+        serde_json::from_value(self.api.query(method, parameters).context(&context)?)
+            .map_err(|error| Error::unavailable(context, format!("unexpected response to {method}: {error}")))
     }
 
     /// Sends a change; returns Zabbix's reason if it rejects it.
     pub(crate) fn change(&self, host: &str, method: &str, parameters: &Value) -> Result<Option<String>> {
-        let is_denied =
-            |why: &str| ["permission", "authori", "re-login"].iter().any(|word| why.contains(word));
+        let is_denied = |reason: &str| {
+            ["permission", "authori", "re-login"].iter().any(|keyword| reason.contains(keyword))
+        };
         match self.api.mutate(method, parameters) {
-            Err(zabbix::Error::Rejected(why)) if !is_denied(&why) => Ok(Some(why)),
+            Err(zabbix::Error::Rejected(reason)) if !is_denied(&reason) => Ok(Some(reason)),
             changed => changed.map(|_| None).context(format!("changing host {host}")),
         }
     }
@@ -121,8 +122,8 @@ impl Server {
             "selectTags": ["tag", "value"], "selectMacros": "extend", "selectInterfaces": "extend",
             "selectInventory": "extend",
         });
-        let found: Vec<HostReply> = self.list("host.get", &parameters)?;
-        Ok(found.into_iter().next().map(|reply| reply.into_live(name)))
+        let replies: Vec<HostReply> = self.list("host.get", &parameters)?;
+        Ok(replies.into_iter().next().map(|reply| reply.into_live(name)))
     }
 
     /// Returns the names of the hosts that have the owner tag of one of these clusters.
@@ -130,23 +131,23 @@ impl Server {
         // Operator 1 is "equals", evaltype 2 is "or".
         let tags: Vec<_> =
             clusters.iter().map(|name| json!({"tag": OWNER_TAG, "value": name, "operator": "1"})).collect();
-        let found: Vec<HostName> =
+        let hosts: Vec<HostName> =
             self.list("host.get", &json!({"output": ["host"], "tags": tags, "evaltype": 2}))?;
-        Ok(found.into_iter().map(|host| host.host).collect())
+        Ok(hosts.into_iter().map(|host| host.host).collect())
     }
 
-    /// Names the items, discovery rules, triggers and web scenarios of these hosts (`host.get`) or templates
-    /// (`template.get`). Of a host, those that are inherited or discovered are left out.
+    /// Lists the items, discovery rules, triggers and web scenarios of hosts (`host.get`) or templates
+    /// (`template.get`). For a host, inherited and discovered ones are omitted.
     pub(crate) fn checks(&self, method: &str, names: &[&str]) -> Result<BTreeSet<String>> {
         let parameters = json!({
             "output": ["host"], "filter": {"host": names},
             "selectItems": ["key_", "templateid", "flags"], "selectDiscoveries": ["key_", "templateid"],
             "selectTriggers": ["description", "templateid", "flags"], "selectHttpTests": ["name", "templateid"],
         });
-        let is_own = |one: &&Fields| {
-            method == "template.get" || text(one, "templateid") == "0" && text(one, "flags") != "4"
+        let is_defined_here = |check: &&Fields| {
+            method == "template.get" || text(check, "templateid") == "0" && text(check, "flags") != "4"
         };
-        let mut all = BTreeSet::new();
+        let mut descriptions = BTreeSet::new();
         for checks in self.list::<Checks>(method, &parameters)? {
             for (kind, field, list) in [
                 ("item", "key_", checks.items),
@@ -154,14 +155,16 @@ impl Server {
                 ("trigger", "description", checks.triggers),
                 ("web scenario", "name", checks.http_tests),
             ] {
-                all.extend(list.iter().filter(is_own).map(|one| format!("{kind} {}", text(one, field))));
+                descriptions.extend(
+                    list.iter().filter(is_defined_here).map(|check| format!("{kind} {}", text(check, field))),
+                );
             }
         }
-        Ok(all)
+        Ok(descriptions)
     }
 
-    /// Returns the times at which the audit log saw a host change, in seconds since 1970. Only super
-    /// administrators may read it; others get none.
+    /// Returns the Unix times of a host's changes in the audit log. The list is empty unless the user is a
+    /// super administrator.
     pub(crate) fn audited_changes(&self, host_id: &str) -> Result<Vec<u64>> {
         let filter = json!({"resourcetype": AUDIT_HOST, "resourceid": host_id});
         let entries = match self.api.query("auditlog.get", &json!({"output": ["clock"], "filter": filter})) {

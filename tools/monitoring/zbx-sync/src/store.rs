@@ -1,4 +1,4 @@
-//! The hosts of a Zabbix, as objects for plan, apply and undo.
+//! Exposes Zabbix's hosts as objects for plan, apply and undo.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -22,7 +22,7 @@ const LEFT_OVER: Rule =
     Rule::new(TOOL, "left-over", Severity::Low, "a host of this cluster is not in the records")
         .fix("--prune deletes it with its history");
 
-/// How far the audit log's time of a change may be from the end of its apply.
+/// Maximum distance between a change's time in the audit log and the end of its apply.
 const MAX_APPLY_SECONDS: u64 = 3600;
 
 #[derive(Debug)]
@@ -46,38 +46,38 @@ impl Store {
         Ok(self.cache[name].as_ref())
     }
 
-    /// Creates or updates a host; returns what could not be done.
-    fn put(&self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
+    /// Creates or updates a host. Returns a rejection if that fails or secrets were lost.
+    fn upsert(&self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
         let mut host = Host::from_value(object);
         if let Some(entry) = host.orphaned_entry() {
-            return Ok(Some(refused(name, format!("{entry} was edited since"), "remove it in Zabbix")));
+            return Ok(Some(rejection(name, format!("{entry} was edited since"), "remove it in Zabbix")));
         }
         let live = self.server.host(name)?;
         if let Some(live) = &live {
             host.keep_manual_entries(&live.host);
-            host.note_unlinked_templates(&live.host);
+            host.record_unlinked_templates(&live.host);
         }
         let mut request =
             Request { host: &host, live: live.as_ref(), secrets: &self.secrets, lost_secrets: Vec::new() };
         let mut parameters = request.parameters(name);
-        if request.changes(Section::Templates) {
+        if request.has_changed(Section::Templates) {
             parameters["templates"] = self.server.templates(&host.names(Section::Templates))?.into();
         }
-        if request.changes(Section::Groups) {
+        if request.has_changed(Section::Groups) {
             parameters["groups"] = self.server.groups(&host.names(Section::Groups))?.into();
         }
         let method = if live.is_some() { "host.update" } else { "host.create" };
-        if let Some(why) = self.server.change(name, method, &parameters)? {
-            return Ok(Some(refused(name, why, "resolve it in Zabbix, and run the command again")));
+        if let Some(reason) = self.server.change(name, method, &parameters)? {
+            return Ok(Some(rejection(name, reason, "resolve it in Zabbix, and run the command again")));
         }
         if self.is_undoing
             && let Some(finding) = self.unlinked_checks(name, &host)?
         {
             cli::warn_finding(&finding);
         }
-        let why = format!("restored without {}", request.lost_secrets.join(", "));
+        let reason = format!("restored without {}", request.lost_secrets.join(", "));
         Ok((!request.lost_secrets.is_empty())
-            .then(|| refused(name, why, "set these secrets again in Zabbix")))
+            .then(|| rejection(name, reason, "set these secrets again in Zabbix")))
     }
 
     /// Deletes a host; returns the reason if it stays.
@@ -87,51 +87,52 @@ impl Store {
             let mut manual = live.host.manual_parts();
             manual.extend(self.server.checks("host.get", &[name])?);
             if !manual.is_empty() {
-                let why = format!("added by hand since: {}", summary(manual));
-                return Ok(Some(refused(name, why, "delete the host in Zabbix if that is not needed")));
+                let reason = format!("added by hand since: {}", summarize(manual));
+                return Ok(Some(rejection(name, reason, "delete the host in Zabbix if that is not needed")));
             }
         }
         let rejected = self.server.change(name, "host.delete", &json!([live.id]))?;
-        Ok(rejected.map(|why| refused(name, why, "resolve it in Zabbix, and run the command again")))
+        Ok(rejected.map(|reason| rejection(name, reason, "resolve it in Zabbix, and run the command again")))
     }
 
-    /// Returns the hosts that zbx-sync created for the clusters of the records, and that these do not name.
-    fn unnamed_hosts(&mut self, wanted: &[DesiredObject]) -> Result<Vec<String>> {
+    /// Returns the hosts that zbx-sync created for the records' clusters, but that are not in the records.
+    fn unlisted_hosts(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
         let mut clusters = BTreeSet::new();
-        for object in wanted.iter().filter_map(|one| one.object.as_ref()) {
+        for object in desired.iter().filter_map(|entry| entry.object.as_ref()) {
             clusters.extend(Host::from_value(object).clusters().into_iter().map(str::to_owned));
         }
         let mut names = self.server.tagged_hosts(&clusters)?;
-        for one in wanted {
-            names.remove(&one.name);
+        for entry in desired {
+            names.remove(&entry.name);
         }
-        let mut unnamed = Vec::new();
+        let mut unlisted = Vec::new();
         for name in names {
-            let is_ours = |host: &Host| {
+            let is_managed = |host: &Host| {
                 !host.is_clone(&name) && host.clusters().iter().all(|cluster| clusters.contains(*cluster))
             };
-            if self.cached(&name)?.is_some_and(is_ours) {
-                unnamed.push(name);
+            if self.cached(&name)?.is_some_and(is_managed) {
+                unlisted.push(name);
             }
         }
-        Ok(unnamed)
+        Ok(unlisted)
     }
 
-    /// Zabbix keeps the items of an unlinked template on the host; deleting them would delete their history.
+    /// Returns a finding if checks of an unlinked template remain on the host. They are kept, because
+    /// deleting them would delete their history.
     fn unlinked_checks(&self, name: &str, host: &Host) -> Result<Option<Finding>> {
         let templates: Vec<_> = host.unlinked_templates().into_iter().collect();
         if templates.is_empty() {
             return Ok(None);
         }
-        let left =
+        let remaining =
             &self.server.checks("template.get", &templates)? & &self.server.checks("host.get", &[name])?;
-        Ok((!left.is_empty())
-            .then(|| UNLINKED.pass_if(name, false).with_current(summary(left.into_iter().collect()))))
+        Ok((!remaining.is_empty())
+            .then(|| UNLINKED.pass_if(name, false).with_current(summarize(remaining.into_iter().collect()))))
     }
 }
 
 impl ObjectServer for Store {
-    /// The API reveals no ID of the server.
+    /// Identifies the server by its URL, because the API reveals no server ID.
     fn target(&mut self) -> Result<ServerIdentity> {
         Ok(ServerIdentity::new("url", &self.server.url))
     }
@@ -150,7 +151,7 @@ impl ObjectServer for Store {
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
-        as_error(self.put(name, object)?)
+        as_error(self.upsert(name, object)?)
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
@@ -162,43 +163,43 @@ impl ObjectServer for Store {
         let mut rejected = Vec::new();
         for DesiredObject { name, object } in changes {
             rejected.extend(match object {
-                Some(object) => self.put(name, object)?,
+                Some(object) => self.upsert(name, object)?,
                 None => self.delete(name)?,
             });
         }
         Ok(rejected)
     }
 
-    fn is_up_to_date(&self, live: &Value, wanted: &Value) -> bool {
-        let wanted = Host::from_value(wanted);
-        let renews = wanted.section(Section::Macros).any(|(_, entry)| entry.contains_key("renew"));
-        Host::from_value(live).satisfies(&wanted) && !(self.is_renewing && renews)
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
+        let desired = Host::from_value(desired);
+        let renews = desired.section(Section::Macros).any(|(_, entry)| entry.contains_key("renew"));
+        Host::from_value(live).satisfies(&desired) && !(self.is_renewing && renews)
     }
 
     fn merge(
         &self,
         name: &str,
         live: Option<&Value>,
-        wanted: &Value,
+        desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
-        let (live, wanted) = (live.map(Host::from_value).unwrap_or_default(), Host::from_value(wanted));
+        let (live, desired) = (live.map(Host::from_value).unwrap_or_default(), Host::from_value(desired));
         let mut owners = live.clusters();
         owners.remove("");
-        if !owners.is_empty() && owners.is_disjoint(&wanted.clusters()) {
-            let why = format!("it belongs to cluster {}", Vec::from_iter(owners).join(", "));
+        if !owners.is_empty() && owners.is_disjoint(&desired.clusters()) {
+            let reason = format!("it belongs to cluster {}", Vec::from_iter(owners).join(", "));
             let fix = format!("give the hosts different names, or change its tag `{OWNER_TAG}` to move it");
-            return Err(refused(name, why, &fix));
+            return Err(rejection(name, reason, &fix));
         }
-        Ok(live.merged(name, &wanted).to_value())
+        Ok(live.merged(name, &desired).to_value())
     }
 
-    fn list_orphans(&mut self, wanted: &[DesiredObject]) -> Result<Vec<String>> {
-        if self.is_pruning { self.unnamed_hosts(wanted) } else { Ok(Vec::new()) }
+    fn list_orphans(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
+        if self.is_pruning { self.unlisted_hosts(desired) } else { Ok(Vec::new()) }
     }
 
-    fn unresolved_findings(&mut self, wanted: &[DesiredObject]) -> Result<Vec<Finding>> {
+    fn unresolved_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
-        for DesiredObject { name, .. } in wanted {
+        for DesiredObject { name, .. } in desired {
             let Some(host) = self.cached(name)?.cloned() else { continue };
             if text(&host.settings, "status") == "1" {
                 findings
@@ -208,8 +209,9 @@ impl ObjectServer for Store {
         }
         // A warning only: the records may be a selection, such as the hosts of one role.
         if !self.is_pruning {
-            findings
-                .extend(self.unnamed_hosts(wanted)?.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)));
+            findings.extend(
+                self.unlisted_hosts(desired)?.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)),
+            );
         }
         Ok(findings)
     }
@@ -218,25 +220,26 @@ impl ObjectServer for Store {
         let Some(live) = self.server.host(name)? else { return Ok(true) };
         let applied_at = applied_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let changes = self.server.audited_changes(&live.id)?;
-        Ok(changes.is_empty() || changes.iter().any(|at| at.abs_diff(applied_at) <= MAX_APPLY_SECONDS))
+        Ok(changes.is_empty()
+            || changes.iter().any(|changed_at| changed_at.abs_diff(applied_at) <= MAX_APPLY_SECONDS))
     }
 }
 
-fn refused(name: &str, by: String, fix: &str) -> RefusedChange {
-    RefusedChange { name: name.to_owned(), reason: by, fix: Some(fix.to_owned()) }
+fn rejection(name: &str, reason: String, fix: &str) -> RefusedChange {
+    RefusedChange { name: name.to_owned(), reason, fix: Some(fix.to_owned()) }
 }
 
-fn as_error(refused: Option<RefusedChange>) -> Result<()> {
-    refused.map_or(Ok(()), |refused| {
-        Err(Error::invalid(format!("changing host {}", refused.name), refused.reason))
+fn as_error(rejection: Option<RefusedChange>) -> Result<()> {
+    rejection.map_or(Ok(()), |rejection| {
+        Err(Error::invalid(format!("changing host {}", rejection.name), rejection.reason))
     })
 }
 
-/// Joins the first names of a list.
-fn summary(mut names: Vec<String>) -> String {
-    const SHOWN: usize = 5;
-    if names.len() > SHOWN {
-        let more = names.split_off(SHOWN).len();
+/// Joins the first five names, followed by the number of the rest.
+fn summarize(mut names: Vec<String>) -> String {
+    const MAX_SHOWN: usize = 5;
+    if names.len() > MAX_SHOWN {
+        let more = names.split_off(MAX_SHOWN).len();
         names.push(format!("and {more} more"));
     }
     names.join(", ")
