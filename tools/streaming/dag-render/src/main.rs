@@ -45,6 +45,8 @@
 //! 0 rendered, or the file of `--check` is up to date; 1 the file differs; 2 invalid document, or a step that
 //! cannot be scheduled; 3 the file could not be written.
 
+// `steps` derives the tasks, their commands and their dependencies from the pipeline. `render` writes them as
+// Python variables above the fixed code in `templates/dag.py`.
 mod steps;
 
 use std::path::PathBuf;
@@ -57,7 +59,7 @@ use pipeline::{Mode, Pipeline};
 use records::FileRecord;
 use serde_json::{Value, json};
 
-use crate::steps::{Place, Step};
+use crate::steps::{Step, WorkerPaths};
 
 #[derive(Parser)]
 struct Args {
@@ -83,21 +85,21 @@ struct Args {
     #[arg(long, value_name = "DIR", default_value = "/etc/bareplane/spark")]
     spark: String,
     /// First day of the schedule; with `catchup`, runs missed since then are made up for
-    #[arg(long, value_name = "DATE", default_value = "2026-01-01", value_parser = date)]
+    #[arg(long, value_name = "DATE", default_value = "2026-01-01", value_parser = parse_start_date)]
     start: String,
 }
 
-/// The DAG, beneath its variables.
-const DAG: &str = include_str!("../templates/dag.py");
+/// The Python code of the DAG, which follows the rendered variables.
+const DAG_TEMPLATE: &str = include_str!("../templates/dag.py");
 
-/// A DAG is no longer.
-const LIMIT_BYTES: u64 = 16 << 20;
+/// The size limit of the file that `--check` reads.
+const MAX_DAG_BYTES: u64 = 16 << 20;
 
-fn date(text: &str) -> Result<String, String> {
+fn parse_start_date(text: &str) -> Result<String, String> {
     let shape = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
     let (month, day) = (text.get(5..7).unwrap_or_default(), text.get(8..10).unwrap_or_default());
-    let is_one = shape.eq(*b"0000-00-00") && ("01"..="12").contains(&month) && ("01"..="28").contains(&day);
-    if is_one {
+    let is_valid = shape.eq(*b"0000-00-00") && ("01"..="12").contains(&month) && ("01"..="28").contains(&day);
+    if is_valid {
         Ok(text.to_owned())
     } else {
         Err(format!("`{text}` is not a day such as 2026-01-28; only days 1 to 28 are allowed"))
@@ -110,9 +112,9 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let pipeline = args.pipeline.parse_document(pipeline::parse)?;
-    let wrong = steps::unable(&pipeline);
-    if !wrong.is_empty() {
-        return Err(Error::invalid_all(format!("reading {}", args.pipeline), wrong));
+    let errors = steps::validate(&pipeline);
+    if !errors.is_empty() {
+        return Err(Error::invalid_all(format!("reading {}", args.pipeline), errors));
     }
     for source in pipeline.sources.iter().filter(|source| source.mode == Mode::Cdc) {
         cli::warn(format!(
@@ -120,27 +122,27 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             source.name
         ));
     }
-    for pipeline::Warning { path, message: why, hint, .. } in
+    for pipeline::Warning { path, message: reason, hint, .. } in
         pipeline.warnings().into_iter().chain(pipeline.change_conflicts())
     {
-        cli::warn_with_hint(format!("{path}: {why}"), hint);
+        cli::warn_with_hint(format!("{path}: {reason}"), hint);
     }
     let name = &pipeline.name;
     let (document, state) = (format!("/etc/bareplane/{name}.yaml"), format!("/var/lib/bareplane/{name}"));
-    let place = Place {
+    let paths = WorkerPaths {
         document: args.document.as_deref().unwrap_or(&document),
-        state: args.state.as_deref().unwrap_or(&state),
-        spark: &args.spark,
+        state_dir: args.state.as_deref().unwrap_or(&state),
+        spark_dir: &args.spark,
     };
-    let content = render(&pipeline, &steps::steps(&pipeline, &place), place.state, &args.start);
+    let content = render(&pipeline, &steps::build(&pipeline, &paths), paths.state_dir, &args.start);
     if let Some(path) = &args.check {
-        let there = files::read(path, LIMIT_BYTES).context(format!("reading {}", path.display()))?;
-        return Ok(Answer::from(there == content.as_bytes()));
+        let existing = files::read(path, MAX_DAG_BYTES).context(format!("reading {}", path.display()))?;
+        return Ok(Answer::from(existing == content.as_bytes()));
     }
     match &args.out {
         Some(path) => {
-            let doing = format!("writing {}", path.display());
-            files::replace(path, content.as_bytes(), &Attributes::mode(0o644)).context(doing)?;
+            let context = format!("writing {}", path.display());
+            files::replace(path, content.as_bytes(), &Attributes::mode(0o644)).context(context)?;
         }
         None if args.json => {
             let (path, sha256) =
@@ -152,20 +154,20 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     Ok(Answer::Yes)
 }
 
-fn render(pipeline: &Pipeline, steps: &[Step], state: &str, start: &str) -> String {
+fn render(pipeline: &Pipeline, steps: &[Step], state_dir: &str, start: &str) -> String {
     let name = &pipeline.name;
-    let variable = |value: &Value| quoting::python_literal(value, 0);
-    let schedule = variable(&schedule(pipeline, start));
-    let steps = variable(&steps.iter().map(Step::value).collect());
-    let (text, state) = (quoting::python_string(name), quoting::python_string(state));
+    let to_python = |value: &Value| quoting::python_literal(value, 0);
+    let schedule = to_python(&schedule(pipeline, start));
+    let steps = to_python(&steps.iter().map(Step::to_json).collect());
+    let (name_literal, state_dir) = (quoting::python_string(name), quoting::python_string(state_dir));
     format!(
         "\"\"\"The pipeline {name}, for Airflow 3.\n\nRendered by dag-render: change the document, not this file. \
          What the document says stands in\nthese variables alone; below them all DAGs are the same.\n\"\"\"\n\n\
-         NAME = {text}\nSTATE = {state}\nSCHEDULE = {schedule}\nSTEPS = {steps}\n\n{DAG}"
+         NAME = {name_literal}\nSTATE = {state_dir}\nSCHEDULE = {schedule}\nSTEPS = {steps}\n\n{DAG_TEMPLATE}"
     )
 }
 
-/// When it runs: without a schedule only when it is triggered.
+/// Returns the `SCHEDULE` variable. A pipeline without a schedule runs only when it is triggered.
 fn schedule(pipeline: &Pipeline, start: &str) -> Value {
     let seconds = |span: pipeline::Span| json!(span.ms.div_ceil(1000).max(1));
     match &pipeline.schedule {

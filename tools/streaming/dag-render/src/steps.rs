@@ -1,201 +1,207 @@
-//! The tasks of a pipeline: which programs run, and after what.
+//! Derives the Airflow tasks of a pipeline: their commands and their dependencies.
 
 use std::collections::BTreeSet;
 
 use pipeline::{Engine, Mode, Pipeline, Sink, Source, Windows};
 use serde_json::{Value, json};
 
-/// Where things are on the workers.
-pub(crate) struct Place<'a> {
+/// The paths that tasks use on the Airflow workers.
+pub(crate) struct WorkerPaths<'a> {
     /// The pipeline document.
     pub(crate) document: &'a str,
-    /// A folder for what tasks keep.
-    pub(crate) state: &'a str,
-    /// The folder of spark-render's files.
-    pub(crate) spark: &'a str,
+    /// The directory for the tasks' state files and rejected rows.
+    pub(crate) state_dir: &'a str,
+    /// The directory of the files that spark-render wrote.
+    pub(crate) spark_dir: &'a str,
 }
 
-/// Airflow takes ids of up to 250 bytes; files are called by them, too, and have endings.
-const ID_BYTES: usize = 200;
+/// The length limit of a task ID. Airflow allows 250 bytes, but IDs are also used in file names, with an
+/// extension.
+const MAX_ID_BYTES: usize = 200;
 
-/// A task.
+/// An Airflow task.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) id: String,
-    /// Programs, each reading what the one before it prints.
-    pub(crate) programs: Vec<Vec<String>>,
-    /// Whether their statuses are ours.
-    pub(crate) ours: bool,
-    /// The tasks it comes after.
-    pub(crate) after: Vec<String>,
+    /// The commands of a pipe: each reads the output of the one before it.
+    pub(crate) commands: Vec<Vec<String>>,
+    /// Whether the commands use Bareplane's exit statuses, which show whether a retry can help.
+    pub(crate) has_standard_exit_codes: bool,
+    /// The IDs of the upstream tasks.
+    pub(crate) upstream: Vec<String>,
 }
 
 impl Step {
-    pub(crate) fn value(&self) -> Value {
-        json!({"id": self.id, "programs": self.programs, "ours": self.ours, "after": self.after})
+    pub(crate) fn to_json(&self) -> Value {
+        json!({"id": self.id, "programs": self.commands, "ours": self.has_standard_exit_codes, "after": self.upstream})
     }
 }
 
-/// What cannot be scheduled.
-pub(crate) fn unable(pipeline: &Pipeline) -> Vec<String> {
-    let mut wrong = Vec::new();
+/// Returns the reasons why a pipeline cannot be scheduled.
+pub(crate) fn validate(pipeline: &Pipeline) -> Vec<String> {
+    let mut errors = Vec::new();
     if pipeline.kafka.is_none() {
-        wrong.push("kafka: missing: tasks pass rows through topics".to_owned());
+        errors.push("kafka: missing: tasks pass rows through topics".to_owned());
     }
-    wrong
+    errors
 }
 
-/// The tasks, each after those it needs.
-pub(crate) fn steps(pipeline: &Pipeline, place: &Place) -> Vec<Step> {
+/// Returns the tasks of a pipeline, with their upstream tasks.
+pub(crate) fn build(pipeline: &Pipeline, paths: &WorkerPaths) -> Vec<Step> {
     let mut steps =
-        vec![step("check.topics", vec![words("kafka-topics check --pipeline", [place.document])], vec![])];
-    let topics = || vec!["check.topics".to_owned()];
-    // Who writes a topic.
+        vec![new_step("check.topics", vec![argv("kafka-topics check --pipeline", [paths.document])], vec![])];
+    let topic_check = || vec!["check.topics".to_owned()];
+    // Pairs of a topic and the ID of a task that writes it.
     let mut writers: Vec<(&str, String)> = Vec::new();
-    // Change capture has no end: nothing comes after it.
+    // Change data capture never ends, so it cannot be a task that others depend on.
     for source in pipeline.sources.iter().filter(|source| source.mode != Mode::Cdc) {
-        steps.push(step(&source.name, extract(pipeline, source, place), topics()));
+        steps.push(new_step(&source.name, source_commands(pipeline, source, paths), topic_check()));
         writers.push((&source.to, source.name.clone()));
     }
     writers.extend(pipeline.windows.iter().map(|windows| (&*windows.to, windows.name.clone())));
-    let after = |read: &[String]| {
-        let before: BTreeSet<_> = writers
+    let upstream_of = |topics: &[String]| {
+        let writer_ids: BTreeSet<_> = writers
             .iter()
-            .filter(|(topic, _)| read.iter().any(|read| read == topic))
+            .filter(|(topic, _)| topics.iter().any(|name| name == topic))
             .map(|(_, name)| name)
             .collect();
-        if before.is_empty() { topics() } else { before.into_iter().cloned().collect() }
+        if writer_ids.is_empty() { topic_check() } else { writer_ids.into_iter().cloned().collect() }
     };
     for windows in &pipeline.windows {
         let joined = windows.join.iter().map(|join| join.topic.clone());
-        let read: Vec<_> = windows.from.iter().cloned().chain(joined).collect();
-        let step = aggregate(pipeline, windows, place);
-        steps.push(Step { after: after(&read), ..step });
+        let topics: Vec<_> = windows.from.iter().cloned().chain(joined).collect();
+        let step = window_step(pipeline, windows, paths);
+        steps.push(Step { upstream: upstream_of(&topics), ..step });
     }
     for sink in &pipeline.sinks {
-        let after = |(step, read): (Step, Vec<String>)| {
-            if step.after.is_empty() { Step { after: after(&read), ..step } } else { step }
+        let with_upstream = |(step, topics): (Step, Vec<String>)| {
+            if step.upstream.is_empty() { Step { upstream: upstream_of(&topics), ..step } } else { step }
         };
-        steps.extend(store(sink, place).into_iter().map(after));
+        steps.extend(sink_steps(sink, paths).into_iter().map(with_upstream));
     }
-    steps.extend(checks(pipeline, place, &steps));
+    steps.extend(check_steps(pipeline, paths, &steps));
     steps
 }
 
-fn step(id: &str, programs: Vec<Vec<String>>, after: Vec<String>) -> Step {
-    Step { id: id.to_owned(), programs, ours: true, after }
+fn new_step(id: &str, commands: Vec<Vec<String>>, upstream: Vec<String>) -> Step {
+    Step { id: id.to_owned(), commands, has_standard_exit_codes: true, upstream }
 }
 
-/// The words of `text`, and more as they are.
-fn words<const N: usize>(text: &str, more: [&str; N]) -> Vec<String> {
-    text.split(' ').chain(more).map(str::to_owned).collect()
+/// Builds an argument list: `text` split at spaces, followed by `verbatim` unchanged.
+fn argv<const N: usize>(text: &str, verbatim: [&str; N]) -> Vec<String> {
+    text.split(' ').chain(verbatim).map(str::to_owned).collect()
 }
 
-/// A source that keeps its place runs the others itself: what they have not taken comes again.
-fn handing_over(source: Vec<String>, state: &str, others: &[Vec<String>]) -> Vec<Vec<String>> {
-    let command = |words: &Vec<String>| {
-        words.iter().map(|word| quoting::shell_word(word)).collect::<Vec<_>>().join(" ")
-    };
-    let into = others.iter().map(command).collect::<Vec<_>>().join(" | ");
-    vec![[source, words("--state", [state]), words("--into", [&*into])].concat()]
+/// Builds a command in which `source` runs `consumers` through `--into` and saves its position in `state`, so
+/// that a retry repeats the rows that they have not acknowledged.
+fn checkpointed_pipe(source: Vec<String>, state: &str, consumers: &[Vec<String>]) -> Vec<Vec<String>> {
+    let command =
+        |args: &Vec<String>| args.iter().map(|arg| quoting::shell_word(arg)).collect::<Vec<_>>().join(" ");
+    let into = consumers.iter().map(command).collect::<Vec<_>>().join(" | ");
+    vec![[source, argv("--state", [state]), argv("--into", [&*into])].concat()]
 }
 
-/// A table, cleaned, into its topic.
-fn extract(pipeline: &Pipeline, source: &Source, place: &Place) -> Vec<Vec<String>> {
-    let of = ["--pipeline", place.document, "--step", &source.name];
-    let extract = words("db-extract", of);
-    let mut programs = Vec::new();
+/// Returns the commands that extract a table, clean its rows and publish them to its topic.
+fn source_commands(pipeline: &Pipeline, source: &Source, paths: &WorkerPaths) -> Vec<Vec<String>> {
+    let step_args = ["--pipeline", paths.document, "--step", &source.name];
+    let extract = argv("db-extract", step_args);
+    let mut commands = Vec::new();
     if !source.clean.is_empty() {
-        programs.push(
+        commands.push(
             [
-                words("record-clean", of),
-                words("--reject", [&*format!("{}/{}.rejected", place.state, source.name)]),
+                argv("record-clean", step_args),
+                argv("--reject", [&*format!("{}/{}.rejected", paths.state_dir, source.name)]),
             ]
             .concat(),
         );
     }
     let txn_id = format!("{}.{}", pipeline.name, source.name);
-    programs.push([words("kafka-relay --raw", of), words("--eos --txn-id", [&*txn_id])].concat());
+    commands.push([argv("kafka-relay --raw", step_args), argv("--eos --txn-id", [&*txn_id])].concat());
     if source.mode == Mode::Incremental {
-        return handing_over(extract, &format!("{}/{}.state", place.state, source.name), &programs);
+        return checkpointed_pipe(extract, &format!("{}/{}.state", paths.state_dir, source.name), &commands);
     }
-    programs.insert(0, extract);
-    programs
+    commands.insert(0, extract);
+    commands
 }
 
-/// Windows of topics.
-fn aggregate(pipeline: &Pipeline, windows: &Windows, place: &Place) -> Step {
+/// Returns the task that runs a window step, with stream-agg or Spark.
+fn window_step(pipeline: &Pipeline, windows: &Windows, paths: &WorkerPaths) -> Step {
     let name = format!("{}.{}", pipeline.name, windows.name);
     match windows.engine {
         Engine::Native => {
-            let of = words("stream-agg --pipeline", [place.document, "--step", &windows.name]);
-            let program = [of, words("--kafka --until end --txn-id", [&*name])].concat();
-            step(&windows.name, vec![program], vec![])
+            let base_args = argv("stream-agg --pipeline", [paths.document, "--step", &windows.name]);
+            let command = [base_args, argv("--kafka --until end --txn-id", [&*name])].concat();
+            new_step(&windows.name, vec![command], vec![])
         }
         Engine::Spark => {
-            let file = format!("{}/{name}.sh", place.spark);
-            Step { ours: false, ..step(&windows.name, vec![words("sh", [&*file, "--once"])], vec![]) }
+            let file = format!("{}/{name}.sh", paths.spark_dir);
+            Step {
+                has_standard_exit_codes: false,
+                ..new_step(&windows.name, vec![argv("sh", [&*file, "--once"])], vec![])
+            }
         }
     }
 }
 
-/// What brings topics to where they end up, and the topics, if it does not come after another sink.
-fn store(sink: &Sink, place: &Place) -> Vec<(Step, Vec<String>)> {
-    let of = ["--pipeline", place.document, "--step", sink.name()];
-    let read = |topic: &str| {
+/// Returns the tasks of a sink, each with the topics that it reads. A warehouse task reads no topics, and
+/// depends on its lake sink instead.
+fn sink_steps(sink: &Sink, paths: &WorkerPaths) -> Vec<(Step, Vec<String>)> {
+    let step_args = ["--pipeline", paths.document, "--step", sink.name()];
+    let read_topic = |topic: &str| {
         [
-            words("kafka-relay --pipeline", [place.document]),
-            words("--until end --from", [&*format!("topic:{topic}")]),
+            argv("kafka-relay --pipeline", [paths.document]),
+            argv("--until end --from", [&*format!("topic:{topic}")]),
         ]
         .concat()
     };
-    // One topic has the sink's name, several have their own beside it.
-    let id = |topic: &str, all: &[String]| match all {
+    // With one topic, the task has the sink's name; with several, each topic's name is appended.
+    let id = |topic: &str, topics: &[String]| match topics {
         [_] => sink.name().to_owned(),
-        _ => short(format!("{}.{topic}", sink.name())),
+        _ => shorten_id(format!("{}.{topic}", sink.name())),
     };
     match sink {
         Sink::Lake(lake) => {
-            let program = [words("lake-sink", of), words("--in topics --until end", [])].concat();
-            vec![(step(&lake.name, vec![program], vec![]), lake.from.clone())]
+            let command = [argv("lake-sink", step_args), argv("--in topics --until end", [])].concat();
+            vec![(new_step(&lake.name, vec![command], vec![]), lake.from.clone())]
         }
         Sink::Nosql(nosql) => {
-            let one = |topic: &String| {
+            let step_for_topic = |topic: &String| {
                 let id = id(topic, &nosql.from);
-                let state = format!("{}/{id}.state", place.state);
-                let programs = handing_over(read(topic), &state, &[words("nosql-put --messages", of)]);
-                (step(&id, programs, vec![]), vec![topic.clone()])
+                let state = format!("{}/{id}.state", paths.state_dir);
+                let commands =
+                    checkpointed_pipe(read_topic(topic), &state, &[argv("nosql-put --messages", step_args)]);
+                (new_step(&id, commands, vec![]), vec![topic.clone()])
             };
-            nosql.from.iter().map(one).collect()
+            nosql.from.iter().map(step_for_topic).collect()
         }
         Sink::Warehouse(warehouse) => {
-            let programs = vec![words("warehouse-load apply", of)];
-            vec![(step(&warehouse.name, programs, vec![warehouse.from.clone()]), vec![])]
+            let commands = vec![argv("warehouse-load apply", step_args)];
+            vec![(new_step(&warehouse.name, commands, vec![warehouse.from.clone()]), vec![])]
         }
     }
 }
 
-/// An id that Airflow takes: what is too long ends with what tells it from others.
-fn short(id: String) -> String {
-    if id.len() <= ID_BYTES {
+/// Truncates an ID that is too long, and appends a hash to keep it unique.
+fn shorten_id(id: String) -> String {
+    if id.len() <= MAX_ID_BYTES {
         return id;
     }
-    let end = &files::sha256_hex(id.as_bytes())[..16];
-    format!("{}.{end}", &id[..ID_BYTES - 1 - end.len()])
+    let hash = &files::sha256_hex(id.as_bytes())[..16];
+    format!("{}.{hash}", &id[..MAX_ID_BYTES - 1 - hash.len()])
 }
 
-/// What is looked at when everything has run.
-fn checks(pipeline: &Pipeline, place: &Place, before: &[Step]) -> Vec<Step> {
+/// Returns the tasks that check the consumer lag and the lakes after the other tasks have run.
+fn check_steps(pipeline: &Pipeline, paths: &WorkerPaths, steps: &[Step]) -> Vec<Step> {
     let mut checks = Vec::new();
-    let last = before.iter().filter(|step| !before.iter().any(|other| other.after.contains(&step.id)));
+    let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
     if pipeline.watch.lag_max.is_some() || pipeline.watch.freshness.is_some() {
-        let program = words("kafka-lag --pipeline", [place.document]);
-        checks.push(step("check.lag", vec![program], last.map(|step| step.id.clone()).collect()));
+        let program = argv("kafka-lag --pipeline", [paths.document]);
+        checks.push(new_step("check.lag", vec![program], leaves.map(|step| step.id.clone()).collect()));
     }
     for sink in &pipeline.sinks {
         if let Sink::Lake(lake) = sink {
-            let program = words("lake-sink --check --pipeline", [place.document, "--step", &lake.name]);
-            checks.push(step(&format!("check.{}", lake.name), vec![program], vec![lake.name.clone()]));
+            let program = argv("lake-sink --check --pipeline", [paths.document, "--step", &lake.name]);
+            checks.push(new_step(&format!("check.{}", lake.name), vec![program], vec![lake.name.clone()]));
         }
     }
     checks
@@ -207,84 +213,87 @@ mod tests {
 
     const EXAMPLE: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/pipeline.yaml"));
-    const PLACE: Place = Place { document: "/p.yaml", state: "/s", spark: "/j" };
+    const PATHS: WorkerPaths = WorkerPaths { document: "/p.yaml", state_dir: "/s", spark_dir: "/j" };
 
-    fn all(text: &str) -> Vec<Step> {
-        steps(&pipeline::parse(text).unwrap(), &PLACE)
+    fn steps_of(text: &str) -> Vec<Step> {
+        build(&pipeline::parse(text).unwrap(), &PATHS)
     }
 
-    fn found<'a>(steps: &'a [Step], id: &str) -> &'a Step {
+    fn find_step<'a>(steps: &'a [Step], id: &str) -> &'a Step {
         steps.iter().find(|step| step.id == id).unwrap()
     }
 
     #[test]
-    fn a_task_comes_after_those_that_write_what_it_reads() {
-        let steps = all(EXAMPLE);
-        assert_eq!(found(&steps, "v-minutes").after, ["a-orders"]);
-        assert_eq!(found(&steps, "lake").after, ["v-minutes", "w-minutes", "x-hours", "y-sessions"]);
-        assert_eq!(found(&steps, "check.lake").after, ["lake"]);
-        assert_eq!(found(&steps, "check.lag").after, ["lake"]);
-        assert_eq!(found(&steps, "a-orders").after, ["check.topics"]);
+    fn a_task_depends_on_the_writers_of_its_topics() {
+        let steps = steps_of(EXAMPLE);
+        assert_eq!(find_step(&steps, "v-minutes").upstream, ["a-orders"]);
+        assert_eq!(find_step(&steps, "lake").upstream, ["v-minutes", "w-minutes", "x-hours", "y-sessions"]);
+        assert_eq!(find_step(&steps, "check.lake").upstream, ["lake"]);
+        assert_eq!(find_step(&steps, "check.lag").upstream, ["lake"]);
+        assert_eq!(find_step(&steps, "a-orders").upstream, ["check.topics"]);
         for (n, step) in steps.iter().enumerate() {
-            assert!(step.after.iter().all(|id| steps[..n].iter().any(|before| before.id == *id)), "{step:?}");
+            assert!(
+                step.upstream.iter().all(|id| steps[..n].iter().any(|earlier| earlier.id == *id)),
+                "{step:?}"
+            );
         }
     }
 
     #[test]
-    fn a_source_is_a_pipe_and_only_what_can_go_on_keeps_a_state() {
-        let steps = all(EXAMPLE);
-        let first =
-            |id: &str| found(&steps, id).programs.iter().map(|words| words.join(" ")).collect::<Vec<_>>();
+    fn a_source_is_a_pipe_with_state_only_if_incremental() {
+        let steps = steps_of(EXAMPLE);
+        let commands_of =
+            |id: &str| find_step(&steps, id).commands.iter().map(|args| args.join(" ")).collect::<Vec<_>>();
         assert_eq!(
-            first("a-orders"),
+            commands_of("a-orders"),
             ["db-extract --pipeline /p.yaml --step a-orders --state /s/a-orders.state --into \
                  record-clean --pipeline /p.yaml --step a-orders --reject /s/a-orders.rejected | \
                  kafka-relay --raw --pipeline /p.yaml --step a-orders --eos --txn-id shop.a-orders",]
         );
-        assert_eq!(found(&steps, "a-orders").programs[0].len(), 9);
-        let whole = all(&EXAMPLE.replacen("visits, mode: incremental, cursor: [id]", "visits", 1));
-        let whole = found(&whole, "b-visits").programs[0].join(" ");
-        assert_eq!(whole, "db-extract --pipeline /p.yaml --step b-visits");
-        assert_eq!(first("w-minutes"), ["sh /j/shop.w-minutes.sh --once"]);
-        assert!(!found(&steps, "w-minutes").ours);
+        assert_eq!(find_step(&steps, "a-orders").commands[0].len(), 9);
+        let snapshot = steps_of(&EXAMPLE.replacen("visits, mode: incremental, cursor: [id]", "visits", 1));
+        let snapshot = find_step(&snapshot, "b-visits").commands[0].join(" ");
+        assert_eq!(snapshot, "db-extract --pipeline /p.yaml --step b-visits");
+        assert_eq!(commands_of("w-minutes"), ["sh /j/shop.w-minutes.sh --once"]);
+        assert!(!find_step(&steps, "w-minutes").has_standard_exit_codes);
     }
 
     #[test]
-    fn what_has_no_end_is_no_task_and_nothing_comes_after_it() {
+    fn a_cdc_source_has_no_task_and_no_dependents() {
         let text = EXAMPLE.replacen("sqlite:b.db", "postgres://app@db/b", 1);
-        let steps = all(&text.replacen("mode: incremental, cursor: [id], every: 30s", "mode: cdc", 1));
+        let steps = steps_of(&text.replacen("mode: incremental, cursor: [id], every: 30s", "mode: cdc", 1));
         assert!(!steps.iter().any(|step| step.id == "b-orders"));
-        assert_eq!(found(&steps, "w-minutes").after, ["check.topics"]);
+        assert_eq!(find_step(&steps, "w-minutes").upstream, ["check.topics"]);
     }
 
     #[test]
-    fn no_id_is_longer_than_airflow_takes_and_no_two_are_the_same() {
-        let [one, other] = ["1", "2"].map(|end| "t".repeat(248) + end);
-        let text = EXAMPLE.replacen("  P: {", &format!("  {one}: {{}}\n  {other}: {{}}\n  P: {{"), 1);
+    fn long_ids_are_shortened_and_stay_unique() {
+        let [first, second] = ["1", "2"].map(|suffix| "t".repeat(248) + suffix);
+        let text = EXAMPLE.replacen("  P: {", &format!("  {first}: {{}}\n  {second}: {{}}\n  P: {{"), 1);
         let sink = format!(
-            "\n  - {{kind: nosql, name: keys, from: [{one}, {other}], store: redis, table: t, pk: id}}\n"
+            "\n  - {{kind: nosql, name: keys, from: [{first}, {second}], store: redis, table: t, pk: id}}\n"
         );
-        let steps = all(&text.replacen("\nschedule:", &format!("{sink}schedule:"), 1));
+        let steps = steps_of(&text.replacen("\nschedule:", &format!("{sink}schedule:"), 1));
         let ids: BTreeSet<_> =
             steps.iter().map(|step| &step.id).filter(|id| id.starts_with("keys.")).collect();
         assert_eq!(ids.iter().map(|id| id.len()).collect::<Vec<_>>(), [200, 200]);
     }
 
     #[test]
-    fn a_store_of_keys_gets_what_came_since_the_last_run() {
+    fn a_key_value_sink_resumes_from_its_state_file() {
         let sink = "\n  - {kind: nosql, name: keys, from: [P, Q], store: redis, table: t, pk: id}\n";
-        let steps = all(&EXAMPLE.replacen("\nschedule:", &format!("{sink}schedule:"), 1));
-        let keys = found(&steps, "keys.P");
+        let steps = steps_of(&EXAMPLE.replacen("\nschedule:", &format!("{sink}schedule:"), 1));
+        let keys = find_step(&steps, "keys.P");
         let into = "nosql-put --messages --pipeline /p.yaml --step keys";
-        assert!(keys.programs[0].ends_with(&words("--state /s/keys.P.state --into", [into])));
+        assert!(keys.commands[0].ends_with(&argv("--state /s/keys.P.state --into", [into])));
     }
 
     #[test]
     fn a_warehouse_is_loaded_after_its_lake() {
         let warehouse = "\n  - {kind: warehouse, name: wh, from: lake, topic: P, url: \"postgres://app@db/shop\", table: t}\n";
-        let steps = all(&EXAMPLE.replacen("\nschedule:", &format!("{warehouse}schedule:"), 1));
-        let wh = found(&steps, "wh");
-        assert_eq!(wh.after, ["lake"]);
-        assert_eq!(wh.programs[0].join(" "), "warehouse-load apply --pipeline /p.yaml --step wh");
+        let steps = steps_of(&EXAMPLE.replacen("\nschedule:", &format!("{warehouse}schedule:"), 1));
+        let wh = find_step(&steps, "wh");
+        assert_eq!(wh.upstream, ["lake"]);
+        assert_eq!(wh.commands[0].join(" "), "warehouse-load apply --pipeline /p.yaml --step wh");
     }
 }
