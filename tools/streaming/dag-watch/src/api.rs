@@ -1,4 +1,4 @@
-//! Airflow's REST API, version 2.
+//! A client for version 2 of Airflow's REST API.
 
 use std::time::{Duration, Instant};
 
@@ -6,33 +6,33 @@ use http_client::{Client, Error, Request, Result, percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// No answer is longer.
-const LIMIT_BYTES: u64 = 16 << 20;
-/// As many tasks as are asked for at once.
-const PAGE: usize = 100;
+/// The size limit of a response body.
+const MAX_RESPONSE_BYTES: u64 = 16 << 20;
+/// The number of task instances to request per page.
+const PAGE_SIZE: usize = 100;
 
-/// A DAG, and whom to ask about it.
-pub(crate) struct Api {
+/// A client for the API endpoints of one DAG.
+pub(crate) struct AirflowClient {
     pub(crate) http: Client,
-    /// `https://airflow.lan/api/v2`
-    pub(crate) base: String,
+    /// The URL of the API, such as `https://airflow.lan/api/v2`.
+    pub(crate) base_url: String,
     pub(crate) dag: String,
-    /// How long an answer may take.
-    pub(crate) attempt: Duration,
-    /// When all is over: no answer is waited for any longer.
-    pub(crate) end: Instant,
+    /// The time limit for one request.
+    pub(crate) request_timeout: Duration,
+    /// The deadline of the whole command, which also cuts requests short.
+    pub(crate) deadline: Instant,
 }
 
-/// What became of asking for a run.
+/// The result of triggering a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
-    /// There is one now.
-    New,
-    /// There was one of that id.
-    Known,
+pub(crate) enum TriggerOutcome {
+    /// Airflow created the run.
+    Created,
+    /// A run with this ID existed already.
+    AlreadyExists,
 }
 
-/// A run.
+/// A DAG run, as Airflow returns it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct Run {
     pub(crate) state: Option<String>,
@@ -40,16 +40,16 @@ pub(crate) struct Run {
     pub(crate) times: Times,
 }
 
-/// When something began and ended; none if it has not.
+/// The start and end time of a run or task; `None` until it has started or ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct Times {
     pub(crate) start_date: Option<String>,
     pub(crate) end_date: Option<String>,
 }
 
-/// A task of a run.
+/// A task instance of a DAG run.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(crate) struct Task {
+pub(crate) struct TaskInstance {
     #[serde(rename = "task_id")]
     pub(crate) id: String,
     pub(crate) state: Option<String>,
@@ -68,85 +68,95 @@ struct Dag {
 }
 
 #[derive(Deserialize)]
-struct Tasks {
-    task_instances: Vec<Task>,
+struct TaskInstancePage {
+    task_instances: Vec<TaskInstance>,
     total_entries: usize,
 }
 
-impl Api {
-    fn url(&self, rest: &str) -> String {
-        format!("{}/dags/{}{rest}", self.base, percent_encode(&self.dag, ""))
+impl AirflowClient {
+    fn url(&self, path: &str) -> String {
+        format!("{}/dags/{}{path}", self.base_url, percent_encode(&self.dag, ""))
     }
 
-    fn until(&self) -> Instant {
-        self.end.min(Instant::now() + self.attempt)
+    fn request_deadline(&self) -> Instant {
+        self.deadline.min(Instant::now() + self.request_timeout)
     }
 
-    /// Asks for a run of that id.
-    pub(crate) fn trigger(&self, run: &str, conf: &Value) -> Result<Asked> {
-        let body = json!({"dag_run_id": run, "logical_date": null, "conf": conf}).to_string();
-        let answer = self.http.send(&Request::post_json(&self.url("/dagRuns"), body), self.until())?;
-        if answer.status() == 409 {
-            return Ok(Asked::Known);
+    /// Triggers a run with this ID.
+    pub(crate) fn trigger(&self, run_id: &str, conf: &Value) -> Result<TriggerOutcome> {
+        let body = json!({"dag_run_id": run_id, "logical_date": null, "conf": conf}).to_string();
+        let response =
+            self.http.send(&Request::post_json(&self.url("/dagRuns"), body), self.request_deadline())?;
+        if response.status() == 409 {
+            return Ok(TriggerOutcome::AlreadyExists);
         }
-        answer.error_for_status().map(|_| Asked::New)
+        response.error_for_status().map(|_| TriggerOutcome::Created)
     }
 
-    /// Whether Airflow begins nothing of the DAG until somebody says so.
+    /// Whether the DAG is paused, so that Airflow starts none of its tasks.
     pub(crate) fn is_paused(&self) -> Result<bool> {
-        let dag: Dag = self.http.get(&self.url(""), self.until())?.error_for_status()?.json(LIMIT_BYTES)?;
+        let dag: Dag = self
+            .http
+            .get(&self.url(""), self.request_deadline())?
+            .error_for_status()?
+            .json(MAX_RESPONSE_BYTES)?;
         Ok(dag.is_paused)
     }
 
-    /// How a run is.
-    pub(crate) fn run(&self, run: &str) -> Result<Run> {
-        let url = self.url(&format!("/dagRuns/{}", percent_encode(run, "")));
-        self.http.get(&url, self.until())?.error_for_status()?.json(LIMIT_BYTES)
+    /// Fetches the state of a run.
+    pub(crate) fn get_run(&self, run_id: &str) -> Result<Run> {
+        let url = self.url(&format!("/dagRuns/{}", percent_encode(run_id, "")));
+        self.http.get(&url, self.request_deadline())?.error_for_status()?.json(MAX_RESPONSE_BYTES)
     }
 
-    /// A run's tasks.
-    pub(crate) fn tasks(&self, run: &str) -> Result<Vec<Task>> {
+    /// Fetches all task instances of a run, page by page.
+    pub(crate) fn list_tasks(&self, run_id: &str) -> Result<Vec<TaskInstance>> {
         let mut tasks = Vec::new();
         loop {
-            let from = tasks.len();
-            let rest = format!(
-                "/dagRuns/{}/taskInstances?limit={PAGE}&offset={from}&order_by=id",
-                percent_encode(run, "")
+            let offset = tasks.len();
+            let path = format!(
+                "/dagRuns/{}/taskInstances?limit={PAGE_SIZE}&offset={offset}&order_by=id",
+                percent_encode(run_id, "")
             );
-            let page: Tasks =
-                self.http.get(&self.url(&rest), self.until())?.error_for_status()?.json(LIMIT_BYTES)?;
-            let last = page.task_instances.is_empty();
+            let page: TaskInstancePage = self
+                .http
+                .get(&self.url(&path), self.request_deadline())?
+                .error_for_status()?
+                .json(MAX_RESPONSE_BYTES)?;
+            let is_last_page = page.task_instances.is_empty();
             tasks.extend(page.task_instances);
-            if last || tasks.len() >= page.total_entries {
+            if is_last_page || tasks.len() >= page.total_entries {
                 return Ok(tasks);
             }
         }
     }
 
-    /// Has the failed tasks of a run tried again, and what comes after them.
-    pub(crate) fn clear(&self, run: &str) -> Result<()> {
-        let body = json!({"dry_run": false, "dag_run_id": run, "only_failed": true, "reset_dag_runs": true});
+    /// Clears the failed tasks of a run, so that Airflow runs them and their downstream tasks again.
+    pub(crate) fn clear_failed_tasks(&self, run_id: &str) -> Result<()> {
+        let body =
+            json!({"dry_run": false, "dag_run_id": run_id, "only_failed": true, "reset_dag_runs": true});
         let request = Request::post_json(&self.url("/clearTaskInstances"), body.to_string());
-        self.http.send(&request, self.until())?.error_for_status().map(drop)
+        self.http.send(&request, self.request_deadline())?.error_for_status().map(drop)
     }
 }
 
-/// What a refusal means: the word of a record, if trying again changes nothing.
-pub(crate) fn final_word(error: &Error, about_run: bool) -> Option<&'static str> {
+/// Returns the error code to report for a permanent error; `None` if a retry may succeed. `is_run_request`
+/// decides whether a 404 refers to the run or to the DAG.
+pub(crate) fn permanent_error_code(error: &Error, is_run_request: bool) -> Option<&'static str> {
     match error {
         Error::Status { status: 401 | 403, .. } => Some("auth"),
-        Error::Status { status: 404, .. } => Some(if about_run { "no_such_run" } else { "no_such_dag" }),
+        Error::Status { status: 404, .. } => Some(if is_run_request { "no_such_run" } else { "no_such_dag" }),
         Error::Status { status: 400 | 405 | 422, .. } => Some("refused"),
         Error::Request(_) | Error::Certificates(_) | Error::File(_) | Error::Tls { .. } => Some("invalid"),
         _ => None,
     }
 }
 
-/// Whether what was asked for may have been done, although nobody said so.
-pub(crate) fn may_be_done(error: &Error) -> bool {
+/// Whether a failed request may nevertheless have taken effect on the server.
+pub(crate) fn may_have_succeeded(error: &Error) -> bool {
     match error {
         Error::Timeout | Error::Status { status: 500 | 502 | 504, .. } => true,
-        Error::Connection { code: word, .. } => ["reset", "eof", "other"].contains(word),
+        Error::Connection { code, .. } => ["reset", "eof", "other"].contains(code),
         _ => false,
     }
 }
@@ -156,27 +166,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_answer_is_waited_for_when_the_time_is_over() {
-        // It takes the call, and never says a word.
+    fn the_deadline_cuts_a_request_short() {
+        // The listener accepts the connection, but never responds.
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let api = Api {
+        let api = AirflowClient {
             http: Client::new(&http_client::Options::default()).unwrap(),
-            base: format!("http://{}", silent.local_addr().unwrap()),
+            base_url: format!("http://{}", silent.local_addr().unwrap()),
             dag: "d".into(),
-            attempt: Duration::from_hours(1),
-            end: Instant::now() + Duration::from_millis(50),
+            request_timeout: Duration::from_hours(1),
+            deadline: Instant::now() + Duration::from_millis(50),
         };
-        assert!(matches!(api.run("r"), Err(Error::Timeout)));
+        assert!(matches!(api.get_run("r"), Err(Error::Timeout)));
     }
 
     #[test]
-    fn only_a_refusal_is_final() {
+    fn only_client_errors_are_permanent() {
         let status = |status| Error::Status { status, retry_after: None, text: String::new() };
-        assert_eq!(final_word(&status(401), false), Some("auth"));
-        assert_eq!(final_word(&status(404), false), Some("no_such_dag"));
-        for again in [status(429), status(500), status(503), Error::Timeout, Error::InvalidBody("cut".into())]
+        assert_eq!(permanent_error_code(&status(401), false), Some("auth"));
+        assert_eq!(permanent_error_code(&status(404), false), Some("no_such_dag"));
+        for transient in
+            [status(429), status(500), status(503), Error::Timeout, Error::InvalidBody("cut".into())]
         {
-            assert_eq!(final_word(&again, false), None);
+            assert_eq!(permanent_error_code(&transient, false), None);
         }
     }
 }

@@ -40,8 +40,10 @@
 //! token refused (`auth`), or invalid argument; 3 Airflow is unavailable (`network`), time limit reached
 //! (`deadline`), or a signal arrived (`interrupted`): run it again to continue.
 
+// `run` picks the run ID from the options or the state file (`state`). `Watcher` then triggers and polls that
+// run through `AirflowClient`, and prints a record for each change.
 mod api;
-mod kept;
+mod state;
 mod watch;
 
 use std::path::PathBuf;
@@ -55,9 +57,9 @@ use http_client::{Token, Trust};
 use process::StopSignal;
 use serde_json::Value;
 
-use crate::api::Api;
-use crate::kept::{Kept, Place};
-use crate::watch::Watch;
+use crate::api::AirflowClient;
+use crate::state::{RunState, StateFile};
+use crate::watch::Watcher;
 
 #[derive(Parser)]
 struct Args {
@@ -77,7 +79,7 @@ struct Args {
     #[arg(long, value_name = "TEXT", requires = "trigger")]
     key: Option<String>,
     /// Configuration of the run, a JSON object
-    #[arg(long, value_name = "JSON", default_value = "{}", value_parser = object)]
+    #[arg(long, value_name = "JSON", default_value = "{}", value_parser = parse_json_object)]
     conf: Value,
     /// Store the ID of the run in FILE, and continue with that run
     #[arg(long, value_name = "FILE")]
@@ -105,7 +107,7 @@ struct Args {
     timeout: cli::Duration,
 }
 
-fn object(text: &str) -> Result<Value, String> {
+fn parse_json_object(text: &str) -> Result<Value, String> {
     match serde_json::from_str(text) {
         Ok(value @ Value::Object(_)) => Ok(value),
         _ => Err("not a JSON object such as {\"day\":\"2026-11-26\"}".to_owned()),
@@ -117,7 +119,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let base = cli::parse_url_option(&args.url)?;
+    let base_url = cli::parse_url_option(&args.url)?;
     let trust = args.ca_file.as_deref().map(Trust::ca_file).transpose().context("reading certificates")?;
     let options = http_client::Options {
         trust: trust.unwrap_or_default(),
@@ -125,43 +127,56 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         ..http_client::Options::default()
     };
     let http = http_client::Client::new(&options).context("using the certificates")?;
-    let end = Instant::now() + *args.timeout;
+    let deadline = Instant::now() + *args.timeout;
     let stop = Arc::new(StopSignal::on_signals().unavailable("waiting for signals")?);
-    let (http, base) = (http.with_stop(&stop), format!("{base}/api/v2"));
-    let api = Api { http, base, dag: args.dag.clone(), attempt: *args.request_timeout, end };
-    let place = args.state.as_deref().map(Place::open).transpose()?;
-    let left = place.as_ref().map(|place| place.read(&args.dag, &api.base)).transpose()?.flatten();
-    let asked = args.run.clone().or_else(|| args.key.as_deref().map(|key| id_of(&args.dag, key)));
-    let url = Some(api.base.clone());
-    let kept = match left {
-        // Another key is another run: the one that was left is nobody's to wait for.
-        Some(left) if asked.as_ref().is_none_or(|asked| *asked == left.run) => Kept { url, ..left },
-        _ => Kept {
+    let (http, base_url) = (http.with_stop(&stop), format!("{base_url}/api/v2"));
+    let api = AirflowClient {
+        http,
+        base_url,
+        dag: args.dag.clone(),
+        request_timeout: *args.request_timeout,
+        deadline,
+    };
+    let state_file = args.state.as_deref().map(StateFile::open).transpose()?;
+    let saved = state_file
+        .as_ref()
+        .map(|state_file| state_file.read(&args.dag, &api.base_url))
+        .transpose()?
+        .flatten();
+    let requested_id =
+        args.run.clone().or_else(|| args.key.as_deref().map(|key| run_id_for_key(&args.dag, key)));
+    let url = Some(api.base_url.clone());
+    let run_state = match saved {
+        // Resume the saved run, unless `--run` or `--key` names another one; the saved run is then abandoned.
+        Some(saved) if requested_id.as_ref().is_none_or(|requested_id| *requested_id == saved.run) => {
+            RunState { url, ..saved }
+        }
+        _ => RunState {
             dag: args.dag.clone(),
-            run: asked.unwrap_or_else(|| fresh(&args.dag)),
+            run: requested_id.unwrap_or_else(|| unique_run_id(&args.dag)),
             url,
             cleared: 0,
             done: false,
         },
     };
-    Watch::new(&api, kept, place, &stop, args).follow(out)
+    Watcher::new(&api, run_state, state_file, &stop, args).follow(out)
 }
 
-/// The id of the run a key stands for.
-fn id_of(dag: &str, key: &str) -> String {
+/// Derives the run ID from a DAG and a `--key`.
+fn run_id_for_key(dag: &str, key: &str) -> String {
     format!("bareplane-{}", &files::sha256_hex(format!("{dag}\0{key}").as_bytes())[..24])
 }
 
-/// An id nobody has.
-fn fresh(dag: &str) -> String {
-    id_of(dag, &format!("{:?} {}", SystemTime::now(), std::process::id()))
+/// Generates a unique run ID.
+fn unique_run_id(dag: &str) -> String {
+    run_id_for_key(dag, &format!("{:?} {}", SystemTime::now(), std::process::id()))
 }
 
-/// A refusal of the API, as the command's error.
-fn refused(dag: &str, error: http_client::Error, about_run: bool) -> Error {
-    let word = api::final_word(&error, about_run).unwrap_or("network");
-    let told = Err::<(), _>(error).invalid(format!("asking Airflow about {dag}: {word}"));
-    told.err().unwrap_or_else(|| Error::invalid("asking Airflow", word))
+/// Converts a permanent API error into the command's error.
+fn permanent_error(dag: &str, error: http_client::Error, is_run_request: bool) -> Error {
+    let code = api::permanent_error_code(&error, is_run_request).unwrap_or("network");
+    let result = Err::<(), _>(error).invalid(format!("asking Airflow about {dag}: {code}"));
+    result.err().unwrap_or_else(|| Error::invalid("asking Airflow", code))
 }
 
 #[cfg(test)]
@@ -169,12 +184,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_stands_for_one_run_of_one_dag() {
-        assert_eq!(id_of("shop", "a"), id_of("shop", "a"));
-        assert_ne!(id_of("shop", "a"), id_of("shop", "b"));
-        assert_ne!(id_of("shop", "a"), id_of("sho", "pa"));
-        assert_ne!(fresh("shop"), fresh("shop"));
-        // What release 0.1.0 called it: nobody asks for that run a second time.
-        assert_eq!(id_of("shop", "2026-01-01"), "bareplane-4e4e57263e506cdc512086cb");
+    fn run_ids_depend_on_the_dag_and_the_key() {
+        assert_eq!(run_id_for_key("shop", "a"), run_id_for_key("shop", "a"));
+        assert_ne!(run_id_for_key("shop", "a"), run_id_for_key("shop", "b"));
+        assert_ne!(run_id_for_key("shop", "a"), run_id_for_key("sho", "pa"));
+        assert_ne!(unique_run_id("shop"), unique_run_id("shop"));
+        // The ID must equal that of release 0.1.0, or the same key would start a second run.
+        assert_eq!(run_id_for_key("shop", "2026-01-01"), "bareplane-4e4e57263e506cdc512086cb");
     }
 }

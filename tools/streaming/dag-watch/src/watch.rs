@@ -1,4 +1,4 @@
-//! Following a run.
+//! Polls a DAG run until it ends, and reports the changes of the run and its tasks.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -8,258 +8,276 @@ use cli::{Answer, Out};
 use process::StopSignal;
 use streaming_records::{DagRun, DagState};
 
-use crate::api::{Api, Asked, Task, Times, final_word, may_be_done};
-use crate::kept::{Kept, Place};
-use crate::{Args, refused};
+use crate::api::{
+    AirflowClient, TaskInstance, Times, TriggerOutcome, may_have_succeeded, permanent_error_code,
+};
+use crate::state::{RunState, StateFile};
+use crate::{Args, permanent_error};
 
-/// A run that is followed.
-pub(crate) struct Watch<'a> {
-    api: &'a Api,
-    kept: Kept,
-    place: Option<Place>,
+/// Follows one DAG run, and counts the requests for the final record.
+pub(crate) struct Watcher<'a> {
+    api: &'a AirflowClient,
+    saved: RunState,
+    state_file: Option<StateFile>,
     stop: &'a StopSignal,
-    since: Instant,
+    started_at: Instant,
     args: &'a Args,
-    state: Option<String>,
-    /// The tasks as they were told: state and try.
-    told: BTreeMap<(String, i64), (Option<String>, u32)>,
-    attached: bool,
+    run_state: Option<String>,
+    /// The last reported state and try number of each task, by task ID and map index.
+    reported_tasks: BTreeMap<(String, i64), (Option<String>, u32)>,
+    /// Whether the run existed before this command.
+    is_attached: bool,
     polls: u64,
-    failed: u64,
-    in_a_row: u64,
-    worst_row: u64,
-    /// Whether Airflow has ever answered.
-    heard: bool,
+    failed_polls: u64,
+    consecutive_failures: u64,
+    max_consecutive_failures: u64,
+    /// Whether Airflow has responded successfully at least once.
+    has_responded: bool,
     /// Whether the run waits because its DAG is paused.
-    paused: bool,
+    is_paused: bool,
 }
 
-/// Why the watch ends before the run does.
-enum Ended {
-    /// With a word, status 3.
-    Given(&'static str),
+/// The reason why following stops before the run has ended.
+enum WatchError {
+    /// The watcher gave up with this error code; the exit status is 3.
+    GaveUp(&'static str),
     Failed(cli::Error),
 }
 
-impl From<cli::Error> for Ended {
+impl From<cli::Error> for WatchError {
     fn from(error: cli::Error) -> Self {
         Self::Failed(error)
     }
 }
 
-impl<'a> Watch<'a> {
+impl<'a> Watcher<'a> {
     pub(crate) fn new(
-        api: &'a Api,
-        kept: Kept,
-        place: Option<Place>,
+        api: &'a AirflowClient,
+        saved: RunState,
+        state_file: Option<StateFile>,
         stop: &'a StopSignal,
         args: &'a Args,
     ) -> Self {
         Self {
             api,
-            kept,
-            place,
+            saved,
+            state_file,
             stop,
-            since: Instant::now(),
+            started_at: Instant::now(),
             args,
-            state: None,
-            told: BTreeMap::new(),
-            attached: !args.trigger,
+            run_state: None,
+            reported_tasks: BTreeMap::new(),
+            is_attached: !args.trigger,
             polls: 0,
-            failed: 0,
-            in_a_row: 0,
-            worst_row: 0,
-            heard: false,
-            paused: false,
+            failed_polls: 0,
+            consecutive_failures: 0,
+            max_consecutive_failures: 0,
+            has_responded: false,
+            is_paused: false,
         }
     }
 
-    /// Asks for the run, and follows it to its end.
+    /// Triggers the run if requested, follows it to its end, and prints the final record.
     pub(crate) fn follow(&mut self, out: &mut Out) -> cli::Result {
-        let error = match self.end(out) {
+        let error = match self.poll_until_finished(out) {
             Ok(true) => None,
             Ok(false) => Some("dag_failed"),
-            Err(Ended::Given(word)) => Some(word),
-            Err(Ended::Failed(error)) => return Err(error),
+            Err(WatchError::GaveUp(code)) => Some(code),
+            Err(WatchError::Failed(error)) => return Err(error),
         };
         out.emit(&DagRun {
-            dag: self.kept.dag.clone(),
-            run: self.kept.run.clone(),
-            state: self.state.clone(),
+            dag: self.saved.dag.clone(),
+            run: self.saved.run.clone(),
+            state: self.run_state.clone(),
             error: error.map(str::to_owned),
-            attached: self.attached,
-            cleared: self.kept.cleared,
+            attached: self.is_attached,
+            cleared: self.saved.cleared,
             polls: self.polls,
-            polls_failed: self.failed,
-            polls_failed_in_a_row: self.worst_row,
-            elapsed_ms: u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX),
+            polls_failed: self.failed_polls,
+            polls_failed_in_a_row: self.max_consecutive_failures,
+            elapsed_ms: u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
         })?;
-        // A result that no reader has taken is reported again by the next call.
-        if matches!(error, None | Some("dag_failed")) && self.place.is_some() && out.wait_until_consumed()? {
-            self.kept.done = true;
-            self.keep()?;
+        // The run is marked done only once the reader has consumed the result; otherwise the next call
+        // reports it again.
+        if matches!(error, None | Some("dag_failed"))
+            && self.state_file.is_some()
+            && out.wait_until_consumed()?
+        {
+            self.saved.done = true;
+            self.save_state()?;
         }
         match error {
             None => Ok(Answer::Yes),
             Some("dag_failed") => Ok(Answer::No),
-            Some(word) => {
-                let doing = format!("following {} of {}", self.kept.run, self.kept.dag);
-                Err(cli::Error::unavailable(doing, word).hint(self.way_out()))
+            Some(code) => {
+                let context = format!("following {} of {}", self.saved.run, self.saved.dag);
+                Err(cli::Error::unavailable(context, code).hint(self.resume_hint()))
             }
         }
     }
 
-    /// What to do about a run that is followed no longer.
-    fn way_out(&self) -> String {
-        let first = if self.paused { self.unpause() } else { "the run is still going on".to_owned() };
-        // Without a key or a file the same command would ask for another run.
-        if self.args.trigger && self.args.key.is_none() && self.place.is_none() {
-            return format!("{first}; to follow this run, use --run {} instead of --trigger", self.kept.run);
+    /// Returns the hint on how to continue following the run.
+    fn resume_hint(&self) -> String {
+        let lead =
+            if self.is_paused { self.unpause_command() } else { "the run is still going on".to_owned() };
+        // Without a key or a state file, the same command would trigger another run.
+        if self.args.trigger && self.args.key.is_none() && self.state_file.is_none() {
+            return format!("{lead}; to follow this run, use --run {} instead of --trigger", self.saved.run);
         }
-        format!("{first}; run this again to continue")
+        format!("{lead}; run this again to continue")
     }
 
-    fn unpause(&self) -> String {
-        format!("airflow dags unpause {}", self.kept.dag)
+    fn unpause_command(&self) -> String {
+        format!("airflow dags unpause {}", self.saved.dag)
     }
 
-    /// Says why nothing moves, if that is because the DAG is paused.
-    fn look_for_pause(&mut self, stands_still: bool) {
-        // Who may not see the DAG may still follow the run.
-        let paused = stands_still && self.api.is_paused().unwrap_or(self.paused);
-        if paused && !self.paused {
-            let Kept { run, dag, .. } = &self.kept;
+    /// Checks whether a stalled run's DAG is paused, and warns once if so.
+    fn check_paused(&mut self, is_stalled: bool) {
+        // Errors are ignored: a user who may not read the DAG may still follow the run.
+        let paused = is_stalled && self.api.is_paused().unwrap_or(self.is_paused);
+        if paused && !self.is_paused {
+            let RunState { run, dag, .. } = &self.saved;
             cli::warn_with_hint(
                 format!("following {run} of {dag}: the DAG is paused, so it waits"),
-                self.unpause(),
+                self.unpause_command(),
             );
         }
-        self.paused = paused;
+        self.is_paused = paused;
     }
 
-    /// Whether the run succeeded, in the end.
-    fn end(&mut self, out: &mut Out) -> Result<bool, Ended> {
-        // First it is written down which run it is: whoever comes after a crash asks for the same.
-        self.keep()?;
+    /// Polls until the run ends, retrying failed tasks as configured. Returns whether the run succeeded.
+    fn poll_until_finished(&mut self, out: &mut Out) -> Result<bool, WatchError> {
+        // Save the run ID first, so that a restart after a crash triggers the same run.
+        self.save_state()?;
         if self.args.trigger {
             self.trigger()?;
         }
         loop {
-            let run = self.ask(|watch| watch.api.run(&watch.kept.run), true)?;
-            let mut stands_still = run.state == self.state;
-            if !stands_still {
-                self.record(None, run.state.clone(), None, run.times, out)?;
+            let run = self.with_retries(|watcher| watcher.api.get_run(&watcher.saved.run), true)?;
+            let mut is_stalled = run.state == self.run_state;
+            if !is_stalled {
+                self.emit_state(None, run.state.clone(), None, run.times, out)?;
             }
-            // Tasks are told as far as they can be seen: the run alone decides.
+            // Reporting tasks is best effort: only the state of the run decides the result.
             self.polls += 1;
-            match self.api.tasks(&self.kept.run) {
+            match self.api.list_tasks(&self.saved.run) {
                 Ok(tasks) => {
-                    self.tell_tasks(&tasks, out)?;
-                    stands_still &= !tasks.iter().any(|task| task.state.as_deref() == Some("running"));
+                    self.report_task_changes(&tasks, out)?;
+                    is_stalled &= !tasks.iter().any(|task| task.state.as_deref() == Some("running"));
                 }
-                Err(error) => self.unanswered(&error),
+                Err(error) => self.record_failed_poll(&error),
             }
-            let over = matches!(run.state.as_deref(), Some("success" | "failed"));
-            self.state = run.state;
-            if over {
-                let succeeded = self.state.as_deref() == Some("success");
-                if succeeded || self.kept.cleared >= self.args.retry_failed {
+            let is_finished = matches!(run.state.as_deref(), Some("success" | "failed"));
+            self.run_state = run.state;
+            if is_finished {
+                let succeeded = self.run_state.as_deref() == Some("success");
+                if succeeded || self.saved.cleared >= self.args.retry_failed {
                     return Ok(succeeded);
                 }
-                self.kept.cleared += 1;
-                self.keep()?;
-                self.ask(|watch| watch.api.clear(&watch.kept.run), true)?;
+                self.saved.cleared += 1;
+                self.save_state()?;
+                self.with_retries(|watcher| watcher.api.clear_failed_tasks(&watcher.saved.run), true)?;
             } else {
-                self.look_for_pause(stands_still);
+                self.check_paused(is_stalled);
             }
             self.wait(*self.args.every)?;
         }
     }
 
-    /// Asks for the run, and tells whether it was there before.
-    fn trigger(&mut self) -> Result<(), Ended> {
-        let lost = Cell::new(false);
-        let question = |watch: &Self| {
-            let asked = watch.api.trigger(&watch.kept.run, &watch.args.conf);
-            lost.set(lost.get() || asked.as_ref().is_err_and(may_be_done));
-            asked
+    /// Triggers the run, and records whether it existed before.
+    fn trigger(&mut self) -> Result<(), WatchError> {
+        let is_response_lost = Cell::new(false);
+        let request = |watcher: &Self| {
+            let outcome = watcher.api.trigger(&watcher.saved.run, &watcher.args.conf);
+            is_response_lost.set(is_response_lost.get() || outcome.as_ref().is_err_and(may_have_succeeded));
+            outcome
         };
-        let asked = self.ask(question, false)?;
-        // What is there after a try whose answer was lost is what that try began.
-        self.attached = asked == Asked::Known && !lost.get();
+        let outcome = self.with_retries(request, false)?;
+        // If an attempt's response was lost, a run that exists now was created by that attempt.
+        self.is_attached = outcome == TriggerOutcome::AlreadyExists && !is_response_lost.get();
         Ok(())
     }
 
-    /// Asks until there is an answer, or no reason to expect one.
-    fn ask<T>(
+    /// Retries a request with exponential backoff until it succeeds, fails permanently, or a limit is
+    /// reached.
+    fn with_retries<T>(
         &mut self,
-        question: impl Fn(&Self) -> http_client::Result<T>,
-        about_run: bool,
-    ) -> Result<T, Ended> {
-        let mut pause = Duration::from_millis(500);
+        request: impl Fn(&Self) -> http_client::Result<T>,
+        is_run_request: bool,
+    ) -> Result<T, WatchError> {
+        let mut backoff = Duration::from_millis(500);
         loop {
             self.polls += 1;
-            let error = match question(self) {
-                Ok(answer) => {
-                    (self.in_a_row, self.heard) = (0, true);
-                    return Ok(answer);
+            let error = match request(self) {
+                Ok(response) => {
+                    (self.consecutive_failures, self.has_responded) = (0, true);
+                    return Ok(response);
                 }
-                Err(http_client::Error::Stopped(_)) => return Err(Ended::Given("interrupted")),
+                Err(http_client::Error::Stopped(_)) => return Err(WatchError::GaveUp("interrupted")),
                 Err(error) => error,
             };
-            // What is refused once we were let in may be a token that is being renewed.
-            let renewed = self.heard && final_word(&error, about_run) == Some("auth");
-            if final_word(&error, about_run).is_some() && !renewed {
-                return Err(refused(&self.kept.dag, error, about_run).into());
+            // An authentication error after an earlier success may be due to a token that is being renewed.
+            let may_be_renewing =
+                self.has_responded && permanent_error_code(&error, is_run_request) == Some("auth");
+            if permanent_error_code(&error, is_run_request).is_some() && !may_be_renewing {
+                return Err(permanent_error(&self.saved.dag, error, is_run_request).into());
             }
-            self.unanswered(&error);
-            // A question the deadline has cut short says nothing about Airflow.
-            let in_time = Instant::now() < self.api.end;
-            if in_time && self.args.fail_after.is_some_and(|most| self.in_a_row >= most) {
-                return Err(Ended::Given("network"));
+            self.record_failed_poll(&error);
+            // A request that the deadline cut short does not show that Airflow is unavailable.
+            let is_before_deadline = Instant::now() < self.api.deadline;
+            if is_before_deadline
+                && self.args.fail_after.is_some_and(|limit| self.consecutive_failures >= limit)
+            {
+                return Err(WatchError::GaveUp("network"));
             }
-            self.wait(error.retry_after().unwrap_or(pause).max(pause))?;
-            pause = (pause * 2).min(Duration::from_secs(30)).min(*self.args.every.max(pause.into()));
+            self.wait(error.retry_after().unwrap_or(backoff).max(backoff))?;
+            backoff = (backoff * 2).min(Duration::from_secs(30)).min(*self.args.every.max(backoff.into()));
         }
     }
 
-    fn unanswered(&mut self, error: &http_client::Error) {
-        self.failed += 1;
-        self.in_a_row += 1;
-        self.worst_row = self.worst_row.max(self.in_a_row);
-        cli::verbose(format!("no answer, {} in a row: {error}", self.in_a_row));
+    fn record_failed_poll(&mut self, error: &http_client::Error) {
+        self.failed_polls += 1;
+        self.consecutive_failures += 1;
+        self.max_consecutive_failures = self.max_consecutive_failures.max(self.consecutive_failures);
+        cli::verbose(format!("no answer, {} in a row: {error}", self.consecutive_failures));
     }
 
-    fn wait(&self, time: Duration) -> Result<(), Ended> {
-        let left = self.api.end.saturating_duration_since(Instant::now());
-        if self.stop.sleep(time.min(left)) {
-            return Err(Ended::Given("interrupted"));
+    fn wait(&self, duration: Duration) -> Result<(), WatchError> {
+        let remaining = self.api.deadline.saturating_duration_since(Instant::now());
+        if self.stop.sleep(duration.min(remaining)) {
+            return Err(WatchError::GaveUp("interrupted"));
         }
-        if time >= left { Err(Ended::Given("deadline")) } else { Ok(()) }
+        if duration >= remaining { Err(WatchError::GaveUp("deadline")) } else { Ok(()) }
     }
 
-    fn keep(&self) -> cli::Result<()> {
-        self.place.as_ref().map_or(Ok(()), |place| place.write(&self.kept))
+    fn save_state(&self) -> cli::Result<()> {
+        self.state_file.as_ref().map_or(Ok(()), |file| file.write(&self.saved))
     }
 
-    fn tell_tasks(&mut self, tasks: &[Task], out: &mut Out) -> cli::Result<()> {
+    fn report_task_changes(&mut self, tasks: &[TaskInstance], out: &mut Out) -> cli::Result<()> {
         for task in tasks {
-            let now = (task.state.clone(), task.try_number);
-            let place = (task.id.clone(), task.map_index);
-            let before = self.told.insert(place, now.clone());
-            if before.as_ref() != Some(&now) && (before.is_some() || now.0.is_some()) {
+            let current = (task.state.clone(), task.try_number);
+            let key = (task.id.clone(), task.map_index);
+            let previous = self.reported_tasks.insert(key, current.clone());
+            if previous.as_ref() != Some(&current) && (previous.is_some() || current.0.is_some()) {
                 let id = if task.map_index < 0 {
                     task.id.clone()
                 } else {
                     format!("{}[{}]", task.id, task.map_index)
                 };
-                self.record(Some(id), now.0, (now.1 > 0).then_some(now.1), task.times.clone(), out)?;
+                self.emit_state(
+                    Some(id),
+                    current.0,
+                    (current.1 > 0).then_some(current.1),
+                    task.times.clone(),
+                    out,
+                )?;
             }
         }
         Ok(())
     }
 
-    fn record(
+    fn emit_state(
         &self,
         task: Option<String>,
         state: Option<String>,
@@ -269,8 +287,8 @@ impl<'a> Watch<'a> {
     ) -> cli::Result<()> {
         out.emit(&DagState {
             at: cli::rfc3339(SystemTime::now()).to_string(),
-            dag: self.kept.dag.clone(),
-            run: self.kept.run.clone(),
+            dag: self.saved.dag.clone(),
+            run: self.saved.run.clone(),
             task,
             state,
             try_number,
@@ -291,82 +309,84 @@ mod tests {
 
     use super::*;
 
-    fn api(airflow: &TcpListener, stop: &Arc<StopSignal>) -> Api {
-        Api {
+    fn api(airflow: &TcpListener, stop: &Arc<StopSignal>) -> AirflowClient {
+        AirflowClient {
             http: http_client::Client::new(&http_client::Options::default()).unwrap().with_stop(stop),
-            base: format!("http://{}", airflow.local_addr().unwrap()),
+            base_url: format!("http://{}", airflow.local_addr().unwrap()),
             dag: "shop".into(),
-            attempt: Duration::from_secs(20),
-            end: Instant::now() + Duration::from_secs(20),
+            request_timeout: Duration::from_secs(20),
+            deadline: Instant::now() + Duration::from_secs(20),
         }
     }
 
-    fn args(more: &[&str]) -> Args {
-        Args::parse_from(["dag-watch", "--url", "http://a", "--dag", "shop"].iter().chain(more))
+    fn args(extra: &[&str]) -> Args {
+        Args::parse_from(["dag-watch", "--url", "http://a", "--dag", "shop"].iter().chain(extra))
     }
 
-    fn kept() -> Kept {
-        Kept { dag: "shop".into(), run: "r".into(), ..Kept::default() }
+    fn saved_state() -> RunState {
+        RunState { dag: "shop".into(), run: "r".into(), ..RunState::default() }
     }
 
     #[test]
-    fn a_question_is_waited_for_no_longer_when_the_end_is_asked_for() {
-        // It takes the call, and never says a word.
+    fn a_stop_request_interrupts_a_pending_request() {
+        // The listener accepts the connection, but never responds.
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-        let begun = Instant::now();
-        let stop =
-            StopSignal::on_signals().unwrap().with_deadline(Some(begun + Duration::from_millis(50))).unwrap();
+        let started_at = Instant::now();
+        let stop = StopSignal::on_signals()
+            .unwrap()
+            .with_deadline(Some(started_at + Duration::from_millis(50)))
+            .unwrap();
         let stop = Arc::new(stop);
         let (api, args) = (api(&silent, &stop), args(&["--run", "r"]));
-        let mut watch = Watch::new(&api, kept(), None, &stop, &args);
-        let ended = watch.ask(|watch| watch.api.run("r"), true);
-        assert!(matches!(ended, Err(Ended::Given("interrupted"))));
-        assert_eq!(watch.failed, 0);
+        let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
+        let result = watcher.with_retries(|watcher| watcher.api.get_run("r"), true);
+        assert!(matches!(result, Err(WatchError::GaveUp("interrupted"))));
+        assert_eq!(watcher.failed_polls, 0);
     }
 
     #[test]
-    fn a_run_whose_begin_nobody_confirmed_was_not_there_before() {
-        const KNOWN: &[u8] = b"HTTP/1.1 409 Conflict\r\ncontent-length: 0\r\n\r\n";
-        for (answers, attached) in [(vec![KNOWN], true), (vec![&KNOWN[..0], KNOWN], false)] {
+    fn a_conflict_after_a_lost_response_is_not_an_existing_run() {
+        const CONFLICT: &[u8] = b"HTTP/1.1 409 Conflict\r\ncontent-length: 0\r\n\r\n";
+        for (responses, attached) in [(vec![CONFLICT], true), (vec![&CONFLICT[..0], CONFLICT], false)] {
             let airflow = TcpListener::bind("127.0.0.1:0").unwrap();
             let stop = Arc::new(StopSignal::on_signals().unwrap());
             let (api, args) = (api(&airflow, &stop), args(&["--trigger"]));
-            let answering = std::thread::spawn(move || {
-                for answer in answers {
-                    let (mut call, _) = airflow.accept().unwrap();
-                    BufReader::new(&call).read_until(b'}', &mut Vec::new()).unwrap();
-                    call.write_all(answer).unwrap();
+            let server = std::thread::spawn(move || {
+                for response in responses {
+                    let (mut stream, _) = airflow.accept().unwrap();
+                    BufReader::new(&stream).read_until(b'}', &mut Vec::new()).unwrap();
+                    stream.write_all(response).unwrap();
                 }
             });
-            let mut watch = Watch::new(&api, kept(), None, &stop, &args);
-            assert!(watch.trigger().is_ok());
-            assert_eq!(watch.attached, attached);
-            answering.join().unwrap();
+            let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
+            assert!(watcher.trigger().is_ok());
+            assert_eq!(watcher.is_attached, attached);
+            server.join().unwrap();
         }
     }
 
     #[test]
-    fn a_run_that_waits_for_a_paused_dag_says_so_and_what_to_do() {
+    fn the_hint_names_a_paused_dag_and_how_to_resume() {
         let airflow = TcpListener::bind("127.0.0.1:0").unwrap();
         let stop = Arc::new(StopSignal::on_signals().unwrap());
         let api = api(&airflow, &stop);
-        let answering = std::thread::spawn(move || {
-            let (mut call, _) = airflow.accept().unwrap();
-            let mut asked = [0; 1024];
-            let length = call.read(&mut asked).unwrap();
-            call.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 18\r\n\r\n{\"is_paused\":true}").unwrap();
-            String::from_utf8_lossy(&asked[..length]).into_owned()
+        let server = std::thread::spawn(move || {
+            let (mut stream, _) = airflow.accept().unwrap();
+            let mut request = [0; 1024];
+            let length = stream.read(&mut request).unwrap();
+            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 18\r\n\r\n{\"is_paused\":true}").unwrap();
+            String::from_utf8_lossy(&request[..length]).into_owned()
         });
-        let (args, anew) = (args(&["--run", "r"]), args(&["--trigger"]));
-        let mut watch = Watch::new(&api, kept(), None, &stop, &args);
-        watch.look_for_pause(true);
-        assert!(answering.join().unwrap().starts_with("GET /dags/shop HTTP/1.1"));
-        assert!(watch.way_out().starts_with("airflow dags unpause shop; "));
-        watch.look_for_pause(false);
-        assert_eq!(watch.way_out(), "the run is still going on; run this again to continue");
-        watch.args = &anew;
+        let (args, trigger_args) = (args(&["--run", "r"]), args(&["--trigger"]));
+        let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
+        watcher.check_paused(true);
+        assert!(server.join().unwrap().starts_with("GET /dags/shop HTTP/1.1"));
+        assert!(watcher.resume_hint().starts_with("airflow dags unpause shop; "));
+        watcher.check_paused(false);
+        assert_eq!(watcher.resume_hint(), "the run is still going on; run this again to continue");
+        watcher.args = &trigger_args;
         assert_eq!(
-            watch.way_out(),
+            watcher.resume_hint(),
             "the run is still going on; to follow this run, use --run r instead of --trigger"
         );
     }
