@@ -1,4 +1,4 @@
-//! The reader's word for how many rows it keeps.
+//! Reads the consumer's acknowledgements (`--ack`) from standard input.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -7,74 +7,74 @@ use cli::{Context, Error};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 
-/// Standard input: on each line, how many rows the reader keeps.
+/// A reader of acknowledgements. Each line is the total number of rows that the consumer has stored.
 #[derive(Debug, Default)]
 pub(crate) struct Acks {
-    part: Vec<u8>,
+    partial_line: Vec<u8>,
     rows: u64,
-    ended: bool,
+    is_closed: bool,
 }
 
-/// A number has no more digits.
-const LINE_BYTES: usize = 32;
+/// The maximum length of an acknowledgement line, which holds one number.
+const MAX_LINE_BYTES: usize = 32;
 
 impl Acks {
-    /// So many rows were acknowledged before.
-    pub(crate) fn from(rows: u64) -> Self {
+    /// Starts with `rows` rows acknowledged by earlier runs.
+    pub(crate) fn starting_at(rows: u64) -> Self {
         Self { rows, ..Self::default() }
     }
 
-    /// What came so far; waits for more if asked to, until the reader or a
-    /// signal says something. None once the reader has left.
+    /// Returns the number of rows acknowledged so far. With `wait`, blocks until input or a signal arrives.
+    /// Returns `None` if the consumer has closed its end without acknowledging any row.
     pub(crate) fn read(&mut self, stop: &StopSignal, wait: bool) -> cli::Result<Option<u64>> {
-        let doing = "reading acknowledgements";
+        let context = "reading acknowledgements";
         let input = io::stdin();
         let mut wait = wait;
-        while !self.ended {
-            let mut wanted =
+        while !self.is_closed {
+            let mut poll_fds =
                 [PollFd::new(input.as_fd(), PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
-            let time = if wait { PollTimeout::NONE } else { PollTimeout::ZERO };
-            match poll(&mut wanted, time) {
+            let timeout = if wait { PollTimeout::NONE } else { PollTimeout::ZERO };
+            match poll(&mut poll_fds, timeout) {
                 Err(nix::errno::Errno::EINTR) => continue,
-                Err(error) => return Err(error).unavailable(doing),
-                Ok(_) if wanted[0].any() != Some(true) => break,
+                Err(error) => return Err(error).unavailable(context),
+                Ok(_) if poll_fds[0].any() != Some(true) => break,
                 Ok(_) => {}
             }
             let mut bytes = [0; 4096];
-            // Not through a buffer: what waits there is not seen by poll.
-            let count = nix::unistd::read(input.as_fd(), &mut bytes).unavailable(doing)?;
-            self.ended = count == 0;
-            self.take(bytes.get(..count).unwrap_or_default())?;
+            // Read unbuffered: `poll` does not see data that waits in a buffer.
+            let count = nix::unistd::read(input.as_fd(), &mut bytes).unavailable(context)?;
+            self.is_closed = count == 0;
+            self.feed(bytes.get(..count).unwrap_or_default())?;
             wait = false;
         }
-        Ok((!self.ended || self.rows > 0).then_some(self.rows))
+        Ok((!self.is_closed || self.rows > 0).then_some(self.rows))
     }
 
-    pub(crate) fn ended(&self) -> bool {
-        self.ended
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed
     }
 
-    fn take(&mut self, mut bytes: &[u8]) -> cli::Result<()> {
-        let doing = "reading acknowledgements";
+    fn feed(&mut self, mut bytes: &[u8]) -> cli::Result<()> {
+        let context = "reading acknowledgements";
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
-            self.part.extend_from_slice(&bytes[..end]);
+            self.partial_line.extend_from_slice(&bytes[..end]);
             bytes = &bytes[end + 1..];
-            let line = String::from_utf8_lossy(&self.part).trim().to_owned();
-            self.part.clear();
+            let line = String::from_utf8_lossy(&self.partial_line).trim().to_owned();
+            self.partial_line.clear();
             let rows: u64 = line.parse().map_err(|_| {
                 Error::invalid(
-                    doing,
+                    context,
                     format!("`{}` is not a number of rows", line.chars().take(32).collect::<String>()),
                 )
             })?;
             if rows < self.rows {
-                return Err(Error::invalid(doing, format!("{rows} rows after {}", self.rows)));
+                return Err(Error::invalid(context, format!("{rows} rows after {}", self.rows)));
             }
             self.rows = rows;
         }
-        self.part.extend_from_slice(bytes);
-        if self.part.len() > LINE_BYTES {
-            return Err(Error::invalid(doing, "a line is longer than a number"));
+        self.partial_line.extend_from_slice(bytes);
+        if self.partial_line.len() > MAX_LINE_BYTES {
+            return Err(Error::invalid(context, "a line is longer than a number"));
         }
         Ok(())
     }
@@ -85,14 +85,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_may_come_in_pieces_and_never_goes_back() {
+    fn accepts_split_lines_and_rejects_decreasing_counts() {
         let mut acks = Acks::default();
-        acks.take(b"1\n1").unwrap();
+        acks.feed(b"1\n1").unwrap();
         assert_eq!(acks.rows, 1);
-        acks.take(b"2\n").unwrap();
+        acks.feed(b"2\n").unwrap();
         assert_eq!(acks.rows, 12);
-        assert!(acks.take(b"11\n").is_err());
-        assert!(Acks::default().take(b"many\n").is_err());
-        assert!(Acks::default().take(&[b'1'; 40]).is_err());
+        assert!(acks.feed(b"11\n").is_err());
+        assert!(Acks::default().feed(b"many\n").is_err());
+        assert!(Acks::default().feed(&[b'1'; 40]).is_err());
     }
 }

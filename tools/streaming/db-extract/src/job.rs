@@ -1,4 +1,4 @@
-//! What is asked for, by arguments or by the document.
+//! Builds the validated job from the arguments or from a source of the pipeline document.
 
 use cli::Error;
 use database::{CdcOptions, ReadOptions, Url};
@@ -6,23 +6,23 @@ use pipeline::{SecretRef, Span};
 
 use crate::{Args, Mode};
 
-/// What is extracted.
+/// The validated settings of an extraction.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) url: Url,
     pub(crate) password: Option<String>,
-    pub(crate) wanted: ReadOptions,
+    pub(crate) query: ReadOptions,
     pub(crate) mode: Mode,
     pub(crate) overlap: Span,
-    /// How changes are captured.
-    pub(crate) follow: CdcOptions,
+    /// The change capture settings.
+    pub(crate) capture: CdcOptions,
 }
 
-/// What both arguments and documents say.
-struct Asked {
+/// The settings that either the arguments or the pipeline document provide.
+struct JobSpec {
     url: String,
     password: Option<SecretRef>,
-    wanted: ReadOptions,
+    query: ReadOptions,
     mode: Mode,
     overlap: Span,
     slot: Option<String>,
@@ -32,40 +32,39 @@ struct Asked {
 }
 
 impl Job {
-    pub(crate) fn of(args: &Args) -> cli::Result<Self> {
-        let asked = if let (Some(document), Some(step)) = (&args.pipeline, &args.step) {
-            let asked = of_document(document, step)?;
-            Asked { accept_gaps: asked.accept_gaps || args.accept_gaps, ..asked }
+    pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
+        let spec = if let (Some(document), Some(step)) = (&args.pipeline, &args.step) {
+            let spec = spec_from_document(document, step)?;
+            JobSpec { accept_gaps: spec.accept_gaps || args.accept_gaps, ..spec }
         } else {
-            of_arguments(args)
+            spec_from_args(args)
         };
-        let Asked { wanted, mode, overlap, .. } = asked;
-        let wrong = |why: &str| Error::invalid("reading arguments", why);
-        if mode == Mode::Incremental && wanted.cursor.is_empty() {
-            return Err(wrong("incremental reading needs a cursor").hint("--cursor updated_at,id"));
+        let JobSpec { query, mode, overlap, .. } = spec;
+        let invalid = |reason: &str| Error::invalid("reading arguments", reason);
+        if mode == Mode::Incremental && query.cursor.is_empty() {
+            return Err(invalid("incremental reading needs a cursor").hint("--cursor updated_at,id"));
         }
-        if mode != Mode::Incremental && (!wanted.cursor.is_empty() || overlap.ms > 0) {
-            return Err(wrong("--cursor and --overlap only apply to --mode incremental"));
+        if mode != Mode::Incremental && (!query.cursor.is_empty() || overlap.ms > 0) {
+            return Err(invalid("--cursor and --overlap only apply to --mode incremental"));
         }
-        let password = asked.password.map(|place| cli::read_secret(&place)).transpose()?;
-        let url = url_of(&asked.url)?;
+        let password = spec.password.map(|secret| cli::read_secret(&secret)).transpose()?;
+        let url = resolve_url(&spec.url)?;
         let (mut slot, mut publication) = (String::new(), String::new());
         if mode == Mode::Cdc {
             if args.state.is_none() {
-                return Err(wrong("change capture needs --state FILE to keep its position"));
+                return Err(invalid("change capture needs --state FILE to keep its position"));
             }
-            match (&url, asked.slot, asked.server_id) {
+            match (&url, spec.slot, spec.server_id) {
                 (Url::Postgres(_), Some(name), _) => {
-                    publication = asked.publication.unwrap_or_else(|| name.clone());
+                    publication = spec.publication.unwrap_or_else(|| name.clone());
                     slot = name;
                 }
                 (Url::Postgres(_), None, _) => {
-                    return Err(
-                        wrong("change capture from PostgreSQL needs a replication slot").hint("--slot NAME")
-                    );
+                    return Err(invalid("change capture from PostgreSQL needs a replication slot")
+                        .hint("--slot NAME"));
                 }
                 (Url::Mysql(_), _, None) => {
-                    return Err(wrong(
+                    return Err(invalid(
                         "change capture from MySQL needs a server id that no other replica uses",
                     )
                     .hint("--server-id N"));
@@ -73,46 +72,46 @@ impl Job {
                 _ => {}
             }
         }
-        let follow = CdcOptions {
+        let capture = CdcOptions {
             slot,
             publication,
-            server_id: asked.server_id.unwrap_or_default(),
+            server_id: spec.server_id.unwrap_or_default(),
             resume_from: None,
             columns: Vec::new(),
             accept_schema: args.accept_schema,
-            accept_gaps: asked.accept_gaps,
+            accept_gaps: spec.accept_gaps,
             until_now: args.until.is_some(),
             heartbeat: args.heartbeat.into(),
             max_slot_bytes: args.max_slot_bytes.map(|size| size.bytes),
         };
-        let wanted = ReadOptions { batch_rows: args.batch.min(args.rate.unwrap_or(u32::MAX)), ..wanted };
-        Ok(Self { url, password, wanted, mode, overlap, follow })
+        let query = ReadOptions { batch_rows: args.batch.min(args.rate.unwrap_or(u32::MAX)), ..query };
+        Ok(Self { url, password, query, mode, overlap, capture })
     }
 
-    /// What the state says it is of.
-    pub(crate) fn words(&self) -> String {
-        let ReadOptions { table, columns, cursor, .. } = &self.wanted;
-        let list = |name: &str, of: &[String]| match of {
+    /// Describes the job. The state file stores this text, and a run resumes only if it matches.
+    pub(crate) fn description(&self) -> String {
+        let ReadOptions { table, columns, cursor, .. } = &self.query;
+        let list = |name: &str, items: &[String]| match items {
             [] => String::new(),
-            of => format!(" {name} {}", of.join(",")),
+            items => format!(" {name} {}", items.join(",")),
         };
         let mode = match self.mode {
             Mode::Snapshot => "snapshot".to_owned(),
             Mode::Incremental => "incremental".to_owned(),
             Mode::Cdc => format!(
                 "cdc by {}",
-                [self.follow.slot.as_str(), "binlog"][usize::from(self.follow.slot.is_empty())]
+                [self.capture.slot.as_str(), "binlog"][usize::from(self.capture.slot.is_empty())]
             ),
         };
         format!("{mode} of {table} in {}{}{}", self.url, list("columns", columns), list("cursor", cursor))
     }
 }
 
-fn of_arguments(args: &Args) -> Asked {
-    Asked {
+fn spec_from_args(args: &Args) -> JobSpec {
+    JobSpec {
         url: args.url.clone().unwrap_or_default(),
         password: args.password.clone(),
-        wanted: ReadOptions {
+        query: ReadOptions {
             table: args.table.clone().unwrap_or_default(),
             columns: args.columns.clone(),
             cursor: args.cursor.clone(),
@@ -127,12 +126,12 @@ fn of_arguments(args: &Args) -> Asked {
     }
 }
 
-fn of_document(document: &cli::Input, step: &str) -> cli::Result<Asked> {
+fn spec_from_document(document: &cli::Input, step: &str) -> cli::Result<JobSpec> {
     let mut pipeline = document.parse_document(pipeline::parse)?;
-    let doing = format!("reading {document}");
+    let context = format!("reading {document}");
     let names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
     let source = pipeline.sources.into_iter().find(|source| source.name == step).ok_or_else(|| {
-        Error::invalid(&doing, format!("no source named {step}"))
+        Error::invalid(&context, format!("no source named {step}"))
             .hint(format!("there are: {}", names.join(", ")))
     })?;
     let mode = match source.mode {
@@ -141,17 +140,17 @@ fn of_document(document: &cli::Input, step: &str) -> cli::Result<Asked> {
         pipeline::Mode::Cdc => Mode::Cdc,
     };
     let database = pipeline.databases.remove(&source.from);
-    let database = database.ok_or_else(|| Error::invalid(doing, format!("no database {}", source.from)))?;
-    let wanted = ReadOptions {
+    let database = database.ok_or_else(|| Error::invalid(context, format!("no database {}", source.from)))?;
+    let query = ReadOptions {
         table: source.table,
         columns: source.columns,
         cursor: source.cursor,
         ..ReadOptions::default()
     };
-    Ok(Asked {
+    Ok(JobSpec {
         url: database.url,
         password: database.password,
-        wanted,
+        query,
         mode,
         overlap: source.overlap,
         slot: source.slot,
@@ -161,19 +160,20 @@ fn of_document(document: &cli::Input, step: &str) -> cli::Result<Asked> {
     })
 }
 
-/// A URL, or where it is found. Only one that is found elsewhere may hold a password.
-fn url_of(text: &str) -> cli::Result<Url> {
-    let secret = text.split_once(':').is_some_and(|(scheme, _)| matches!(scheme, "env" | "file"));
-    if !secret {
-        let doing = "reading the database's URL";
-        let url: Url = text.parse().map_err(|why: String| Error::invalid(doing, why))?;
+/// Parses a URL, or reads it from `env:NAME` or `file:PATH`. Only in the latter case may it contain a
+/// password.
+fn resolve_url(text: &str) -> cli::Result<Url> {
+    let is_secret = text.split_once(':').is_some_and(|(scheme, _)| matches!(scheme, "env" | "file"));
+    if !is_secret {
+        let context = "reading the database's URL";
+        let url: Url = text.parse().map_err(|reason: String| Error::invalid(context, reason))?;
         if url.has_password() {
-            return Err(Error::invalid(doing, "every user can see a password on the command line")
+            return Err(Error::invalid(context, "every user can see a password on the command line")
                 .hint("--password file:PATH or env:NAME"));
         }
         return Ok(url);
     }
-    let secret: SecretRef = text.parse().map_err(|why: String| Error::invalid("reading --url", why))?;
-    let found = cli::read_secret(&secret)?;
-    found.parse().map_err(|why: String| Error::invalid(format!("reading the URL in {secret}"), why))
+    let secret: SecretRef = text.parse().map_err(|reason: String| Error::invalid("reading --url", reason))?;
+    let resolved = cli::read_secret(&secret)?;
+    resolved.parse().map_err(|reason: String| Error::invalid(format!("reading the URL in {secret}"), reason))
 }

@@ -153,6 +153,9 @@
 //! `binlog_transaction_compression` are unpacked in memory. uuid and inet columns cannot be read from the log
 //! of `MariaDB`.
 
+// `Job` holds the validated options. `Extractor` (in `run`) reads batches from the `database` crate and
+// writes them to standard output, a file or `--into`. After each batch it saves a `Checkpoint` through
+// `State`; with `--ack`, only once `Acks` has confirmed the rows.
 mod ack;
 mod job;
 mod run;
@@ -267,14 +270,14 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let job = job::Job::of(args)?;
+    let job = job::Job::from_args(args)?;
     let mut counts = run::Counts::default();
-    let went = run::run(&job, args, out, &mut counts);
+    let result = run::run(&job, args, out, &mut counts);
     cli::verbose(counts.to_string());
-    let told = args.metrics.write(&counts.metrics());
-    let answer = went.and_then(|answer| told.map(|()| answer))?;
-    if let Some(column) = &counts.unseen {
-        cli::warn(format!("{}: rows whose {column} is null were not read", job.wanted.table));
+    let metrics_written = args.metrics.write(&counts.metrics());
+    let answer = result.and_then(|answer| metrics_written.map(|()| answer))?;
+    if let Some(column) = &counts.null_cursor_column {
+        cli::warn(format!("{}: rows whose {column} is null were not read", job.query.table));
     }
-    Ok(if counts.unseen.is_some() { Answer::No } else { answer })
+    Ok(if counts.null_cursor_column.is_some() { Answer::No } else { answer })
 }

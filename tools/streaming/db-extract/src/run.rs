@@ -1,4 +1,4 @@
-//! Rows out, then the state that knows of them.
+//! Runs the extraction: writes each batch of rows, and then the checkpoint that covers it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,20 +17,20 @@ use crate::job::Job;
 use crate::state::State;
 use crate::{Args, Mode};
 
-/// What became of the rows that were read.
+/// The row counts of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) out: u64,
-    /// In the overlap, and given before.
-    pub(crate) again: u64,
-    /// A column of the cursor that is null in some rows: nobody sees them.
-    pub(crate) unseen: Option<String>,
+    /// The rows in the overlap that were skipped because they were delivered earlier.
+    pub(crate) duplicates: u64,
+    /// A cursor column that is null in some rows. Those rows are never read.
+    pub(crate) null_cursor_column: Option<String>,
 }
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { out, again, .. } = self;
-        write!(f, "{} in = {out} out + {again} filtered (given before)", out + again)
+        let Self { out, duplicates, .. } = self;
+        write!(f, "{} in = {out} out + {duplicates} filtered (given before)", out + duplicates)
     }
 }
 
@@ -38,31 +38,35 @@ impl Counts {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 3] {
         [
-            ("db_extract_in_total", "Rows read.", (self.out + self.again) as f64),
+            ("db_extract_in_total", "Rows read.", (self.out + self.duplicates) as f64),
             ("db_extract_out_total", "Rows given.", self.out as f64),
-            ("db_extract_filtered_total", "Rows in the overlap that were given before.", self.again as f64),
+            (
+                "db_extract_filtered_total",
+                "Rows in the overlap that were given before.",
+                self.duplicates as f64,
+            ),
         ]
     }
 }
 
-/// Extracts what is asked for.
+/// Runs the job, resuming from the state file if there is one.
 pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) -> cli::Result {
-    let began = Instant::now();
-    let deadline = args.timeout.and_then(|limit| began.checked_add(limit.into()));
+    let started_at = Instant::now();
+    let deadline = args.timeout.and_then(|limit| started_at.checked_add(limit.into()));
     let stop = Arc::new(
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
-    let (state, kept) = match &args.state {
+    let (state, saved) = match &args.state {
         Some(path) => {
-            let (state, kept) = State::open(path)?;
-            (Some(state), kept)
+            let (state, saved) = State::open(path)?;
+            (Some(state), saved)
         }
         None => (None, None),
     };
-    let checkpoint = kept.unwrap_or_else(|| Checkpoint { of: job.words(), ..Checkpoint::default() });
-    if checkpoint.of != job.words() {
-        let why = format!("it belongs to the {}, not to the {}", checkpoint.of, job.words());
-        return Err(Error::invalid("continuing from the state", why).hint("remove it to start over"));
+    let checkpoint = saved.unwrap_or_else(|| Checkpoint { of: job.description(), ..Checkpoint::default() });
+    if checkpoint.of != job.description() {
+        let reason = format!("it belongs to the {}, not to the {}", checkpoint.of, job.description());
+        return Err(Error::invalid("continuing from the state", reason).hint("remove it to start over"));
     }
     let file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
     let into = match &state {
@@ -71,64 +75,88 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     };
     if checkpoint.done {
         cli::verbose("the snapshot is complete; remove the state to start over");
-        let handed = into.map_or(Ok(()), |into| batch_options::finish(into, &checkpoint, &stop, false));
-        return handed.map(|()| Answer::Yes);
+        let delivered = into.map_or(Ok(()), |into| batch_options::finish(into, &checkpoint, &stop, false));
+        return delivered.map(|()| Answer::Yes);
     }
-    let doing = format!("reading {} in {}", job.wanted.table, job.url);
-    let acks = args.ack.then(|| Acks::from(checkpoint.rows));
-    let mut run = Run { args, doing, out, file, into, state, checkpoint, acks, counts, late: 0, stop, began };
-    let went = if job.mode == Mode::Cdc { run.follow(job) } else { run.read(job).map(|()| Answer::Yes) };
-    let endless = job.mode == Mode::Cdc && args.until.is_none();
-    let handed = run
+    let context = format!("reading {} in {}", job.query.table, job.url);
+    let acks = args.ack.then(|| Acks::starting_at(checkpoint.rows));
+    let mut run = Extractor {
+        args,
+        context,
+        out,
+        file,
+        into,
+        state,
+        checkpoint,
+        acks,
+        counts,
+        unsaved_rows: 0,
+        stop,
+        started_at,
+    };
+    let result = if job.mode == Mode::Cdc {
+        run.capture_changes(job)
+    } else {
+        run.read_table(job).map(|()| Answer::Yes)
+    };
+    let is_unbounded = job.mode == Mode::Cdc && args.until.is_none();
+    let delivered = run
         .into
         .take()
-        .map_or(Ok(()), |into| batch_options::finish(into, &run.checkpoint, &run.stop, endless));
-    match (went, handed) {
-        (Err(error), Err(beside)) => {
-            cli::warn(beside.to_string());
+        .map_or(Ok(()), |into| batch_options::finish(into, &run.checkpoint, &run.stop, is_unbounded));
+    match (result, delivered) {
+        (Err(error), Err(delivery_error)) => {
+            cli::warn(delivery_error.to_string());
             Err(error)
         }
-        (went, handed) => went.and_then(|answer| handed.map(|()| answer)),
+        (result, delivered) => result.and_then(|answer| delivered.map(|()| answer)),
     }
 }
 
-fn open(job: &Job, from: &Checkpoint, goes_on: bool, patience: WaitPolicy) -> database::Result<Reader> {
+fn open_reader(
+    job: &Job,
+    checkpoint: &Checkpoint,
+    has_state: bool,
+    cancellation: WaitPolicy,
+) -> database::Result<Reader> {
     let scalar = |value: &serde_json::Value| serde_json::from_value(value.clone()).ok();
-    let after = from.position.as_ref().and_then(|position| position.iter().map(scalar).collect());
-    let remembers = job.mode == Mode::Incremental && (job.overlap.ms > 0 || goes_on);
-    let overlap = remembers.then(|| Overlap::new(job.overlap.ms, &from.seen)).transpose()?;
+    let after = checkpoint.position.as_ref().and_then(|position| position.iter().map(scalar).collect());
+    let tracks_overlap = job.mode == Mode::Incremental && (job.overlap.ms > 0 || has_state);
+    let overlap = tracks_overlap.then(|| Overlap::new(job.overlap.ms, &checkpoint.seen)).transpose()?;
     Reader::open(
         &job.url,
         job.password.as_deref(),
-        ReadOptions { after, overlap, wait_policy: patience, ..job.wanted.clone() },
+        ReadOptions { after, overlap, wait_policy: cancellation, ..job.query.clone() },
     )
 }
 
-/// The database's own words.
-fn told<T>(doing: &str, result: database::Result<T>) -> cli::Result<T> {
+/// Adds `context` to a database error, and keeps its hint.
+fn with_hint<T>(context: &str, result: database::Result<T>) -> cli::Result<T> {
     let hint = result.as_ref().err().and_then(|error| error.hint.clone());
-    result.context(doing).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
+    result.context(context).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
 }
 
-/// Whether the columns are what they were.
-fn compare(before: &Checkpoint, now: &[String], accept: bool) -> cli::Result<()> {
-    let known = !before.columns.is_empty() && !accept;
-    let Some(why) = database::describe_schema_change(&before.columns, now).filter(|_| known) else {
+/// Fails if the columns differ from those in the checkpoint, unless `accept` is set.
+fn check_schema(before: &Checkpoint, current: &[String], accept: bool) -> cli::Result<()> {
+    let should_compare = !before.columns.is_empty() && !accept;
+    let Some(reason) = database::describe_schema_change(&before.columns, current).filter(|_| should_compare)
+    else {
         return Ok(());
     };
-    let why = format!("schema_changed: {why}");
-    Err(Error::invalid("continuing from the state", why).hint(database::ACCEPT_SCHEMA_HINT))
+    let reason = format!("schema_changed: {reason}");
+    Err(Error::invalid("continuing from the state", reason).hint(database::ACCEPT_SCHEMA_HINT))
 }
 
-const HANDING: &str = "keeping rows for --into";
+const SPOOL_CONTEXT: &str = "keeping rows for --into";
 
-/// How long a table without changes is left alone.
-const IDLE: Duration = Duration::from_millis(500);
+/// The pause before polling again when a table has no changes.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-struct Run<'a> {
+/// Copies rows from the database to the output, and checkpoints the progress.
+struct Extractor<'a> {
     args: &'a Args,
-    /// What messages begin with.
-    doing: String,
+    /// The context that prefixes error messages.
+    context: String,
     out: &'a mut Out,
     file: Option<ResumableFile>,
     into: Option<Spool>,
@@ -136,174 +164,177 @@ struct Run<'a> {
     checkpoint: Checkpoint,
     acks: Option<Acks>,
     counts: &'a mut Counts,
-    /// How many rows were given since the state was kept.
-    late: u64,
+    /// The number of rows delivered since the last checkpoint.
+    unsaved_rows: u64,
     stop: Arc<StopSignal>,
-    began: Instant,
+    started_at: Instant,
 }
 
-impl Run<'_> {
-    /// A table, to its end.
-    fn read(&mut self, job: &Job) -> cli::Result<()> {
-        let doing = self.doing.clone();
-        let mut reader = told(&doing, open(job, &self.checkpoint, self.state.is_some(), self.patience()))?;
-        compare(&self.checkpoint, reader.columns(), self.args.accept_schema)?;
+impl Extractor<'_> {
+    /// Reads a table to its end, in snapshot or incremental mode.
+    fn read_table(&mut self, job: &Job) -> cli::Result<()> {
+        let context = self.context.clone();
+        let mut reader = with_hint(
+            &context,
+            open_reader(job, &self.checkpoint, self.state.is_some(), self.cancellation()),
+        )?;
+        check_schema(&self.checkpoint, reader.columns(), self.args.accept_schema)?;
         self.checkpoint.columns = reader.columns().to_vec();
         if self.state.is_some() && !reader.is_ordered() {
-            let why = "no unique columns: an interrupted read could not continue";
-            return Err(
-                Error::invalid(doing, why).hint("leave out --state, or give a --cursor of unique columns")
-            );
+            let reason = "no unique columns: an interrupted read could not continue";
+            return Err(Error::invalid(context, reason)
+                .hint("leave out --state, or give a --cursor of unique columns"));
         }
-        self.counts.unseen = told(&doing, reader.find_null_cursor_column())?;
-        let went = self.batches(job, &mut reader);
-        if self.late > 0 && !self.out.is_closed() {
-            self.keep_of(&reader)?;
+        self.counts.null_cursor_column = with_hint(&context, reader.find_null_cursor_column())?;
+        let result = self.read_batches(job, &mut reader);
+        if self.unsaved_rows > 0 && !self.out.is_closed() {
+            self.save_with_overlap(&reader)?;
         }
-        self.tell_of_the_future(job);
-        went
+        self.warn_if_cursor_in_future(job);
+        result
     }
 
-    /// One wrong clock hides all rows from here on.
-    fn tell_of_the_future(&self, job: &Job) {
+    /// Warns if the cursor is in the future: one row with a wrong clock hides all rows written after it.
+    fn warn_if_cursor_in_future(&self, job: &Job) {
         let position = self.checkpoint.position.as_ref().and_then(|position| position.first());
-        let (Some(column), Some(last)) = (job.wanted.cursor.first(), position.and_then(|at| at.as_str()))
+        let (Some(column), Some(last)) =
+            (job.query.cursor.first(), position.and_then(|value| value.as_str()))
         else {
             return;
         };
-        if self.state.is_some() && is_ahead(last, SystemTime::now()) {
+        if self.state.is_some() && is_in_future(last, SystemTime::now()) {
             cli::warn_with_hint(
                 format!(
                     "{}: the last {column} is {last}, in the future: rows with earlier times will be missed",
-                    self.doing
+                    self.context
                 ),
                 "correct that row's time, then `position` in the state",
             );
         }
     }
 
-    fn batches(&mut self, job: &Job, reader: &mut Reader) -> cli::Result<()> {
-        let doing = self.doing.clone();
+    fn read_batches(&mut self, job: &Job, reader: &mut Reader) -> cli::Result<()> {
+        let context = self.context.clone();
         let mut batch = Batch::default();
         loop {
-            let more = told(&doing, reader.next_batch(&mut batch))?;
-            self.give(&batch)?;
+            let has_more = with_hint(&context, reader.next_batch(&mut batch))?;
+            self.deliver(&batch)?;
             if self.out.is_closed() {
                 return Ok(());
             }
             if batch.position.is_some() {
                 self.checkpoint.position =
-                    batch.position.as_deref().map(positions).transpose().invalid(&doing)?;
+                    batch.position.as_deref().map(position_to_json).transpose().invalid(&context)?;
             }
-            self.checkpoint.done = !more && job.mode == Mode::Snapshot;
-            self.late += batch.rows;
-            let listed = reader.overlap().map_or(0, Overlap::rows) as u64;
-            if !more || is_due(self.late, listed) {
-                self.keep_of(reader)?;
+            self.checkpoint.done = !has_more && job.mode == Mode::Snapshot;
+            self.unsaved_rows += batch.rows;
+            let overlap_rows = reader.overlap().map_or(0, Overlap::rows) as u64;
+            if !has_more || is_checkpoint_due(self.unsaved_rows, overlap_rows) {
+                self.save_with_overlap(reader)?;
             }
             if self.into.as_ref().is_some_and(|into| !into.is_open()) {
                 return Ok(());
             }
-            if !more {
-                self.hang_up()?;
-                return self.wait();
+            if !has_more {
+                self.close_stdout()?;
+                return self.wait_for_acks();
             }
-            self.pace();
+            self.throttle();
             if self.stop.is_requested() {
-                return Err(Error::unavailable(doing, self.stop.reason()));
+                return Err(Error::unavailable(context, self.stop.reason()));
             }
         }
     }
 
-    /// Keeps the state behind the rows of a table.
-    fn keep_of(&mut self, reader: &Reader) -> cli::Result<()> {
-        self.late = 0;
+    /// Saves the checkpoint, with the reader's overlap rows.
+    fn save_with_overlap(&mut self, reader: &Reader) -> cli::Result<()> {
+        self.unsaved_rows = 0;
         self.checkpoint.seen = reader.overlap().map(Overlap::seen).unwrap_or_default();
-        self.keep().map(drop)
+        self.save_checkpoint().map(drop)
     }
 
-    /// A table's rows and changes, until a signal comes or all is read that was there.
-    fn follow(&mut self, job: &Job) -> cli::Result {
-        let doing = self.doing.clone();
+    /// Delivers the existing rows and then the changes, until a signal arrives or `--until now` is reached.
+    fn capture_changes(&mut self, job: &Job) -> cli::Result {
+        let context = self.context.clone();
         let from = self.checkpoint.log.clone();
-        let wanted = ReadOptions { wait_policy: self.patience(), ..job.wanted.clone() };
+        let query = ReadOptions { wait_policy: self.cancellation(), ..job.query.clone() };
         let columns = self.checkpoint.columns.clone();
-        let follow = CdcOptions { resume_from: from.clone(), columns, ..job.follow.clone() };
+        let capture = CdcOptions { resume_from: from.clone(), columns, ..job.capture.clone() };
         let mut changes =
-            told(&doing, ChangeStream::open(&job.url, job.password.as_deref(), wanted, follow))?;
+            with_hint(&context, ChangeStream::open(&job.url, job.password.as_deref(), query, capture))?;
         if from.is_none() {
-            // A slot that is made from here on is ours.
+            // Save the state first, to record that a slot created from here on belongs to this job.
             self.checkpoint.log = Some(LogPosition::default());
             match (&mut self.into, &self.state) {
-                (Some(into), _) => into.seal(&self.checkpoint).context(HANDING)?,
-                (None, Some(state)) => state.keep(&self.checkpoint)?,
+                (Some(into), _) => into.seal(&self.checkpoint).context(SPOOL_CONTEXT)?,
+                (None, Some(state)) => state.save(&self.checkpoint)?,
                 (None, None) => {}
             }
         }
         let mut batch = Batch::default();
         loop {
-            let got = match changes.next_batch(&mut batch) {
-                Err(error) if error.code == Some("interrupted") => return self.stopped(),
-                got => told(&doing, got)?,
+            let status = match changes.next_batch(&mut batch) {
+                Err(error) if error.code == Some("interrupted") => return self.interrupted_result(),
+                status => with_hint(&context, status)?,
             };
-            self.give(&batch)?;
+            self.deliver(&batch)?;
             if self.out.is_closed() {
                 return Ok(Answer::Yes);
             }
-            if got == PollStatus::End {
-                self.hang_up()?;
+            if status == PollStatus::End {
+                self.close_stdout()?;
             }
-            let kept = if let Some(place) = batch.log_position.take() {
-                self.checkpoint.log = Some(place);
+            let is_saved = if let Some(position) = batch.log_position.take() {
+                self.checkpoint.log = Some(position);
                 self.checkpoint.columns = changes.columns().to_vec();
-                let kept = self.keep()?;
-                self.wait()?;
-                kept
+                let is_saved = self.save_checkpoint()?;
+                self.wait_for_acks()?;
+                is_saved
             } else {
                 self.into
                     .as_mut()
                     .map_or(Ok(false), |into| into.seal_if_due(&self.checkpoint))
-                    .context(HANDING)?
+                    .context(SPOOL_CONTEXT)?
             };
-            // The slot has no memory of what it gave and was not told is safe.
-            if let Some(place) = self.checkpoint.log.as_ref().filter(|_| kept) {
-                told(&doing, changes.confirm(place))?;
+            // Confirm only saved positions: the slot cannot send confirmed changes again.
+            if let Some(position) = self.checkpoint.log.as_ref().filter(|_| is_saved) {
+                with_hint(&context, changes.confirm(position))?;
             }
             if self.into.as_ref().is_some_and(|into| !into.is_open()) {
                 return Ok(Answer::Yes);
             }
-            match got {
+            match status {
                 PollStatus::End => return Ok(Answer::Yes),
                 PollStatus::OverLimit(bytes) => {
                     cli::warn_with_hint(
                         format!(
-                            "{doing}: slot_bytes: all changes are read, but the database still keeps {bytes} bytes of its log"
+                            "{context}: slot_bytes: all changes are read, but the database still keeps {bytes} bytes of its log"
                         ),
                         "an open transaction keeps it: see pg_stat_activity",
                     );
                     return Ok(Answer::No);
                 }
-                PollStatus::More => self.pace(),
-                PollStatus::Idle => drop(self.stop.sleep(IDLE)),
+                PollStatus::More => self.throttle(),
+                PollStatus::Idle => drop(self.stop.sleep(IDLE_POLL_INTERVAL)),
             }
             if self.stop.is_requested() {
-                return self.stopped();
+                return self.interrupted_result();
             }
         }
     }
 
-    /// A signal ends what has no end. What was given since the last whole
-    /// transaction is cut off or given again.
-    fn stopped(&self) -> cli::Result {
-        let begun = self.checkpoint.log.as_ref().is_some_and(|place| place.at.is_some());
-        if begun && self.args.until.is_none() && !self.stop.is_timed_out() {
+    /// Returns the result of an interrupted change capture; without `--until`, a signal is its normal end.
+    /// The next run truncates or repeats the rows after the last complete transaction.
+    fn interrupted_result(&self) -> cli::Result {
+        let has_log_position = self.checkpoint.log.as_ref().is_some_and(|position| position.at.is_some());
+        if has_log_position && self.args.until.is_none() && !self.stop.is_timed_out() {
             return Ok(Answer::Yes);
         }
-        Err(Error::unavailable(&self.doing, self.stop.reason()))
+        Err(Error::unavailable(&self.context, self.stop.reason()))
     }
 
-    /// The database is waited for until a signal comes or time is up.
-    fn patience(&self) -> WaitPolicy {
+    /// Returns the check that cancels a wait for the database on a signal or at the deadline.
+    fn cancellation(&self) -> WaitPolicy {
         let stop = Arc::clone(&self.stop);
         WaitPolicy::until(move || match (stop.is_requested(), stop.is_timed_out()) {
             (false, _) => None,
@@ -312,21 +343,21 @@ impl Run<'_> {
         })
     }
 
-    /// No more rows than asked for.
-    fn pace(&self) {
+    /// Sleeps as long as needed to stay within `--rate`.
+    fn throttle(&self) {
         if let Some(rate) = self.args.rate {
-            let due = Duration::from_secs_f64(counted(self.counts.out) / f64::from(rate));
-            self.stop.sleep(due.saturating_sub(self.began.elapsed()));
+            let due = Duration::from_secs_f64(rows_to_f64(self.counts.out) / f64::from(rate));
+            self.stop.sleep(due.saturating_sub(self.started_at.elapsed()));
         }
     }
 
-    /// Hands rows to whoever reads them, as safely as can be.
-    fn give(&mut self, batch: &Batch) -> cli::Result<()> {
+    /// Writes a batch to the output. With a state file, waits until the rows are on disk or have been read.
+    fn deliver(&mut self, batch: &Batch) -> cli::Result<()> {
         for warning in &batch.warnings {
-            cli::warn_with_hint(format!("{}: {}", self.doing, warning.message), &warning.hint);
+            cli::warn_with_hint(format!("{}: {}", self.context, warning.message), &warning.hint);
         }
         if let Some(into) = &mut self.into {
-            into.write(&batch.lines, batch.rows).context(HANDING)?;
+            into.write(&batch.lines, batch.rows).context(SPOOL_CONTEXT)?;
         } else if let Some(file) = &mut self.file {
             file.write(&batch.lines)?;
             if self.state.is_some() {
@@ -337,60 +368,61 @@ impl Run<'_> {
         } else {
             self.out.write(&batch.lines)?;
             self.out.flush()?;
-            // What the reader leaves in the pipe when it goes was not given.
+            // Rows left in the pipe by a reader that exits are not delivered.
             if self.state.is_some() && self.acks.is_none() {
                 self.out.wait_until_consumed()?;
             }
         }
         self.counts.out += batch.rows;
-        self.counts.again += batch.duplicates;
+        self.counts.duplicates += batch.duplicates;
         self.checkpoint.rows += batch.rows;
         self.checkpoint.bytes += batch.lines.len() as u64;
         Ok(())
     }
 
-    /// Keeps the state behind the rows; false if that waits until there are more.
-    fn keep(&mut self) -> cli::Result<bool> {
+    /// Saves the checkpoint of the delivered rows. Returns false if `--into` defers it until the batch has
+    /// more rows.
+    fn save_checkpoint(&mut self) -> cli::Result<bool> {
         if let Some(into) = &mut self.into {
-            return into.mark(&self.checkpoint).context(HANDING);
+            return into.mark(&self.checkpoint).context(SPOOL_CONTEXT);
         }
         let Some(state) = &mut self.state else { return Ok(true) };
         match &mut self.acks {
-            None => state.keep(&self.checkpoint)?,
+            None => state.save(&self.checkpoint)?,
             Some(acks) => {
-                state.wait(self.checkpoint.clone());
+                state.save_after_ack(self.checkpoint.clone());
                 if let Some(rows) = acks.read(&self.stop, false)? {
-                    state.acknowledged(rows)?;
+                    state.acknowledge(rows)?;
                 }
             }
         }
         Ok(true)
     }
 
-    /// Nothing more comes: a reader that acknowledges learns it before it is waited for.
-    fn hang_up(&self) -> cli::Result<()> {
+    /// With `--ack`, closes standard output, so that the consumer sees the end before this run waits for it.
+    fn close_stdout(&self) -> cli::Result<()> {
         if self.acks.is_none() {
             return Ok(());
         }
-        let doing = "closing standard output";
-        let nothing = std::fs::File::options().write(true).open("/dev/null").context(doing)?;
-        nix::unistd::dup2_stdout(nothing).unavailable(doing)
+        let context = "closing standard output";
+        let dev_null = std::fs::File::options().write(true).open("/dev/null").context(context)?;
+        nix::unistd::dup2_stdout(dev_null).unavailable(context)
     }
 
-    /// Waits until every row is acknowledged, a signal comes or time is up.
-    fn wait(&mut self) -> cli::Result<()> {
+    /// Waits until every row is acknowledged, a signal arrives or the deadline passes.
+    fn wait_for_acks(&mut self) -> cli::Result<()> {
         let (Some(acks), Some(state)) = (&mut self.acks, &mut self.state) else { return Ok(()) };
-        let doing = "waiting for acknowledgements";
-        while let Some(rows) = state.waits_for() {
+        let context = "waiting for acknowledgements";
+        while let Some(rows) = state.awaited_rows() {
             let acked = acks.read(&self.stop, true)?;
-            state.acknowledged(acked.unwrap_or_default())?;
-            let (left, stopped) = (acks.ended(), self.stop.is_requested());
-            if state.waits_for().is_some() && (left || stopped) {
+            state.acknowledge(acked.unwrap_or_default())?;
+            let (is_closed, is_stopped) = (acks.is_closed(), self.stop.is_requested());
+            if state.awaited_rows().is_some() && (is_closed || is_stopped) {
                 let acked = acked.unwrap_or_default();
-                let why = if left { "partial: the reader left" } else { self.stop.reason() };
+                let reason = if is_closed { "partial: the reader left" } else { self.stop.reason() };
                 return Err(Error::unavailable(
-                    doing,
-                    format!("{why}; {acked} of {rows} rows are confirmed"),
+                    context,
+                    format!("{reason}; {acked} of {rows} rows are confirmed"),
                 )
                 .hint("the next run sends the others again"));
             }
@@ -399,23 +431,23 @@ impl Run<'_> {
     }
 }
 
-/// Whether a time is more than a day from now: no clock is so far ahead by the time zone alone.
-fn is_ahead(time: &str, now: SystemTime) -> bool {
+/// Whether a time is more than a day after `now`, which no time zone can explain.
+fn is_in_future(time: &str, now: SystemTime) -> bool {
     values::time::parse_system_time(time).is_some_and(|time| time > now + Duration::from_hours(24))
 }
 
-fn positions(position: &[Scalar]) -> Result<Vec<serde_json::Value>, serde_json::Error> {
+fn position_to_json(position: &[Scalar]) -> Result<Vec<serde_json::Value>, serde_json::Error> {
     position.iter().map(serde_json::to_value).collect()
 }
 
-/// Whether a state that lists so many rows is written, so many rows after the last one: the more it
-/// lists the more seldom, so that this costs no more than reading.
-fn is_due(late: u64, listed: u64) -> bool {
-    late >= listed / 4
+/// Whether a checkpoint is due. The more overlap rows it lists, the less often it is written, so that writing
+/// it costs no more than reading the rows.
+fn is_checkpoint_due(unsaved_rows: u64, overlap_rows: u64) -> bool {
+    unsaved_rows >= overlap_rows / 4
 }
 
 #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
-fn counted(rows: u64) -> f64 {
+fn rows_to_f64(rows: u64) -> f64 {
     rows as f64
 }
 
@@ -424,20 +456,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_may_be_ahead_by_hours_but_not_by_years() {
+    fn detects_a_cursor_more_than_a_day_in_the_future() {
         let now = values::time::parse_system_time("2026-03-02T10:00:00Z").unwrap();
-        assert!(is_ahead("2062-03-02 10:01:00", now) && !is_ahead("2026-03-02 23:59:59", now));
-        assert!(!is_ahead("no time", now));
+        assert!(is_in_future("2062-03-02 10:01:00", now) && !is_in_future("2026-03-02 23:59:59", now));
+        assert!(!is_in_future("no time", now));
     }
 
     #[test]
-    fn what_is_written_of_rows_with_one_time_grows_as_they_do() {
+    fn checkpoint_writes_grow_linearly_with_rows_of_one_timestamp() {
         let written = |rows: u64| {
-            let (mut late, mut lines) = (0, 0);
-            for listed in (500..=rows).step_by(500) {
-                late += 500;
-                if is_due(late, listed) {
-                    (late, lines) = (0, lines + listed);
+            let (mut unsaved_rows, mut lines) = (0, 0);
+            for overlap_rows in (500..=rows).step_by(500) {
+                unsaved_rows += 500;
+                if is_checkpoint_due(unsaved_rows, overlap_rows) {
+                    (unsaved_rows, lines) = (0, lines + overlap_rows);
                 }
             }
             lines

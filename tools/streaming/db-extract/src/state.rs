@@ -1,4 +1,4 @@
-//! The state file: which rows were given.
+//! The `--state` file, which records the rows that were delivered.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -6,61 +6,61 @@ use std::path::{Path, PathBuf};
 use cli::{Context, Error};
 use streaming_records::Checkpoint;
 
-/// A million rows of an overlap, and some.
-const LIMIT_BYTES: u64 = 1 << 28;
-/// The newest form of a state.
+/// The maximum size of a state file, enough for more than a million overlap rows.
+const MAX_STATE_BYTES: u64 = 1 << 28;
+/// The newest state format version that this release reads.
 const VERSION: u64 = 1;
 
-/// The state file, held against other runs.
+/// The state file, locked against concurrent runs.
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) path: PathBuf,
     pub(crate) lock: files::Lock,
-    /// Written when their rows are acknowledged, oldest first.
-    waiting: VecDeque<Checkpoint>,
+    /// The checkpoints whose rows are not acknowledged yet, oldest first.
+    pending: VecDeque<Checkpoint>,
 }
 
 impl State {
-    /// Takes hold of it; with what was kept there, if anything was.
+    /// Locks the state file, and returns its checkpoint if it exists.
     pub(crate) fn open(path: &Path) -> cli::Result<(Self, Option<Checkpoint>)> {
         let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
-        let this = Self { path: path.to_owned(), lock, waiting: VecDeque::new() };
-        let doing = format!("reading {}", path.display());
-        if !path.try_exists().context(&doing)? {
-            return Ok((this, None));
+        let state = Self { path: path.to_owned(), lock, pending: VecDeque::new() };
+        let context = format!("reading {}", path.display());
+        if !path.try_exists().context(&context)? {
+            return Ok((state, None));
         }
-        let text = files::read_versioned(path, LIMIT_BYTES, VERSION).context("reading the state")?;
-        let kept = serde_json::from_slice(&text).map_err(|error| {
-            Error::invalid(&doing, format!("not a state file of db-extract: {error}"))
+        let text = files::read_versioned(path, MAX_STATE_BYTES, VERSION).context("reading the state")?;
+        let checkpoint = serde_json::from_slice(&text).map_err(|error| {
+            Error::invalid(&context, format!("not a state file of db-extract: {error}"))
                 .hint("use another file to start over")
         })?;
-        Ok((this, Some(kept)))
+        Ok((state, Some(checkpoint)))
     }
 
-    /// Rows are given.
-    pub(crate) fn keep(&self, checkpoint: &Checkpoint) -> cli::Result<()> {
-        let doing = "writing the state";
-        let mut line = serde_json::to_vec(checkpoint).invalid(doing)?;
+    /// Atomically replaces the state file with this checkpoint.
+    pub(crate) fn save(&self, checkpoint: &Checkpoint) -> cli::Result<()> {
+        let context = "writing the state";
+        let mut line = serde_json::to_vec(checkpoint).invalid(context)?;
         line.push(b'\n');
-        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).context(doing)
+        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).context(context)
     }
 
-    /// Rows are given once they are acknowledged.
-    pub(crate) fn wait(&mut self, checkpoint: Checkpoint) {
-        self.waiting.push_back(checkpoint);
+    /// Queues a checkpoint, to be saved once its rows are acknowledged.
+    pub(crate) fn save_after_ack(&mut self, checkpoint: Checkpoint) {
+        self.pending.push_back(checkpoint);
     }
 
-    /// So many rows are acknowledged.
-    pub(crate) fn acknowledged(&mut self, rows: u64) -> cli::Result<()> {
+    /// Saves the newest pending checkpoint that `rows` acknowledged rows cover.
+    pub(crate) fn acknowledge(&mut self, rows: u64) -> cli::Result<()> {
         let mut last = None;
-        while self.waiting.front().is_some_and(|checkpoint| checkpoint.rows <= rows) {
-            last = self.waiting.pop_front();
+        while self.pending.front().is_some_and(|checkpoint| checkpoint.rows <= rows) {
+            last = self.pending.pop_front();
         }
-        last.map_or(Ok(()), |checkpoint| self.keep(&checkpoint))
+        last.map_or(Ok(()), |checkpoint| self.save(&checkpoint))
     }
 
-    /// The rows up to here, if they are not acknowledged.
-    pub(crate) fn waits_for(&self) -> Option<u64> {
-        self.waiting.back().map(|checkpoint| checkpoint.rows)
+    /// Returns the row count that must be acknowledged, or `None` if no checkpoint is pending.
+    pub(crate) fn awaited_rows(&self) -> Option<u64> {
+        self.pending.back().map(|checkpoint| checkpoint.rows)
     }
 }
