@@ -53,8 +53,10 @@
 //! while real messages wait among them. To find out, kafka-lag reads one message of each partition that is
 //! behind. It commits nothing and joins no group.
 
-mod ask;
-mod judge;
+// `Monitor` runs the checks. For each one, `LagQuery` (in `query`) fetches offsets and message times from the
+// brokers and returns `Lag` records, and `evaluate` compares them with the `Limits`.
+mod evaluate;
+mod query;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -67,8 +69,8 @@ use kafka_options::BrokerArgs;
 use pipeline::{Engine, Pipeline};
 use process::StopSignal;
 
-use crate::ask::Question;
-use crate::judge::Limits;
+use crate::evaluate::Limits;
+use crate::query::LagQuery;
 
 #[derive(Parser)]
 #[command(group(clap::ArgGroup::new("whose").required(true).multiple(true)))]
@@ -117,38 +119,41 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
     let watch = document.as_ref().map(|document| document.watch.clone()).unwrap_or_default();
     let limits = Limits {
-        max: args.max.or(watch.lag_max),
+        max_lag: args.max.or(watch.lag_max),
         max_age: args.max_age.map(Duration::from),
         freshness: args.freshness.map(Duration::from).or(watch.freshness.map(Duration::from)),
     };
-    let of_document = limits.max.is_some() && args.max.is_none();
-    let lasting = args.lasting.map(Duration::from);
-    let lasting = lasting.or(of_document.then_some(watch.lag_for.into())).unwrap_or_default();
-    let groups = groups(args, document.as_ref())?;
-    let question = Question { groups, topics: args.topics.clone(), newest: limits.freshness.is_some() };
+    let is_max_from_document = limits.max_lag.is_some() && args.max.is_none();
+    let hold_duration = args.lasting.map(Duration::from);
+    let hold_duration =
+        hold_duration.or(is_max_from_document.then_some(watch.lag_for.into())).unwrap_or_default();
+    let groups = selected_groups(args, document.as_ref())?;
+    let query =
+        LagQuery { groups, topics: args.topics.clone(), include_newest_age: limits.freshness.is_some() };
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.unavailable("catching signals")?);
-    let ended = Arc::clone(&stop);
-    let connection = connection.with_stop_check(move || ended.is_requested());
-    let looks = Looks { question, limits, lasting, every: args.watch.map(Duration::from), stop };
-    looks.run(&connection, out)
+    let cancel = Arc::clone(&stop);
+    let connection = connection.with_stop_check(move || cancel.is_requested());
+    let monitor =
+        Monitor { query, limits, hold_duration, watch_interval: args.watch.map(Duration::from), stop };
+    monitor.run(&connection, out)
 }
 
-/// Whose lag is asked for; none for everybody's.
-fn groups(args: &Args, document: Option<&Pipeline>) -> cli::Result<Vec<String>> {
+/// Returns the consumer groups to check. An empty list means all groups.
+fn selected_groups(args: &Args, document: Option<&Pipeline>) -> cli::Result<Vec<String>> {
     let Some(document) = document.filter(|_| args.groups.is_empty() && !args.all) else {
         return Ok(args.groups.clone());
     };
     let steps = || document.windows.iter().filter(|step| step.engine == Engine::Native);
-    let named = steps().filter(|step| args.step.as_ref().is_none_or(|name| *name == step.name));
-    let groups: Vec<_> = named.map(|step| document.consumer_group(step)).collect();
+    let selected = steps().filter(|step| args.step.as_ref().is_none_or(|name| *name == step.name));
+    let groups: Vec<_> = selected.map(|step| document.consumer_group(step)).collect();
     if groups.is_empty() {
-        let there: Vec<_> = steps().map(|step| step.name.as_str()).collect();
+        let step_names: Vec<_> = steps().map(|step| step.name.as_str()).collect();
         let error = Error::invalid(
             "reading the pipeline document",
             "no such step reads topics with a consumer group",
         );
-        return Err(match there.as_slice() {
+        return Err(match step_names.as_slice() {
             [] => error.hint("--group NAME"),
             steps => error.hint(format!("there are: {}", steps.join(", "))),
         });
@@ -156,26 +161,27 @@ fn groups(args: &Args, document: Option<&Pipeline>) -> cli::Result<Vec<String>> 
     Ok(groups)
 }
 
-/// One look, or many.
-struct Looks {
-    question: Question,
+/// Checks the lag once, or repeatedly with `--watch` or `--for`.
+struct Monitor {
+    query: LagQuery,
     limits: Limits,
-    lasting: Duration,
-    every: Option<Duration>,
+    /// The time for which a limit must stay exceeded before it is reported.
+    hold_duration: Duration,
+    watch_interval: Option<Duration>,
     stop: Arc<StopSignal>,
 }
 
-impl Looks {
+impl Monitor {
     fn run(&self, connection: &Connection, out: &mut Out) -> cli::Result {
-        let mut since = None;
+        let mut exceeded_since = None;
         loop {
             let mut steps = StepReporter::new(out);
-            let records = match self.question.ask(connection) {
+            let records = match self.query.fetch(connection) {
                 Ok(records) => records,
-                Err(error) if self.every.is_some() && error.code() == "network" => {
+                Err(error) if self.watch_interval.is_some() && error.code() == "network" => {
                     cli::warn(format!("asking the brokers: {error}"));
-                    if self.rest(out) {
-                        return self.ended();
+                    if self.wait_for_next_check(out) {
+                        return self.interrupted_result();
                     }
                     continue;
                 }
@@ -186,38 +192,40 @@ impl Looks {
             };
             records.iter().try_for_each(|record| out.emit(record))?;
             out.flush()?;
-            let lost = judge::lost(&records);
-            let over = judge::over(&records, self.limits);
-            let began = *since.get_or_insert_with(Instant::now);
-            if over.is_empty() {
-                since = None;
+            let lost = evaluate::data_loss_warnings(&records);
+            let violations = evaluate::limit_violations(&records, self.limits);
+            let started_at = *exceeded_since.get_or_insert_with(Instant::now);
+            if violations.is_empty() {
+                exceeded_since = None;
             }
-            let lasted = !over.is_empty() && began.elapsed() >= self.lasting;
-            if lasted || !lost.is_empty() {
-                lost.iter().chain(over.iter().filter(|_| lasted)).for_each(cli::warn);
+            let has_persisted = !violations.is_empty() && started_at.elapsed() >= self.hold_duration;
+            if has_persisted || !lost.is_empty() {
+                lost.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
                 return Ok(Answer::No);
             }
-            if over.is_empty() && self.every.is_none() {
+            if violations.is_empty() && self.watch_interval.is_none() {
                 return Ok(Answer::Yes);
             }
-            if self.rest(out) {
-                return self.ended();
+            if self.wait_for_next_check(out) {
+                return self.interrupted_result();
             }
         }
     }
 
-    /// A signal ends a watch; whether something lasts is not known then.
-    fn ended(&self) -> cli::Result {
-        match self.every {
+    /// Returns the result of an interrupted run. A signal is the normal end of `--watch`; in all other cases
+    /// it is unknown whether a limit would have stayed exceeded.
+    fn interrupted_result(&self) -> cli::Result {
+        match self.watch_interval {
             Some(_) if !self.stop.is_timed_out() => Ok(Answer::Yes),
             _ => Err(Error::unavailable("watching", self.stop.reason())),
         }
     }
 
-    /// Waits for the next look; true if there is none.
-    fn rest(&self, out: &Out) -> bool {
-        // So often that the limit's time is met to a twentieth.
-        let often = (self.lasting / 20).clamp(Duration::from_millis(100), Duration::from_secs(10));
-        self.stop.sleep(self.every.unwrap_or(often)) || out.is_closed()
+    /// Sleeps until the next check. Returns true if the run must stop instead.
+    fn wait_for_next_check(&self, out: &Out) -> bool {
+        // Check often enough to measure the `--for` duration to within a twentieth.
+        let default_interval =
+            (self.hold_duration / 20).clamp(Duration::from_millis(100), Duration::from_secs(10));
+        self.stop.sleep(self.watch_interval.unwrap_or(default_interval)) || out.is_closed()
     }
 }

@@ -1,0 +1,236 @@
+//! Queries the brokers for committed offsets, partition bounds and message timestamps.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use kafka::{Cluster, Connection, Consumer, Error, Event, Isolation, Result, TopicPartition};
+use streaming_records::Lag;
+
+use crate::evaluate::{PartitionOffsets, Probe, compute_lag};
+
+/// The consumer groups and topics whose lag is requested.
+pub(crate) struct LagQuery {
+    /// The groups to check; empty means all groups.
+    pub(crate) groups: Vec<String>,
+    /// The topics to check; empty means those in which the group has committed offsets.
+    pub(crate) topics: Vec<String>,
+    /// Whether to fetch the age of each partition's newest message.
+    pub(crate) include_newest_age: bool,
+}
+
+/// Distances from the end offset, tried in turn, at which the search for the newest message starts.
+/// Transaction markers may follow that message.
+const LOOKBACK_OFFSETS: [i64; 3] = [16, 1024, 1 << 16];
+
+impl LagQuery {
+    /// Returns a record for each group and partition, retrying transient errors.
+    pub(crate) fn fetch(&self, connection: &Connection) -> Result<Vec<Lag>> {
+        with_retries(connection, || self.fetch_once(connection))
+    }
+
+    fn fetch_once(&self, connection: &Connection) -> Result<Vec<Lag>> {
+        let cluster = connection.cluster()?;
+        let mut partitions = Vec::new();
+        if self.topics.is_empty() {
+            partitions.extend(cluster.topics()?.iter().flat_map(kafka::Topic::topic_partitions));
+        }
+        for name in &self.topics {
+            partitions.extend(cluster.wait_for_topic(name)?.topic_partitions());
+        }
+        let groups = match self.groups.as_slice() {
+            [] => {
+                let names = cluster.groups()?.into_iter().map(|group| group.name);
+                names.filter(|name| !name.starts_with(kafka::BATCH_GROUP_PREFIX)).collect()
+            }
+            names => names.to_vec(),
+        };
+        let mut records = Vec::new();
+        for group in &groups {
+            records.extend(self.fetch_group(connection, &cluster, group, &partitions)?);
+        }
+        Ok(records)
+    }
+
+    fn fetch_group(
+        &self,
+        connection: &Connection,
+        cluster: &Cluster,
+        group: &str,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Lag>> {
+        let committed = cluster.committed(group, partitions)?;
+        if committed.is_empty() && !self.groups.is_empty() {
+            // A group without committed offsets still exists if it has members.
+            cluster.group(group)?;
+        }
+        let consumed_topics: BTreeSet<&str> =
+            committed.keys().map(|partition| partition.topic.as_str()).collect();
+        let is_explicit = !self.topics.is_empty() && !self.groups.is_empty();
+        let partitions: Vec<_> = partitions
+            .iter()
+            .filter(|partition| is_explicit || consumed_topics.contains(partition.topic.as_str()))
+            .cloned()
+            .collect();
+        // Fetch the end offsets before reading messages, so that messages written in between do not count as
+        // lag.
+        let end_offsets = cluster.end_offsets(&partitions)?;
+        let start_offsets = cluster.start_offsets(&partitions)?;
+        let offsets: BTreeMap<TopicPartition, PartitionOffsets> = partitions
+            .iter()
+            .map(|partition| {
+                let offset = |by_partition: &BTreeMap<TopicPartition, i64>| {
+                    by_partition.get(partition).copied().unwrap_or_default()
+                };
+                let committed = committed.get(partition).map(|committed| committed.offset);
+                (
+                    partition.clone(),
+                    PartitionOffsets { committed, begin: offset(&start_offsets), end: offset(&end_offsets) },
+                )
+            })
+            .collect();
+        let unread = offsets
+            .iter()
+            .filter_map(|(partition, offsets)| Some((partition.clone(), offsets.first_unread_offset()?)));
+        let probes = probe_first_messages(connection, &unread.collect())?;
+        let newest =
+            if self.include_newest_age { newest_timestamps(connection, &offsets)? } else { BTreeMap::new() };
+        let now = SystemTime::now();
+        let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
+        let record = |(partition, offsets): (TopicPartition, PartitionOffsets)| {
+            let probe = probes.get(&partition).copied().unwrap_or(Probe::Skipped);
+            let (lag, age_ms, state) = compute_lag(offsets, probe, now_ms);
+            let newest = newest.get(&partition).map(|time| u64::try_from(now_ms - time).unwrap_or_default());
+            Lag {
+                at: cli::rfc3339(now).to_string(),
+                group: group.to_owned(),
+                topic: partition.topic,
+                partition: partition.partition,
+                committed: offsets.committed,
+                begin: offsets.begin,
+                end: offsets.end,
+                lag,
+                age_ms,
+                newest_age_ms: newest,
+                state,
+            }
+        };
+        Ok(offsets.into_iter().map(record).collect())
+    }
+}
+
+/// Retries `request` until the connection's timeout. Newly started brokers may not know a group's coordinator
+/// yet, and messages may be deleted between fetching their offsets and reading them.
+fn with_retries<T>(connection: &Connection, mut request: impl FnMut() -> Result<T>) -> Result<T> {
+    let started_at = Instant::now();
+    loop {
+        match request() {
+            Err(Error::Network(_) | Error::OffsetOutOfRange(_))
+                if started_at.elapsed() < connection.request_timeout() =>
+            {
+                std::thread::sleep(Duration::from_millis(200));
+            }
+            Err(Error::OffsetOutOfRange(reason)) => return Err(Error::Other(reason)),
+            result => return result,
+        }
+    }
+}
+
+/// Opens a consumer at these offsets that prefetches as little as possible.
+fn open_consumer(connection: &Connection, from: &BTreeMap<TopicPartition, i64>) -> Result<Consumer> {
+    let connection = connection
+        .clone()
+        .set("max.partition.fetch.bytes", "65536")?
+        .set("queued.min.messages", "1")?
+        .set("queued.max.messages.kbytes", "1024")?;
+    Consumer::assigned(&connection, None, Isolation::Committed, from)
+}
+
+/// Reads the first message of each partition, starting at these offsets.
+fn probe_first_messages(
+    connection: &Connection,
+    from: &BTreeMap<TopicPartition, i64>,
+) -> Result<BTreeMap<TopicPartition, Probe>> {
+    let mut probes = BTreeMap::new();
+    scan(connection, from, |partition, message| {
+        let probe = message.map_or(Probe::Empty, Probe::Message);
+        probes.entry(partition.clone()).or_insert(probe);
+        true
+    })?;
+    Ok(probes)
+}
+
+/// Returns the timestamp of each partition's newest message.
+fn newest_timestamps(
+    connection: &Connection,
+    offsets: &BTreeMap<TopicPartition, PartitionOffsets>,
+) -> Result<BTreeMap<TopicPartition, i64>> {
+    let mut newest = BTreeMap::new();
+    for lookback in LOOKBACK_OFFSETS {
+        let missing = offsets
+            .iter()
+            .filter(|(partition, offsets)| offsets.end > offsets.begin && !newest.contains_key(*partition));
+        let from = |(partition, offsets): (&TopicPartition, &PartitionOffsets)| {
+            (partition.clone(), offsets.begin.max(offsets.end - lookback))
+        };
+        let from: BTreeMap<_, _> = missing.map(from).collect();
+        scan(connection, &from, |partition, message| match message {
+            Some(time) => {
+                if let Some(time) = time {
+                    let latest = newest.entry(partition.clone()).or_insert(time);
+                    *latest = time.max(*latest);
+                }
+                false
+            }
+            None => true,
+        })?;
+    }
+    Ok(newest)
+}
+
+/// Reads from these offsets and calls `visit` with each message's timestamp, or with `None` at the end of a
+/// partition. Stops when `visit` has returned true for every partition; fails on timeout.
+fn scan(
+    connection: &Connection,
+    from: &BTreeMap<TopicPartition, i64>,
+    mut visit: impl FnMut(&TopicPartition, Option<Option<i64>>) -> bool,
+) -> Result<()> {
+    if from.is_empty() {
+        return Ok(());
+    }
+    let mut remaining: BTreeSet<TopicPartition> = from.keys().cloned().collect();
+    let consumer = open_consumer(connection, from)?;
+    let started_at = Instant::now();
+    while !remaining.is_empty() {
+        let (partition, timestamp) = match consumer.poll(Duration::from_millis(100))? {
+            Event::Message(message) => {
+                (TopicPartition::new(message.topic(), message.partition()), Some(message.time_ms()))
+            }
+            Event::PartitionEof(partition, _) => (partition, None),
+            _ if started_at.elapsed() > connection.request_timeout() => {
+                return Err(consumer.explain(Error::Timeout));
+            }
+            _ => continue,
+        };
+        if remaining.contains(&partition) && visit(&partition, timestamp) {
+            consumer.pause(&partition)?;
+            remaining.remove(&partition);
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_when_messages_are_deleted_during_the_query() {
+        let deleted = || Err(Error::OffsetOutOfRange("V [0] at 7".to_owned()));
+        let mut responses = [deleted(), Ok(3)].into_iter();
+        let connection = Connection::new(&[]);
+        assert_eq!(with_retries(&connection, || responses.next().unwrap()), Ok(3));
+        let error = with_retries(&connection.timeout(Duration::ZERO), deleted).unwrap_err();
+        assert_eq!(error, Error::Other("V [0] at 7".to_owned()));
+    }
+}
