@@ -1,4 +1,4 @@
-//! What is to be done, from arguments or a step of the pipeline document.
+//! Builds the validated job from the arguments or from a step of the pipeline document.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -9,18 +9,18 @@ use kafka::{Connection, Partitioner};
 use pipeline::{Size, Span};
 
 use crate::Args;
-use crate::form::Form;
+use crate::format::LineFormat;
 
-/// Where messages come from or go to.
+/// The source or destination of messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Endpoint {
     /// Standard input or output.
     Pipe,
     /// A topic.
     Topic(String),
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Pipe => f.write_str("standard input"),
@@ -29,137 +29,138 @@ impl std::fmt::Display for Place {
     }
 }
 
-/// What is to be done.
+/// The validated settings of a run.
 pub(crate) struct Job {
-    pub(crate) from: Place,
-    pub(crate) to: Place,
+    pub(crate) from: Endpoint,
+    pub(crate) to: Endpoint,
     pub(crate) connection: Connection,
-    pub(crate) form: Form,
+    pub(crate) format: LineFormat,
     pub(crate) group: Option<String>,
-    /// Whether a file keeps how far it came.
-    pub(crate) keeps: bool,
+    /// Whether `--state` stores the progress in a file.
+    pub(crate) has_state_file: bool,
     pub(crate) txn_id: Option<String>,
     pub(crate) keys: Vec<String>,
     pub(crate) key_text: Option<String>,
-    pub(crate) chooser: Chooser,
+    pub(crate) partitioning: Partitioning,
     pub(crate) headers: Vec<Header>,
-    pub(crate) begin: Begin,
+    pub(crate) start: StartPosition,
     pub(crate) until: Option<Until>,
-    pub(crate) every: Every,
+    pub(crate) commit_interval: CommitInterval,
     pub(crate) rate: Option<Rate>,
-    pub(crate) stall: Option<Duration>,
-    pub(crate) largest_bytes: usize,
-    pub(crate) reject: Option<Rejected>,
+    pub(crate) stall_timeout: Option<Duration>,
+    pub(crate) max_message_bytes: usize,
+    pub(crate) reject: Option<RejectTarget>,
     pub(crate) deadline: Option<Instant>,
 }
 
 impl Job {
-    pub(crate) fn of(args: &Args) -> cli::Result<Self> {
-        let doing = "reading arguments";
+    pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
+        let context = "reading arguments";
         let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
         let (mut from, mut to) = (args.from.clone(), args.to.clone());
         let (mut keys, mut raw) = (args.keys.clone(), args.raw);
         if let (Some(document), Some(step), Some(file)) = (&document, &args.step, &args.pipeline) {
             let source = document.sources.iter().find(|source| source.name == *step);
             let source = source.ok_or_else(|| {
-                let known: Vec<_> = document.sources.iter().map(|source| source.name.as_str()).collect();
+                let names: Vec<_> = document.sources.iter().map(|source| source.name.as_str()).collect();
                 Error::invalid(
                     format!("reading {file}"),
-                    format!("no source named {step}; there are: {}", known.join(", ")),
+                    format!("no source named {step}; there are: {}", names.join(", ")),
                 )
             })?;
-            (from, to, raw) = (Place::Pipe, Place::Topic(source.to.clone()), true);
+            (from, to, raw) = (Endpoint::Pipe, Endpoint::Topic(source.to.clone()), true);
             keys = document.topics.get(&source.to).map(|topic| topic.key.clone()).unwrap_or_default();
         }
-        if from == Place::Pipe && to == Place::Pipe {
-            return Err(Error::invalid(doing, "neither side is a topic")
+        if from == Endpoint::Pipe && to == Endpoint::Pipe {
+            return Err(Error::invalid(context, "neither side is a topic")
                 .hint("use --from topic:NAME or --to topic:NAME"));
         }
-        let topics = (matches!(from, Place::Topic(_)), matches!(to, Place::Topic(_)));
-        let wrong = [
-            (!topics.0 && args.group.is_some(), "--group is for reading a topic"),
-            (!topics.0 && args.state.is_some(), "--state is for reading a topic"),
-            (topics.1 && args.into.is_asked(), "--into is for standard output"),
-            (!topics.0 && args.until.is_some(), "--until is for reading a topic"),
-            (!topics.0 && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
-            (!topics.1 && args.eos, "--eos is for writing a topic"),
+        let is_topic = (matches!(from, Endpoint::Topic(_)), matches!(to, Endpoint::Topic(_)));
+        let conflicts = [
+            (!is_topic.0 && args.group.is_some(), "--group is for reading a topic"),
+            (!is_topic.0 && args.state.is_some(), "--state is for reading a topic"),
+            (is_topic.1 && args.into.is_asked(), "--into is for standard output"),
+            (!is_topic.0 && args.until.is_some(), "--until is for reading a topic"),
+            (!is_topic.0 && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
+            (!is_topic.1 && args.eos, "--eos is for writing a topic"),
             (
-                topics.0 && args.eos && args.group.is_none(),
+                is_topic.0 && args.eos && args.group.is_none(),
                 "--eos from a topic needs --group: offsets are part of the transaction",
             ),
-            (topics.0 && args.kcat, "--kcat is for reading standard input"),
-            (topics.0 && topics.1 && args.raw, "--raw is for standard input and output"),
-            (!topics.1 && !keys.is_empty(), "--key is for writing a topic"),
-            (!topics.1 && args.key_text.is_some(), "--key-text is for writing a topic"),
-            (!topics.1 && !args.headers.is_empty(), "--header is for writing a topic"),
+            (is_topic.0 && args.kcat, "--kcat is for reading standard input"),
+            (is_topic.0 && is_topic.1 && args.raw, "--raw is for standard input and output"),
+            (!is_topic.1 && !keys.is_empty(), "--key is for writing a topic"),
+            (!is_topic.1 && args.key_text.is_some(), "--key-text is for writing a topic"),
+            (!is_topic.1 && !args.headers.is_empty(), "--header is for writing a topic"),
             (
-                !topics.1 && matches!(args.reject, Some(Rejected::Topic(_))),
+                !is_topic.1 && matches!(args.reject, Some(RejectTarget::Topic(_))),
                 "--reject topic:… is for writing a topic; a file holds them",
             ),
             (from == to, "source and target are the same topic"),
-            // librdkafka's own bound is 1000000000 bytes with what it puts around them.
+            // librdkafka limits a message to 1000000000 bytes, including its framing.
             (args.max_bytes.bytes > 953 << 20, "--max-bytes: no message can be larger than 953MiB"),
         ];
-        if let Some((_, why)) = wrong.iter().find(|(is, _)| *is) {
-            return Err(Error::invalid(doing, why));
+        if let Some((_, reason)) = conflicts.iter().find(|(applies, _)| *applies) {
+            return Err(Error::invalid(context, reason));
         }
         let mut fields = ndjson::FieldSelector::new();
         for path in &keys {
-            fields.select(path).invalid(doing)?;
+            fields.select(path).invalid(context)?;
         }
-        let form = match (raw, args.kcat) {
-            (true, _) => Form::Raw,
-            (_, true) => Form::Kcat,
-            _ => Form::Envelope,
+        let format = match (raw, args.kcat) {
+            (true, _) => LineFormat::Raw,
+            (_, true) => LineFormat::Kcat,
+            _ => LineFormat::Envelope,
         };
         let kafka = document.as_ref().and_then(|document| document.kafka.as_ref());
         let mut connection = args.brokers.connection(kafka)?;
         if args.eos {
-            // From a pipe one transaction takes as long as its input: as long as brokers allow. From a
-            // topic it is short, and what a killed process left open holds readers up no longer than that.
-            let most_ms = if from == Place::Pipe { "900000" } else { "15000" };
-            connection = connection.set_default("transaction.timeout.ms", most_ms).context(doing)?;
+            // From a pipe, one transaction spans the whole input, so use the longest timeout that brokers
+            // allow. From a topic, transactions are short, and the timeout bounds how long one left open by a
+            // killed process blocks consumers.
+            let timeout_ms = if from == Endpoint::Pipe { "900000" } else { "15000" };
+            connection = connection.set_default("transaction.timeout.ms", timeout_ms).context(context)?;
         }
         Ok(Self {
             connection,
             from,
             to,
-            form,
+            format,
             group: args.group.clone(),
-            keeps: args.state.is_some(),
+            has_state_file: args.state.is_some(),
             txn_id: args.txn_id.clone(),
             keys,
             key_text: args.key_text.clone(),
-            chooser: args.partitioner,
+            partitioning: args.partitioner,
             headers: args.headers.clone(),
-            begin: args.from_offset,
+            start: args.from_offset,
             until: args.until,
-            every: args.commit_every,
+            commit_interval: args.commit_every,
             rate: args.rate,
-            stall: args.stall_timeout.map(Duration::from),
-            largest_bytes: usize::try_from(args.max_bytes.bytes).unwrap_or(usize::MAX),
+            stall_timeout: args.stall_timeout.map(Duration::from),
+            max_message_bytes: usize::try_from(args.max_bytes.bytes).unwrap_or(usize::MAX),
             reject: args.reject.clone(),
             deadline: args.brokers.deadline(),
         })
     }
 }
 
-impl FromStr for Place {
+impl FromStr for Endpoint {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once(':') {
             None if text == "-" => Ok(Self::Pipe),
-            Some(("topic", name)) => topic(name).map(Self::Topic),
+            Some(("topic", name)) => parse_topic_name(name).map(Self::Topic),
             _ => Err(format!("`{text}` is neither topic:NAME nor -")),
         }
     }
 }
 
-/// What Kafka takes for a topic's name.
-fn topic(name: &str) -> Result<String, String> {
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    if name.is_empty() || name.len() > 249 || !name.chars().all(fits) || name == "." || name == ".." {
+/// Validates a topic name by Kafka's rules.
+fn parse_topic_name(name: &str) -> Result<String, String> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    if name.is_empty() || name.len() > 249 || !name.chars().all(is_legal) || name == "." || name == ".." {
         return Err(format!(
             "`{name}` is not a valid topic name: use letters, digits, dot, underscore, hyphen, at most 249"
         ));
@@ -167,18 +168,18 @@ fn topic(name: &str) -> Result<String, String> {
     Ok(name.to_owned())
 }
 
-/// Who chooses the partition.
+/// The strategy that chooses a message's partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Chooser {
-    /// By the key.
+pub(crate) enum Partitioning {
+    /// Hash the key with this partitioner.
     Key(Partitioner),
-    /// The message's own.
+    /// Keep the partition that the message came from.
     Keep,
-    /// This one.
+    /// Always use this partition.
     Fixed(i32),
 }
 
-impl FromStr for Chooser {
+impl FromStr for Partitioning {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -193,19 +194,19 @@ impl FromStr for Chooser {
     }
 }
 
-/// A header that is added.
+/// A header that `--header` adds to each message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) name: String,
-    pub(crate) what: What,
+    pub(crate) value: HeaderValue,
 }
 
-/// What a header says.
+/// The value of an added header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum What {
-    /// This.
+pub(crate) enum HeaderValue {
+    /// Fixed text.
     Text(String),
-    /// What the value says at this path.
+    /// The path of a field in the message's value.
     Field(String),
 }
 
@@ -213,60 +214,60 @@ impl FromStr for Header {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, what) = text
+        let (name, value) = text
             .split_once('=')
             .filter(|(name, _)| !name.is_empty())
             .ok_or_else(|| format!("`{text}` is neither NAME=TEXT nor NAME=/FIELD"))?;
-        let what = if what.starts_with('/') {
-            ndjson::FieldSelector::new().select(what).map_err(|error| error.to_string())?;
-            What::Field(what.to_owned())
+        let value = if value.starts_with('/') {
+            ndjson::FieldSelector::new().select(value).map_err(|error| error.to_string())?;
+            HeaderValue::Field(value.to_owned())
         } else {
-            What::Text(what.to_owned())
+            HeaderValue::Text(value.to_owned())
         };
-        Ok(Self { name: name.to_owned(), what })
+        Ok(Self { name: name.to_owned(), value })
     }
 }
 
-/// Where to begin.
+/// The position at which reading starts if no offset is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Begin {
+pub(crate) enum StartPosition {
     Earliest,
     Latest,
-    /// Milliseconds since 1970.
-    Since(i64),
+    /// The first message at or after this time, in milliseconds since the Unix epoch.
+    Timestamp(i64),
 }
 
-impl FromStr for Begin {
+impl FromStr for StartPosition {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
             "earliest" => Ok(Self::Earliest),
             "latest" => Ok(Self::Latest),
-            _ => time(text)
-                .map(Self::Since)
+            _ => parse_timestamp(text)
+                .map(Self::Timestamp)
                 .ok_or_else(|| format!("`{text}` is not one of: earliest, latest, ts:2026-01-01T00:00:00Z")),
         }
     }
 }
 
-/// `ts:` and a time, in milliseconds since 1970.
-fn time(text: &str) -> Option<i64> {
+/// Parses `ts:TIME` into milliseconds since the Unix epoch.
+fn parse_timestamp(text: &str) -> Option<i64> {
     let text = text.strip_prefix("ts:")?;
     let time_ms =
         values::time::parse_micros(text).map(|us| us.div_euclid(1000)).or_else(|| text.parse().ok());
     time_ms.filter(|time_ms| *time_ms >= 0)
 }
 
-/// Where to end.
+/// The condition that ends the run (`--until`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Until {
-    /// What is there at the beginning.
+    /// The end offsets at the start of the run.
     End,
-    /// So many messages.
+    /// This number of messages.
     Count(u64),
-    /// What is older, milliseconds since 1970.
-    Since(i64),
+    /// The first message at or after this time (exclusive), in milliseconds since the Unix epoch.
+    Timestamp(i64),
 }
 
 impl FromStr for Until {
@@ -276,21 +277,21 @@ impl FromStr for Until {
         let count = || text.parse().ok().map(Self::Count);
         match text {
             "end" => Ok(Self::End),
-            _ => time(text).map(Self::Since).or_else(count).ok_or_else(|| {
+            _ => parse_timestamp(text).map(Self::Timestamp).or_else(count).ok_or_else(|| {
                 format!("`{text}` is not one of: end, a number of messages, ts:2026-01-01T00:00:00Z")
             }),
         }
     }
 }
 
-/// How often something is committed.
+/// The interval between commits, as a message count or a duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Every {
+pub(crate) enum CommitInterval {
     Messages(u64),
     Time(Duration),
 }
 
-impl FromStr for Every {
+impl FromStr for CommitInterval {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -302,41 +303,43 @@ impl FromStr for Every {
     }
 }
 
-/// How fast.
+/// A throughput limit (`--rate`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rate {
     pub(crate) per_second: u64,
-    /// Bytes rather than messages.
-    pub(crate) bytes: bool,
+    /// Whether the limit counts bytes rather than messages.
+    pub(crate) counts_bytes: bool,
 }
 
 impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is not a rate such as 1000/s or 2MiB/s");
-        let amount = text.strip_suffix("/s").ok_or_else(wrong)?;
+        let invalid = || format!("`{text}` is not a rate such as 1000/s or 2MiB/s");
+        let amount = text.strip_suffix("/s").ok_or_else(invalid)?;
         let rate = match amount.parse() {
-            Ok(per_second) => Self { per_second, bytes: false },
-            Err(_) => Self { per_second: amount.parse::<Size>().map_err(|_| wrong())?.bytes, bytes: true },
+            Ok(per_second) => Self { per_second, counts_bytes: false },
+            Err(_) => {
+                Self { per_second: amount.parse::<Size>().map_err(|_| invalid())?.bytes, counts_bytes: true }
+            }
         };
-        if rate.per_second == 0 { Err(wrong()) } else { Ok(rate) }
+        if rate.per_second == 0 { Err(invalid()) } else { Ok(rate) }
     }
 }
 
-/// Where bad messages go.
+/// The destination of rejected messages (`--reject`).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Rejected {
+pub(crate) enum RejectTarget {
     File(PathBuf),
     Topic(String),
 }
 
-impl FromStr for Rejected {
+impl FromStr for RejectTarget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text.strip_prefix("topic:") {
-            Some(name) => topic(name).map(Self::Topic),
+            Some(name) => parse_topic_name(name).map(Self::Topic),
             None => Ok(Self::File(text.into())),
         }
     }
@@ -347,38 +350,41 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_a_topic_or_a_pipe() {
-        assert_eq!("-".parse(), Ok(Place::Pipe));
-        assert_eq!("topic:V.1".parse(), Ok(Place::Topic("V.1".into())));
+    fn parses_a_topic_or_pipe_endpoint() {
+        assert_eq!("-".parse(), Ok(Endpoint::Pipe));
+        assert_eq!("topic:V.1".parse(), Ok(Endpoint::Topic("V.1".into())));
         for bad in ["V", "topic:", "topic:a b", "topic:..", "file:x"] {
-            assert!(bad.parse::<Place>().is_err(), "{bad}");
+            assert!(bad.parse::<Endpoint>().is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn an_end_is_the_end_a_number_or_a_time() {
+    fn parses_until_as_end_count_or_timestamp() {
         assert_eq!("end".parse(), Ok(Until::End));
         assert_eq!("12".parse(), Ok(Until::Count(12)));
-        assert_eq!("ts:1970-01-01T00:00:01Z".parse(), Ok(Until::Since(1000)));
-        assert_eq!("ts:1000".parse(), Ok(Until::Since(1000)));
+        assert_eq!("ts:1970-01-01T00:00:01Z".parse(), Ok(Until::Timestamp(1000)));
+        assert_eq!("ts:1000".parse(), Ok(Until::Timestamp(1000)));
         for bad in ["", "-1", "ts:", "ts:tomorrow", "soon"] {
             assert!(bad.parse::<Until>().is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn a_rate_counts_messages_or_bytes() {
-        assert_eq!("1000/s".parse(), Ok(Rate { per_second: 1000, bytes: false }));
-        assert_eq!("2KiB/s".parse(), Ok(Rate { per_second: 2048, bytes: true }));
+    fn parses_a_rate_in_messages_or_bytes() {
+        assert_eq!("1000/s".parse(), Ok(Rate { per_second: 1000, counts_bytes: false }));
+        assert_eq!("2KiB/s".parse(), Ok(Rate { per_second: 2048, counts_bytes: true }));
         for bad in ["", "1000", "0/s", "x/s"] {
             assert!(bad.parse::<Rate>().is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn a_header_is_text_or_a_field() {
-        assert_eq!("a=b=c".parse(), Ok(Header { name: "a".into(), what: What::Text("b=c".into()) }));
-        assert_eq!("a=/m/x".parse(), Ok(Header { name: "a".into(), what: What::Field("/m/x".into()) }));
+    fn parses_a_header_as_text_or_field() {
+        assert_eq!("a=b=c".parse(), Ok(Header { name: "a".into(), value: HeaderValue::Text("b=c".into()) }));
+        assert_eq!(
+            "a=/m/x".parse(),
+            Ok(Header { name: "a".into(), value: HeaderValue::Field("/m/x".into()) })
+        );
         assert!("a".parse::<Header>().is_err() && "=b".parse::<Header>().is_err());
     }
 }

@@ -85,14 +85,17 @@
 //! `--stall-timeout`, although there are some), `deadline` (`--timeout`), `interrupted` or `partial`:
 //! try again.
 
-mod form;
+// `Job` holds the validated options. `stdin` relays lines to a topic, and `topic` relays a topic to `Output`
+// (standard output or `--into`) or to `Target` (another topic). `format` converts between lines and messages,
+// bad messages go to `Rejects`, and `Progress` holds the counts.
+mod batch_marker;
+mod format;
 mod job;
-mod lines;
-mod noted;
-mod print;
+mod output;
 mod progress;
 mod rejects;
 mod state;
+mod stdin;
 mod target;
 mod topic;
 
@@ -105,8 +108,8 @@ use cli::{Answer, Context, Out};
 use pipeline::{Size, Span};
 use process::StopSignal;
 
-use crate::print::Print;
-use crate::progress::Ended;
+use crate::output::Output;
+use crate::progress::RelayError;
 use crate::state::State;
 
 #[global_allocator]
@@ -116,10 +119,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 struct Args {
     /// Source: topic:NAME, or - for standard input
     #[arg(long, value_name = "WHERE", default_value = "-")]
-    from: job::Place,
+    from: job::Endpoint,
     /// Destination: topic:NAME, or - for standard output
     #[arg(long, value_name = "WHERE", default_value = "-")]
-    to: job::Place,
+    to: job::Endpoint,
     #[command(flatten)]
     brokers: kafka_options::BrokerArgs,
     /// Take brokers and settings from this pipeline document
@@ -156,19 +159,19 @@ struct Args {
     key_text: Option<String>,
     /// How to choose the partition: consistent, murmur2, keep, or a number
     #[arg(long, value_name = "WHO", default_value = "consistent")]
-    partitioner: job::Chooser,
+    partitioner: job::Partitioning,
     /// Add a header: NAME=TEXT, or NAME=/FIELD of the value
     #[arg(long = "header", value_name = "NAME=…")]
     headers: Vec<job::Header>,
     /// Where to start if the group has no offset: earliest, latest, ts:TIME
     #[arg(long, value_name = "WHERE", default_value = "earliest")]
-    from_offset: job::Begin,
+    from_offset: job::StartPosition,
     /// Where to end: end, a number of messages, ts:TIME
     #[arg(long, value_name = "WHERE")]
     until: Option<job::Until>,
     /// How often to commit: a number of messages, or a time
     #[arg(long, value_name = "N|TIME", default_value = "1s")]
-    commit_every: job::Every,
+    commit_every: job::CommitInterval,
     /// Maximum rate, such as 1000/s or 2MiB/s
     #[arg(long, value_name = "N/s")]
     rate: Option<job::Rate>,
@@ -180,7 +183,7 @@ struct Args {
     max_bytes: Size,
     /// Write bad messages to a file, or to a topic: topic:NAME
     #[arg(long, value_name = "WHERE")]
-    reject: Option<job::Rejected>,
+    reject: Option<job::RejectTarget>,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
@@ -190,43 +193,43 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut job = job::Job::of(args)?;
+    let mut job = job::Job::from_args(args)?;
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(job.deadline))
         .context("catching signals")?;
     let stop = Arc::new(stop);
     let state = args.state.as_deref().map(State::open).transpose()?;
-    if let (Some(state), job::Place::Topic(topic)) = (&state, &job.from) {
+    if let (Some(state), job::Endpoint::Topic(topic)) = (&state, &job.from) {
         state.require_topic(topic)?;
     }
     let into = match &state {
-        Some(state) => args.into.open(&state.path, &state.lock, &state.kept, &stop)?,
+        Some(state) => args.into.open(&state.path, &state.lock, &state.checkpoint, &stop)?,
         None => None,
     };
-    let asked = Arc::clone(&stop);
-    job.connection = job.connection.with_stop_check(move || asked.is_requested());
+    let cancel = Arc::clone(&stop);
+    job.connection = job.connection.with_stop_check(move || cancel.is_requested());
     let mut progress = progress::Progress::default();
-    let ended = match &job.from {
-        job::Place::Pipe => lines::relay(&job, &stop, &mut progress),
-        job::Place::Topic(topic) => {
-            let mut print = Print { out, state, into, block: (Vec::new(), 0) };
-            let went = topic::relay(&job, topic, &stop, &mut progress, &mut print);
-            let handed = print.finish(&stop, job.until.is_none());
-            went.and(handed)
+    let result = match &job.from {
+        job::Endpoint::Pipe => stdin::relay(&job, &stop, &mut progress),
+        job::Endpoint::Topic(topic) => {
+            let mut output = Output { out, state, into, buffer: (Vec::new(), 0) };
+            let relayed = topic::relay(&job, topic, &stop, &mut progress, &mut output);
+            let delivered = output.finish(&stop, job.until.is_none());
+            relayed.and(delivered)
         }
     };
-    progress.say();
-    let told = args.metrics.write_families(&progress.metrics());
-    match ended {
-        Ok(()) => told.map(|()| Answer::Yes),
-        Err(Ended::Stopped(why)) => {
-            let why = why.unwrap_or_else(|| "interrupted".to_owned());
-            Err(cli::Error::unavailable(format!("reading {}", job.from), why))
+    progress.log_summary();
+    let metrics_written = args.metrics.write_families(&progress.metrics());
+    match result {
+        Ok(()) => metrics_written.map(|()| Answer::Yes),
+        Err(RelayError::Stopped(reason)) => {
+            let reason = reason.unwrap_or_else(|| "interrupted".to_owned());
+            Err(cli::Error::unavailable(format!("reading {}", job.from), reason))
         }
-        Err(Ended::Failed(error)) => Err(error),
-        Err(Ended::Fenced(doing)) => {
+        Err(RelayError::Failed(error)) => Err(error),
+        Err(RelayError::Fenced(context)) => {
             cli::warn_with_hint(
-                format!("{doing}: fenced: another run with this --txn-id has taken over"),
+                format!("{context}: fenced: another run with this --txn-id has taken over"),
                 "runs at the same time need different ids",
             );
             Ok(Answer::No)

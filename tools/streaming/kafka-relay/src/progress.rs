@@ -1,4 +1,4 @@
-//! How far it has come, and how it ended.
+//! A run's message counts, its error type and its rate limiter.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,31 +9,32 @@ use kafka::{OffsetRange, TopicPartition};
 
 use crate::job::Rate;
 
-/// Why a run did not come to its end.
+/// The reason why a run ended early.
 #[derive(Debug)]
-pub(crate) enum Ended {
+pub(crate) enum RelayError {
     Failed(cli::Error),
-    /// Another run with this transactional id has taken over; what was being done.
+    /// Another run with the same transactional ID has taken over. Holds the context of the error message.
     Fenced(String),
-    /// By a signal (`None`), the deadline, or because nothing came: what was read is finished first.
+    /// A signal (`None`), the deadline or a stall stopped the run. Messages that were already read are
+    /// committed first.
     Stopped(Option<String>),
 }
 
-pub(crate) type Result<T> = std::result::Result<T, Ended>;
+pub(crate) type Result<T> = std::result::Result<T, RelayError>;
 
-impl From<cli::Error> for Ended {
+impl From<cli::Error> for RelayError {
     fn from(error: cli::Error) -> Self {
         Self::Failed(error)
     }
 }
 
-/// What the brokers said, with its word.
-pub(crate) fn told(doing: impl Into<String>) -> impl FnOnce(kafka::Error) -> Ended {
+/// Returns a function that converts a Kafka error, adding `context`, the error code and a hint.
+pub(crate) fn map_kafka_error(context: impl Into<String>) -> impl FnOnce(kafka::Error) -> RelayError {
     move |error| {
-        let doing = doing.into();
-        let why = format!("{}: {error}", error.code());
+        let context = context.into();
+        let reason = format!("{}: {error}", error.code());
         let hint = match &error {
-            kafka::Error::Fenced => return Ended::Fenced(doing),
+            kafka::Error::Fenced => return RelayError::Fenced(context),
             kafka::Error::TooLarge(_) => Some(
                 "the brokers' message.max.bytes or the topic's max.message.bytes is smaller: give it as --max-bytes",
             ),
@@ -43,42 +44,42 @@ pub(crate) fn told(doing: impl Into<String>) -> impl FnOnce(kafka::Error) -> End
             _ => None,
         };
         let failed = match error.kind() {
-            FaultKind::Invalid => cli::Error::invalid(doing, why),
-            FaultKind::Unavailable => cli::Error::unavailable(doing, why),
+            FaultKind::Invalid => cli::Error::invalid(context, reason),
+            FaultKind::Unavailable => cli::Error::unavailable(context, reason),
         };
-        Ended::Failed(match hint {
+        RelayError::Failed(match hint {
             Some(hint) => failed.hint(hint),
             None => failed,
         })
     }
 }
 
-/// The closing counts: messages in are those out and those rejected.
+/// The totals of a run: `read` equals `out` plus `rejected`.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     pub(crate) read: u64,
     pub(crate) out: u64,
     pub(crate) rejected: u64,
-    /// What was read of each partition.
-    pub(crate) from: BTreeMap<TopicPartition, OffsetRange>,
-    /// What was written to each partition.
-    pub(crate) to: BTreeMap<TopicPartition, OffsetRange>,
+    /// The offset range read from each partition.
+    pub(crate) consumed: BTreeMap<TopicPartition, OffsetRange>,
+    /// The offset range written to each partition.
+    pub(crate) produced: BTreeMap<TopicPartition, OffsetRange>,
 }
 
 impl Progress {
-    /// Tells them, aloud if something was rejected.
-    pub(crate) fn say(&self) {
+    /// Logs the totals, as a warning if any message was rejected.
+    pub(crate) fn log_summary(&self) {
         let Self { read, out, rejected, .. } = self;
-        let said = format!("{read} in = {out} out + {rejected} rejected");
+        let summary = format!("{read} in = {out} out + {rejected} rejected");
         if *rejected > 0 {
-            cli::warn(said);
+            cli::warn(summary);
         } else {
-            cli::verbose(said);
+            cli::verbose(summary);
         }
-        for (way, runs) in [("from", &self.from), ("to", &self.to)] {
-            for (place, run) in runs {
-                let OffsetRange { first, last, count } = run;
-                cli::verbose(format!("{way} {place}: {count} messages, offsets {first} to {last}"));
+        for (direction, ranges) in [("from", &self.consumed), ("to", &self.produced)] {
+            for (partition, range) in ranges {
+                let OffsetRange { first, last, count } = range;
+                cli::verbose(format!("{direction} {partition}: {count} messages, offsets {first} to {last}"));
             }
         }
     }
@@ -87,61 +88,61 @@ impl Progress {
     pub(crate) fn metrics(&self) -> Vec<MetricFamily<'static>> {
         let count =
             |name, help, value: u64| MetricFamily { name, help, values: vec![(Vec::new(), value as f64)] };
-        let last = |name, help, runs: &BTreeMap<TopicPartition, OffsetRange>| {
-            let labels = |place: &TopicPartition| {
-                vec![("topic", place.topic.clone()), ("partition", place.partition.to_string())]
+        let last = |name, help, ranges: &BTreeMap<TopicPartition, OffsetRange>| {
+            let labels = |partition: &TopicPartition| {
+                vec![("topic", partition.topic.clone()), ("partition", partition.partition.to_string())]
             };
-            let values = runs.iter().map(|(place, run)| (labels(place), run.last as f64));
+            let values = ranges.iter().map(|(partition, range)| (labels(partition), range.last as f64));
             MetricFamily { name, help, values: values.collect() }
         };
         vec![
             count("kafka_relay_in_total", "messages read", self.read),
             count("kafka_relay_out_total", "messages written", self.out),
             count("kafka_relay_rejected_total", "messages put aside", self.rejected),
-            last("kafka_relay_from_offset", "the last offset read of a partition", &self.from),
-            last("kafka_relay_to_offset", "the last offset written of a partition", &self.to),
+            last("kafka_relay_from_offset", "the last offset read of a partition", &self.consumed),
+            last("kafka_relay_to_offset", "the last offset written of a partition", &self.produced),
         ]
     }
 }
 
-/// Holds a run to its rate.
-pub(crate) struct Pace {
+/// Limits the throughput to `--rate`.
+pub(crate) struct RateLimiter {
     rate: Option<Rate>,
-    since: Instant,
-    spent: u64,
+    started_at: Instant,
+    consumed: u64,
 }
 
-impl Pace {
-    pub(crate) fn of(rate: Option<Rate>) -> Self {
-        Self { rate, since: Instant::now(), spent: 0 }
+impl RateLimiter {
+    pub(crate) fn new(rate: Option<Rate>) -> Self {
+        Self { rate, started_at: Instant::now(), consumed: 0 }
     }
 
-    /// A message of so many bytes has gone; whether the next one must wait.
+    /// Records a message of this size. Returns whether the next message must wait.
     #[inline]
-    pub(crate) fn spend(&mut self, bytes: usize) -> bool {
+    pub(crate) fn record(&mut self, bytes: usize) -> bool {
         let Some(rate) = self.rate else { return false };
-        self.spent += if rate.bytes { bytes as u64 } else { 1 };
-        self.hold().is_some()
+        self.consumed += if rate.counts_bytes { bytes as u64 } else { 1 };
+        self.delay().is_some()
     }
 
-    /// How long to wait before the next message: a tenth of a second at a time,
-    /// so that signals and commits do not.
+    /// Returns the time to wait before the next message. It is capped at 100 ms, so that signals and commits
+    /// are not delayed.
     #[inline]
-    pub(crate) fn hold(&mut self) -> Option<Duration> {
-        let ahead = self.ahead(self.rate?, self.since.elapsed());
+    pub(crate) fn delay(&mut self) -> Option<Duration> {
+        let ahead = self.time_ahead(self.rate?, self.started_at.elapsed());
         ahead.map(|ahead| ahead.min(Duration::from_millis(100)))
     }
 
-    fn ahead(&mut self, rate: Rate, elapsed: Duration) -> Option<Duration> {
-        // Nanoseconds of what is above 18 GB fit into no u64.
-        let part = u128::from(self.spent % rate.per_second) * 1_000_000_000 / u128::from(rate.per_second);
-        let due = Duration::from_secs(self.spent / rate.per_second)
-            + Duration::from_nanos(u64::try_from(part).unwrap_or_default());
+    fn time_ahead(&mut self, rate: Rate, elapsed: Duration) -> Option<Duration> {
+        // Use u128: above 18 GB, the product in nanoseconds overflows u64.
+        let nanos = u128::from(self.consumed % rate.per_second) * 1_000_000_000 / u128::from(rate.per_second);
+        let due = Duration::from_secs(self.consumed / rate.per_second)
+            + Duration::from_nanos(u64::try_from(nanos).unwrap_or_default());
         let ahead = due.saturating_sub(elapsed);
-        // What was not used while nothing came is not made up for.
+        // Reset after an idle period, so that unused allowance does not cause a burst.
         if elapsed > due + Duration::from_secs(1) {
-            self.since = Instant::now();
-            self.spent = 0;
+            self.started_at = Instant::now();
+            self.consumed = 0;
         }
         (ahead > Duration::from_millis(5)).then_some(ahead)
     }
@@ -152,23 +153,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_waited_for_once_it_is_ahead_of_time() {
-        let rate = Rate { per_second: 100, bytes: false };
-        let mut pace = Pace { rate: Some(rate), since: Instant::now(), spent: 50 };
-        assert_eq!(pace.ahead(rate, Duration::from_millis(400)), Some(Duration::from_millis(100)));
-        assert_eq!(pace.ahead(rate, Duration::from_millis(600)), None);
-        assert_eq!(pace.spent, 50);
-        assert_eq!(pace.ahead(rate, Duration::from_secs(3)), None);
-        assert_eq!(pace.spent, 0);
-        let rate = Rate { per_second: 100 << 30, bytes: true };
-        let mut pace = Pace { rate: Some(rate), since: Instant::now(), spent: 50 << 30 };
-        assert_eq!(pace.ahead(rate, Duration::ZERO), Some(Duration::from_millis(500)));
+    fn delays_only_when_ahead_of_the_rate() {
+        let rate = Rate { per_second: 100, counts_bytes: false };
+        let mut limiter = RateLimiter { rate: Some(rate), started_at: Instant::now(), consumed: 50 };
+        assert_eq!(limiter.time_ahead(rate, Duration::from_millis(400)), Some(Duration::from_millis(100)));
+        assert_eq!(limiter.time_ahead(rate, Duration::from_millis(600)), None);
+        assert_eq!(limiter.consumed, 50);
+        assert_eq!(limiter.time_ahead(rate, Duration::from_secs(3)), None);
+        assert_eq!(limiter.consumed, 0);
+        let rate = Rate { per_second: 100 << 30, counts_bytes: true };
+        let mut limiter = RateLimiter { rate: Some(rate), started_at: Instant::now(), consumed: 50 << 30 };
+        assert_eq!(limiter.time_ahead(rate, Duration::ZERO), Some(Duration::from_millis(500)));
     }
 
     #[test]
-    fn being_fenced_is_an_answer_and_everything_else_an_error_with_its_word() {
-        assert!(matches!(told("writing")(kafka::Error::Fenced), Ended::Fenced(_)));
-        let Ended::Failed(error) = told("writing topic P")(kafka::Error::Timeout) else { panic!() };
+    fn maps_fencing_separately_and_other_errors_with_their_code() {
+        assert!(matches!(map_kafka_error("writing")(kafka::Error::Fenced), RelayError::Fenced(_)));
+        let RelayError::Failed(error) = map_kafka_error("writing topic P")(kafka::Error::Timeout) else {
+            panic!()
+        };
         assert_eq!(
             (error.status(), error.to_string().as_str()),
             (3, "writing topic P: network: no answer in time")

@@ -1,62 +1,67 @@
-//! Messages that could not go on.
+//! Writes rejected messages to a file or a dead-letter topic.
 
 use cli::Error;
 use kafka::OutgoingMessage;
 use records::Reject;
 
-use crate::form::Bad;
-use crate::job::Rejected;
+use crate::format::InvalidMessage;
+use crate::job::RejectTarget;
 use crate::progress::Result;
 use crate::target::Target;
 
-/// Where they go.
+/// The open destination of rejected messages.
 pub(crate) enum Rejects {
-    /// Nowhere: the run ends at the first.
+    /// No destination: the first bad message ends the run.
     None,
     File(cli::RejectWriter),
     Topic(String),
 }
 
-/// One of them, as it came.
+/// A rejected message, unchanged, with the reason.
 pub(crate) struct Rejection<'a> {
-    /// Its number among what was read.
+    /// The message's position in the input, counted from 1.
     pub(crate) line: u64,
-    pub(crate) bad: &'a Bad,
-    /// The line, or of one that is too long its beginning.
+    pub(crate) reason: &'a InvalidMessage,
+    /// The input line, truncated if it is too long.
     pub(crate) row: &'a [u8],
     pub(crate) row_bytes: u64,
-    /// The message it was, if it came from a topic.
+    /// The original message, if the source is a topic.
     pub(crate) message: Option<&'a kafka::Message<'a>>,
 }
 
 impl Rejects {
-    pub(crate) fn open(where_to: Option<&Rejected>) -> cli::Result<Self> {
-        Ok(match where_to {
+    pub(crate) fn open(target: Option<&RejectTarget>) -> cli::Result<Self> {
+        Ok(match target {
             None => Self::None,
-            Some(Rejected::Topic(name)) => Self::Topic(name.clone()),
-            Some(Rejected::File(path)) => Self::File(cli::RejectWriter::create(path)?),
+            Some(RejectTarget::Topic(name)) => Self::Topic(name.clone()),
+            Some(RejectTarget::File(path)) => Self::File(cli::RejectWriter::create(path)?),
         })
     }
 
-    /// Puts one aside.
+    /// Writes a rejected message to the destination.
     ///
     /// # Errors
-    /// Fails with the message's own fault if there is no place for it.
-    pub(crate) fn put(&mut self, doing: &str, rejection: &Rejection, target: Option<&Target>) -> Result<()> {
-        let Rejection { line, bad, row, row_bytes, message } = rejection;
+    /// Returns the reason for the rejection as an error if no destination is configured.
+    pub(crate) fn write(
+        &mut self,
+        context: &str,
+        rejection: &Rejection,
+        target: Option<&Target>,
+    ) -> Result<()> {
+        let Rejection { line, reason, row, row_bytes, message } = rejection;
         match (self, target) {
             (Self::File(file), _) => Ok(file.write(&Reject {
-                field: bad.field.clone(),
-                error: bad.error.clone(),
+                field: reason.field.clone(),
+                error: reason.error.clone(),
                 ..Reject::new(*line, row, *row_bytes)
             })?),
             (Self::Topic(name), Some(target)) => {
-                let error = bad.to_string();
+                let error = reason.to_string();
                 let line = line.to_string();
                 let mut headers: Vec<(&[u8], Option<&[u8]>)> = Vec::new();
                 headers.extend(message.iter().flat_map(|message| message.headers()));
                 headers.extend([(&b"error"[..], Some(error.as_bytes())), (b"line", Some(line.as_bytes()))]);
-                target.send_aside(&OutgoingMessage {
+                target.send_rejected(&OutgoingMessage {
                     topic: name,
                     key: message.and_then(|message| message.key()),
                     value: message.map_or(Some(row), |message| message.value()),
@@ -65,7 +70,7 @@ impl Rejects {
                     partition: None,
                 })
             }
-            _ => Err(Error::invalid(format!("{doing} {line}"), bad)
+            _ => Err(Error::invalid(format!("{context} {line}"), reason)
                 .hint("--reject FILE keeps bad messages and continues")
                 .into()),
         }

@@ -1,4 +1,4 @@
-//! The topic that is written to.
+//! Produces messages to the destination topic, optionally in transactions.
 
 use std::collections::BTreeMap;
 
@@ -6,99 +6,99 @@ use kafka::{
     DeliveredOffsets, GroupMetadata, OffsetRange, OutgoingMessage, Partitioner, Producer, TopicPartition,
 };
 
-use crate::form::{Bad, Dress, Load};
-use crate::job::{Chooser, Job, Rejected};
-use crate::progress::{Result, told};
+use crate::format::{InvalidMessage, ProducerRecord, RecordPreparer};
+use crate::job::{Job, Partitioning, RejectTarget};
+use crate::progress::{Result, map_kafka_error};
 
-/// A topic, and who writes to it.
+/// The destination topic and its producer.
 pub(crate) struct Target {
     topic: String,
-    doing: String,
+    context: String,
     producer: Producer,
-    dress: Dress,
-    transactions: bool,
-    /// What writers before this one have written.
-    earlier: BTreeMap<TopicPartition, OffsetRange>,
+    preparer: RecordPreparer,
+    is_transactional: bool,
+    /// The offset ranges committed by producers that this one has replaced.
+    earlier_ranges: BTreeMap<TopicPartition, OffsetRange>,
 }
 
 impl Target {
-    /// Looks whether the topics are there; an earlier run with the same id can write no more.
+    /// Checks that the destination and reject topics exist, and fences earlier runs with the same
+    /// transactional ID.
     pub(crate) fn open(job: &Job, topic: &str) -> Result<Self> {
-        let doing = format!("writing topic {topic}");
-        let partitioner = match job.chooser {
-            Chooser::Key(partitioner) => partitioner,
+        let context = format!("writing topic {topic}");
+        let partitioner = match job.partitioning {
+            Partitioning::Key(partitioner) => partitioner,
             _ => Partitioner::Consistent,
         };
         let id = job.txn_id.as_deref();
-        let producer =
-            Producer::open(&job.connection, partitioner, id, job.largest_bytes).map_err(told(&doing))?;
-        let partitions = producer.partition_count(topic).map_err(told(&doing))?;
-        if let Some(Rejected::Topic(name)) = &job.reject {
-            producer.partition_count(name).map_err(told(format!("writing topic {name}")))?;
+        let producer = Producer::open(&job.connection, partitioner, id, job.max_message_bytes)
+            .map_err(map_kafka_error(&context))?;
+        let partitions = producer.partition_count(topic).map_err(map_kafka_error(&context))?;
+        if let Some(RejectTarget::Topic(name)) = &job.reject {
+            producer.partition_count(name).map_err(map_kafka_error(format!("writing topic {name}")))?;
         }
         if id.is_some() {
-            producer.init_transactions().map_err(told(&doing))?;
+            producer.init_transactions().map_err(map_kafka_error(&context))?;
         }
-        let dress = Dress::of(job, partitions);
-        let (topic, earlier) = (topic.to_owned(), BTreeMap::new());
-        Ok(Self { topic, doing, producer, dress, transactions: id.is_some(), earlier })
+        let preparer = RecordPreparer::new(job, partitions);
+        let (topic, earlier_ranges) = (topic.to_owned(), BTreeMap::new());
+        Ok(Self { topic, context, producer, preparer, is_transactional: id.is_some(), earlier_ranges })
     }
 
-    /// Whether keys or headers were looked for inside change records.
+    /// Whether key or header fields were looked up inside change records.
     pub(crate) fn has_seen_changes(&self) -> bool {
-        self.dress.has_seen_changes
+        self.preparer.has_seen_changes
     }
 
-    /// Sends a message; `Some` says why it cannot be one.
-    pub(crate) fn send(&mut self, mut load: Load) -> Result<Option<Bad>> {
-        if let Err(bad) = self.dress.on(&mut load) {
-            return Ok(Some(bad));
+    /// Sends a record. Returns the reason if it must be rejected instead.
+    pub(crate) fn send(&mut self, mut record: ProducerRecord) -> Result<Option<InvalidMessage>> {
+        if let Err(invalid) = self.preparer.prepare(&mut record) {
+            return Ok(Some(invalid));
         }
         self.begin()?;
         let headers: Vec<_> =
-            load.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref())).collect();
+            record.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref())).collect();
         self.producer
             .send(&OutgoingMessage {
                 topic: &self.topic,
-                partition: load.partition,
-                key: load.key.as_deref(),
-                value: load.value.as_deref(),
-                time_ms: load.time_ms,
+                partition: record.partition,
+                key: record.key.as_deref(),
+                value: record.value.as_deref(),
+                time_ms: record.time_ms,
                 headers: &headers,
             })
-            .map_err(told(&self.doing))?;
+            .map_err(map_kafka_error(&self.context))?;
         Ok(None)
     }
 
-    /// Sends something to another topic, in the same transaction; of a value no message can hold
-    /// its beginning.
-    pub(crate) fn send_aside(&self, message: &OutgoingMessage) -> Result<()> {
-        let value = message.value.map(|value| self.dress.kept(value));
+    /// Sends a message to the reject topic, in the same transaction. An oversized value is truncated.
+    pub(crate) fn send_rejected(&self, message: &OutgoingMessage) -> Result<()> {
+        let value = message.value.map(|value| self.preparer.truncate_for_reject(value));
         let sent = self.producer.send(&OutgoingMessage { value, ..*message });
-        sent.map_err(told(format!("writing topic {}", message.topic)))
+        sent.map_err(map_kafka_error(format!("writing topic {}", message.topic)))
     }
 
-    /// Fails if something sent before is known to be lost.
-    pub(crate) fn check(&self) -> Result<()> {
-        self.producer.check_deliveries().map_err(told(&self.doing))
+    /// Fails if the delivery of an earlier message has failed.
+    pub(crate) fn check_deliveries(&self) -> Result<()> {
+        self.producer.check_deliveries().map_err(map_kafka_error(&self.context))
     }
 
-    /// Begins a transaction, if there are any and none is open.
+    /// Begins a transaction if the producer is transactional and none is open.
     pub(crate) fn begin(&mut self) -> Result<()> {
-        if self.transactions {
-            self.producer.begin().map_err(told(&self.doing))?;
+        if self.is_transactional {
+            self.producer.begin().map_err(map_kafka_error(&self.context))?;
         }
         Ok(())
     }
 
-    /// Waits until the brokers have all that was sent; with transactions commits it,
-    /// together with a group's offsets.
+    /// Waits until the brokers have acknowledged all messages. A transactional producer then commits them
+    /// together with the group's offsets.
     pub(crate) fn commit(
         &mut self,
         offsets: Option<(&BTreeMap<TopicPartition, i64>, GroupMetadata)>,
     ) -> std::result::Result<(), kafka::Error> {
         self.producer.flush()?;
-        if !self.transactions {
+        if !self.is_transactional {
             return Ok(());
         }
         self.producer.begin()?;
@@ -108,45 +108,45 @@ impl Target {
         self.producer.commit()
     }
 
-    /// Breaks the open transaction off.
+    /// Aborts the open transaction.
     pub(crate) fn abort(&mut self) -> std::result::Result<(), kafka::Error> {
         self.producer.abort()
     }
 
-    /// Breaks the open transaction off, and asks whether a later run has this transactional id.
+    /// Aborts the open transaction, and checks whether a later run has taken over the transactional ID.
     pub(crate) fn is_replaced(
         &mut self,
         job: &Job,
-        place: &TopicPartition,
+        partition: &TopicPartition,
         group: GroupMetadata,
     ) -> Result<bool> {
-        match self.producer.is_replaced(place, group) {
-            Err(kafka::Error::CoordinatorLost) => self.again(job).map(|()| false),
-            asked => asked.map_err(told(&self.doing)),
+        match self.producer.is_replaced(partition, group) {
+            Err(kafka::Error::CoordinatorLost) => self.reopen(job).map(|()| false),
+            result => result.map_err(map_kafka_error(&self.context)),
         }
     }
 
-    /// Begins with a new writer, which breaks off what this one has begun.
-    pub(crate) fn again(&mut self, job: &Job) -> Result<()> {
-        let earlier = self.all(&self.producer.committed());
-        *self = Self { earlier, ..Self::open(job, &self.topic)? };
+    /// Replaces the producer with a new one, which aborts the old one's open transaction.
+    pub(crate) fn reopen(&mut self, job: &Job) -> Result<()> {
+        let earlier_ranges = self.with_earlier_ranges(&self.producer.committed());
+        *self = Self { earlier_ranges, ..Self::open(job, &self.topic)? };
         Ok(())
     }
 
-    pub(crate) fn doing(&self) -> &str {
-        &self.doing
+    pub(crate) fn context(&self) -> &str {
+        &self.context
     }
 
-    /// What the topic has of ours.
+    /// Returns the offset ranges that this run has written to the topic.
     pub(crate) fn delivered(&self) -> BTreeMap<TopicPartition, OffsetRange> {
-        self.all(&self.producer.delivered())
+        self.with_earlier_ranges(&self.producer.delivered())
     }
 
-    fn all(&self, delivered: &DeliveredOffsets) -> BTreeMap<TopicPartition, OffsetRange> {
-        let mut all = self.earlier.clone();
-        for (place, run) in delivered.ranges().filter(|(place, _)| place.topic == self.topic) {
-            all.entry(place).or_insert(OffsetRange { count: 0, ..run }).merge(run);
+    fn with_earlier_ranges(&self, delivered: &DeliveredOffsets) -> BTreeMap<TopicPartition, OffsetRange> {
+        let mut ranges = self.earlier_ranges.clone();
+        for (partition, range) in delivered.ranges().filter(|(partition, _)| partition.topic == self.topic) {
+            ranges.entry(partition).or_insert(OffsetRange { count: 0, ..range }).merge(range);
         }
-        all
+        ranges
     }
 }

@@ -18,9 +18,9 @@ use process::StopSignal;
 
 use self::lifecycle::{Assignment, CommitTimer, Interval, Pending};
 use self::partition::Partition;
-use crate::job::{Job, Place, Until};
-use crate::print::Print;
-use crate::progress::{Ended, Pace, Progress, Result, told};
+use crate::job::{Endpoint, Job, Until};
+use crate::output::Output;
+use crate::progress::{Progress, RateLimiter, RelayError, Result, map_kafka_error};
 use crate::rejects::Rejects;
 use crate::target::Target;
 
@@ -39,29 +39,31 @@ pub(crate) fn relay(
     topic: &str,
     stop: &StopSignal,
     progress: &mut Progress,
-    print: &mut Print,
+    output: &mut Output,
 ) -> Result<()> {
-    let doing = format!("reading topic {topic}");
-    let cluster = job.connection.cluster().map_err(told(&doing))?;
-    let ids = cluster.wait_for_topic(topic).map_err(told(&doing))?.topic_partitions();
+    let context = format!("reading topic {topic}");
+    let cluster = job.connection.cluster().map_err(map_kafka_error(&context))?;
+    let ids = cluster.wait_for_topic(topic).map_err(map_kafka_error(&context))?.topic_partitions();
     let end_offsets = match job.until {
         None | Some(Until::Count(_)) => None,
-        Some(Until::End) => Some(cluster.settled_end_offsets(&ids).map_err(told(&doing))?),
-        Some(Until::Since(time_ms)) => Some(cluster.offsets_for_time(&ids, time_ms).map_err(told(&doing))?),
+        Some(Until::End) => Some(cluster.settled_end_offsets(&ids).map_err(map_kafka_error(&context))?),
+        Some(Until::Timestamp(time_ms)) => {
+            Some(cluster.offsets_for_time(&ids, time_ms).map_err(map_kafka_error(&context))?)
+        }
     };
     let target = match &job.to {
-        Place::Pipe => None,
-        Place::Topic(name) => Some(Target::open(job, name)?),
+        Endpoint::Pipe => None,
+        Endpoint::Topic(name) => Some(Target::open(job, name)?),
     };
     let rejects = Rejects::open(job.reject.as_ref())?;
-    let consumer = open_consumer(job, topic).map_err(told(&doing))?;
+    let consumer = open_consumer(job, topic).map_err(map_kafka_error(&context))?;
     let partitions = ids.iter().map(|id| {
         let end_offset = end_offsets.as_ref().and_then(|offsets| offsets.get(id).copied());
         Partition::new(id.clone(), end_offset)
     });
     let mut relay = Relay {
         job,
-        doing,
+        context,
         stop,
         cluster,
         consumer,
@@ -70,8 +72,8 @@ pub(crate) fn relay(
         target,
         rejects,
         progress,
-        print,
-        pace: Pace::of(job.rate),
+        output,
+        rate_limiter: RateLimiter::new(job.rate),
         writer: message::Writer::default(),
         line: Vec::new(),
         pending: Pending::default(),
@@ -87,7 +89,7 @@ pub(crate) fn relay(
     let result = relay.run_until_replaced(topic);
     let result = relay.finish(result);
     if let Some(target) = &relay.target {
-        relay.progress.to = target.delivered();
+        relay.progress.produced = target.delivered();
     }
     relay.rejects.flush()?;
     if result.is_ok() && relay.partitions.iter().any(Partition::is_assigned) && job.group.is_some() {
@@ -110,7 +112,7 @@ fn open_consumer(job: &Job, topic: &str) -> kafka::Result<Consumer> {
 struct Relay<'a, 'o> {
     job: &'a Job,
     /// The context that prefixes error messages: `reading topic NAME`.
-    doing: String,
+    context: String,
     stop: &'a StopSignal,
     cluster: Cluster,
     consumer: Consumer,
@@ -118,12 +120,12 @@ struct Relay<'a, 'o> {
     partitions: Vec<Partition>,
     /// The number of partitions that the topic had when the run started.
     initial_partition_count: usize,
-    /// The destination topic; `None` if messages go to `print`.
+    /// The destination topic; `None` if messages go to `output`.
     target: Option<Target>,
     rejects: Rejects,
     progress: &'a mut Progress,
-    print: &'a mut Print<'o>,
-    pace: Pace,
+    output: &'a mut Output<'o>,
+    rate_limiter: RateLimiter,
     writer: message::Writer,
     /// A reused buffer for one message encoded as JSON.
     line: Vec<u8>,
@@ -144,21 +146,23 @@ impl Relay<'_, '_> {
     fn run_until_replaced(&mut self, topic: &str) -> Result<()> {
         loop {
             let result = self.run();
-            let (Err(Ended::Fenced(_)), Some(target)) = (&result, &mut self.target) else { return result };
-            let group = self.consumer.group_metadata().map_err(told(&self.doing))?;
+            let (Err(RelayError::Fenced(_)), Some(target)) = (&result, &mut self.target) else {
+                return result;
+            };
+            let group = self.consumer.group_metadata().map_err(map_kafka_error(&self.context))?;
             if target.is_replaced(self.job, &kafka::TopicPartition::new(topic, 0), group)? {
                 return result;
             }
-            cli::warn(format!("{}: {}", self.doing, kafka::REJOIN_MESSAGE));
+            cli::warn(format!("{}: {}", self.context, kafka::REJOIN_MESSAGE));
             self.discard_pending();
             self.await_assignment();
-            self.consumer = open_consumer(self.job, topic).map_err(told(&self.doing))?;
+            self.consumer = open_consumer(self.job, topic).map_err(map_kafka_error(&self.context))?;
         }
     }
 
     fn run(&mut self) -> Result<()> {
         loop {
-            if self.has_reached_end()? || self.print.is_closed() {
+            if self.has_reached_end()? || self.output.is_closed() {
                 return Ok(());
             }
             self.check_interrupted()?;
@@ -168,12 +172,12 @@ impl Relay<'_, '_> {
             if self.job.group.is_none() && self.discovery.tick() {
                 self.assign_new_partitions()?;
             }
-            if let Some(delay) = self.pace.hold() {
+            if let Some(delay) = self.rate_limiter.delay() {
                 self.stop.sleep(delay);
                 self.last_activity_at = Instant::now();
             } else if !self.poll_batch(Duration::ZERO)? {
                 // Flush before blocking, so that the reader does not wait for buffered lines.
-                self.print.flush()?;
+                self.output.flush()?;
                 if !self.poll_batch(POLL_TIMEOUT)? {
                     self.check_stalled()?;
                 }
@@ -185,17 +189,17 @@ impl Relay<'_, '_> {
     fn finish(&mut self, result: Result<()>) -> Result<()> {
         match result {
             Ok(()) => self.commit_or_abort(),
-            Err(Ended::Stopped(reason)) => {
+            Err(RelayError::Stopped(reason)) => {
                 self.commit_or_abort()?;
                 // Without `--until`, a signal is the normal way to end.
                 if reason.is_none() && self.job.until.is_none() {
                     Ok(())
                 } else {
-                    Err(Ended::Stopped(reason))
+                    Err(RelayError::Stopped(reason))
                 }
             }
             // An invalid message ends the run, but the messages before it are still committed.
-            Err(Ended::Failed(error)) if error.status() == 2 => {
+            Err(RelayError::Failed(error)) if error.status() == 2 => {
                 let _ = self.commit_or_abort();
                 Err(error.into())
             }
@@ -210,14 +214,15 @@ impl Relay<'_, '_> {
     fn check_interrupted(&self) -> Result<()> {
         match (self.stop.is_requested(), self.stop.is_timed_out()) {
             (false, _) => Ok(()),
-            (true, false) => Err(Ended::Stopped(None)),
-            (true, true) => Err(Ended::Stopped(Some(self.stop.reason().to_owned()))),
+            (true, false) => Err(RelayError::Stopped(None)),
+            (true, true) => Err(RelayError::Stopped(Some(self.stop.reason().to_owned()))),
         }
     }
 
     /// Fails if an expected message or assignment has not arrived within `--stall-timeout`.
     fn check_stalled(&self) -> Result<()> {
-        let Some(timeout) = self.job.stall.filter(|timeout| self.last_activity_at.elapsed() > *timeout)
+        let Some(timeout) =
+            self.job.stall_timeout.filter(|timeout| self.last_activity_at.elapsed() > *timeout)
         else {
             return Ok(());
         };
@@ -228,7 +233,7 @@ impl Relay<'_, '_> {
             None => format!("the group assigned no partitions for {seconds} s"),
         };
         let error = self.consumer.explain(kafka::Error::Other(reason));
-        Err(Ended::Stopped(Some(format!("stalled: {error}"))))
+        Err(RelayError::Stopped(Some(format!("stalled: {error}"))))
     }
 
     /// Whether the number of messages that `--until` asks for has been read.

@@ -6,8 +6,8 @@ use std::time::Instant;
 use super::Relay;
 use super::lifecycle::{Assignment, CommitTimer};
 use super::partition::{self, Partition};
-use crate::job::{Begin, Place};
-use crate::progress::{Result, told};
+use crate::job::{Endpoint, StartPosition};
+use crate::progress::{Result, map_kafka_error};
 
 impl Relay<'_, '_> {
     /// Starts reading these partitions. With a group they replace the assignment; without one they extend it.
@@ -23,7 +23,7 @@ impl Relay<'_, '_> {
         partition::grow(&mut self.partitions, ids);
         // A start at the latest offset is committed at once, or the next run would skip the messages that
         // arrive in between. Every run writes its state file, even if no message arrives.
-        let should_commit = self.job.begin == Begin::Latest || self.job.keeps;
+        let should_commit = self.job.start == StartPosition::Latest || self.job.has_state_file;
         for partition in &mut self.partitions {
             match offsets.get(&partition.id) {
                 Some(offset) => partition.assign(*offset, should_commit),
@@ -38,7 +38,7 @@ impl Relay<'_, '_> {
         }
         self.assignment = Assignment::Active;
         self.last_activity_at = Instant::now();
-        self.consumer.assign(&offsets).map_err(told(&self.doing))
+        self.consumer.assign(&offsets).map_err(map_kafka_error(&self.context))
     }
 
     /// Returns all partitions to the group. Pending messages are committed first, unless the partitions are
@@ -51,7 +51,7 @@ impl Relay<'_, '_> {
         }
         self.partitions.iter_mut().for_each(Partition::unassign);
         self.await_assignment();
-        self.consumer.unassign().map_err(told(&self.doing))
+        self.consumer.unassign().map_err(map_kafka_error(&self.context))
     }
 
     /// Ends the current assignment, and gives the group a full `--stall-timeout` period to send the next one.
@@ -76,20 +76,27 @@ impl Relay<'_, '_> {
     /// Warns if the group has no offsets although the destination topic has messages. The group is then
     /// either new, or was inactive for so long that Kafka has deleted its offsets.
     fn warn_if_offsets_expired(&self, ids: &[kafka::TopicPartition]) -> Result<()> {
-        let (Some(group), Place::Topic(to)) = (&self.job.group, &self.job.to) else { return Ok(()) };
+        let (Some(group), Endpoint::Topic(to)) = (&self.job.group, &self.job.to) else { return Ok(()) };
         let source_ids: Vec<_> =
             self.partitions.iter().map(|partition| &partition.id).chain(ids).cloned().collect();
-        if self.job.begin == Begin::Latest
-            || !self.consumer.committed(&source_ids).map_err(told(&self.doing))?.is_empty()
+        if self.job.start == StartPosition::Latest
+            || !self.consumer.committed(&source_ids).map_err(map_kafka_error(&self.context))?.is_empty()
         {
             return Ok(());
         }
-        let target_ids = self.cluster.wait_for_topic(to).map_err(told(&self.doing))?.topic_partitions();
-        if self.cluster.end_offsets(&target_ids).map_err(told(&self.doing))?.values().any(|end| *end > 0) {
+        let target_ids =
+            self.cluster.wait_for_topic(to).map_err(map_kafka_error(&self.context))?.topic_partitions();
+        if self
+            .cluster
+            .end_offsets(&target_ids)
+            .map_err(map_kafka_error(&self.context))?
+            .values()
+            .any(|end| *end > 0)
+        {
             cli::warn_with_hint(
                 format!(
                     "{}: group {group} has no offsets, so it starts over, but {to} already has messages",
-                    self.doing
+                    self.context
                 ),
                 "if the group is not new, Kafka has deleted its offsets (offsets.retention.minutes), and messages will be duplicated",
             );
@@ -103,20 +110,20 @@ impl Relay<'_, '_> {
         &self,
         ids: &[kafka::TopicPartition],
     ) -> Result<BTreeMap<kafka::TopicPartition, i64>> {
-        let context = || told(&self.doing);
+        let context = || map_kafka_error(&self.context);
         let mut offsets = BTreeMap::new();
         if self.job.group.is_some() {
             let committed = self.consumer.committed(ids).map_err(context())?;
             offsets.extend(committed.into_iter().map(|(id, committed)| (id, committed.offset)));
         }
-        if let Some(state) = &self.print.state {
+        if let Some(state) = &self.output.state {
             for (id, end) in self.cluster.end_offsets(ids).map_err(context())? {
                 // A partition that ends before the stored offset was recreated, so that offset is ignored.
-                match state.kept.next.get(&id.to_string()) {
+                match state.checkpoint.next.get(&id.to_string()) {
                     Some(next) if *next <= end => drop(offsets.insert(id, *next)),
                     Some(next) => cli::warn(format!(
                         "{}: {id} ends at offset {end}, before {next} of the state: it was created again, or this is another cluster; starting over",
-                        self.doing
+                        self.context
                     )),
                     None => {}
                 }
@@ -127,15 +134,15 @@ impl Relay<'_, '_> {
         // start, so it is read from its first message.
         let is_added = |id: &kafka::TopicPartition| {
             let number = usize::try_from(id.partition).unwrap_or_default();
-            self.job.begin == Begin::Latest && number >= self.initial_partition_count
+            self.job.start == StartPosition::Latest && number >= self.initial_partition_count
         };
         let (added, remaining): (Vec<_>, Vec<_>) = without_offset.partition(is_added);
         offsets.extend(self.cluster.start_offsets(&added).map_err(context())?);
         offsets.extend(
-            match self.job.begin {
-                Begin::Earliest => self.cluster.start_offsets(&remaining),
-                Begin::Latest => self.cluster.end_offsets(&remaining),
-                Begin::Since(time_ms) => self.cluster.offsets_for_time(&remaining, time_ms),
+            match self.job.start {
+                StartPosition::Earliest => self.cluster.start_offsets(&remaining),
+                StartPosition::Latest => self.cluster.end_offsets(&remaining),
+                StartPosition::Timestamp(time_ms) => self.cluster.offsets_for_time(&remaining, time_ms),
             }
             .map_err(context())?,
         );

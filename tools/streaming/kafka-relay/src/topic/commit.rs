@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Relay;
 use super::lifecycle::{CommitTimer, Pending};
 use super::partition::Partition;
-use crate::job::Every;
-use crate::progress::{Result, told};
+use crate::job::CommitInterval;
+use crate::progress::{Result, map_kafka_error};
 use crate::target::Target;
 
 /// The longest time between two commits when the commit interval is a number of messages.
@@ -19,10 +19,10 @@ const IDLE_COMMIT_DELAY: Duration = Duration::from_secs(1);
 impl Relay<'_, '_> {
     pub(super) fn is_commit_due(&self) -> bool {
         let CommitTimer::Running(last_commit_at) = self.commit_timer else { return true };
-        match self.job.every {
-            Every::Time(interval) => last_commit_at.elapsed() >= interval,
+        match self.job.commit_interval {
+            CommitInterval::Time(interval) => last_commit_at.elapsed() >= interval,
             // A transaction must not stay open while no messages arrive.
-            Every::Messages(_) => {
+            CommitInterval::Messages(_) => {
                 let is_overdue = self.last_activity_at.elapsed() > IDLE_COMMIT_DELAY
                     || last_commit_at.elapsed() > MAX_TRANSACTION_AGE;
                 self.is_batch_full() || is_overdue && self.pending.read > 0
@@ -32,7 +32,7 @@ impl Relay<'_, '_> {
 
     /// Whether the pending messages fill a commit or include the last one that `--until` asks for.
     pub(super) fn is_batch_full(&self) -> bool {
-        matches!(self.job.every, Every::Messages(count) if self.pending.read >= count)
+        matches!(self.job.commit_interval, CommitInterval::Messages(count) if self.pending.read >= count)
             || self.has_reached_count()
     }
 
@@ -40,7 +40,7 @@ impl Relay<'_, '_> {
     pub(super) fn commit(&mut self) -> Result<()> {
         self.commit_timer = CommitTimer::start();
         if !self.partitions.iter().any(Partition::needs_commit) {
-            return self.print.flush();
+            return self.output.flush();
         }
         self.rejects.flush()?;
         let offsets = self
@@ -51,12 +51,12 @@ impl Relay<'_, '_> {
             .collect();
         let result = match &mut self.target {
             Some(target) if self.job.txn_id.is_some() => {
-                let group = self.consumer.group_metadata().map_err(told(&self.doing))?;
+                let group = self.consumer.group_metadata().map_err(map_kafka_error(&self.context))?;
                 target.commit(Some((&offsets, group)))
             }
             Some(target) => target.commit(None).and_then(|()| self.commit_group_offsets(&offsets)),
             None => {
-                if !self.print.taken()? {
+                if !self.output.confirm_delivery()? {
                     return Ok(());
                 }
                 self.commit_group_offsets(&offsets)
@@ -68,10 +68,12 @@ impl Relay<'_, '_> {
             // Without a transaction the written messages stay, and the partitions' new owners read them again.
             Ok(()) | Err(kafka::Error::Rebalanced) => {}
             Err(error) => {
-                return Err(told(self.target.as_ref().map_or(self.doing.as_str(), Target::doing))(error));
+                return Err(map_kafka_error(
+                    self.target.as_ref().map_or(self.context.as_str(), Target::context),
+                )(error));
             }
         }
-        self.print.keep(self.partitions.iter().map(Partition::position).collect())?;
+        self.output.save_offsets(self.partitions.iter().map(Partition::position).collect())?;
         self.record_commit();
         Ok(())
     }
@@ -93,7 +95,7 @@ impl Relay<'_, '_> {
         for partition in &mut self.partitions {
             if let Some(range) = partition.mark_committed() {
                 let empty = kafka::OffsetRange { count: 0, ..range };
-                self.progress.from.entry(partition.id.clone()).or_insert(empty).merge(range);
+                self.progress.consumed.entry(partition.id.clone()).or_insert(empty).merge(range);
             }
         }
     }
@@ -101,7 +103,7 @@ impl Relay<'_, '_> {
     /// Aborts the transaction after the partitions were lost. Their new owners read the pending messages again.
     pub(super) fn abort_pending(&mut self) -> Result<()> {
         if let Some(target) = &mut self.target {
-            target.abort().map_err(told(target.doing().to_owned()))?;
+            target.abort().map_err(map_kafka_error(target.context().to_owned()))?;
         }
         self.discard_pending();
         Ok(())
@@ -127,9 +129,9 @@ impl Relay<'_, '_> {
         if let Some(target) = &mut self.target {
             cli::verbose(format!(
                 "{}: no group coordinator within the time limit: starting again",
-                target.doing()
+                target.context()
             ));
-            target.again(self.job)?;
+            target.reopen(self.job)?;
         }
         self.assign(&ids)
     }

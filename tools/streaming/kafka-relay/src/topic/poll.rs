@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use kafka::{Event, Message};
 
 use super::{Relay, partition};
-use crate::form::{self, Bad, Form, Load};
-use crate::print::Print;
-use crate::progress::{Result, told};
+use crate::format::{self, InvalidMessage, LineFormat, ProducerRecord};
+use crate::output::Output;
+use crate::progress::{Result, map_kafka_error};
 use crate::rejects::Rejection;
 use crate::target::Target;
 
@@ -29,7 +29,7 @@ impl Relay<'_, '_> {
         let mut has_messages = false;
         for _ in 0..MAX_POLL_MESSAGES {
             let timeout = if has_messages { Duration::ZERO } else { timeout };
-            let polled = match self.consumer.poll(timeout).map_err(told(&self.doing))? {
+            let polled = match self.consumer.poll(timeout).map_err(map_kafka_error(&self.context))? {
                 Event::Idle => return Ok(has_messages),
                 Event::Message(message) => {
                     let Some(partition) = partition::find(&mut self.partitions, message.partition()) else {
@@ -42,24 +42,24 @@ impl Relay<'_, '_> {
                     }
                     let invalid = forward(
                         &message,
-                        self.job.form,
+                        self.job.format,
                         self.target.as_mut(),
-                        self.print,
+                        self.output,
                         &mut self.writer,
                         &mut self.line,
                     )?;
-                    if let Some(bad) = invalid {
+                    if let Some(reason) = invalid {
                         encode_json(&message, &mut self.writer, &mut self.line);
                         let rejection = Rejection {
                             line: self.progress.read + self.pending.read + 1,
-                            bad: &bad,
+                            reason: &reason,
                             row: &self.line,
                             row_bytes: self.line.len() as u64,
                             message: Some(&message),
                         };
                         let context =
-                            format!("{}/{} offset {offset}, message", self.doing, partition.id.partition);
-                        self.rejects.put(&context, &rejection, self.target.as_ref())?;
+                            format!("{}/{} offset {offset}, message", self.context, partition.id.partition);
+                        self.rejects.write(&context, &rejection, self.target.as_ref())?;
                         self.pending.rejected += 1;
                     }
                     self.pending.read += 1;
@@ -73,7 +73,7 @@ impl Relay<'_, '_> {
             };
             match polled {
                 Polled::Message { value_bytes } => {
-                    if self.pace.spend(value_bytes) || self.is_batch_full() {
+                    if self.rate_limiter.record(value_bytes) || self.is_batch_full() {
                         break;
                     }
                 }
@@ -98,14 +98,14 @@ impl Relay<'_, '_> {
 #[inline]
 fn forward(
     message: &Message,
-    form: Form,
+    format: LineFormat,
     target: Option<&mut Target>,
-    print: &mut Print,
+    output: &mut Output,
     writer: &mut message::Writer,
     line: &mut Vec<u8>,
-) -> Result<Option<Bad>> {
+) -> Result<Option<InvalidMessage>> {
     if let Some(target) = target {
-        return target.send(Load {
+        return target.send(ProducerRecord {
             partition: Some(message.partition()),
             time_ms: message.time_ms(),
             key: message.key().map(Into::into),
@@ -113,14 +113,14 @@ fn forward(
             headers: message.headers().map(|(name, value)| (name.into(), value.map(Into::into))).collect(),
         });
     }
-    if form == Form::Raw {
-        match form::raw(message.value()) {
-            Err(bad) => return Ok(Some(bad)),
-            Ok(value) => print.line(value)?,
+    if format == LineFormat::Raw {
+        match format::raw_line(message.value()) {
+            Err(reason) => return Ok(Some(reason)),
+            Ok(value) => output.write_line(value)?,
         }
     } else {
         encode_json(message, writer, line);
-        print.line(line)?;
+        output.write_line(line)?;
     }
     Ok(None)
 }

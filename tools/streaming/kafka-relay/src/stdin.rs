@@ -1,0 +1,180 @@
+//! Relays lines from standard input to a topic.
+
+use std::fs::File;
+use std::sync::Arc;
+
+use cli::{BatchId, Context, Error};
+use ndjson::{FieldNameChecker, Line, LineReader};
+use process::{InterruptibleReader, StopSignal};
+use text_input::InputReader;
+
+use crate::batch_marker::BatchMarker;
+use crate::format::{self, InvalidMessage, LineFormat};
+use crate::job::{Endpoint, HeaderValue, Job};
+use crate::progress::{Progress, RateLimiter, RelayError, Result, map_kafka_error};
+use crate::rejects::{Rejection, Rejects};
+use crate::target::Target;
+
+const CONTEXT: &str = "reading standard input";
+
+/// Relays standard input until its end, then commits or aborts.
+pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) -> Result<()> {
+    let Endpoint::Topic(topic) = &job.to else { return Ok(()) };
+    let stdin = InterruptibleReader::new(cli::Input::Stdin.open().context(CONTEXT)?, stop);
+    // A raw value may be any text, not only a JSON row.
+    let input =
+        if job.format == LineFormat::Raw { InputReader::text(stdin) } else { InputReader::records(stdin) };
+    let mut target = Target::open(job, topic)?;
+    let batch = BatchId::current()?.filter(|_| job.txn_id.is_some());
+    let marker = batch.map(|batch| BatchMarker::open(job, topic, &batch)).transpose()?;
+    if marker.as_ref().map_or(Ok(false), BatchMarker::is_committed)? {
+        cli::verbose(format!("topic {topic} has this batch"));
+        return Ok(());
+    }
+    target.begin()?;
+    let mut rejects = Rejects::open(job.reject.as_ref())?;
+    // JSON escapes can make a line up to six times as long as its message.
+    let factor = if job.format == LineFormat::Raw { 1 } else { 6 };
+    let max_line_bytes = job.max_message_bytes.saturating_mul(factor).saturating_add(4096);
+    let lines = LineReader::new(input, max_line_bytes).with_name_checker(referenced_fields(job));
+    let rate_limiter = RateLimiter::new(job.rate);
+    let relayed = LineRelay { job, stop, target: &mut target, rejects: &mut rejects, rate_limiter, progress }
+        .relay_all(lines);
+    // Flush the rejects first, so that they are stored by the time the commit is visible.
+    let flushed = rejects.flush().map_err(RelayError::from);
+    let result = finish(job, &mut target, marker.as_ref(), relayed.and(flushed));
+    progress.produced = target.delivered();
+    progress.out = progress.produced.values().map(|range| range.count).sum();
+    if job.txn_id.is_some() && result.is_err() {
+        progress.read = 0;
+        progress.rejected = 0;
+    }
+    // Do not count messages that were neither delivered nor rejected: the error reports their loss.
+    progress.read = progress.read.min(progress.out + progress.rejected);
+    result
+}
+
+/// Returns the fields that keys and headers are taken from, to warn about those that never occur.
+fn referenced_fields(job: &Job) -> FieldNameChecker {
+    let mut fields = FieldNameChecker::new();
+    let headers = job.headers.iter().filter_map(|header| match &header.value {
+        HeaderValue::Field(path) => Some(("--header", path)),
+        HeaderValue::Text(_) => None,
+    });
+    for (option, path) in job.keys.iter().map(|path| ("--key", path)).chain(headers) {
+        // The paths were validated when the arguments were parsed.
+        let _ = match job.format {
+            LineFormat::Raw => fields.add_field(option, path),
+            LineFormat::Envelope => fields.add_nested_field(option, "value", path),
+            // kcat prints the value as a JSON string, so its fields cannot be tracked.
+            LineFormat::Kcat => Ok(()),
+        };
+    }
+    fields
+}
+
+/// Commits the sent messages. After an error, aborts the transaction, or without one flushes the messages
+/// sent so far.
+fn finish(job: &Job, target: &mut Target, marker: Option<&BatchMarker>, relayed: Result<()>) -> Result<()> {
+    match (relayed, &job.txn_id) {
+        (Ok(()), _) => {
+            let committed = match marker.map(BatchMarker::offsets).transpose()? {
+                Some((next, group)) => target.commit(Some((&next, group))),
+                None => target.commit(None),
+            };
+            let committed = committed.map_err(map_kafka_error(target.context()));
+            if committed.is_err() {
+                let _ = target.abort();
+            }
+            committed.map_err(|error| mark_partial(job, error))
+        }
+        (Err(error), Some(_)) => {
+            let _ = target.abort();
+            Err(error)
+        }
+        (Err(error), None) => {
+            let _ = target.commit(None);
+            Err(mark_partial(job, error))
+        }
+    }
+}
+
+/// Marks a retryable error of a run without transactions as `partial`, because some messages may be in the
+/// topic.
+fn mark_partial(job: &Job, error: RelayError) -> RelayError {
+    match error {
+        RelayError::Failed(error) if job.txn_id.is_none() && error.status() == 3 => {
+            let reason = error.messages().next().unwrap_or_default();
+            let hint = "the topic has part of the input; with --eos it has all of it or nothing";
+            RelayError::Failed(Error::unavailable("partial", reason).hint(hint))
+        }
+        error => error,
+    }
+}
+
+/// Sends input lines to the target topic.
+struct LineRelay<'a> {
+    job: &'a Job,
+    stop: &'a StopSignal,
+    target: &'a mut Target,
+    rejects: &'a mut Rejects,
+    rate_limiter: RateLimiter,
+    progress: &'a mut Progress,
+}
+
+impl LineRelay<'_> {
+    fn relay_all(&mut self, mut lines: LineReader<InputReader<InterruptibleReader<File>>>) -> Result<()> {
+        loop {
+            while let Some(line) = lines.next_line() {
+                let length = line.bytes.len();
+                self.relay_line(&line)?;
+                self.rate_limiter.record(length);
+                while let Some(wait) = self.rate_limiter.delay() {
+                    if self.stop.sleep(wait) {
+                        return Err(Error::unavailable(CONTEXT, self.stop.reason()).into());
+                    }
+                }
+            }
+            // Check before blocking, so that a slow writer learns of a failed delivery by its next line, not
+            // at the end of the input.
+            self.target.check_deliveries()?;
+            if !lines.fill().context(CONTEXT)? {
+                break;
+            }
+        }
+        if let Some(line) = lines.unterminated_line() {
+            self.relay_line(&line)?;
+        }
+        if !self.target.has_seen_changes() {
+            cli::warn_missing_fields(lines.name_checker());
+        }
+        Ok(())
+    }
+
+    fn relay_line(&mut self, line: &Line) -> Result<()> {
+        if self.job.format != LineFormat::Raw && line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
+            return Ok(());
+        }
+        let invalid = if line.is_too_long() {
+            Some(InvalidMessage::new(format!("{} bytes are more than --max-bytes", line.length_bytes)))
+        } else {
+            match format::parse_line(self.job.format, line.bytes) {
+                Ok(record) => self.target.send(record)?,
+                Err(invalid) => Some(invalid),
+            }
+        };
+        if let Some(invalid) = invalid {
+            let rejection = Rejection {
+                line: line.number,
+                reason: &invalid,
+                row: line.bytes,
+                row_bytes: line.length_bytes,
+                message: None,
+            };
+            self.rejects.write("reading standard input line", &rejection, Some(self.target))?;
+            self.progress.rejected += 1;
+        }
+        self.progress.read += 1;
+        Ok(())
+    }
+}
