@@ -1,8 +1,7 @@
-//! What was done, kept by the brokers themselves: whoever runs the command next,
-//! wherever, knows it.
+//! Stores the undo journal and the ownership claims in Kafka, so that the command can run on any host.
 //!
-//! One compacted topic a cluster. Of every pipeline the key `PIPELINE` holds the last
-//! apply, and `PIPELINE/TOPIC` what is the pipeline's own of a topic.
+//! Each cluster has one compacted topic. The key `PIPELINE` holds a pipeline's last apply, and
+//! `PIPELINE/TOPIC` holds its claim on a topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -15,75 +14,77 @@ use kafka::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::ownership::{self, Claims, Owned};
-use crate::plan::{Found, Move};
+use crate::ownership::{self, Claim, Claims};
+use crate::plan::{TopicChange, TopicState};
 
-/// Where it is kept.
+/// The compacted topic that holds the ledger.
 pub(crate) const TOPIC: &str = "__bareplane-topics";
-/// The newest form of what is there.
+/// The newest format version of ledger entries that this release reads.
 const VERSION: u64 = 1;
 
-/// The last apply of a pipeline.
+/// The journal of a pipeline's last apply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Apply {
-    /// When it began, milliseconds since 1970.
+pub(crate) struct Journal {
+    /// The start time, in milliseconds since the Unix epoch.
     pub(crate) began_ms: u128,
-    /// Whether all of it was done.
+    /// Whether all changes were applied.
     pub(crate) done: bool,
-    /// What it did, or was about to do.
-    pub(crate) moves: Vec<Move>,
+    /// The changes that were applied or were about to be.
+    #[serde(rename = "moves")]
+    pub(crate) changes: Vec<TopicChange>,
     /// The cluster that it changed; absent in the journals of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster_id: Option<String>,
 }
 
-impl Apply {
+impl Journal {
     /// False for a journal that was mirrored or restored from another cluster.
     pub(crate) fn is_for(&self, cluster_id: Option<&str>) -> bool {
         self.cluster_id.as_deref().is_none_or(|recorded| Some(recorded) == cluster_id)
     }
 }
 
-/// What is known of a pipeline.
+/// A pipeline's claims and journal, as stored in the ledger topic.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     /// The claims as they are stored; [`Ledger::claims`] adds those of an unfinished apply.
-    pub(crate) owned: Claims,
-    pub(crate) last: Option<Apply>,
+    pub(crate) stored_claims: Claims,
+    pub(crate) last_apply: Option<Journal>,
     /// The ledgers of the other pipelines.
-    others: BTreeMap<String, Ledger>,
+    other_pipelines: BTreeMap<String, Ledger>,
 }
 
 impl Ledger {
-    /// Reads what there is of a pipeline; nothing where nothing was ever done.
+    /// Reads a pipeline's ledger. It is empty if the ledger topic does not exist.
     pub(crate) fn read(connection: &Connection, cluster: &Cluster, pipeline: &str) -> cli::Result<Self> {
-        let doing = format!("reading {TOPIC}");
+        let context = format!("reading {TOPIC}");
         match cluster.topic(TOPIC) {
             Err(kafka::Error::NoSuchTopic(_)) => return Ok(Self::default()),
-            other => drop(other.context(&doing)?),
+            other => drop(other.context(&context)?),
         }
-        let place = TopicPartition::new(TOPIC, 0);
-        let begin = cluster.start_offsets(std::slice::from_ref(&place)).context(&doing)?[&place];
-        let end = cluster.end_offsets(std::slice::from_ref(&place)).context(&doing)?[&place];
+        let partition = TopicPartition::new(TOPIC, 0);
+        let start_offset =
+            cluster.start_offsets(std::slice::from_ref(&partition)).context(&context)?[&partition];
+        let end_offset = cluster.end_offsets(std::slice::from_ref(&partition)).context(&context)?[&partition];
         let mut ledger = Self::default();
-        if begin == end {
+        if start_offset == end_offset {
             return Ok(ledger);
         }
-        let from = BTreeMap::from([(place, begin)]);
-        let reader = Consumer::assigned(connection, None, Isolation::Committed, &from).context(&doing)?;
-        let patience = Instant::now() + connection.request_timeout();
+        let from = BTreeMap::from([(partition, start_offset)]);
+        let consumer = Consumer::assigned(connection, None, Isolation::Committed, &from).context(&context)?;
+        let deadline = Instant::now() + connection.request_timeout();
         loop {
-            match reader.poll(Duration::from_millis(500)).context(&doing)? {
+            match consumer.poll(Duration::from_millis(500)).context(&context)? {
                 Event::Message(message) => {
-                    ledger.take(pipeline, message.key(), message.value()).invalid(&doing)?;
-                    if message.offset() + 1 >= end {
+                    ledger.load_entry(pipeline, message.key(), message.value()).invalid(&context)?;
+                    if message.offset() + 1 >= end_offset {
                         return Ok(ledger);
                     }
                 }
                 Event::PartitionEof(..) => return Ok(ledger),
-                _ if Instant::now() > patience => {
-                    let why = reader.explain(kafka::Error::Timeout);
-                    return Err(why).context(doing);
+                _ if Instant::now() > deadline => {
+                    let error = consumer.explain(kafka::Error::Timeout);
+                    return Err(error).context(context);
                 }
                 _ => {}
             }
@@ -92,40 +93,45 @@ impl Ledger {
 
     /// Returns the pipeline's claims, with those before and after an unfinished apply.
     pub(crate) fn claims(&self) -> Claims {
-        let mut claims = self.owned.clone();
-        if let Some(last) = self.last.as_ref().filter(|last| !last.done) {
-            ownership::add_pending(&mut claims, &last.moves);
+        let mut claims = self.stored_claims.clone();
+        if let Some(last) = self.last_apply.as_ref().filter(|last| !last.done) {
+            ownership::add_pending(&mut claims, &last.changes);
         }
         claims
     }
 
     /// Returns the claims of the other pipelines on a topic, by pipeline.
-    pub(crate) fn others(&self, name: &str, topic: &Found) -> BTreeMap<String, Owned> {
-        let claims = self.others.iter().filter_map(|(pipeline, ledger)| {
-            Some((pipeline.clone(), ledger.claims().remove(name).filter(|owned| owned.is_for(topic))?))
+    pub(crate) fn other_claims(&self, name: &str, topic: &TopicState) -> BTreeMap<String, Claim> {
+        let claims = self.other_pipelines.iter().filter_map(|(pipeline, ledger)| {
+            Some((pipeline.clone(), ledger.claims().remove(name).filter(|claim| claim.is_for(topic))?))
         });
         claims.collect()
     }
 
-    fn take(&mut self, pipeline: &str, key: Option<&[u8]>, value: Option<&[u8]>) -> serde_json::Result<()> {
+    fn load_entry(
+        &mut self,
+        pipeline: &str,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> serde_json::Result<()> {
         let Some(key) = key.and_then(|key| std::str::from_utf8(key).ok()) else { return Ok(()) };
         let (name, topic) = key.split_once('/').map_or((key, None), |(name, topic)| (name, Some(topic)));
         if name != pipeline {
             // An entry that this release cannot read must not stop all other pipelines.
-            let ledger = self.others.entry(name.to_owned()).or_default();
-            if ledger.take(name, Some(key.as_bytes()), value).is_err()
+            let ledger = self.other_pipelines.entry(name.to_owned()).or_default();
+            if ledger.load_entry(name, Some(key.as_bytes()), value).is_err()
                 && let Some(topic) = topic
             {
-                ledger.owned.insert(topic.to_owned(), Owned { made: true, ..Owned::default() });
+                ledger.stored_claims.insert(topic.to_owned(), Claim { is_creator: true, ..Claim::default() });
             }
             return Ok(());
         }
         match topic {
-            None => self.last = read(value)?,
+            None => self.last_apply = parse_entry(value)?,
             Some(topic) => {
-                match read(value)? {
-                    Some(owned) => self.owned.insert(topic.to_owned(), owned),
-                    None => self.owned.remove(topic),
+                match parse_entry(value)? {
+                    Some(claim) => self.stored_claims.insert(topic.to_owned(), claim),
+                    None => self.stored_claims.remove(topic),
                 };
             }
         }
@@ -133,58 +139,58 @@ impl Ledger {
     }
 }
 
-fn read<T: DeserializeOwned>(value: Option<&[u8]>) -> serde_json::Result<Option<T>> {
+fn parse_entry<T: DeserializeOwned>(value: Option<&[u8]>) -> serde_json::Result<Option<T>> {
     if let Some(version) = value.and_then(|value| files::unsupported_version(value, VERSION)) {
-        let why = format!(
+        let reason = format!(
             "written by a newer release (version {version}; this one supports up to {VERSION}): use that release"
         );
-        return Err(serde::de::Error::custom(why));
+        return Err(serde::de::Error::custom(reason));
     }
     value.map(serde_json::from_slice).transpose()
 }
 
-/// Who writes it.
+/// Writes a pipeline's entries to the ledger topic.
 pub(crate) struct Writer<'a> {
     pipeline: &'a str,
     producer: Producer,
 }
 
 impl<'a> Writer<'a> {
-    /// Makes the topic if need be.
+    /// Opens a producer, and creates the ledger topic if it is missing.
     pub(crate) fn open(
         connection: &Connection,
         cluster: &Cluster,
         admin: &Admin,
         pipeline: &'a str,
     ) -> cli::Result<Self> {
-        let doing = format!("writing {TOPIC}");
+        let context = format!("writing {TOPIC}");
         if let Err(kafka::Error::NoSuchTopic(_)) = cluster.topic(TOPIC) {
-            let brokers = cluster.broker_count().context(&doing)?;
+            let brokers = cluster.broker_count().context(&context)?;
             let config = [("cleanup.policy", "compact"), ("min.insync.replicas", "1")];
-            let made = admin.create(&NewTopic {
+            let created = admin.create(&NewTopic {
                 name: TOPIC.to_owned(),
                 partitions: 1,
                 replicas: u16::try_from(brokers.clamp(1, 3)).unwrap_or(1),
                 config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             });
-            match made {
-                // Somebody else was as quick.
+            match created {
+                // Another run has just created the topic.
                 Err(kafka::Error::TopicExists(_)) => {}
-                other => other.context(&doing)?,
+                other => other.context(&context)?,
             }
         }
-        let producer = Producer::open(connection, Partitioner::default(), None, 1 << 20).context(doing)?;
+        let producer = Producer::open(connection, Partitioner::default(), None, 1 << 20).context(context)?;
         Ok(Self { pipeline, producer })
     }
 
     /// Stores or deletes the journal; returns when the brokers have it.
-    pub(crate) fn journal(&self, apply: Option<&Apply>) -> cli::Result<()> {
-        self.put(self.pipeline, apply)?;
+    pub(crate) fn write_journal(&self, journal: Option<&Journal>) -> cli::Result<()> {
+        self.put(self.pipeline, journal)?;
         self.flush()
     }
 
     /// Stores the claims that differ from `stored`, and deletes the `adopted` ones of other pipelines.
-    pub(crate) fn claim(
+    pub(crate) fn write_claims(
         &self,
         stored: &Claims,
         claims: &Claims,
@@ -195,14 +201,14 @@ impl<'a> Writer<'a> {
             self.put(&format!("{}/{topic}", self.pipeline), claims.get(topic))?;
         }
         for (pipeline, topic) in adopted {
-            self.put(&format!("{pipeline}/{topic}"), None::<&Owned>)?;
+            self.put(&format!("{pipeline}/{topic}"), None::<&Claim>)?;
         }
         self.flush()
     }
 
     fn put<T: Serialize>(&self, key: &str, value: Option<&T>) -> cli::Result<()> {
-        let doing = format!("writing {TOPIC}");
-        let value = value.map(serde_json::to_vec).transpose().invalid(&doing)?;
+        let context = format!("writing {TOPIC}");
+        let value = value.map(serde_json::to_vec).transpose().invalid(&context)?;
         let message = OutgoingMessage {
             topic: TOPIC,
             partition: Some(0),
@@ -210,7 +216,7 @@ impl<'a> Writer<'a> {
             value: value.as_deref(),
             ..OutgoingMessage::default()
         };
-        self.producer.send(&message).context(doing)
+        self.producer.send(&message).context(context)
     }
 
     fn flush(&self) -> cli::Result<()> {
@@ -218,84 +224,88 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Puts what an apply that was broken off was about before what is to be done now: the way
-/// back is from the beginning of the first to the end of the last.
-pub(crate) fn merge(last: Option<Apply>, moves: Vec<Move>, began_ms: u128) -> Apply {
-    let mut all = last.filter(|last| !last.done).map(|last| last.moves).unwrap_or_default();
-    for new in moves {
-        match all.iter_mut().find(|old| old.topic == new.topic) {
+/// Builds the journal of a new apply. It includes the changes of an interrupted apply, so that `undo` reverts
+/// both.
+pub(crate) fn merge(last: Option<Journal>, changes: Vec<TopicChange>, began_ms: u128) -> Journal {
+    let mut merged = last.filter(|last| !last.done).map(|last| last.changes).unwrap_or_default();
+    for new in changes {
+        match merged.iter_mut().find(|old| old.topic == new.topic) {
             Some(old) => {
                 old.after = new.after;
                 old.owned_after = new.owned_after;
             }
-            None => all.push(new),
+            None => merged.push(new),
         }
     }
-    Apply { began_ms, done: false, moves: all, cluster_id: None }
+    Journal { began_ms, done: false, changes: merged, cluster_id: None }
 }
 
-/// Why there is nothing to take back.
-pub(crate) fn nothing() -> Error {
+/// Returns the error for an `undo` without a journal.
+pub(crate) fn nothing_to_undo() -> Error {
     Error::invalid("undoing", "nothing to undo").hint("only the last apply can be undone, and only once")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Shape;
+    use crate::plan::TopicSpec;
 
-    fn update(topic: &str, before: Option<u32>, after: u32) -> Move {
-        let shape = |partitions| Shape { partitions, replicas: 1, config: BTreeMap::new() };
-        let (before, after) = (before.map(shape), Some(shape(after)));
-        Move {
+    fn update(topic: &str, before: Option<u32>, after: u32) -> TopicChange {
+        let spec = |partitions| TopicSpec { partitions, replicas: 1, config: BTreeMap::new() };
+        let (before, after) = (before.map(spec), Some(spec(after)));
+        TopicChange {
             topic: topic.to_owned(),
             before,
             after,
             owned_before: None,
-            owned_after: Some(Owned::default()),
+            owned_after: Some(Claim::default()),
         }
     }
 
     #[test]
-    fn an_apply_that_was_broken_off_and_the_next_are_taken_back_together() {
-        let broken = Apply {
+    fn merges_an_interrupted_apply_with_the_next() {
+        let interrupted = Journal {
             began_ms: 1,
             done: false,
-            moves: vec![update("V", None, 1), update("W", Some(1), 2)],
+            changes: vec![update("V", None, 1), update("W", Some(1), 2)],
             cluster_id: None,
         };
-        let merged = merge(Some(broken.clone()), vec![update("W", Some(2), 3), update("X", None, 1)], 2);
-        assert_eq!(merged.moves, [update("V", None, 1), update("W", Some(1), 3), update("X", None, 1)]);
-        let done = Apply { done: true, ..broken };
-        assert_eq!(merge(Some(done), vec![update("X", None, 1)], 2).moves, [update("X", None, 1)]);
+        let merged = merge(Some(interrupted.clone()), vec![update("W", Some(2), 3), update("X", None, 1)], 2);
+        assert_eq!(merged.changes, [update("V", None, 1), update("W", Some(1), 3), update("X", None, 1)]);
+        let done = Journal { done: true, ..interrupted };
+        assert_eq!(merge(Some(done), vec![update("X", None, 1)], 2).changes, [update("X", None, 1)]);
     }
 
     #[test]
     fn a_topic_stays_claimed_until_its_deletion_is_finished() {
-        let made = Owned { made: true, ..Owned::default() };
-        let delete =
-            Move { after: None, owned_before: Some(made), owned_after: None, ..update("V", Some(1), 1) };
-        let mut ledger = Ledger { last: Some(merge(None, vec![delete], 1)), ..Ledger::default() };
-        assert!(ledger.claims()["V"].made);
-        ledger.last.as_mut().unwrap().done = true;
+        let claim = Claim { is_creator: true, ..Claim::default() };
+        let delete = TopicChange {
+            after: None,
+            owned_before: Some(claim),
+            owned_after: None,
+            ..update("V", Some(1), 1)
+        };
+        let mut ledger = Ledger { last_apply: Some(merge(None, vec![delete], 1)), ..Ledger::default() };
+        assert!(ledger.claims()["V"].is_creator);
+        ledger.last_apply.as_mut().unwrap().done = true;
         assert!(ledger.claims().is_empty());
     }
 
     #[test]
-    fn a_pipeline_sees_nothing_of_one_whose_name_begins_like_its_own() {
+    fn ignores_claims_of_pipelines_with_a_similar_name() {
         let mut ledger = Ledger::default();
-        let owned = serde_json::to_vec(&Owned::default()).unwrap();
+        let claim = serde_json::to_vec(&Claim::default()).unwrap();
         for key in ["shop-eu/V", "shop-eu", "sho", "shop/V"] {
             ledger
-                .take(
+                .load_entry(
                     "shop",
                     Some(key.as_bytes()),
-                    Some(&owned).filter(|_| key.contains('/')).map(Vec::as_slice),
+                    Some(&claim).filter(|_| key.contains('/')).map(Vec::as_slice),
                 )
                 .unwrap();
         }
-        assert_eq!(ledger.owned.keys().collect::<Vec<_>>(), ["V"]);
-        ledger.take("shop", Some(b"shop/V"), None).unwrap();
-        assert!(ledger.owned.is_empty());
+        assert_eq!(ledger.stored_claims.keys().collect::<Vec<_>>(), ["V"]);
+        ledger.load_entry("shop", Some(b"shop/V"), None).unwrap();
+        assert!(ledger.stored_claims.is_empty());
     }
 }

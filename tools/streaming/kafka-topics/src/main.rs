@@ -75,11 +75,14 @@
 //! option; 2 invalid document or argument; 3 the brokers are unavailable, or too few (`not_enough_brokers`):
 //! try again.
 
+// `Reconciler` runs each subcommand. `observe` reads the topics from the brokers, `plan` compares them with
+// the document and returns `TopicChange`s and `Refusal`s, and `ledger` stores the undo journal and the claims
+// (see `ownership`) in a compacted topic.
 mod ledger;
-mod look;
+mod observe;
 mod ownership;
 mod plan;
-mod site;
+mod reconciler;
 
 use std::process::ExitCode;
 
@@ -87,39 +90,39 @@ use clap::{Args as Group, Parser, Subcommand};
 use cli::{Input, Out};
 use kafka_options::BrokerArgs;
 
-use crate::plan::Allowed;
-use crate::site::Site;
+use crate::plan::Permissions;
+use crate::reconciler::Reconciler;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    verb: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Report differences from the document
-    Check(Job),
+    Check(CommonArgs),
     /// Show what would change
     Plan {
         #[command(flatten)]
-        job: Job,
+        job: CommonArgs,
         #[command(flatten)]
-        may: Allowed,
+        may: Permissions,
     },
     /// Apply the changes
     Apply {
         #[command(flatten)]
-        job: Job,
+        job: CommonArgs,
         #[command(flatten)]
-        may: Allowed,
+        may: Permissions,
     },
     /// Revert the last apply
-    Undo(Job),
+    Undo(CommonArgs),
 }
 
 #[derive(Group)]
-struct Job {
+struct CommonArgs {
     /// Pipeline document; standard input if `-`
     #[arg(long, value_name = "FILE")]
     pipeline: Input,
@@ -133,9 +136,9 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
-        Verb::Check(job) => Site::open(job)?.check(out),
-        Verb::Plan { job, may } => Site::open(job)?.plan(*may, out),
-        Verb::Apply { job, may } => Site::open(job)?.apply(*may, out),
-        Verb::Undo(job) => Site::open(job)?.undo(out),
+        Command::Check(job) => Reconciler::open(job)?.check(out),
+        Command::Plan { job, may } => Reconciler::open(job)?.plan(*may, out),
+        Command::Apply { job, may } => Reconciler::open(job)?.apply(*may, out),
+        Command::Undo(job) => Reconciler::open(job)?.undo(out),
     }
 }

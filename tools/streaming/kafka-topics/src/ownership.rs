@@ -1,16 +1,17 @@
-//! Which topics and settings belong to a pipeline.
+//! Tracks which topics and settings belong to which pipeline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::{Found, Move, Shape};
+use crate::plan::{TopicChange, TopicSpec, TopicState};
 
-/// A pipeline's claim on a topic. One that claims nothing says that the pipeline uses the topic.
+/// A pipeline's claim on a topic. An empty claim records only that the pipeline uses the topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Owned {
-    /// Whether this pipeline created it.
-    pub(crate) made: bool,
+pub(crate) struct Claim {
+    /// Whether this pipeline created the topic.
+    #[serde(rename = "made")]
+    pub(crate) is_creator: bool,
     /// The settings that this pipeline has set.
     pub(crate) config: BTreeSet<String>,
     /// The topic's ID; unknown until it is created, and in the ledgers of earlier releases.
@@ -19,58 +20,63 @@ pub(crate) struct Owned {
 }
 
 /// A pipeline's claims, by topic.
-pub(crate) type Claims = BTreeMap<String, Owned>;
+pub(crate) type Claims = BTreeMap<String, Claim>;
 
-impl Owned {
+impl Claim {
     /// Whether the claim is about this topic, and not about a deleted one of the same name.
-    pub(crate) fn is_for(&self, topic: &Found) -> bool {
+    pub(crate) fn is_for(&self, topic: &TopicState) -> bool {
         self.id.is_none() || topic.id.is_none() || self.id == topic.id
     }
 
     /// Adds a later claim.
-    pub(crate) fn add(&mut self, later: &Self) {
-        self.made |= later.made;
+    pub(crate) fn merge(&mut self, later: &Self) {
+        self.is_creator |= later.is_creator;
         self.config.extend(later.config.iter().cloned());
         self.id.clone_from(&later.id);
     }
 }
 
 /// Adds the claims of changes that may or may not have been made: those before, and those after.
-pub(crate) fn add_pending(claims: &mut Claims, moves: &[Move]) {
-    for update in moves {
-        for owned in update.owned_before.iter().chain(&update.owned_after) {
-            claims.entry(update.topic.clone()).or_default().add(owned);
+pub(crate) fn add_pending(claims: &mut Claims, changes: &[TopicChange]) {
+    for change in changes {
+        for claim in change.owned_before.iter().chain(&change.owned_after) {
+            claims.entry(change.topic.clone()).or_default().merge(claim);
         }
     }
 }
 
-/// Returns the claims that hold for the topics as they are.
-pub(crate) fn settle(
+/// Returns the claims that still hold for the current topics and settings.
+pub(crate) fn retain_valid(
     claims: &Claims,
-    found: &BTreeMap<String, Found>,
-    wanted: &BTreeMap<String, Shape>,
+    topics: &BTreeMap<String, TopicState>,
+    desired: &BTreeMap<String, TopicSpec>,
 ) -> Claims {
-    let settled = claims.iter().filter_map(|(name, owned)| {
-        let topic = found.get(name).filter(|topic| owned.is_for(topic))?;
-        let config = owned.config.iter().filter(|setting| topic.shape.config.contains_key(*setting));
-        let owned = Owned { made: owned.made, config: config.cloned().collect(), id: topic.id.clone() };
-        (owned.made || !owned.config.is_empty() || wanted.contains_key(name)).then(|| (name.clone(), owned))
+    let valid = claims.iter().filter_map(|(name, claim)| {
+        let topic = topics.get(name).filter(|topic| claim.is_for(topic))?;
+        let config = claim.config.iter().filter(|setting| topic.spec.config.contains_key(*setting));
+        let claim =
+            Claim { is_creator: claim.is_creator, config: config.cloned().collect(), id: topic.id.clone() };
+        (claim.is_creator || !claim.config.is_empty() || desired.contains_key(name))
+            .then(|| (name.clone(), claim))
     });
-    settled.collect()
+    valid.collect()
 }
 
 /// Returns why a change would harm another pipeline, given the claims of the others on its topic.
-pub(crate) fn conflict(update: &Move, others: &BTreeMap<String, Owned>) -> Option<(String, String)> {
-    let (before, ours) = (update.before.as_ref()?, update.owned_before.clone().unwrap_or_default());
-    others.iter().find_map(|(pipeline, theirs)| {
-        let Some(after) = &update.after else {
+pub(crate) fn conflict(change: &TopicChange, others: &BTreeMap<String, Claim>) -> Option<(String, String)> {
+    let (before, own_claim) = (change.before.as_ref()?, change.owned_before.clone().unwrap_or_default());
+    others.iter().find_map(|(pipeline, other_claim)| {
+        let Some(after) = &change.after else {
             return Some((pipeline.clone(), format!("pipeline {pipeline} uses it")));
         };
-        let is_theirs = |setting: &String| {
-            !ours.made && (theirs.config.contains(setting) || theirs.made && !ours.config.contains(setting))
+        let is_foreign = |setting: &String| {
+            !own_claim.is_creator
+                && (other_claim.config.contains(setting)
+                    || other_claim.is_creator && !own_claim.config.contains(setting))
         };
-        let grows = (theirs.made && after.partitions != before.partitions).then(|| "partitions".to_owned());
-        let setting = grows.or_else(|| update.settings().into_keys().find(is_theirs))?;
+        let grows = (other_claim.is_creator && after.partitions != before.partitions)
+            .then(|| "partitions".to_owned());
+        let setting = grows.or_else(|| change.changed_settings().into_keys().find(is_foreign))?;
         Some((pipeline.clone(), format!("pipeline {pipeline} manages its {setting}")))
     })
 }
@@ -79,19 +85,19 @@ pub(crate) fn conflict(update: &Move, others: &BTreeMap<String, Owned>) -> Optio
 mod tests {
     use super::*;
 
-    fn topic(id: &str, settings: &[&str]) -> Found {
+    fn topic(id: &str, settings: &[&str]) -> TopicState {
         let config = settings.iter().map(|name| ((*name).to_owned(), "1".to_owned())).collect();
-        Found {
-            shape: Shape { partitions: 1, replicas: 1, config },
+        TopicState {
+            spec: TopicSpec { partitions: 1, replicas: 1, config },
             id: Some(id.to_owned()),
-            ..Found::default()
+            ..TopicState::default()
         }
     }
 
     #[test]
-    fn claims_end_with_their_topic_or_setting_and_those_of_earlier_releases_get_an_id() {
-        let claim = |id: Option<&str>, settings: &[&str]| Owned {
-            made: true,
+    fn drops_stale_claims_and_fills_in_missing_topic_ids() {
+        let claim = |id: Option<&str>, settings: &[&str]| Claim {
+            is_creator: true,
             config: settings.iter().map(|name| (*name).to_owned()).collect(),
             id: id.map(str::to_owned),
         };
@@ -101,10 +107,10 @@ mod tests {
             ("gone", claim(None, &[])),
         ];
         let claims = claims.map(|(name, claim)| (name.to_owned(), claim)).into();
-        let found =
+        let topics =
             [("old".to_owned(), topic("7", &["a"])), ("recreated".to_owned(), topic("2", &[]))].into();
         assert_eq!(
-            settle(&claims, &found, &BTreeMap::new()),
+            retain_valid(&claims, &topics, &BTreeMap::new()),
             [("old".to_owned(), claim(Some("7"), &["a"]))].into()
         );
     }

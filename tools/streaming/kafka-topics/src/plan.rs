@@ -1,4 +1,4 @@
-//! What has to change, and what must not.
+//! Compares desired and current topics, and decides which changes to make and which to refuse.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,19 +8,19 @@ use pipeline::clean::Decimal;
 use records::{Action, Change, Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::ownership::{self, Claims, Owned};
+use crate::ownership::{self, Claim, Claims};
 
-/// A topic: as it is, or as it shall be. Of its settings those that were made for it.
+/// A topic's current or desired partitions, replicas and topic-level settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Shape {
+pub(crate) struct TopicSpec {
     pub(crate) partitions: u32,
     pub(crate) replicas: u16,
     pub(crate) config: BTreeMap<String, String>,
 }
 
-impl Shape {
-    /// For people and for diffs.
-    fn text(&self) -> String {
+impl TopicSpec {
+    /// Renders the spec as text, for diffs and hashes.
+    fn render(&self) -> String {
         let mut text = format!("partitions: {}\nreplicas: {}\n", self.partitions, self.replicas);
         for (name, value) in &self.config {
             // Writing into memory does not fail.
@@ -30,33 +30,33 @@ impl Shape {
     }
 }
 
-/// A topic as it is.
+/// A topic's current state on the brokers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Found {
-    pub(crate) shape: Shape,
-    /// Every setting with what holds, whoever made it so.
-    pub(crate) effective: BTreeMap<String, String>,
-    /// How many messages it holds.
-    pub(crate) messages: u64,
+pub(crate) struct TopicState {
+    pub(crate) spec: TopicSpec,
+    /// The effective value of every setting, including broker defaults.
+    pub(crate) effective_config: BTreeMap<String, String>,
+    /// The number of messages in the topic.
+    pub(crate) message_count: u64,
     /// `None` on brokers older than 2.8.
     pub(crate) id: Option<String>,
 }
 
-/// A topic's change.
+/// The creation, update or deletion of one topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Move {
+pub(crate) struct TopicChange {
     pub(crate) topic: String,
-    pub(crate) before: Option<Shape>,
-    pub(crate) after: Option<Shape>,
-    /// What the ledger said, and what it will say.
-    pub(crate) owned_before: Option<Owned>,
-    pub(crate) owned_after: Option<Owned>,
+    pub(crate) before: Option<TopicSpec>,
+    pub(crate) after: Option<TopicSpec>,
+    /// The pipeline's claim on the topic before the change; `owned_after` is the claim after it.
+    pub(crate) owned_before: Option<Claim>,
+    pub(crate) owned_after: Option<Claim>,
 }
 
-impl Move {
-    /// As a record.
-    pub(crate) fn record(&self) -> Change {
-        let texts = [&self.before, &self.after].map(|shape| shape.as_ref().map(Shape::text));
+impl TopicChange {
+    /// Returns the change as an output record with a diff.
+    pub(crate) fn to_record(&self) -> Change {
+        let texts = [&self.before, &self.after].map(|spec| spec.as_ref().map(TopicSpec::render));
         let [old, new] = texts.clone().map(Option::unwrap_or_default);
         let diff = similar::TextDiff::from_lines(&old, &new).unified_diff().context_radius(99).to_string();
         let [before, after] = texts.map(|text| text.map(|text| files::sha256_hex(text.as_bytes())));
@@ -75,8 +75,8 @@ impl Move {
         }
     }
 
-    /// The settings to be changed, where the topic stays; `None` gives one back.
-    pub(crate) fn settings(&self) -> BTreeMap<String, Option<String>> {
+    /// Returns the settings that an update changes. `None` resets a setting to the brokers' default.
+    pub(crate) fn changed_settings(&self) -> BTreeMap<String, Option<String>> {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return BTreeMap::new() };
         let names = before.config.keys().chain(after.config.keys());
         let changed = names.filter(|name| before.config.get(*name) != after.config.get(*name));
@@ -84,12 +84,12 @@ impl Move {
     }
 }
 
-/// Why a topic can not become what is wanted.
+/// The reason why a topic cannot be brought to its desired state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) topic: String,
-    pub(crate) word: &'static str,
-    pub(crate) why: String,
+    pub(crate) code: &'static str,
+    pub(crate) reason: String,
     pub(crate) fix: String,
     /// `Invalid` if the change is impossible, `Unavailable` if it may work later, `None` for a guard.
     pub(crate) kind: Option<FaultKind>,
@@ -98,7 +98,7 @@ pub(crate) struct Refusal {
 /// The options that permit risky changes.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
-pub(crate) struct Allowed {
+pub(crate) struct Permissions {
     /// Add partitions, although keys move to other ones
     #[arg(id = "allow_partition_increase", long = "allow-partition-increase")]
     pub(crate) partition_increase: bool,
@@ -113,30 +113,30 @@ pub(crate) struct Allowed {
     pub(crate) adopt: bool,
 }
 
-impl Allowed {
+impl Permissions {
     pub(crate) fn prunes(self) -> bool {
         self.prune || self.prune_messages
     }
 }
 
-/// What there is to know before anything is decided.
+/// The observed cluster state from which a plan is made.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
-    pub(crate) found: BTreeMap<String, Found>,
-    pub(crate) owned: Claims,
+pub(crate) struct ClusterState {
+    pub(crate) topics: BTreeMap<String, TopicState>,
+    pub(crate) claims: Claims,
     /// The claims of other pipelines, by topic and pipeline.
-    pub(crate) others: BTreeMap<String, BTreeMap<String, Owned>>,
-    pub(crate) brokers: usize,
+    pub(crate) other_claims: BTreeMap<String, BTreeMap<String, Claim>>,
+    pub(crate) broker_count: usize,
 }
 
-impl Known {
+impl ClusterState {
     /// Takes over the claims of other pipelines on this one's topics; returns each pipeline and topic.
-    pub(crate) fn adopt(&mut self, wanted: &BTreeMap<String, Shape>) -> Vec<(String, String)> {
+    pub(crate) fn adopt(&mut self, desired: &BTreeMap<String, TopicSpec>) -> Vec<(String, String)> {
         let mut adopted = Vec::new();
-        for (topic, others) in &mut self.others {
-            if wanted.contains_key(topic) || self.owned.contains_key(topic) {
-                for (pipeline, owned) in std::mem::take(others) {
-                    self.owned.entry(topic.clone()).or_default().add(&owned);
+        for (topic, others) in &mut self.other_claims {
+            if desired.contains_key(topic) || self.claims.contains_key(topic) {
+                for (pipeline, claim) in std::mem::take(others) {
+                    self.claims.entry(topic.clone()).or_default().merge(&claim);
                     adopted.push((pipeline, topic.clone()));
                 }
             }
@@ -145,162 +145,170 @@ impl Known {
     }
 }
 
-/// What is decided.
+/// The changes to make, and those that are refused.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Plan {
-    pub(crate) moves: Vec<Move>,
+    pub(crate) changes: Vec<TopicChange>,
     pub(crate) refusals: Vec<Refusal>,
     /// The topics that this pipeline created or configured, and the document no longer has.
     pub(crate) left_over: Vec<String>,
 }
 
-/// Decides.
-pub(crate) fn plan(wanted: &BTreeMap<String, Shape>, known: &Known, allowed: Allowed) -> Plan {
+/// Computes the changes that bring the cluster to the desired state.
+pub(crate) fn plan(
+    desired: &BTreeMap<String, TopicSpec>,
+    state: &ClusterState,
+    permissions: Permissions,
+) -> Plan {
     let mut plan = Plan::default();
-    for (topic, shape) in wanted {
-        let owned = known.owned.get(topic);
-        match known.found.get(topic) {
-            None => plan.create(topic, shape, owned, known.brokers),
-            Some(found) => plan.change(topic, shape, found, owned, allowed),
+    for (topic, spec) in desired {
+        let claim = state.claims.get(topic);
+        match state.topics.get(topic) {
+            None => plan.create(topic, spec, claim, state.broker_count),
+            Some(current) => plan.update(topic, spec, current, claim, permissions),
         }
     }
-    for (topic, owned) in &known.owned {
-        let is_left_over = (owned.made || !owned.config.is_empty()) && !wanted.contains_key(topic);
-        let Some(found) = known.found.get(topic).filter(|_| is_left_over) else { continue };
+    for (topic, claim) in &state.claims {
+        let is_left_over = (claim.is_creator || !claim.config.is_empty()) && !desired.contains_key(topic);
+        let Some(current) = state.topics.get(topic).filter(|_| is_left_over) else { continue };
         plan.left_over.push(topic.clone());
-        if allowed.prunes() && owned.made {
-            plan.prune(topic, found, owned, allowed);
-        } else if allowed.prunes() {
-            let unconfigured = Shape { config: BTreeMap::new(), ..found.shape };
-            plan.change(topic, &unconfigured, found, Some(owned), allowed);
+        if permissions.prunes() && claim.is_creator {
+            plan.prune(topic, current, claim, permissions);
+        } else if permissions.prunes() {
+            let unconfigured = TopicSpec { config: BTreeMap::new(), ..current.spec };
+            plan.update(topic, &unconfigured, current, Some(claim), permissions);
         }
     }
-    plan.refuse_conflicts(known);
+    plan.refuse_conflicts(state);
     plan
 }
 
 impl Plan {
     /// Turns the changes that would harm another pipeline into refusals.
-    pub(crate) fn refuse_conflicts(&mut self, known: &Known) {
-        for update in std::mem::take(&mut self.moves) {
-            match known.others.get(&update.topic).and_then(|others| ownership::conflict(&update, others)) {
-                None => self.moves.push(update),
-                Some((pipeline, why)) => {
+    pub(crate) fn refuse_conflicts(&mut self, state: &ClusterState) {
+        for change in std::mem::take(&mut self.changes) {
+            match state
+                .other_claims
+                .get(&change.topic)
+                .and_then(|others| ownership::conflict(&change, others))
+            {
+                None => self.changes.push(change),
+                Some((pipeline, reason)) => {
                     let fix =
                         format!("change the document of {pipeline}, or take the topic over with --adopt");
-                    self.refuse(&update.topic, "other_pipeline", why, fix, Some(FaultKind::Invalid));
+                    self.refuse(&change.topic, "other_pipeline", reason, fix, Some(FaultKind::Invalid));
                 }
             }
         }
     }
 
-    fn create(&mut self, topic: &str, shape: &Shape, owned: Option<&Owned>, brokers: usize) {
-        if usize::from(shape.replicas) > brokers {
+    fn create(&mut self, topic: &str, spec: &TopicSpec, claim: Option<&Claim>, broker_count: usize) {
+        if usize::from(spec.replicas) > broker_count {
             return self.refuse(
                 topic,
                 "not_enough_brokers",
-                format!("{} replicas wanted, but only {brokers} brokers are running", shape.replicas),
+                format!("{} replicas wanted, but only {broker_count} brokers are running", spec.replicas),
                 "start the missing brokers, or use fewer replicas",
-                // One that is down comes back.
+                // Retryable: a broker that is down may come back.
                 Some(FaultKind::Unavailable),
             );
         }
-        let after = Owned { made: true, config: shape.config.keys().cloned().collect(), id: None };
-        self.moves.push(Move {
+        let after = Claim { is_creator: true, config: spec.config.keys().cloned().collect(), id: None };
+        self.changes.push(TopicChange {
             topic: topic.to_owned(),
             before: None,
-            after: Some(shape.clone()),
-            owned_before: owned.cloned(),
+            after: Some(spec.clone()),
+            owned_before: claim.cloned(),
             owned_after: Some(after),
         });
     }
 
-    fn change(
+    fn update(
         &mut self,
         topic: &str,
-        wanted: &Shape,
-        found: &Found,
-        owned: Option<&Owned>,
-        allowed: Allowed,
+        desired: &TopicSpec,
+        current: &TopicState,
+        claim: Option<&Claim>,
+        permissions: Permissions,
     ) {
-        let now = &found.shape;
-        let mut after = now.clone();
-        if wanted.partitions < now.partitions {
+        let current_spec = &current.spec;
+        let mut after = current_spec.clone();
+        if desired.partitions < current_spec.partitions {
             self.refuse(
                 topic,
                 "partition_decrease",
                 format!(
                     "it has {} partitions, and Kafka cannot remove any: {} wanted",
-                    now.partitions, wanted.partitions
+                    current_spec.partitions, desired.partitions
                 ),
-                format!("set partitions: {}, or copy it to a new topic", now.partitions),
+                format!("set partitions: {}, or copy it to a new topic", current_spec.partitions),
                 Some(FaultKind::Invalid),
             );
-        } else if wanted.partitions > now.partitions && !allowed.partition_increase {
+        } else if desired.partitions > current_spec.partitions && !permissions.partition_increase {
             self.refuse(
                 topic,
                 "partition_increase",
                 format!(
                     "it has {} partitions, {} wanted: keys would move to other partitions, which breaks the order of their rows",
-                    now.partitions, wanted.partitions
+                    current_spec.partitions, desired.partitions
                 ),
                 "--allow-partition-increase",
                 None,
             );
         } else {
-            after.partitions = wanted.partitions;
+            after.partitions = desired.partitions;
         }
-        if wanted.replicas != now.replicas {
+        if desired.replicas != current_spec.replicas {
             self.refuse(
                 topic,
                 "replicas_change",
                 format!(
                     "it has {} replicas, {} wanted: changing that copies all its data",
-                    now.replicas, wanted.replicas
+                    current_spec.replicas, desired.replicas
                 ),
-                format!("use kafka-reassign-partitions.sh, or set replicas: {}", now.replicas),
+                format!("use kafka-reassign-partitions.sh, or set replicas: {}", current_spec.replicas),
                 Some(FaultKind::Invalid),
             );
         }
-        let mut ours = owned.map(|owned| owned.config.clone()).unwrap_or_default();
-        // What was made for the document and is no longer in it is given back.
-        for gone in ours.iter().filter(|name| !wanted.config.contains_key(*name)) {
-            after.config.remove(gone);
+        let mut managed = claim.map(|claim| claim.config.clone()).unwrap_or_default();
+        // Reset the settings that this pipeline set and the document no longer has.
+        for removed in managed.iter().filter(|name| !desired.config.contains_key(*name)) {
+            after.config.remove(removed);
         }
-        ours.retain(|name| wanted.config.contains_key(name));
-        for (name, value) in &wanted.config {
-            if !is_same(found.effective.get(name), Some(value)) {
+        managed.retain(|name| desired.config.contains_key(name));
+        for (name, value) in &desired.config {
+            if !is_equivalent(current.effective_config.get(name), Some(value)) {
                 after.config.insert(name.clone(), value.clone());
-                ours.insert(name.clone());
+                managed.insert(name.clone());
             }
         }
-        if after != *now {
-            let made = owned.is_some_and(|owned| owned.made);
-            self.moves.push(Move {
+        if after != *current_spec {
+            let is_creator = claim.is_some_and(|claim| claim.is_creator);
+            self.changes.push(TopicChange {
                 topic: topic.to_owned(),
-                before: Some(now.clone()),
+                before: Some(current_spec.clone()),
                 after: Some(after),
-                owned_before: owned.cloned(),
-                owned_after: Some(Owned { made, config: ours, id: found.id.clone() }),
+                owned_before: claim.cloned(),
+                owned_after: Some(Claim { is_creator, config: managed, id: current.id.clone() }),
             });
         }
     }
 
-    fn prune(&mut self, topic: &str, found: &Found, owned: &Owned, allowed: Allowed) {
-        if found.messages > 0 && !allowed.prune_messages {
+    fn prune(&mut self, topic: &str, current: &TopicState, claim: &Claim, permissions: Permissions) {
+        if current.message_count > 0 && !permissions.prune_messages {
             return self.refuse(
                 topic,
                 "not_empty",
-                format!("no longer in the document, but it has {} messages", found.messages),
+                format!("no longer in the document, but it has {} messages", current.message_count),
                 "use --prune-messages to delete it with them",
                 None,
             );
         }
-        self.moves.push(Move {
+        self.changes.push(TopicChange {
             topic: topic.to_owned(),
-            before: Some(found.shape.clone()),
+            before: Some(current.spec.clone()),
             after: None,
-            owned_before: Some(owned.clone()),
+            owned_before: Some(claim.clone()),
             owned_after: None,
         });
     }
@@ -308,81 +316,89 @@ impl Plan {
     pub(crate) fn refuse(
         &mut self,
         topic: &str,
-        word: &'static str,
-        why: impl Into<String>,
+        code: &'static str,
+        reason: impl Into<String>,
         fix: impl Into<String>,
         kind: Option<FaultKind>,
     ) {
-        self.refusals.push(Refusal { topic: topic.to_owned(), word, why: why.into(), fix: fix.into(), kind });
+        self.refusals.push(Refusal {
+            topic: topic.to_owned(),
+            code,
+            reason: reason.into(),
+            fix: fix.into(),
+            kind,
+        });
     }
 }
 
-/// Whether two values of a setting are one: brokers tell `compact, delete` without its blank, `TRUE`
-/// as true, and `0.50` as 0.5.
-fn is_same(one: Option<&String>, other: Option<&String>) -> bool {
-    match (one, other) {
-        (Some(one), Some(other)) => parts(&one.to_lowercase()).eq(parts(&other.to_lowercase())),
-        (one, other) => one == other,
+/// Whether two values of a setting are equivalent. Brokers normalize values: they report `compact, delete`
+/// without the space, `TRUE` as `true`, and `0.50` as `0.5`.
+fn is_equivalent(left: Option<&String>, right: Option<&String>) -> bool {
+    match (left, right) {
+        (Some(left), Some(right)) => list_items(&left.to_lowercase()).eq(list_items(&right.to_lowercase())),
+        (left, right) => left == right,
     }
 }
 
-/// What stands between commas: numbers, and text that is none.
-fn parts(value: &str) -> impl Iterator<Item = Result<Decimal, &str>> {
-    value.split(',').map(str::trim).map(|part| Decimal::parse(part).ok_or(part))
+/// Splits a value at commas, and parses the items that are numbers.
+fn list_items(value: &str) -> impl Iterator<Item = Result<Decimal, &str>> {
+    value.split(',').map(str::trim).map(|item| Decimal::parse(item).ok_or(item))
 }
 
-/// The moves that take these back, the last one first, and why they can not be taken back.
-pub(crate) fn back(moves: &[Move], found: &BTreeMap<String, Found>) -> Plan {
+/// Plans the undo of these changes in reverse order, with a refusal for each one that cannot be reverted.
+pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, TopicState>) -> Plan {
     let mut plan = Plan::default();
-    for made in moves.iter().rev() {
-        let mut back = Move {
-            topic: made.topic.clone(),
-            before: made.after.clone(),
-            after: made.before.clone(),
-            owned_before: made.owned_after.clone(),
-            owned_after: made.owned_before.clone(),
+    for applied in changes.iter().rev() {
+        let mut inverse = TopicChange {
+            topic: applied.topic.clone(),
+            before: applied.after.clone(),
+            after: applied.before.clone(),
+            owned_before: applied.owned_after.clone(),
+            owned_after: applied.owned_before.clone(),
         };
-        let now = found.get(&made.topic);
-        match (&made.before, &made.after, now) {
-            // Never done, or undone by somebody else.
+        let current = topics.get(&applied.topic);
+        match (&applied.before, &applied.after, current) {
+            // The change was never applied, or has already been reverted by other means.
             (None, _, None) | (_, None, Some(_)) | (Some(_), Some(_), None) => continue,
-            (None, _, Some(now)) if now.messages > 0 => {
+            (None, _, Some(current)) if current.message_count > 0 => {
                 plan.refuse(
-                    &made.topic,
+                    &applied.topic,
                     "not_empty",
-                    format!("created for this pipeline, but it has {} messages now", now.messages),
+                    format!("created for this pipeline, but it has {} messages now", current.message_count),
                     "delete it yourself if they are not needed",
                     None,
                 );
                 continue;
             }
-            (None, Some(after), Some(now))
-                if !now
-                    .shape
+            (None, Some(after), Some(current))
+                if !current
+                    .spec
                     .config
                     .iter()
-                    .all(|(name, value)| is_same(after.config.get(name), Some(value))) =>
+                    .all(|(name, value)| is_equivalent(after.config.get(name), Some(value))) =>
             {
-                let why = "created for this pipeline, but its settings were changed since";
+                let reason = "created for this pipeline, but its settings were changed since";
                 plan.refuse(
-                    &made.topic,
+                    &applied.topic,
                     "changed_since",
-                    why,
+                    reason,
                     "delete it yourself if it is not needed",
                     None,
                 );
                 continue;
             }
-            (None, _, Some(now)) => back.before = Some(now.shape.clone()),
-            (Some(before), Some(after), Some(now)) => {
-                let touched = made.settings();
+            (None, _, Some(current)) => inverse.before = Some(current.spec.clone()),
+            (Some(before), Some(after), Some(current)) => {
+                let touched = applied.changed_settings();
                 let foreign = touched.keys().find(|name| {
-                    let is_now = |of: &Shape| is_same(now.shape.config.get(*name), of.config.get(*name));
-                    !is_now(after) && !is_now(before)
+                    let is_current = |spec: &TopicSpec| {
+                        is_equivalent(current.spec.config.get(*name), spec.config.get(*name))
+                    };
+                    !is_current(after) && !is_current(before)
                 });
                 if let Some(name) = foreign {
                     plan.refuse(
-                        &made.topic,
+                        &applied.topic,
                         "changed_since",
                         format!("{name} was changed since"),
                         "set it by hand",
@@ -390,43 +406,47 @@ pub(crate) fn back(moves: &[Move], found: &BTreeMap<String, Found>) -> Plan {
                     );
                     continue;
                 }
-                let mut target = now.shape.clone();
+                let mut target = current.spec.clone();
                 for name in touched.keys() {
                     match before.config.get(name) {
                         Some(value) => drop(target.config.insert(name.clone(), value.clone())),
                         None => drop(target.config.remove(name)),
                     }
                 }
-                if now.shape.partitions > before.partitions && after.partitions > before.partitions {
+                if current.spec.partitions > before.partitions && after.partitions > before.partitions {
                     plan.refuse(
-                        &made.topic,
+                        &applied.topic,
                         "partition_decrease",
-                        format!("its {} partitions stay: Kafka cannot remove any", now.shape.partitions),
+                        format!("its {} partitions stay: Kafka cannot remove any", current.spec.partitions),
                         "write them into the document",
                         None,
                     );
                 }
-                if target == now.shape {
+                if target == current.spec {
                     continue;
                 }
-                (back.before, back.after) = (Some(now.shape.clone()), Some(target));
+                (inverse.before, inverse.after) = (Some(current.spec.clone()), Some(target));
             }
             (Some(_), None, None) => {}
         }
-        plan.moves.push(back);
+        plan.changes.push(inverse);
     }
     plan
 }
 
-/// A finding for every topic and what is wrong with it.
-pub(crate) fn findings(wanted: &BTreeMap<String, Shape>, known: &Known, plan: &Plan) -> Vec<Finding> {
+/// Returns a pass or fail finding for each check of each topic.
+pub(crate) fn findings(
+    desired: &BTreeMap<String, TopicSpec>,
+    state: &ClusterState,
+    plan: &Plan,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut find = |topic: &str,
-                    check: &str,
-                    current: Option<String>,
-                    want: Option<String>,
-                    why: &str,
-                    fix: Option<&str>| {
+    let mut report = |topic: &str,
+                      check: &str,
+                      current: Option<String>,
+                      want: Option<String>,
+                      reason: &str,
+                      fix: Option<&str>| {
         let status = if fix.is_some() { Status::Fail } else { Status::Pass };
         findings.push(Finding {
             tool: "kafka-topics".to_owned(),
@@ -438,14 +458,14 @@ pub(crate) fn findings(wanted: &BTreeMap<String, Shape>, known: &Known, plan: &P
             line: None,
             current,
             want,
-            why: why.to_owned(),
+            why: reason.to_owned(),
             fix: fix.map(str::to_owned),
             reference: None,
         });
     };
-    for (topic, shape) in wanted {
-        let Some(now) = known.found.get(topic) else {
-            find(
+    for (topic, spec) in desired {
+        let Some(actual) = state.topics.get(topic) else {
+            report(
                 topic,
                 "topic",
                 None,
@@ -455,13 +475,13 @@ pub(crate) fn findings(wanted: &BTreeMap<String, Shape>, known: &Known, plan: &P
             );
             continue;
         };
-        let partitions = (now.shape.partitions, shape.partitions);
+        let partitions = (actual.spec.partitions, spec.partitions);
         let fix = match partitions.0.cmp(&partitions.1) {
             std::cmp::Ordering::Equal => None,
             std::cmp::Ordering::Less => Some("kafka-topics apply --allow-partition-increase"),
             std::cmp::Ordering::Greater => Some("set the current number: Kafka cannot remove partitions"),
         };
-        find(
+        report(
             topic,
             "partitions",
             Some(partitions.0.to_string()),
@@ -469,19 +489,19 @@ pub(crate) fn findings(wanted: &BTreeMap<String, Shape>, known: &Known, plan: &P
             "this many tasks can share the work",
             fix,
         );
-        let fix = (now.shape.replicas != shape.replicas).then_some("use kafka-reassign-partitions.sh");
-        find(
+        let fix = (actual.spec.replicas != spec.replicas).then_some("use kafka-reassign-partitions.sh");
+        report(
             topic,
             "replicas",
-            Some(now.shape.replicas.to_string()),
-            Some(shape.replicas.to_string()),
+            Some(actual.spec.replicas.to_string()),
+            Some(spec.replicas.to_string()),
             "survives the loss of all but one of these brokers",
             fix,
         );
-        for (name, value) in &shape.config {
-            let current = now.effective.get(name);
-            let fix = (!is_same(current, Some(value))).then_some("kafka-topics apply");
-            find(
+        for (name, value) in &spec.config {
+            let current = actual.effective_config.get(name);
+            let fix = (!is_equivalent(current, Some(value))).then_some("kafka-topics apply");
+            report(
                 topic,
                 "config",
                 current.map(|current| format!("{name}: {current}")),
@@ -490,10 +510,10 @@ pub(crate) fn findings(wanted: &BTreeMap<String, Shape>, known: &Known, plan: &P
                 fix,
             );
         }
-        for update in plan.moves.iter().filter(|update| update.topic == *topic) {
-            for (name, _) in update.settings().into_iter().filter(|(_, value)| value.is_none()) {
-                let current = now.shape.config.get(&name).map(|value| format!("{name}: {value}"));
-                find(
+        for change in plan.changes.iter().filter(|change| change.topic == *topic) {
+            for (name, _) in change.changed_settings().into_iter().filter(|(_, value)| value.is_none()) {
+                let current = actual.spec.config.get(&name).map(|value| format!("{name}: {value}"));
+                report(
                     topic,
                     "config",
                     current,
@@ -505,7 +525,7 @@ pub(crate) fn findings(wanted: &BTreeMap<String, Shape>, known: &Known, plan: &P
         }
     }
     for topic in &plan.left_over {
-        find(
+        report(
             topic,
             "left-over",
             Some("there".to_owned()),
@@ -523,162 +543,174 @@ mod tests {
 
     use super::*;
 
-    fn shape(partitions: u32, replicas: u16, config: &[(&str, &str)]) -> Shape {
+    fn spec(partitions: u32, replicas: u16, config: &[(&str, &str)]) -> TopicSpec {
         let config = config.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        Shape { partitions, replicas, config: config.collect() }
+        TopicSpec { partitions, replicas, config: config.collect() }
     }
 
-    fn found(shape: &Shape, messages: u64) -> Found {
-        let mut effective = shape.config.clone();
+    fn topic_state(spec: &TopicSpec, message_count: u64) -> TopicState {
+        let mut effective = spec.config.clone();
         effective.entry("cleanup.policy".to_owned()).or_insert_with(|| "delete".to_owned());
-        Found { shape: shape.clone(), effective, messages, id: None }
+        TopicState { spec: spec.clone(), effective_config: effective, message_count, id: None }
     }
 
     fn topics<T: Clone>(topics: &[(&str, T)]) -> BTreeMap<String, T> {
         topics.iter().map(|(name, topic)| ((*name).to_owned(), topic.clone())).collect()
     }
 
-    fn known(now: &[(&str, Found)]) -> Known {
-        Known { found: topics(now), brokers: 3, ..Known::default() }
+    fn cluster(current: &[(&str, TopicState)]) -> ClusterState {
+        ClusterState { topics: topics(current), broker_count: 3, ..ClusterState::default() }
     }
 
-    fn words(plan: &Plan) -> Vec<&'static str> {
-        plan.refusals.iter().map(|refusal| refusal.word).collect()
+    fn refusal_codes(plan: &Plan) -> Vec<&'static str> {
+        plan.refusals.iter().map(|refusal| refusal.code).collect()
     }
 
     #[test]
-    fn what_is_missing_is_made_and_a_second_time_nothing() {
-        let wanted = topics(&[("V", shape(4, 3, &[("retention.ms", "1")]))]);
-        let first = plan(&wanted, &known(&[]), Allowed::default());
-        assert_eq!(first.moves[0].after, Some(wanted["V"].clone()));
-        assert!(first.moves[0].owned_after.as_ref().is_some_and(|owned| owned.made));
-        let second = plan(&wanted, &known(&[("V", found(&wanted["V"], 0))]), Allowed::default());
+    fn creates_a_missing_topic_and_is_idempotent() {
+        let desired = topics(&[("V", spec(4, 3, &[("retention.ms", "1")]))]);
+        let first = plan(&desired, &cluster(&[]), Permissions::default());
+        assert_eq!(first.changes[0].after, Some(desired["V"].clone()));
+        assert!(first.changes[0].owned_after.as_ref().is_some_and(|claim| claim.is_creator));
+        let second =
+            plan(&desired, &cluster(&[("V", topic_state(&desired["V"], 0))]), Permissions::default());
         assert_eq!(second, Plan::default());
-        let few = Known { brokers: 2, ..known(&[]) };
-        assert_eq!(words(&plan(&wanted, &few, Allowed::default())), ["not_enough_brokers"]);
+        let too_few_brokers = ClusterState { broker_count: 2, ..cluster(&[]) };
+        assert_eq!(
+            refusal_codes(&plan(&desired, &too_few_brokers, Permissions::default())),
+            ["not_enough_brokers"]
+        );
     }
 
     #[test]
     fn partitions_never_decrease_and_increase_only_if_allowed() {
-        let wanted = topics(&[("V", shape(4, 1, &[])), ("W", shape(4, 1, &[]))]);
-        let now = known(&[("V", found(&shape(8, 1, &[]), 0)), ("W", found(&shape(2, 1, &[]), 0))]);
+        let desired = topics(&[("V", spec(4, 1, &[])), ("W", spec(4, 1, &[]))]);
+        let state =
+            cluster(&[("V", topic_state(&spec(8, 1, &[]), 0)), ("W", topic_state(&spec(2, 1, &[]), 0))]);
         assert_eq!(
-            words(&plan(&wanted, &now, Allowed::default())),
+            refusal_codes(&plan(&desired, &state, Permissions::default())),
             ["partition_decrease", "partition_increase"]
         );
-        let allowed = Allowed { partition_increase: true, ..Allowed::default() };
-        let allowed = plan(&wanted, &now, allowed);
-        assert_eq!(words(&allowed), ["partition_decrease"]);
-        assert_eq!(allowed.moves[0].after.as_ref().unwrap().partitions, 4);
+        let allowed = Permissions { partition_increase: true, ..Permissions::default() };
+        let allowed = plan(&desired, &state, allowed);
+        assert_eq!(refusal_codes(&allowed), ["partition_decrease"]);
+        assert_eq!(allowed.changes[0].after.as_ref().unwrap().partitions, 4);
     }
 
     #[test]
-    fn a_setting_is_drift_if_another_value_holds_and_goes_if_the_document_drops_it() {
-        let wanted = topics(&[("V", shape(1, 1, &[("cleanup.policy", "delete"), ("retention.ms", "2")]))]);
-        let mut now =
-            known(&[("V", found(&shape(1, 1, &[("retention.ms", "1"), ("foreign", "x"), ("old", "y")]), 0))]);
-        let owned = Owned { made: false, config: BTreeSet::from(["old".to_owned()]), id: None };
-        now.owned = topics(&[("V", owned)]);
-        let plan = plan(&wanted, &now, Allowed::default());
-        let settings = plan.moves[0].settings();
+    fn updates_drifted_settings_and_resets_removed_ones() {
+        let desired = topics(&[("V", spec(1, 1, &[("cleanup.policy", "delete"), ("retention.ms", "2")]))]);
+        let mut state = cluster(&[(
+            "V",
+            topic_state(&spec(1, 1, &[("retention.ms", "1"), ("foreign", "x"), ("old", "y")]), 0),
+        )]);
+        let claim = Claim { is_creator: false, config: BTreeSet::from(["old".to_owned()]), id: None };
+        state.claims = topics(&[("V", claim)]);
+        let plan = plan(&desired, &state, Permissions::default());
+        let settings = plan.changes[0].changed_settings();
         assert_eq!(settings, topics(&[("retention.ms", Some("2".to_owned())), ("old", None)]));
     }
 
     #[test]
-    fn a_setting_the_brokers_write_otherwise_has_not_changed() {
-        let asked = [("cleanup.policy", "compact, delete"), ("min.cleanable.dirty.ratio", "0.50")];
-        let there = [("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.5")];
-        let wanted = topics(&[("V", shape(1, 1, &asked))]);
-        let now = known(&[("V", found(&shape(1, 1, &there), 0))]);
-        let nothing = plan(&wanted, &now, Allowed::default());
-        assert_eq!(nothing, Plan::default());
-        assert!(findings(&wanted, &now, &nothing).iter().all(|finding| finding.status == Status::Pass));
-        let made = Move {
+    fn values_normalized_by_brokers_are_not_drift() {
+        let requested = [("cleanup.policy", "compact, delete"), ("min.cleanable.dirty.ratio", "0.50")];
+        let normalized = [("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.5")];
+        let desired = topics(&[("V", spec(1, 1, &requested))]);
+        let state = cluster(&[("V", topic_state(&spec(1, 1, &normalized), 0))]);
+        let empty_plan = plan(&desired, &state, Permissions::default());
+        assert_eq!(empty_plan, Plan::default());
+        assert!(findings(&desired, &state, &empty_plan).iter().all(|finding| finding.status == Status::Pass));
+        let applied = TopicChange {
             topic: "V".to_owned(),
-            before: Some(shape(1, 1, &[])),
-            after: Some(shape(1, 1, &asked)),
+            before: Some(spec(1, 1, &[])),
+            after: Some(spec(1, 1, &requested)),
             owned_before: None,
-            owned_after: Some(Owned::default()),
+            owned_after: Some(Claim::default()),
         };
-        assert!(back(&[made], &now.found).refusals.is_empty());
+        assert!(plan_undo(&[applied], &state.topics).refusals.is_empty());
     }
 
     #[test]
-    fn only_what_this_pipeline_made_is_pruned_and_messages_only_if_told() {
-        let mut now = known(&[
-            ("mine", found(&shape(1, 1, &[]), 0)),
-            ("full", found(&shape(1, 1, &[]), 5)),
-            ("foreign", found(&shape(1, 1, &[]), 0)),
-            ("tuned", found(&shape(1, 1, &[]), 0)),
+    fn prunes_only_own_topics_and_messages_only_if_allowed() {
+        let mut state = cluster(&[
+            ("mine", topic_state(&spec(1, 1, &[]), 0)),
+            ("full", topic_state(&spec(1, 1, &[]), 5)),
+            ("foreign", topic_state(&spec(1, 1, &[]), 0)),
+            ("tuned", topic_state(&spec(1, 1, &[]), 0)),
         ]);
-        let made = Owned { made: true, ..Owned::default() };
-        now.owned = topics(&[
-            ("mine", made.clone()),
-            ("full", made.clone()),
-            ("gone", made),
-            ("tuned", Owned::default()),
+        let claim = Claim { is_creator: true, ..Claim::default() };
+        state.claims = topics(&[
+            ("mine", claim.clone()),
+            ("full", claim.clone()),
+            ("gone", claim),
+            ("tuned", Claim::default()),
         ]);
         let none = BTreeMap::new();
-        let left = plan(&none, &now, Allowed::default());
+        let unpruned = plan(&none, &state, Permissions::default());
         assert_eq!(
-            (left.left_over.as_slice(), left.moves.len()),
+            (unpruned.left_over.as_slice(), unpruned.changes.len()),
             (["full".to_owned(), "mine".to_owned()].as_slice(), 0)
         );
-        let pruned = plan(&none, &now, Allowed { prune: true, ..Allowed::default() });
-        assert_eq!((pruned.moves[0].topic.as_str(), words(&pruned)), ("mine", vec!["not_empty"]));
-        let all = plan(&none, &now, Allowed { prune: true, prune_messages: true, ..Allowed::default() });
-        assert_eq!((all.moves.len(), all.refusals.len()), (2, 0));
+        let pruned = plan(&none, &state, Permissions { prune: true, ..Permissions::default() });
+        assert_eq!((pruned.changes[0].topic.as_str(), refusal_codes(&pruned)), ("mine", vec!["not_empty"]));
+        let all =
+            plan(&none, &state, Permissions { prune: true, prune_messages: true, ..Permissions::default() });
+        assert_eq!((all.changes.len(), all.refusals.len()), (2, 0));
     }
 
     #[test]
-    fn the_way_back_leaves_what_others_did_alone() {
-        let (old, new) = (shape(1, 1, &[("a", "1")]), shape(2, 1, &[("a", "2"), ("b", "3")]));
-        let made = Move {
+    fn undo_preserves_changes_made_by_others() {
+        let (old, new) = (spec(1, 1, &[("a", "1")]), spec(2, 1, &[("a", "2"), ("b", "3")]));
+        let applied = TopicChange {
             topic: "V".to_owned(),
             before: Some(old.clone()),
             after: Some(new.clone()),
             owned_before: None,
-            owned_after: Some(Owned::default()),
+            owned_after: Some(Claim::default()),
         };
-        let created = Move { before: None, topic: "W".to_owned(), ..made.clone() };
-        let now = |config: &[(&str, &str)], messages| {
-            topics(&[("V", found(&shape(2, 1, config), 0)), ("W", found(&new, messages))])
+        let created = TopicChange { before: None, topic: "W".to_owned(), ..applied.clone() };
+        let state = |config: &[(&str, &str)], messages| {
+            topics(&[("V", topic_state(&spec(2, 1, config), 0)), ("W", topic_state(&new, messages))])
         };
-        let moves = [made, created];
-        let plan = back(&moves, &now(&[("a", "2"), ("b", "3"), ("c", "4")], 0));
-        assert_eq!(plan.moves[0].after, None);
-        assert_eq!(plan.moves[1].after, Some(shape(2, 1, &[("a", "1"), ("c", "4")])));
-        assert_eq!(words(&plan), ["partition_decrease"]);
-        let plan = back(&moves, &now(&[("a", "9"), ("b", "3")], 7));
-        assert_eq!((plan.moves.len(), words(&plan)), (0, vec!["not_empty", "changed_since"]));
-        let half_done = back(&moves[..1], &topics(&[("V", found(&old, 0))]));
+        let changes = [applied, created];
+        let plan = plan_undo(&changes, &state(&[("a", "2"), ("b", "3"), ("c", "4")], 0));
+        assert_eq!(plan.changes[0].after, None);
+        assert_eq!(plan.changes[1].after, Some(spec(2, 1, &[("a", "1"), ("c", "4")])));
+        assert_eq!(refusal_codes(&plan), ["partition_decrease"]);
+        let plan = plan_undo(&changes, &state(&[("a", "9"), ("b", "3")], 7));
+        assert_eq!((plan.changes.len(), refusal_codes(&plan)), (0, vec!["not_empty", "changed_since"]));
+        let half_done = plan_undo(&changes[..1], &topics(&[("V", topic_state(&old, 0))]));
         assert_eq!(half_done, Plan::default());
     }
 
     #[test]
     fn a_topic_of_another_pipeline_can_be_used_but_only_changed_after_adopting_it() {
-        let theirs = shape(1, 1, &[("retention.ms", "1")]);
-        let mut now = known(&[("V", found(&theirs, 0))]);
-        now.others = topics(&[("V", topics(&[("billing", Owned { made: true, ..Owned::default() })]))]);
-        let allowed = Allowed { partition_increase: true, ..Allowed::default() };
-        assert_eq!(plan(&topics(&[("V", shape(1, 1, &[]))]), &now, allowed), Plan::default());
-        assert_eq!(words(&plan(&topics(&[("V", shape(2, 1, &[]))]), &now, allowed)), ["other_pipeline"]);
-        let wanted = topics(&[("V", shape(1, 1, &[("retention.ms", "2")]))]);
-        assert_eq!(words(&plan(&wanted, &now, allowed)), ["other_pipeline"]);
-        now.adopt(&wanted);
-        assert_eq!(plan(&wanted, &now, allowed).moves.len(), 1);
+        let shared = spec(1, 1, &[("retention.ms", "1")]);
+        let mut state = cluster(&[("V", topic_state(&shared, 0))]);
+        state.other_claims =
+            topics(&[("V", topics(&[("billing", Claim { is_creator: true, ..Claim::default() })]))]);
+        let allowed = Permissions { partition_increase: true, ..Permissions::default() };
+        assert_eq!(plan(&topics(&[("V", spec(1, 1, &[]))]), &state, allowed), Plan::default());
+        assert_eq!(
+            refusal_codes(&plan(&topics(&[("V", spec(2, 1, &[]))]), &state, allowed)),
+            ["other_pipeline"]
+        );
+        let desired = topics(&[("V", spec(1, 1, &[("retention.ms", "2")]))]);
+        assert_eq!(refusal_codes(&plan(&desired, &state, allowed)), ["other_pipeline"]);
+        state.adopt(&desired);
+        assert_eq!(plan(&desired, &state, allowed).changes.len(), 1);
     }
 
     #[test]
-    fn a_record_shows_the_difference() {
-        let update = Move {
+    fn change_record_contains_a_diff() {
+        let change = TopicChange {
             topic: "V".to_owned(),
-            before: Some(shape(1, 1, &[("a", "1")])),
-            after: Some(shape(2, 1, &[])),
+            before: Some(spec(1, 1, &[("a", "1")])),
+            after: Some(spec(2, 1, &[])),
             owned_before: None,
             owned_after: None,
         };
-        let diff = update.record().diff.unwrap();
+        let diff = change.to_record().diff.unwrap();
         assert_eq!(diff, "@@ -1,3 +1,2 @@\n-partitions: 1\n+partitions: 2\n replicas: 1\n-a: 1\n");
     }
 }

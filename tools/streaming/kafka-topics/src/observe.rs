@@ -1,0 +1,56 @@
+//! Reads the current state of topics from the brokers, and their desired state from the document.
+
+use std::collections::BTreeMap;
+
+use cli::Context;
+use kafka::{Admin, Cluster, ConfigOrigin};
+
+use crate::plan::{TopicSpec, TopicState};
+
+/// Describes the named topics. Topics that do not exist are omitted.
+pub(crate) fn describe_topics<'a>(
+    cluster: &Cluster,
+    admin: &Admin,
+    names: impl IntoIterator<Item = &'a String>,
+) -> cli::Result<BTreeMap<String, TopicState>> {
+    let mut topics = BTreeMap::new();
+    for name in names {
+        match describe_topic(cluster, admin, name) {
+            // This includes a topic that was deleted while it was being described.
+            Err(kafka::Error::NoSuchTopic(_)) => {}
+            result => drop(topics.insert(name.clone(), result.context(format!("looking at topic {name}"))?)),
+        }
+    }
+    Ok(topics)
+}
+
+fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result<TopicState> {
+    let topic = cluster.topic(name)?;
+    let mut state = TopicState { id: admin.topic_id(name)?, ..TopicState::default() };
+    state.spec.partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
+    let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
+    state.spec.replicas = replicas.and_then(|count| u16::try_from(count).ok()).unwrap_or_default();
+    for (name, setting) in admin.topic_config(name)? {
+        let Some(value) = setting.value else { continue };
+        if setting.source == ConfigOrigin::Topic {
+            state.spec.config.insert(name.clone(), value.clone());
+        }
+        state.effective_config.insert(name, value);
+    }
+    let partitions = topic.topic_partitions();
+    let (start_offsets, end_offsets) =
+        (cluster.start_offsets(&partitions)?, cluster.end_offsets(&partitions)?);
+    let counts = end_offsets.iter().map(|(partition, end)| end - start_offsets.get(partition).unwrap_or(end));
+    state.message_count = counts.map(|count| u64::try_from(count).unwrap_or_default()).sum();
+    Ok(state)
+}
+
+/// Returns the document's topics, together with the reject and state topics that they need.
+pub(crate) fn desired_topics(pipeline: &pipeline::Pipeline) -> BTreeMap<String, TopicSpec> {
+    let to_spec = |topic: pipeline::Topic| TopicSpec {
+        partitions: topic.partitions,
+        replicas: topic.replicas,
+        config: topic.config,
+    };
+    pipeline.all_topics().into_iter().map(|(name, topic)| (name, to_spec(topic))).collect()
+}

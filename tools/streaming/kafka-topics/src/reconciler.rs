@@ -1,0 +1,307 @@
+//! Runs check, plan, apply and undo against a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use cli::{Answer, Context, Error, Out, StepReporter};
+use fault::FaultKind;
+use kafka::{Admin, Cluster, Connection, NewTopic};
+use pipeline::Pipeline;
+use records::{Finding, Rule, Severity, Status};
+
+use crate::ledger::{self, Ledger, Writer};
+use crate::ownership::{self, Claims};
+use crate::plan::{self, ClusterState, Permissions, Plan, Refusal, TopicChange, TopicSpec};
+use crate::{CommonArgs, observe};
+
+const TOOL: &str = env!("CARGO_PKG_NAME");
+const IMPOSSIBLE: Rule =
+    Rule::new(TOOL, "made", Severity::High, "it differs from the document and cannot be changed");
+const INEFFECTIVE: Rule =
+    Rule::new(TOOL, "in-effect", Severity::High, "the brokers accepted the change, but it is not in effect")
+        .fix("plan shows the difference");
+const LEFT_OVER: Rule = Rule::new(TOOL, "left-over", Severity::Low, "no longer in the document")
+    .fix("kafka-topics apply --prune");
+
+/// The time to wait for a change to take effect: it reaches the brokers one after the other.
+const READ_BACK_TIMEOUT: Duration = Duration::from_secs(15);
+const READ_BACK_INTERVAL: Duration = Duration::from_millis(100);
+
+type DesiredTopics = BTreeMap<String, TopicSpec>;
+
+/// Reconciles the topics of one cluster with a pipeline document.
+pub(crate) struct Reconciler {
+    pipeline: Pipeline,
+    connection: Connection,
+    cluster: Cluster,
+    admin: Admin,
+    deadline: Option<Instant>,
+}
+
+impl Reconciler {
+    pub(crate) fn open(args: &CommonArgs) -> cli::Result<Self> {
+        let pipeline = args.pipeline.parse_document(pipeline::parse)?;
+        let connection = args.brokers.connection(pipeline.kafka.as_ref())?;
+        let cluster = connection.cluster_uncommitted().context("connecting")?;
+        let admin = connection.admin().context("connecting")?;
+        Ok(Self { pipeline, connection, cluster, admin, deadline: args.brokers.deadline() })
+    }
+
+    fn read_ledger(&self) -> cli::Result<Ledger> {
+        Ledger::read(&self.connection, &self.cluster, &self.pipeline.name)
+    }
+
+    fn open_writer(&self) -> cli::Result<Writer<'_>> {
+        Writer::open(&self.connection, &self.cluster, &self.admin, &self.pipeline.name)
+    }
+
+    /// Reads the topics that are desired or claimed, and drops the claims on those that were recreated.
+    fn observe(&self, ledger: &Ledger, claims: &Claims) -> cli::Result<(DesiredTopics, ClusterState)> {
+        let broker_count = self.cluster.broker_count().context("asking for the brokers")?;
+        let mut desired = observe::desired_topics(&self.pipeline);
+        let journaled = ledger.last_apply.iter().flat_map(|last| &last.changes).map(|change| &change.topic);
+        let names: BTreeSet<_> = desired.keys().chain(claims.keys()).chain(journaled).collect();
+        let topics = observe::describe_topics(&self.cluster, &self.admin, names)?;
+        for (name, spec) in desired.iter_mut().filter(|(name, _)| !self.pipeline.topics.contains_key(*name)) {
+            if let Some(current) = topics.get(name) {
+                (spec.partitions, spec.replicas) = (current.spec.partitions, current.spec.replicas);
+            }
+        }
+        let valid_claims = ownership::retain_valid(claims, &topics, &desired);
+        let other_claims =
+            topics.iter().map(|(name, topic)| (name.clone(), ledger.other_claims(name, topic))).collect();
+        Ok((desired, ClusterState { topics, claims: valid_claims, other_claims, broker_count }))
+    }
+
+    /// Polls the cluster until `pending` returns no changes or the timeout expires. Returns the last state,
+    /// and a finding for each change that is not in effect.
+    fn read_back(
+        &self,
+        ledger: &Ledger,
+        claims: &Claims,
+        pending: impl Fn(&DesiredTopics, &ClusterState) -> Vec<TopicChange>,
+    ) -> cli::Result<(ClusterState, Vec<Finding>)> {
+        let expires_at = Instant::now() + READ_BACK_TIMEOUT;
+        let expires_at = self.deadline.map_or(expires_at, |deadline| deadline.min(expires_at));
+        loop {
+            let (desired, state) = self.observe(ledger, claims)?;
+            let changes = pending(&desired, &state);
+            if changes.is_empty() || Instant::now() > expires_at {
+                return Ok((
+                    state,
+                    changes.iter().map(|change| INEFFECTIVE.pass_if(&change.topic, false)).collect(),
+                ));
+            }
+            std::thread::sleep(READ_BACK_INTERVAL);
+        }
+    }
+
+    pub(crate) fn check(&self, out: &mut Out) -> cli::Result {
+        let ledger = self.read_ledger()?;
+        let (desired, state) = self.observe(&ledger, &ledger.claims())?;
+        out.emit_findings(plan::findings(
+            &desired,
+            &state,
+            &plan::plan(&desired, &state, Permissions::default()),
+        ))
+    }
+
+    pub(crate) fn plan(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
+        let ledger = self.read_ledger()?;
+        let (desired, mut state) = self.observe(&ledger, &ledger.claims())?;
+        if permissions.adopt {
+            state.adopt(&desired);
+        }
+        let plan = plan::plan(&desired, &state, permissions);
+        plan.changes.iter().try_for_each(|change| out.emit(&change.to_record()))?;
+        report_refusals("planning", &plan.refusals, out)?;
+        out.emit_findings(left_over_findings(&plan, permissions))?;
+        Ok(Answer::from(plan.changes.is_empty() && plan.refusals.is_empty()))
+    }
+
+    pub(crate) fn apply(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
+        let mut ledger = self.read_ledger()?;
+        let (desired, mut state) = self.observe(&ledger, &ledger.claims())?;
+        let adopted = if permissions.adopt { state.adopt(&desired) } else { Vec::new() };
+        let plan = plan::plan(&desired, &state, permissions);
+        if report_refusals("applying", &plan.refusals, out)? == Answer::No {
+            return Ok(Answer::No);
+        }
+        // Another pipeline must not prune a topic that this one uses.
+        for (name, others) in &state.other_claims {
+            if desired.contains_key(name) && !others.is_empty() {
+                state.claims.entry(name.clone()).or_default().id.clone_from(&state.topics[name].id);
+            }
+        }
+        let unfinished = ledger.last_apply.clone().filter(|last| !last.done);
+        if state.claims != ledger.stored_claims || !adopted.is_empty() {
+            self.open_writer()?.write_claims(&ledger.stored_claims, &state.claims, &adopted)?;
+            ledger = self.read_ledger()?;
+        }
+        if !plan.changes.is_empty() || unfinished.is_some() {
+            let (writer, cluster_id) = (self.open_writer()?, self.admin.cluster_id());
+            let resumed = unfinished.filter(|last| last.is_for(cluster_id.as_deref()));
+            let mut journal = ledger::merge(resumed, plan.changes.clone(), now_ms());
+            journal.cluster_id = cluster_id;
+            writer.write_journal(Some(&journal))?;
+            self.execute(&plan.changes, out)?;
+            let mut claims = state.claims;
+            ownership::add_pending(&mut claims, &plan.changes);
+            let (observed, ineffective) = self.read_back(&ledger, &claims, |desired, state| {
+                plan::plan(desired, state, permissions).changes
+            })?;
+            if !ineffective.is_empty() {
+                return out.emit_findings(ineffective);
+            }
+            writer.write_claims(&ledger.stored_claims, &observed.claims, &[])?;
+            journal.done = true;
+            writer.write_journal(Some(&journal))?;
+        }
+        out.emit_findings(left_over_findings(&plan, permissions))
+    }
+
+    pub(crate) fn undo(&self, out: &mut Out) -> cli::Result {
+        let ledger = self.read_ledger()?;
+        let last = ledger.last_apply.as_ref().ok_or_else(ledger::nothing_to_undo)?;
+        if !last.is_for(self.admin.cluster_id().as_deref()) {
+            let recorded = last.cluster_id.as_deref().unwrap_or_default();
+            let reason = format!(
+                "undoing: the last apply changed cluster {recorded}; this one has a copy of its journal"
+            );
+            cli::warn_with_hint(reason, "give undo the same brokers as apply");
+            StepReporter::new(out).failed("undo", "other-target")?;
+            return Ok(Answer::No);
+        }
+        let mut claims = ledger.claims();
+        let (_, state) = self.observe(&ledger, &claims)?;
+        // A topic that was deleted and created again is not the one that the apply changed.
+        let is_recreated = |topic: &String| {
+            claims
+                .get(topic)
+                .zip(state.topics.get(topic))
+                .is_some_and(|(claim, current)| !claim.is_for(current))
+        };
+        let (recreated, changes): (Vec<_>, Vec<_>) =
+            last.changes.iter().cloned().partition(|change| is_recreated(&change.topic));
+        let mut plan = plan::plan_undo(&changes, &state.topics);
+        plan.refuse_conflicts(&state);
+        for change in recreated {
+            plan.refuse(
+                &change.topic,
+                "changed_since",
+                "it was deleted and created again",
+                "change it by hand",
+                None,
+            );
+        }
+        let writer = self.open_writer()?;
+        // `retain_valid` drops the claims on reverted changes, so first add the claims on restored topics and
+        // settings.
+        for change in &plan.changes {
+            if let Some(restored) = &change.owned_after {
+                let claim = claims.entry(change.topic.clone()).or_default();
+                claim.merge(restored);
+                if change.before.is_none() {
+                    claim.id = None;
+                }
+            }
+        }
+        writer.write_claims(&ledger.stored_claims, &claims, &[])?;
+        self.execute(&plan.changes, out)?;
+        let is_reverted = |topic: &String| plan.changes.iter().any(|change| change.topic == *topic);
+        let (mut observed, ineffective) = self.read_back(&ledger, &claims, |_, state| {
+            plan::plan_undo(&changes, &state.topics)
+                .changes
+                .into_iter()
+                .filter(|change| is_reverted(&change.topic))
+                .collect()
+        })?;
+        let answer = report_refusals("undoing", &plan.refusals, out)?;
+        if !ineffective.is_empty() {
+            return out.emit_findings(ineffective);
+        }
+        // A value that the apply had overwritten belongs to its author again.
+        for change in &plan.changes {
+            if let Some(claim) = observed.claims.get_mut(&change.topic) {
+                claim
+                    .config
+                    .retain(|name| change.owned_after.as_ref().is_some_and(|old| old.config.contains(name)));
+            }
+        }
+        writer.write_claims(&claims, &observed.claims, &[])?;
+        writer.write_journal(None)?;
+        Ok(answer)
+    }
+
+    fn execute(&self, changes: &[TopicChange], out: &mut Out) -> cli::Result<()> {
+        for change in changes {
+            self.apply_change(change)?;
+            out.emit(&change.to_record())?;
+            out.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Applies one change. A topic that is already created or deleted is not an error.
+    fn apply_change(&self, change: &TopicChange) -> cli::Result<()> {
+        let (name, context) = (&change.topic, format!("changing topic {}", change.topic));
+        if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
+            return Err(Error::unavailable(context, "deadline: --timeout reached"));
+        }
+        match (&change.before, &change.after) {
+            (None, Some(spec)) => {
+                let new = NewTopic {
+                    name: name.clone(),
+                    partitions: spec.partitions,
+                    replicas: spec.replicas,
+                    config: spec.config.clone(),
+                };
+                match self.admin.create(&new) {
+                    Err(kafka::Error::TopicExists(_)) => Ok(()),
+                    result => result.context(context),
+                }
+            }
+            (_, None) => match self.admin.delete(&[name]) {
+                Err(kafka::Error::NoSuchTopic(_)) => Ok(()),
+                result => result.context(context),
+            },
+            (Some(before), Some(after)) => {
+                if after.partitions > before.partitions {
+                    self.admin.add_partitions(name, after.partitions).context(&context)?;
+                }
+                let settings = change.changed_settings();
+                if settings.is_empty() { Ok(()) } else { self.admin.alter(name, &settings).context(context) }
+            }
+        }
+    }
+}
+
+/// Reports refusals; fails if more brokers would resolve one.
+fn report_refusals(context: &str, refusals: &[Refusal], out: &mut Out) -> cli::Result {
+    for refusal in refusals {
+        cli::warn_with_hint(format!("topic {}: {}", refusal.topic, refusal.reason), &refusal.fix);
+        StepReporter::new(out).failed(&format!("{context} {}", refusal.topic), refusal.code)?;
+        if refusal.kind == Some(FaultKind::Invalid) {
+            out.emit(
+                IMPOSSIBLE.pass_if(&refusal.topic, false).with_current(&refusal.reason).fix(&refusal.fix),
+            )?;
+        }
+    }
+    let count = |kind| refusals.iter().filter(|refusal| refusal.kind == Some(kind)).count();
+    match (count(FaultKind::Invalid), count(FaultKind::Unavailable)) {
+        (0, count @ 1..) => Err(Error::unavailable(
+            context,
+            format!("{count} topics cannot be changed to what the document says"),
+        )),
+        _ => Ok(Answer::from(refusals.is_empty())),
+    }
+}
+
+fn left_over_findings(plan: &Plan, permissions: Permissions) -> impl Iterator<Item = Finding> {
+    let unpruned = plan.left_over.iter().filter(move |_| !permissions.prunes());
+    unpruned.map(|topic| LEFT_OVER.finding(topic, Status::Warn))
+}
+
+fn now_ms() -> u128 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_millis())
+}
