@@ -1,8 +1,9 @@
-//! The same question, answered by Athena.
+//! Runs a query in Amazon Athena.
 //!
-//! Four calls of its API: start, look, fetch, stop. The first carries a token, so that a call
-//! whose answer was lost starts nothing twice; whoever stops waiting stops the query, which
-//! would be paid for. Spoken is AWS JSON 1.1, which clients of every age speak.
+//! The client uses `StartQueryExecution`, `GetQueryExecution`, `GetQueryResults` and `StopQueryExecution`,
+//! over the AWS JSON 1.1 protocol. The start request carries an idempotency token, so a retry after a lost
+//! response does not start a second query. After a signal or a timeout the query is cancelled, because it
+//! would still be billed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -17,10 +18,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use values::time;
 
-use crate::answer::Printed;
-use crate::row::{Column, Form, Row, distinct};
+use crate::output::ResultWriter;
+use crate::row::{CellKind, Column, Row, deduplicate_names};
 
-/// Where and how a query runs.
+/// Options for running a query in Athena.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Athena options")]
 #[expect(clippy::struct_field_names, reason = "it is the option's name")]
@@ -39,184 +40,196 @@ pub(crate) struct Athena {
     output: Option<String>,
 }
 
-/// The longest answer: a thousand rows.
-const ANSWER_BYTES: u64 = 256 << 20;
+/// The maximum size of a response, which holds up to 1,000 rows.
+const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 
-/// A client of the service.
-pub(crate) struct Service<'a> {
+/// A client of the Athena API.
+pub(crate) struct AthenaClient<'a> {
     client: Client,
     access: AwsConnection,
-    server: String,
+    base_url: String,
     host: String,
     stop: &'a Arc<StopSignal>,
 }
 
-/// Why a call has no good answer.
-struct No {
+/// A failed attempt of an API call.
+struct CallError {
     error: Error,
-    /// How long the server asks to wait; `None` if it does not say.
-    asked: Option<Duration>,
+    /// The delay from the response's `Retry-After` header, if any.
+    retry_after: Option<Duration>,
 }
 
-/// What is being done when something fails.
-const ASKING: &str = "asking Athena";
+/// The context that prefixes Athena's error messages.
+const ATHENA_CONTEXT: &str = "asking Athena";
 
-impl<'a> Service<'a> {
-    pub(crate) fn open(access: AwsConnection, stop: &'a Arc<StopSignal>) -> cli::Result<Self> {
-        let server = access
+impl<'a> AthenaClient<'a> {
+    pub(crate) fn new(access: AwsConnection, stop: &'a Arc<StopSignal>) -> cli::Result<Self> {
+        let base_url = access
             .endpoint
             .clone()
             .unwrap_or_else(|| format!("https://athena.{}.amazonaws.com", access.region));
-        let server = server.trim_end_matches('/').to_owned();
-        let host = server.strip_prefix("https://").or_else(|| server.strip_prefix("http://"));
+        let base_url = base_url.trim_end_matches('/').to_owned();
+        let host = base_url.strip_prefix("https://").or_else(|| base_url.strip_prefix("http://"));
         let host =
             host.filter(|host| !host.is_empty() && !host.contains(['/', '@', '?', '#'])).map(str::to_owned);
-        let host = host.ok_or_else(|| Error::invalid(ASKING, "the endpoint is not https://HOST[:PORT]"))?;
+        let host =
+            host.ok_or_else(|| Error::invalid(ATHENA_CONTEXT, "the endpoint is not https://HOST[:PORT]"))?;
         let options = http_client::Options { trust: access.trust.clone(), ..http_client::Options::default() };
-        let client = Client::new(&options).map_err(|error| Error::invalid(ASKING, error))?;
-        Ok(Self { client, access, server, host, stop })
+        let client = Client::new(&options).map_err(|error| Error::invalid(ATHENA_CONTEXT, error))?;
+        Ok(Self { client, access, base_url, host, stop })
     }
 
     /// Runs a query and prints its rows.
-    pub(crate) fn ask(
+    pub(crate) fn run_query(
         &self,
-        how: &Athena,
-        text: &str,
+        options: &Athena,
+        sql: &str,
         parameters: &[String],
-        to: &mut Printed,
+        writer: &mut ResultWriter,
     ) -> cli::Result<()> {
-        let id = self.start(how, text, parameters)?;
+        let id = self.start_query(options, sql, parameters)?;
         cli::verbose(format!("Athena runs {id}"));
-        if let Err(error) = self.wait(&id) {
+        if let Err(error) = self.wait_for_query(&id) {
             if self.stop.is_requested() {
                 self.cancel(&id);
             }
             return Err(error);
         }
-        let (mut next, mut row, mut kinds) = (None, Row::default(), Vec::new());
+        let (mut next_token, mut row, mut column_types) = (None, Row::default(), Vec::new());
         loop {
-            let page = self.call("GetQueryResults", &results(&id, next.as_ref()))?;
-            let set = &page["ResultSet"];
-            let mut rows = list(&set["Rows"]);
-            if next.is_none() {
-                let found = parse_columns(list(&set["ResultSetMetadata"]["ColumnInfo"]))?;
-                kinds = found.iter().map(|column| column.data_type.to_lowercase()).collect();
-                // The first row repeats the names.
-                let is_names = |row: &Value| {
-                    let said = list(&row["Data"]).iter().map(|datum| datum["VarCharValue"].as_str());
-                    !found.is_empty() && said.eq(found.iter().map(|column| Some(column.name.as_str())))
+            let page = self.call("GetQueryResults", &results_request(&id, next_token.as_ref()))?;
+            let result_set = &page["ResultSet"];
+            let mut rows = array_or_empty(&result_set["Rows"]);
+            if next_token.is_none() {
+                let columns = parse_columns(array_or_empty(&result_set["ResultSetMetadata"]["ColumnInfo"]))?;
+                column_types = columns.iter().map(|column| column.data_type.to_lowercase()).collect();
+                // The first row of the first page is a header with the column names.
+                let is_header = |row: &Value| {
+                    let cells =
+                        array_or_empty(&row["Data"]).iter().map(|datum| datum["VarCharValue"].as_str());
+                    !columns.is_empty() && cells.eq(columns.iter().map(|column| Some(column.name.as_str())))
                 };
-                rows = &rows[usize::from(rows.first().is_some_and(is_names))..];
-                to.columns(distinct(found.iter().map(column).collect()))?;
+                rows = &rows[usize::from(rows.first().is_some_and(is_header))..];
+                writer.set_columns(deduplicate_names(columns.iter().map(result_column).collect()))?;
             }
             for values in rows {
                 row.clear();
-                for (datum, kind) in list(&values["Data"]).iter().zip(&kinds) {
-                    row.push(|to| {
-                        datum["VarCharValue"].as_str().map_or(Form::Null, |text| value(text, kind, to))
+                for (datum, column_type) in array_or_empty(&values["Data"]).iter().zip(&column_types) {
+                    row.push(|out| {
+                        datum["VarCharValue"]
+                            .as_str()
+                            .map_or(CellKind::Null, |text| write_value(text, column_type, out))
                     });
                 }
-                if !to.row(&row)? {
+                if !writer.write_row(&row)? {
                     return Ok(());
                 }
             }
-            next = page.get("NextToken").filter(|token| token.is_string()).cloned();
-            if next.is_none() {
+            next_token = page.get("NextToken").filter(|token| token.is_string()).cloned();
+            if next_token.is_none() {
                 return Ok(());
             }
         }
     }
 
-    fn start(&self, how: &Athena, text: &str, parameters: &[String]) -> cli::Result<String> {
+    fn start_query(&self, options: &Athena, sql: &str, parameters: &[String]) -> cli::Result<String> {
         let mut body = json!({
-            "QueryString": text,
-            "ClientRequestToken": token(text),
-            "QueryExecutionContext": {"Database": how.database},
+            "QueryString": sql,
+            "ClientRequestToken": client_request_token(sql),
+            "QueryExecutionContext": {"Database": options.database},
         });
-        if let Some(workgroup) = &how.workgroup {
+        if let Some(workgroup) = &options.workgroup {
             body["WorkGroup"] = json!(workgroup);
         }
-        if let Some(output) = &how.output {
+        if let Some(output) = &options.output {
             body["ResultConfiguration"] = json!({"OutputLocation": output});
         }
         if !parameters.is_empty() {
             body["ExecutionParameters"] = json!(parameters);
         }
-        // This one is heard out: only who knows the query's name can stop it.
-        let started = self.call_with(&self.client, "StartQueryExecution", &body)?;
-        let id = started["QueryExecutionId"].as_str();
-        id.map(str::to_owned).ok_or_else(garbled)
+        // A signal does not interrupt this request: the query ID in its response is needed to cancel the
+        // query.
+        let response = self.call_with_client(&self.client, "StartQueryExecution", &body)?;
+        let id = response["QueryExecutionId"].as_str();
+        id.map(str::to_owned).ok_or_else(unexpected_response)
     }
 
-    /// Waits for the query's end; says what it read, which is what it costs.
-    fn wait(&self, id: &str) -> cli::Result<()> {
-        let mut pause = Duration::from_millis(100);
+    /// Polls until the query has finished, and reports the scanned bytes, which determine its cost.
+    fn wait_for_query(&self, id: &str) -> cli::Result<()> {
+        let mut poll_interval = Duration::from_millis(100);
         loop {
-            let found = self.call("GetQueryExecution", &json!({"QueryExecutionId": id}))?;
-            let status = &found["QueryExecution"]["Status"];
+            let response = self.call("GetQueryExecution", &json!({"QueryExecutionId": id}))?;
+            let status = &response["QueryExecution"]["Status"];
             match status["State"].as_str() {
                 Some("SUCCEEDED") => {
-                    let bytes = found["QueryExecution"]["Statistics"]["DataScannedInBytes"]
+                    let bytes = response["QueryExecution"]["Statistics"]["DataScannedInBytes"]
                         .as_u64()
                         .unwrap_or_default();
                     cli::info(format!("Athena scanned {bytes} bytes for {id}"));
                     return Ok(());
                 }
                 Some("QUEUED" | "RUNNING") => {}
-                Some(state) => return Err(failed(state, status)),
-                None => return Err(garbled()),
+                Some(state) => return Err(query_error(state, status)),
+                None => return Err(unexpected_response()),
             }
-            if self.stop.sleep(pause) {
-                return Err(Error::unavailable(ASKING, self.stop.reason()));
+            if self.stop.sleep(poll_interval) {
+                return Err(Error::unavailable(ATHENA_CONTEXT, self.stop.reason()));
             }
-            pause = (pause * 3 / 2).min(Duration::from_secs(5));
+            poll_interval = (poll_interval * 3 / 2).min(Duration::from_secs(5));
         }
     }
 
-    /// Stops a query that nobody waits for.
+    /// Asks Athena to stop a query, and logs whether the request succeeded.
     fn cancel(&self, id: &str) {
-        let (body, soon) = (json!({"QueryExecutionId": id}), Duration::from_secs(5));
-        let stopped = self.once(&self.client, "StopQueryExecution", &body, soon);
-        match stopped {
+        let (body, timeout) = (json!({"QueryExecutionId": id}), Duration::from_secs(5));
+        let result = self.call_once(&self.client, "StopQueryExecution", &body, timeout);
+        match result {
             Ok(_) => cli::warn(format!("Athena was asked to stop {id}")),
-            Err(No { error, .. }) => cli::warn(format!("Athena may still run {id}: {error}")),
+            Err(CallError { error, .. }) => cli::warn(format!("Athena may still run {id}: {error}")),
         }
     }
 
-    /// Calls until there is an answer, or another try makes no sense, or the end is asked for.
-    fn call(&self, what: &str, body: &Value) -> cli::Result<Value> {
-        self.call_with(&self.client.with_stop(self.stop), what, body)
+    /// Calls an API action, retrying transient errors until the attempts are used up or a stop is requested.
+    fn call(&self, action: &str, body: &Value) -> cli::Result<Value> {
+        self.call_with_client(&self.client.with_stop(self.stop), action, body)
     }
 
-    fn call_with(&self, client: &Client, what: &str, body: &Value) -> cli::Result<Value> {
-        let mut pause = Duration::from_millis(100);
-        for tried in 1.. {
+    fn call_with_client(&self, client: &Client, action: &str, body: &Value) -> cli::Result<Value> {
+        let mut backoff = Duration::from_millis(100);
+        for attempt in 1.. {
             if self.stop.is_requested() {
                 break;
             }
-            let No { error, asked } = match self.once(client, what, body, self.access.request_timeout) {
-                Ok(answer) => return Ok(answer),
-                Err(no) => no,
-            };
-            let wait = asked.unwrap_or(pause);
+            let CallError { error, retry_after } =
+                match self.call_once(client, action, body, self.access.request_timeout) {
+                    Ok(response) => return Ok(response),
+                    Err(failure) => failure,
+                };
+            let delay = retry_after.unwrap_or(backoff);
             if error.kind() == FaultKind::Invalid
-                || tried >= self.access.max_attempts
-                || wait > Duration::from_mins(1)
+                || attempt >= self.access.max_attempts
+                || delay > Duration::from_mins(1)
             {
                 return Err(error);
             }
-            if self.stop.sleep(wait) {
+            if self.stop.sleep(delay) {
                 break;
             }
-            pause = (pause * 2).min(Duration::from_secs(5));
+            backoff = (backoff * 2).min(Duration::from_secs(5));
         }
-        Err(Error::unavailable(ASKING, self.stop.reason()))
+        Err(Error::unavailable(ATHENA_CONTEXT, self.stop.reason()))
     }
 
-    fn once(&self, client: &Client, what: &str, body: &Value, attempt: Duration) -> Result<Value, No> {
+    fn call_once(
+        &self,
+        client: &Client,
+        action: &str,
+        body: &Value,
+        timeout: Duration,
+    ) -> Result<Value, CallError> {
         let body = body.to_string().into_bytes();
-        let target = format!("AmazonAthena.{what}");
-        let special = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", &*target)];
+        let target = format!("AmazonAthena.{action}");
+        let headers = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", &*target)];
         let signing = SignableRequest {
             service: "athena",
             method: "POST",
@@ -224,75 +237,84 @@ impl<'a> Service<'a> {
             path: "/",
             query: "",
             body: &body,
-            headers: &special,
+            headers: &headers,
         };
         let signed = signing.sign(&self.access.credentials, &self.access.region, SystemTime::now());
-        let mut request = Request::new("POST", &format!("{}/", self.server));
-        for (name, value) in special.into_iter().chain(signed.iter().map(|(name, value)| (*name, &**value))) {
+        let mut request = Request::new("POST", &format!("{}/", self.base_url));
+        for (name, value) in headers.into_iter().chain(signed.iter().map(|(name, value)| (*name, &**value))) {
             request = request.header(name, value);
         }
-        let answer = client.send(&request.body(body), Instant::now() + attempt);
-        let answer = answer.context(ASKING).map_err(|error| No { error, asked: None })?;
-        let (status, asked) = (answer.status(), answer.retry_after());
-        let text = answer.bytes(ANSWER_BYTES).context(ASKING).map_err(|error| No { error, asked })?;
+        let response = client.send(&request.body(body), Instant::now() + timeout);
+        let response =
+            response.context(ATHENA_CONTEXT).map_err(|error| CallError { error, retry_after: None })?;
+        let (status, retry_after) = (response.status(), response.retry_after());
+        let text = response
+            .bytes(MAX_RESPONSE_BYTES)
+            .context(ATHENA_CONTEXT)
+            .map_err(|error| CallError { error, retry_after })?;
         let error = match (status, serde_json::from_slice(&text)) {
-            (200, Ok(answer)) => return Ok(answer),
-            (200, Err(_)) => garbled(),
-            (status, answer) => refused(status, &answer.unwrap_or_default()),
+            (200, Ok(response)) => return Ok(response),
+            (200, Err(_)) => unexpected_response(),
+            (status, response) => api_error(status, &response.unwrap_or_default()),
         };
-        Err(No { error, asked })
+        Err(CallError { error, retry_after })
     }
 }
 
-fn garbled() -> Error {
-    Error::unavailable(ASKING, "unexpected answer")
+fn unexpected_response() -> Error {
+    Error::unavailable(ATHENA_CONTEXT, "unexpected answer")
 }
 
-fn results(id: &str, next: Option<&Value>) -> Value {
-    match next {
+fn results_request(id: &str, next_token: Option<&Value>) -> Value {
+    match next_token {
         None => json!({"QueryExecutionId": id, "MaxResults": 1000}),
         Some(token) => json!({"QueryExecutionId": id, "MaxResults": 1000, "NextToken": token}),
     }
 }
 
-fn list(value: &Value) -> &[Value] {
+fn array_or_empty(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// What no other run has: a token of 64 letters.
-fn token(text: &str) -> String {
+/// Returns a unique `ClientRequestToken` of 64 hexadecimal digits.
+fn client_request_token(sql: &str) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    files::sha256_hex(format!("{} {} {text}", now.as_nanos(), std::process::id()).as_bytes())
+    files::sha256_hex(format!("{} {} {sql}", now.as_nanos(), std::process::id()).as_bytes())
 }
 
-/// A query that came to no good end.
-fn failed(state: &str, status: &Value) -> Error {
-    let why = status["StateChangeReason"].as_str().unwrap_or(if state == "CANCELLED" {
+/// Builds the error for a query that failed or was cancelled.
+fn query_error(state: &str, status: &Value) -> Error {
+    let reason = status["StateChangeReason"].as_str().unwrap_or(if state == "CANCELLED" {
         "it was cancelled"
     } else {
         "no reason given"
     });
-    let why: String = why.chars().filter(|c| !c.is_control()).collect();
-    let again = status["AthenaError"]["Retryable"].as_bool().unwrap_or(state == "CANCELLED");
-    if again { Error::unavailable(ASKING, why) } else { Error::invalid(ASKING, why) }
-}
-
-/// What an answer of another status means.
-fn refused(status: u16, answer: &Value) -> Error {
-    let name = answer["__type"].as_str().unwrap_or_default();
-    let name = name.rsplit(['#', '.']).next().unwrap_or_default();
-    let message = answer["message"].as_str().or_else(|| answer["Message"].as_str()).unwrap_or_default();
-    let message: String = message.chars().filter(|c| !c.is_control()).collect();
-    let why = if name.is_empty() { format!("answered {status}") } else { format!("{name}: {message}") };
-    let busy = matches!(name, "TooManyRequestsException" | "ThrottlingException");
-    if busy || matches!(status, 408 | 429 | 500..) {
-        Error::unavailable(ASKING, why)
+    let reason: String = reason.chars().filter(|c| !c.is_control()).collect();
+    let is_retryable = status["AthenaError"]["Retryable"].as_bool().unwrap_or(state == "CANCELLED");
+    if is_retryable {
+        Error::unavailable(ATHENA_CONTEXT, reason)
     } else {
-        Error::invalid(ASKING, why)
+        Error::invalid(ATHENA_CONTEXT, reason)
     }
 }
 
-const NUMBERS: [&str; 8] = ["tinyint", "smallint", "integer", "bigint", "real", "float", "double", "decimal"];
+/// Converts a response with an error status into a retryable or a permanent error.
+fn api_error(status: u16, body: &Value) -> Error {
+    let name = body["__type"].as_str().unwrap_or_default();
+    let name = name.rsplit(['#', '.']).next().unwrap_or_default();
+    let message = body["message"].as_str().or_else(|| body["Message"].as_str()).unwrap_or_default();
+    let message: String = message.chars().filter(|c| !c.is_control()).collect();
+    let reason = if name.is_empty() { format!("answered {status}") } else { format!("{name}: {message}") };
+    let is_throttled = matches!(name, "TooManyRequestsException" | "ThrottlingException");
+    if is_throttled || matches!(status, 408 | 429 | 500..) {
+        Error::unavailable(ATHENA_CONTEXT, reason)
+    } else {
+        Error::invalid(ATHENA_CONTEXT, reason)
+    }
+}
+
+const NUMERIC_TYPES: [&str; 8] =
+    ["tinyint", "smallint", "integer", "bigint", "real", "float", "double", "decimal"];
 
 /// A column in the response to `GetQueryResults`.
 #[derive(Deserialize)]
@@ -307,47 +329,48 @@ struct ColumnInfo {
 fn parse_columns(columns: &[Value]) -> cli::Result<Vec<ColumnInfo>> {
     let columns: Result<Vec<_>, _> = columns.iter().map(ColumnInfo::deserialize).collect();
     columns.map_err(|error| {
-        Error::unavailable(ASKING, format!("unexpected response to GetQueryResults: {error}"))
+        Error::unavailable(ATHENA_CONTEXT, format!("unexpected response to GetQueryResults: {error}"))
     })
 }
 
-fn column(info: &ColumnInfo) -> Column {
-    let kind = info.data_type.to_lowercase();
+fn result_column(info: &ColumnInfo) -> Column {
+    let column_type = info.data_type.to_lowercase();
     Column {
         name: info.label.as_ref().unwrap_or(&info.name).clone(),
-        is_number: NUMBERS.contains(&&*kind),
-        is_time: kind.starts_with("timestamp") || kind == "date",
+        is_number: NUMERIC_TYPES.contains(&&*column_type),
+        is_time: column_type.starts_with("timestamp") || column_type == "date",
     }
 }
 
-/// A value as every answer has it: Athena writes all of them as texts.
-fn value(text: &str, kind: &str, to: &mut String) -> Form {
-    if kind.starts_with("timestamp") {
-        // The lake's times are in UTC, which Athena leaves out.
-        let plain = text.strip_suffix(" UTC").unwrap_or(text);
-        return match time::parse_micros(&format!("{plain}Z")) {
+/// Converts a value from Athena, which returns all values as strings, to the form that local queries produce.
+fn write_value(text: &str, column_type: &str, out: &mut String) -> CellKind {
+    if column_type.starts_with("timestamp") {
+        // The lake's timestamps are in UTC, but Athena omits the time zone.
+        let without_zone = text.strip_suffix(" UTC").unwrap_or(text);
+        return match time::parse_micros(&format!("{without_zone}Z")) {
             Some(micros) => {
-                time::write_rfc3339(micros, to);
-                Form::Text
+                time::write_rfc3339(micros, out);
+                CellKind::Text
             }
-            None => push(text, Form::Text, to),
+            None => push_value(text, CellKind::Text, out),
         };
     }
-    let is_bare = kind == "boolean" || kind == "json" || NUMBERS.contains(&kind);
+    let is_raw_json =
+        column_type == "boolean" || column_type == "json" || NUMERIC_TYPES.contains(&column_type);
     match serde_json::from_str::<&serde_json::value::RawValue>(text) {
-        Ok(_) if is_bare => push(text, Form::Bare, to),
+        Ok(_) if is_raw_json => push_value(text, CellKind::Raw, out),
         // NaN and Infinity.
-        Err(_) if is_bare && kind != "json" => Form::Null,
-        _ => push(text, Form::Text, to),
+        Err(_) if is_raw_json && column_type != "json" => CellKind::Null,
+        _ => push_value(text, CellKind::Text, out),
     }
 }
 
-fn push(text: &str, form: Form, to: &mut String) -> Form {
-    to.push_str(text);
-    form
+fn push_value(text: &str, cell_kind: CellKind, out: &mut String) -> CellKind {
+    out.push_str(text);
+    cell_kind
 }
 
-/// A value for a place in a query, in Athena's SQL: a number, or a text that ends where it ends.
+/// Formats a parameter as an Athena SQL literal: a number, or a string with its quotes escaped.
 pub(crate) fn literal(text: &str) -> String {
     let is_number = text.starts_with(|c: char| c.is_ascii_digit() || c == '-')
         && serde_json::from_str::<serde_json::Number>(text).is_ok();
@@ -359,8 +382,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_a_number_or_a_text_and_nothing_else() {
-        for (text, want) in [
+    fn parameters_become_numbers_or_escaped_strings() {
+        for (text, expected) in [
             ("5", "5"),
             ("-1.50", "-1.50"),
             ("1e3", "1e3"),
@@ -370,14 +393,14 @@ mod tests {
             ("' or 1=1 --", "''' or 1=1 --'"),
             ("5; drop", "'5; drop'"),
         ] {
-            assert_eq!(literal(text), want);
+            assert_eq!(literal(text), expected);
         }
     }
 
     #[test]
-    fn nobody_is_asked_or_waited_for_when_the_time_is_over() {
-        // It takes the call, and never says a word.
-        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    fn calls_fail_once_the_deadline_has_passed() {
+        // The listener accepts connections but never responds.
+        let silent_server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let access = AwsConnection {
             credentials: aws::Credentials {
                 access_key_id: "k".into(),
@@ -385,47 +408,50 @@ mod tests {
                 session_token: None,
             },
             region: "eu-west-1".into(),
-            endpoint: Some(format!("http://{}", silent.local_addr().unwrap())),
+            endpoint: Some(format!("http://{}", silent_server.local_addr().unwrap())),
             trust: http_client::Trust::System,
             request_timeout: Duration::from_hours(1),
             max_attempts: 1,
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let stop = Arc::new(
-            StopSignal::on_signals().unwrap().with_deadline(Some(begun + Duration::from_millis(50))).unwrap(),
+            StopSignal::on_signals()
+                .unwrap()
+                .with_deadline(Some(started_at + Duration::from_millis(50)))
+                .unwrap(),
         );
-        let service = Service::open(access, &stop).unwrap();
+        let client = AthenaClient::new(access, &stop).unwrap();
         for _ in 0..2 {
-            let error = service.call("GetQueryResults", &json!({})).unwrap_err();
+            let error = client.call("GetQueryResults", &json!({})).unwrap_err();
             assert_eq!(error.to_string(), "asking Athena: deadline: --timeout reached");
         }
     }
 
     #[test]
-    fn what_athena_writes_as_text_is_what_it_was() {
-        for (text, kind, want) in [
-            ("12345678901234567890.50", "decimal", (Form::Bare, "12345678901234567890.50")),
-            ("1.0E10", "double", (Form::Bare, "1.0E10")),
-            ("NaN", "double", (Form::Null, "")),
-            ("true", "boolean", (Form::Bare, "true")),
-            ("5", "varchar", (Form::Text, "5")),
-            ("2026-01-31 12:00:00.000", "timestamp", (Form::Text, "2026-01-31T12:00:00Z")),
+    fn converts_athena_strings_by_column_type() {
+        for (text, column_type, expected) in [
+            ("12345678901234567890.50", "decimal", (CellKind::Raw, "12345678901234567890.50")),
+            ("1.0E10", "double", (CellKind::Raw, "1.0E10")),
+            ("NaN", "double", (CellKind::Null, "")),
+            ("true", "boolean", (CellKind::Raw, "true")),
+            ("5", "varchar", (CellKind::Text, "5")),
+            ("2026-01-31 12:00:00.000", "timestamp", (CellKind::Text, "2026-01-31T12:00:00Z")),
             (
                 "2026-01-31 12:00:00.123456 UTC",
                 "timestamp with time zone",
-                (Form::Text, "2026-01-31T12:00:00.123456Z"),
+                (CellKind::Text, "2026-01-31T12:00:00.123456Z"),
             ),
             (
                 "2026-01-31 12:00:00.000 Europe/Berlin",
                 "timestamp with time zone",
-                (Form::Text, "2026-01-31 12:00:00.000 Europe/Berlin"),
+                (CellKind::Text, "2026-01-31 12:00:00.000 Europe/Berlin"),
             ),
-            ("2026-01-31", "date", (Form::Text, "2026-01-31")),
-            ("{\"a\":1}", "json", (Form::Bare, "{\"a\":1}")),
-            ("[1, 2]", "array", (Form::Text, "[1, 2]")),
+            ("2026-01-31", "date", (CellKind::Text, "2026-01-31")),
+            ("{\"a\":1}", "json", (CellKind::Raw, "{\"a\":1}")),
+            ("[1, 2]", "array", (CellKind::Text, "[1, 2]")),
         ] {
-            let mut to = String::new();
-            assert_eq!((value(text, kind, &mut to), &*to), want, "{text}");
+            let mut out = String::new();
+            assert_eq!((write_value(text, column_type, &mut out), &*out), expected, "{text}");
         }
     }
 }

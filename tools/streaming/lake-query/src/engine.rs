@@ -1,4 +1,4 @@
-//! The engine on this machine: DataFusion over the files that the lake's log names.
+//! Runs a query locally, with DataFusion, over the files in the lake's commit log.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -25,136 +25,144 @@ use process::StopSignal;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{Sender, channel};
 
-use crate::sql::{Question, READING, lower};
-use crate::store::{Failed, Files};
-use crate::tables::Table;
-use crate::{exact, parameter, tally};
+use crate::sql::{PARSE_CONTEXT, Query, lowercase_first};
+use crate::store::{FirstError, LakeObjectStore};
+use crate::table_provider::TopicTable;
+use crate::{overflow, parameter, partial_aggregate};
 
-/// What is asked, and how much it may take.
-pub(crate) struct Ask {
-    pub(crate) question: Question,
-    /// Values by the names of parameters.
+/// A query with its parameter values and memory limit.
+pub(crate) struct QueryRequest {
+    pub(crate) query: Query,
+    /// The parameter values, by name.
     pub(crate) parameters: BTreeMap<String, String>,
-    /// Memory for what is sorted, joined and grouped; more goes to disk, or is refused.
-    pub(crate) memory_bytes: u64,
+    /// The memory limit for sorting, joins and grouping. Beyond it, operators spill to disk or the query
+    /// fails.
+    pub(crate) max_memory_bytes: u64,
 }
 
-/// Deeply nested questions are planned by recursion; what is not used of it costs nothing.
+/// The stack size of worker threads. Planning recurses on nested queries, and unused stack costs nothing.
 const STACK_BYTES: usize = 64 << 20;
 
-/// Asks the lake, and hands over the answer piece by piece: first an empty one, with the
-/// columns. `take` says whether more is wanted.
-pub(crate) fn ask(
-    ask: Ask,
+/// Runs a query and passes each batch of the result to `on_batch`, which returns `false` to stop early. The
+/// first batch is empty and carries the schema.
+pub(crate) fn run_query(
+    request: QueryRequest,
     lake: Lake,
     topics: Vec<Topic>,
     stop: &StopSignal,
-    mut take: impl FnMut(&RecordBatch) -> cli::Result<bool>,
+    mut on_batch: impl FnMut(&RecordBatch) -> cli::Result<bool>,
 ) -> cli::Result<()> {
-    let doing = "querying the lake";
+    let context = "querying the lake";
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
     let runtime = Builder::new_multi_thread()
         .worker_threads(threads)
         .thread_stack_size(STACK_BYTES)
         .enable_time()
         .build();
-    let runtime = runtime.map_err(|why| Error::unavailable(doing, why))?;
-    // What goes to disk is removed by us: the engine may be busy for longer than anybody waits for it.
-    let folder = tempfile::tempdir().ok();
-    let spill = folder.as_ref().map(|folder| folder.path().to_owned());
-    let (hand, mut taken) = channel(threads);
-    let asked = runtime.spawn(async move { answer(ask, lake, topics, threads, spill, &hand).await });
-    let done = loop {
-        // A signal is looked for even while nothing comes.
-        let next =
-            runtime.block_on(async { tokio::time::timeout(Duration::from_millis(50), taken.recv()).await });
+    let runtime = runtime.map_err(|error| Error::unavailable(context, error))?;
+    // The spill directory is owned here, so that it is removed even if the engine does not shut down in time.
+    let temp_dir = tempfile::tempdir().ok();
+    let spill_dir = temp_dir.as_ref().map(|dir| dir.path().to_owned());
+    let (sender, mut receiver) = channel(threads);
+    let task =
+        runtime.spawn(async move { execute(request, lake, topics, threads, spill_dir, &sender).await });
+    let result = loop {
+        // The timeout lets the loop notice a signal while no batch arrives.
+        let next = runtime
+            .block_on(async { tokio::time::timeout(Duration::from_millis(50), receiver.recv()).await });
         if stop.is_requested() {
-            break Err(Error::unavailable(doing, stop.reason()));
+            break Err(Error::unavailable(context, stop.reason()));
         }
         match next {
             Err(_) => {}
-            Ok(Some(rows)) => match take(&rows) {
+            Ok(Some(rows)) => match on_batch(&rows) {
                 Ok(true) => {}
                 Ok(false) => break Ok(()),
                 Err(error) => break Err(error),
             },
             Ok(None) => {
-                break runtime.block_on(asked).unwrap_or_else(|why| {
-                    Err(Error::invalid(doing, format!("the query engine failed: {why}")))
+                break runtime.block_on(task).unwrap_or_else(|error| {
+                    Err(Error::invalid(context, format!("the query engine failed: {error}")))
                 });
             }
         }
     };
     runtime.shutdown_timeout(Duration::from_secs(2));
-    drop(folder);
-    done
+    drop(temp_dir);
+    result
 }
 
-/// Plans and runs the question.
-async fn answer(
-    ask: Ask,
+/// Plans and executes the query, and sends the result batches to `sender`.
+async fn execute(
+    request: QueryRequest,
     lake: Lake,
     topics: Vec<Topic>,
     threads: usize,
-    spill: Option<PathBuf>,
-    hand: &Sender<RecordBatch>,
+    spill_dir: Option<PathBuf>,
+    sender: &Sender<RecordBatch>,
 ) -> cli::Result<()> {
-    let place = ObjectStoreUrl::parse("lake://lake").map_err(|error| told(&error, &ask))?;
-    let session = session(&ask, threads, spill.as_deref()).map_err(|error| told(&error, &ask))?;
-    let failed = Failed::default();
-    let files = Files::of(lake, &topics, Arc::clone(&failed));
-    session.runtime_env().register_object_store(place.as_ref(), Arc::new(files));
-    let tables: Vec<_> = topics.into_iter().map(|topic| Arc::new(Table::of(topic, place.clone()))).collect();
-    register(&session, &tables).map_err(|error| told(&error, &ask))?;
-    let columns = tables.iter().flat_map(|table| table.names());
-    let question = ask.question.clone().with_columns(columns);
-    let called = question.called.clone();
-    let statement = question.statement()?;
-    known(&session, &statement, &tables)?;
+    let store_url = ObjectStoreUrl::parse("lake://lake").map_err(|error| convert_error(&error, &request))?;
+    let session = new_session(&request, threads, spill_dir.as_deref())
+        .map_err(|error| convert_error(&error, &request))?;
+    let first_error = FirstError::default();
+    let store = LakeObjectStore::new(lake, &topics, Arc::clone(&first_error));
+    session.runtime_env().register_object_store(store_url.as_ref(), Arc::new(store));
+    let tables: Vec<_> =
+        topics.into_iter().map(|topic| Arc::new(TopicTable::new(topic, store_url.clone()))).collect();
+    register_tables(&session, &tables).map_err(|error| convert_error(&error, &request))?;
+    let columns = tables.iter().flat_map(|table| table.column_names());
+    let query = request.query.clone().with_columns(columns);
+    let aliases = query.aliases.clone();
+    let statement = query.into_statement()?;
+    check_tables_exist(&session, &statement, &tables)?;
     let run = async {
         let plan = session.state().statement_to_plan(statement).await?;
-        let nothing =
+        let read_only =
             SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
-        nothing.verify_plan(&plan)?;
-        let plan = parameter::bind(plan, &ask.parameters)?;
-        let mut rows = session.execute_logical_plan(plan).await?.execute_stream().await?;
-        let mut more = hand.send(RecordBatch::new_empty(renamed(&rows.schema(), &called))).await.is_ok();
-        while more && let Some(batch) = rows.next().await {
-            more = hand.send(batch?).await.is_ok();
+        read_only.verify_plan(&plan)?;
+        let plan = parameter::bind(plan, &request.parameters)?;
+        let mut batches = session.execute_logical_plan(plan).await?.execute_stream().await?;
+        let mut is_receiver_open =
+            sender.send(RecordBatch::new_empty(with_aliases(&batches.schema(), &aliases))).await.is_ok();
+        while is_receiver_open && let Some(batch) = batches.next().await {
+            is_receiver_open = sender.send(batch?).await.is_ok();
         }
         Ok(())
     };
-    run.await.map_err(|error| match failed.get() {
-        Some(lake) => of_lake(lake),
-        None => told(&error, &ask),
+    run.await.map_err(|error| match first_error.get() {
+        Some(lake_error) => lake_read_error(lake_error),
+        None => convert_error(&error, &request),
     })
 }
 
-/// The columns as the question calls them.
-fn renamed(schema: &Schema, called: &BTreeMap<String, String>) -> SchemaRef {
-    let field = |field: &FieldRef| match called.get(field.name()) {
+/// Restores the spelling that the query gave to its column aliases.
+fn with_aliases(schema: &Schema, aliases: &BTreeMap<String, String>) -> SchemaRef {
+    let field = |field: &FieldRef| match aliases.get(field.name()) {
         Some(name) => Arc::new(Field::clone(field).with_name(name)),
         None => Arc::clone(field),
     };
     Arc::new(Schema::new(schema.fields().iter().map(field).collect::<Vec<_>>()))
 }
 
-/// The lake's trouble; what is wrong with its files stays so.
-fn of_lake(error: &lake::Error) -> Error {
-    let told = Err::<(), _>(error).invalid("").map_or_else(|error| error.to_string(), |()| String::new());
+/// Converts an error from reading the lake, keeping its kind: a corrupt file is a permanent error.
+fn lake_read_error(error: &lake::Error) -> Error {
+    let message = Err::<(), _>(error).invalid("").map_or_else(|error| error.to_string(), |()| String::new());
     match error.kind() {
-        FaultKind::Unavailable => Error::unavailable("reading the lake", told),
-        FaultKind::Invalid => {
-            Error::invalid("reading the lake", told).hint("lake-sink --check lists everything that is wrong")
-        }
+        FaultKind::Unavailable => Error::unavailable("reading the lake", message),
+        FaultKind::Invalid => Error::invalid("reading the lake", message)
+            .hint("lake-sink --check lists everything that is wrong"),
     }
 }
 
-fn session(ask: &Ask, threads: usize, spill: Option<&Path>) -> datafusion::common::Result<SessionContext> {
-    let memory = usize::try_from(ask.memory_bytes).unwrap_or(usize::MAX);
+fn new_session(
+    request: &QueryRequest,
+    threads: usize,
+    spill_dir: Option<&Path>,
+) -> datafusion::common::Result<SessionContext> {
+    let memory = usize::try_from(request.max_memory_bytes).unwrap_or(usize::MAX);
     let mut runtime = RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(memory)));
-    if let Some(folder) = spill {
-        runtime = runtime.with_temp_file_path(folder);
+    if let Some(dir) = spill_dir {
+        runtime = runtime.with_temp_file_path(dir);
     }
     let mut config = SessionConfig::new().with_target_partitions(threads).with_information_schema(false);
     config.options_mut().execution.time_zone = Some("UTC".parse()?);
@@ -162,26 +170,25 @@ fn session(ask: &Ask, threads: usize, spill: Option<&Path>) -> datafusion::commo
         .with_config(config)
         .with_runtime_env(runtime.build_arc()?)
         .with_default_features()
-        .with_physical_optimizer_rule(Arc::new(tally::Rule))
+        .with_physical_optimizer_rule(Arc::new(partial_aggregate::StringAggregateRule))
         .build();
     let mut session = SessionContext::new_with_state(state);
-    exact::make(&mut session)?;
+    overflow::register(&mut session)?;
     Ok(session)
 }
 
-/// Makes topics known under their names as tables, in small letters as plain words are read, and
-/// under their own.
-fn register(session: &SessionContext, tables: &[Arc<Table>]) -> datafusion::common::Result<()> {
-    let mut known: BTreeMap<String, Vec<&Arc<Table>>> = BTreeMap::new();
+/// Registers each topic under its own name and under its table name, lowercased like an unquoted identifier.
+fn register_tables(session: &SessionContext, tables: &[Arc<TopicTable>]) -> datafusion::common::Result<()> {
+    let mut by_name: BTreeMap<String, Vec<&Arc<TopicTable>>> = BTreeMap::new();
     for table in tables {
-        known.entry(table.topic().table_name().to_lowercase()).or_default().push(table);
+        by_name.entry(table.topic().table_name().to_lowercase()).or_default().push(table);
     }
-    // Where two would have one name, each keeps its own alone.
-    known.retain(|_, tables| tables.len() == 1);
+    // Topics that share a table name are registered only under their own names.
+    by_name.retain(|_, tables| tables.len() == 1);
     for table in tables {
-        known.insert(table.topic().name.clone(), vec![table]);
+        by_name.insert(table.topic().name.clone(), vec![table]);
     }
-    for (name, tables) in known {
+    for (name, tables) in by_name {
         for table in tables {
             session.register_table(TableReference::bare(name.clone()), Arc::clone(table) as Arc<_>)?;
         }
@@ -189,79 +196,91 @@ fn register(session: &SessionContext, tables: &[Arc<Table>]) -> datafusion::comm
     Ok(())
 }
 
-/// Whether all tables of a question are there.
-fn known(session: &SessionContext, statement: &Statement, topics: &[Arc<Table>]) -> cli::Result<()> {
+/// Checks that every table in the statement exists.
+fn check_tables_exist(
+    session: &SessionContext,
+    statement: &Statement,
+    topics: &[Arc<TopicTable>],
+) -> cli::Result<()> {
     let names: Vec<_> = topics.iter().map(|table| table.topic().table_name()).collect();
-    let tables = session.state().resolve_table_references(statement).map_err(|error| plain(&error))?;
-    let makes_rows = |name: &str| session.state().table_functions().contains_key(name);
+    let tables =
+        session.state().resolve_table_references(statement).map_err(|error| root_cause_error(&error))?;
+    let is_table_function = |name: &str| session.state().table_functions().contains_key(name);
     for table in tables {
-        let plain = matches!(table, TableReference::Bare { .. });
-        let there = session.table_exist(table.clone()).unwrap_or(false) || makes_rows(table.table());
-        if !(plain && there) {
-            let so_called =
+        let is_unqualified = matches!(table, TableReference::Bare { .. });
+        let exists = session.table_exist(table.clone()).unwrap_or(false) || is_table_function(table.table());
+        if !(is_unqualified && exists) {
+            let candidates =
                 topics.iter().zip(&names).filter(|(_, name)| name.eq_ignore_ascii_case(table.table()));
-            let so_called: Vec<_> =
-                so_called.map(|(topic, _)| format!("\"{}\"", topic.topic().name)).collect();
-            if so_called.len() > 1 {
-                let why = format!("several topics would be the table {table}");
-                return Err(Error::invalid(READING, why).hint(format!("write {}", so_called.join(" or "))));
+            let candidates: Vec<_> =
+                candidates.map(|(topic, _)| format!("\"{}\"", topic.topic().name)).collect();
+            if candidates.len() > 1 {
+                let reason = format!("several topics would be the table {table}");
+                return Err(
+                    Error::invalid(PARSE_CONTEXT, reason).hint(format!("write {}", candidates.join(" or ")))
+                );
             }
-            let why = format!("there is no table `{table}`");
-            return Err(
-                Error::invalid(READING, why).hint(near(table.table(), names.iter().map(|name| &**name)))
-            );
+            let reason = format!("there is no table `{table}`");
+            return Err(Error::invalid(PARSE_CONTEXT, reason)
+                .hint(suggest_names(table.table(), names.iter().map(|name| &**name))));
         }
     }
     Ok(())
 }
 
-/// The names that a wrong one was probably meant for, or all of them.
-fn near<'a>(wrong: &str, names: impl Iterator<Item = &'a str>) -> String {
+/// Returns a hint with the names that are closest to `unknown`, or else with up to 40 of the valid names.
+fn suggest_names<'a>(unknown: &str, names: impl Iterator<Item = &'a str>) -> String {
     let mut names: Vec<_> =
-        names.map(|name| (levenshtein(&wrong.to_lowercase(), &name.to_lowercase()), name)).collect();
+        names.map(|name| (levenshtein(&unknown.to_lowercase(), &name.to_lowercase()), name)).collect();
     names.sort_unstable();
     names.dedup();
-    let close: Vec<_> =
-        names.iter().filter(|(far, name)| *far <= name.len().max(3) / 3).map(|(_, name)| *name).collect();
-    if !close.is_empty() {
-        return format!("did you mean {}?", close.join(" or "));
+    let similar: Vec<_> = names
+        .iter()
+        .filter(|(distance, name)| *distance <= name.len().max(3) / 3)
+        .map(|(_, name)| *name)
+        .collect();
+    if !similar.is_empty() {
+        return format!("did you mean {}?", similar.join(" or "));
     }
-    let all: Vec<_> = names.iter().map(|(_, name)| *name).take(40).collect();
-    format!("there are: {}{}", all.join(", "), if names.len() > all.len() { ", …" } else { "" })
+    let listed: Vec<_> = names.iter().map(|(_, name)| *name).take(40).collect();
+    format!("there are: {}{}", listed.join(", "), if names.len() > listed.len() { ", …" } else { "" })
 }
 
-/// The engine's trouble in our words.
-fn told(error: &DataFusionError, ask: &Ask) -> Error {
+/// Converts a DataFusion error into a user-facing error, with a hint where one helps.
+fn convert_error(error: &DataFusionError, request: &QueryRequest) -> Error {
     match error.find_root() {
         DataFusionError::SchemaError(error, _) => match &**error {
             SchemaError::FieldNotFound { field, valid_fields } => {
-                Error::invalid(READING, format!("there is no column `{}`", field.flat_name()))
-                    .hint(near(&field.name, valid_fields.iter().map(|column| &*column.name)))
+                Error::invalid(PARSE_CONTEXT, format!("there is no column `{}`", field.flat_name()))
+                    .hint(suggest_names(&field.name, valid_fields.iter().map(|column| &*column.name)))
             }
             SchemaError::AmbiguousReference { field } => {
-                Error::invalid(READING, format!("several tables have a column `{}`", field.name))
+                Error::invalid(PARSE_CONTEXT, format!("several tables have a column `{}`", field.name))
                     .hint("write TABLE.COLUMN")
             }
-            other => Error::invalid(READING, lower(&other.to_string())),
+            other => Error::invalid(PARSE_CONTEXT, lowercase_first(&other.to_string())),
         },
         DataFusionError::ResourcesExhausted(_) => {
-            let most = ask.memory_bytes >> 20;
-            Error::invalid("querying the lake", format!("the query needs more than {most} MiB of memory"))
-                .hint("allow more with --max-memory")
+            let limit_mib = request.max_memory_bytes >> 20;
+            Error::invalid(
+                "querying the lake",
+                format!("the query needs more than {limit_mib} MiB of memory"),
+            )
+            .hint("allow more with --max-memory")
         }
-        DataFusionError::IoError(why) => Error::unavailable("querying the lake", why),
-        _ => plain(error),
+        DataFusionError::IoError(error) => Error::unavailable("querying the lake", error),
+        _ => root_cause_error(error),
     }
 }
 
-/// What is wrong, without the engine's own headings.
-fn plain(error: &DataFusionError) -> Error {
+/// Converts the first line of the root cause into an error, without DataFusion's prefixes.
+fn root_cause_error(error: &DataFusionError) -> Error {
     let root = error.find_root();
     let text = root.message();
     let text = text.lines().next().unwrap_or_default();
-    let doing = match root {
+    let context = match root {
         DataFusionError::Execution(_) | DataFusionError::ArrowError(..) => "querying the lake",
-        _ => READING,
+        _ => PARSE_CONTEXT,
     };
-    Error::invalid(doing, lower(text.trim_end_matches('.')))
+    Error::invalid(context, lowercase_first(text.trim_end_matches('.')))
 }

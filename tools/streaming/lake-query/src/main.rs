@@ -96,20 +96,23 @@
 //! 0 rows found; 1 no rows found; 2 invalid query, argument or lake, or not enough memory; 3 interrupted,
 //! time limit reached, or the lake or Athena is unavailable: try again.
 
-mod about;
-mod answer;
+// `sql::Query` tokenizes and validates the SQL. `engine` runs it with DataFusion over the lake's committed
+// files, or `athena` sends it to Amazon Athena. Both produce `row::Row`s, which `output::ResultWriter` prints
+// or plots. `catalog` implements the subcommands.
 mod athena;
+mod catalog;
 mod engine;
-mod exact;
+mod interner;
+mod lake_args;
+mod output;
+mod overflow;
 mod parameter;
-mod place;
+mod partial_aggregate;
 mod print;
 mod row;
 mod sql;
 mod store;
-mod tables;
-mod tally;
-mod texts;
+mod table_provider;
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -121,8 +124,8 @@ use cli::{Context, Error, Out};
 use pipeline::{Size, Span};
 use process::StopSignal;
 
-use crate::answer::{Format, Plot, Printed};
-use crate::sql::{Question, READING};
+use crate::output::{Format, Plot, ResultWriter};
+use crate::sql::{PARSE_CONTEXT, Query};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -131,33 +134,33 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<Verb>,
+    command: Option<Command>,
     #[command(flatten)]
-    ask: Ask,
+    query: QueryArgs,
     /// Print rows as JSON lines, a text table, CSV, or a page with a chart
     #[arg(long, value_name = "FORM", default_value = "json", global = true, help_heading = "Common options")]
     format: Format,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// List the tables
-    Tables(place::Place),
+    Tables(lake_args::LakeArgs),
     /// Print the statements that create the tables in Athena, Glue or Hive
-    Ddl(about::Known),
+    Ddl(catalog::TableSelection),
     /// Print the definition of a `QuickSight` data set
-    Dataset(about::DataSet),
+    Dataset(catalog::DataSetArgs),
 }
 
 #[derive(clap::Args)]
-struct Ask {
+struct QueryArgs {
     #[command(flatten)]
-    place: place::Place,
+    lake_args: lake_args::LakeArgs,
     /// SQL query, or a file name if it contains no blank; standard input if `-`
     #[arg(long, value_name = "SQL", default_value = "-")]
     sql: String,
     /// Value of `$NAME` in the query; may be repeated
-    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = parameter)]
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = parse_parameter)]
     parameters: Vec<(String, String)>,
     /// Draw a chart of this type
     #[arg(long, value_name = "SHAPE")]
@@ -175,14 +178,15 @@ struct Ask {
     athena: athena::Athena,
 }
 
-/// No query is longer.
-const SQL_BYTES: u64 = 256 << 10;
+/// The maximum size of a query that is read from a file or standard input.
+const MAX_SQL_BYTES: u64 = 256 << 10;
 
-fn parameter(text: &str) -> Result<(String, String), String> {
+fn parse_parameter(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("a parameter is NAME=VALUE")?;
     let name = name.strip_prefix('$').unwrap_or(name);
-    let fine = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    fine.then(|| (name.to_owned(), value.to_owned()))
+    let is_valid = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    is_valid
+        .then(|| (name.to_owned(), value.to_owned()))
         .ok_or_else(|| "a name is letters, digits and `_`".to_owned())
 }
 
@@ -191,69 +195,69 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let limit = args.ask.timeout.map(|limit| Instant::now() + Duration::from(limit));
+    let deadline = args.query.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
     let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?,
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
-    match &args.verb {
-        None => ask(&args.ask, args.format, &stop, out),
-        Some(Verb::Tables(place)) => about::tables(place, &stop, out),
-        Some(Verb::Ddl(known)) => about::ddl(known, &stop, out),
-        Some(Verb::Dataset(asked)) => about::data_set(asked, &stop, out),
+    match &args.command {
+        None => run_query(&args.query, args.format, &stop, out),
+        Some(Command::Tables(lake_args)) => catalog::list_tables(lake_args, &stop, out),
+        Some(Command::Ddl(selection)) => catalog::print_ddl(selection, &stop, out),
+        Some(Command::Dataset(data_set)) => catalog::print_data_sets(data_set, &stop, out),
     }
 }
 
-fn ask(asked: &Ask, format: Format, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
-    let question = Question::of(&text(&asked.sql)?)?;
+fn run_query(args: &QueryArgs, format: Format, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
+    let query = Query::parse(&read_sql(&args.sql)?)?;
     let mut parameters = BTreeMap::new();
-    for (name, value) in &asked.parameters {
+    for (name, value) in &args.parameters {
         if parameters.insert(name.clone(), value.clone()).is_some() {
             return Err(Error::invalid("reading arguments", format!("--param {name} has two values")));
         }
     }
-    fits(&question, &parameters)?;
-    let mut printed = Printed::new(format, asked.plot, asked.title.clone(), out)?;
-    if asked.athena.athena {
-        let service = athena::Service::open(asked.place.aws.connection("ATHENA")?, stop)?;
-        let (text, names) = question.by_position();
+    check_parameters(&query, &parameters)?;
+    let mut writer = ResultWriter::new(format, args.plot, args.title.clone(), out)?;
+    if args.athena.athena {
+        let client = athena::AthenaClient::new(args.lake_args.aws.connection("ATHENA")?, stop)?;
+        let (text, names) = query.to_positional();
         let values: Vec<_> = names.iter().map(|name| athena::literal(&parameters[*name])).collect();
-        service.ask(&asked.athena, &text, &values, &mut printed)?;
-        return printed.finish();
+        client.run_query(&args.athena, &text, &values, &mut writer)?;
+        return writer.finish();
     }
-    let url = asked.place.url()?;
-    let (lake, topics) = asked.place.open(&url, stop)?;
-    let ask = engine::Ask { question, parameters, memory_bytes: asked.max_memory.bytes };
-    let (mut row, mut first) = (row::Row::default(), true);
-    engine::ask(ask, lake, topics, stop, |batch| {
-        if std::mem::take(&mut first) {
-            printed.columns(row::columns(&batch.schema()))?;
+    let url = args.lake_args.url()?;
+    let (lake, topics) = args.lake_args.open(&url, stop)?;
+    let request = engine::QueryRequest { query, parameters, max_memory_bytes: args.max_memory.bytes };
+    let (mut row, mut is_first_batch) = (row::Row::default(), true);
+    engine::run_query(request, lake, topics, stop, |batch| {
+        if std::mem::take(&mut is_first_batch) {
+            writer.set_columns(row::columns(&batch.schema()))?;
         }
-        row::each(batch, &mut row, |row| printed.row(row))
+        row::for_each(batch, &mut row, |row| writer.write_row(row))
     })?;
-    printed.finish()
+    writer.finish()
 }
 
-/// The query's text, wherever it is.
-fn text(sql: &str) -> cli::Result<String> {
+/// Returns `sql` itself if it contains whitespace. Otherwise reads the file that it names, or standard input
+/// for `-`.
+fn read_sql(sql: &str) -> cli::Result<String> {
     if sql.contains(char::is_whitespace) {
         return Ok(sql.to_owned());
     }
     match sql.parse() {
-        Ok(input) => cli::Input::read_text(&input, SQL_BYTES),
+        Ok(input) => cli::Input::read_text(&input, MAX_SQL_BYTES),
         Err(never) => match never {},
     }
 }
 
-/// Every name has a value, and every value a name.
-fn fits(question: &Question, values: &BTreeMap<String, String>) -> cli::Result<()> {
-    let names = question.parameters()?;
+/// Checks that every parameter of the query has a value, and that every value belongs to a parameter.
+fn check_parameters(query: &Query, values: &BTreeMap<String, String>) -> cli::Result<()> {
+    let names = query.parameters()?;
     if let Some(name) = names.iter().find(|name| !values.contains_key(**name)) {
-        return Err(
-            Error::invalid(READING, format!("${name} has no value")).hint(format!("--param {name}=VALUE"))
-        );
+        return Err(Error::invalid(PARSE_CONTEXT, format!("${name} has no value"))
+            .hint(format!("--param {name}=VALUE")));
     }
     match values.keys().find(|name| !names.contains(name.as_str())) {
-        Some(name) => Err(Error::invalid(READING, format!("there is no ${name} for --param {name}"))),
+        Some(name) => Err(Error::invalid(PARSE_CONTEXT, format!("there is no ${name} for --param {name}"))),
         None => Ok(()),
     }
 }

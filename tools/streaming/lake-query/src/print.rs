@@ -1,59 +1,60 @@
-//! Rows as lines of JSON, as CSV, and as a table for eyes.
+//! Formats rows as JSON lines, CSV or an aligned text table.
 
 use cli::Out;
 
-use crate::row::{Column, Form, Row, quote};
+use crate::row::{CellKind, Column, Row, write_json_string};
 
-/// Prints rows in one of these forms.
+/// Prints rows in one of the line-based formats.
 #[derive(Debug)]
 pub(crate) enum Printer {
-    /// A JSON object a line; what stands before each value is the same in every row.
-    Json { names: Vec<String>, line: String },
-    /// With a line of names; nulls are empty, empty texts are `""` (RFC 4180, but for its line ends).
+    /// One JSON object per line. `prefixes` holds the text before each value, which is the same in every row.
+    Json { prefixes: Vec<String>, line: String },
+    /// RFC 4180 with a header, but with LF line endings. A null is an empty field, and an empty string is
+    /// `""`.
     Csv { line: String },
-    /// Aligned; rows wait until their widths are known.
+    /// An aligned table. Rows are buffered until the column widths are known.
     Table { columns: Vec<Column>, rows: Vec<Vec<String>>, widths: Vec<usize> },
 }
 
-/// So many rows of a table wait at most.
-const BATCH: usize = 500;
-/// A wider value of a table is cut.
-const WIDEST: usize = 60;
+/// The maximum number of table rows that are buffered before they are printed.
+const MAX_BUFFERED_ROWS: usize = 500;
+/// The number of characters at which a table cell is truncated.
+const MAX_CELL_WIDTH: usize = 60;
 
 impl Printer {
     pub(crate) fn json(columns: &[Column]) -> Self {
-        let name = |(at, column): (usize, &Column)| {
-            let mut name = if at == 0 { "{" } else { "," }.to_owned();
-            quote(&column.name, &mut name);
+        let name = |(index, column): (usize, &Column)| {
+            let mut name = if index == 0 { "{" } else { "," }.to_owned();
+            write_json_string(&column.name, &mut name);
             name + ":"
         };
-        Self::Json { names: columns.iter().enumerate().map(name).collect(), line: String::new() }
+        Self::Json { prefixes: columns.iter().enumerate().map(name).collect(), line: String::new() }
     }
 
     pub(crate) fn csv(columns: &[Column], out: &mut Out) -> cli::Result<Self> {
         let mut line = String::new();
-        columns.iter().for_each(|column| field(&column.name, &mut line));
-        finish(&mut line);
+        columns.iter().for_each(|column| push_csv_field(&column.name, &mut line));
+        end_csv_line(&mut line);
         out.write(line.as_bytes())?;
         Ok(Self::Csv { line })
     }
 
     pub(crate) fn table(columns: Vec<Column>) -> Self {
-        let widths = columns.iter().map(|column| width(&column.name)).collect();
+        let widths = columns.iter().map(|column| cell_width(&column.name)).collect();
         Self::Table { columns, rows: Vec::new(), widths }
     }
 
-    /// Prints a row, or keeps it until its table is.
-    pub(crate) fn row(&mut self, row: &Row, out: &mut Out) -> cli::Result<()> {
+    /// Prints a row, or buffers it if the format is a table.
+    pub(crate) fn write_row(&mut self, row: &Row, out: &mut Out) -> cli::Result<()> {
         match self {
-            Self::Json { names, line } => {
+            Self::Json { prefixes, line } => {
                 line.clear();
-                for ((form, text), name) in row.cells().zip(names) {
-                    line.push_str(name);
-                    match form {
-                        Form::Null => line.push_str("null"),
-                        Form::Bare => line.push_str(text),
-                        Form::Text => quote(text, line),
+                for ((cell_kind, text), prefix) in row.cells().zip(prefixes) {
+                    line.push_str(prefix);
+                    match cell_kind {
+                        CellKind::Null => line.push_str("null"),
+                        CellKind::Raw => line.push_str(text),
+                        CellKind::Text => write_json_string(text, line),
                     }
                 }
                 line.push_str(if line.is_empty() { "{}\n" } else { "}\n" });
@@ -61,34 +62,37 @@ impl Printer {
             }
             Self::Csv { line } => {
                 line.clear();
-                for (form, text) in row.cells() {
-                    if form == Form::Null { line.push(',') } else { field(text, line) }
+                for (cell_kind, text) in row.cells() {
+                    if cell_kind == CellKind::Null { line.push(',') } else { push_csv_field(text, line) }
                 }
-                finish(line);
+                end_csv_line(line);
                 out.write(line.as_bytes())
             }
             Self::Table { rows, .. } => {
-                rows.push(row.cells().map(|(form, text)| seen(form, text)).collect());
-                if rows.len() >= BATCH { self.finish(out) } else { Ok(()) }
+                rows.push(row.cells().map(|(cell_kind, text)| table_cell(cell_kind, text)).collect());
+                if rows.len() >= MAX_BUFFERED_ROWS { self.flush(out) } else { Ok(()) }
             }
         }
     }
 
-    /// Prints what waits.
-    pub(crate) fn finish(&mut self, out: &mut Out) -> cli::Result<()> {
+    /// Prints the buffered table rows, below a header.
+    pub(crate) fn flush(&mut self, out: &mut Out) -> cli::Result<()> {
         let Self::Table { columns, rows, widths } = self else { return Ok(()) };
         if rows.is_empty() {
             return Ok(());
         }
         for row in &*rows {
-            widths.iter_mut().zip(row).for_each(|(widest, text)| *widest = (*widest).max(width(text)));
+            widths
+                .iter_mut()
+                .zip(row)
+                .for_each(|(column_width, text)| *column_width = (*column_width).max(cell_width(text)));
         }
-        let names: Vec<_> = columns.iter().map(|column| seen(Form::Text, &column.name)).collect();
+        let names: Vec<_> = columns.iter().map(|column| table_cell(CellKind::Text, &column.name)).collect();
         let mut lines = String::new();
         for row in std::iter::once(&names).chain(&*rows) {
-            for ((text, column), widest) in row.iter().zip(&*columns).zip(&*widths) {
-                let room = " ".repeat(widest.saturating_sub(width(text)));
-                let (before, after) = if column.is_number { (&*room, "") } else { ("", &*room) };
+            for ((text, column), column_width) in row.iter().zip(&*columns).zip(&*widths) {
+                let padding = " ".repeat(column_width.saturating_sub(cell_width(text)));
+                let (before, after) = if column.is_number { (&*padding, "") } else { ("", &*padding) };
                 lines.extend([before, text, after, "  "]);
             }
             lines.truncate(lines.trim_end_matches(' ').len());
@@ -99,31 +103,31 @@ impl Printer {
     }
 }
 
-/// A value for eyes: on one line, without what a terminal would obey.
-fn seen(form: Form, text: &str) -> String {
-    if form == Form::Null {
+/// Formats a value for a table cell: on one line, truncated, and with control characters replaced.
+fn table_cell(cell_kind: CellKind, text: &str) -> String {
+    if cell_kind == CellKind::Null {
         return "-".to_owned();
     }
-    let plain = |c: char| match c {
+    let sanitize = |c: char| match c {
         '\n' => '⏎',
         c if c.is_control() => '\u{fffd}',
         c => c,
     };
     let mut chars = text.chars();
-    let mut seen: String = chars.by_ref().take(WIDEST).map(plain).collect();
+    let mut cell: String = chars.by_ref().take(MAX_CELL_WIDTH).map(sanitize).collect();
     if chars.next().is_some() {
-        seen.pop();
-        seen.push('…');
+        cell.pop();
+        cell.push('…');
     }
-    seen
+    cell
 }
 
-fn width(text: &str) -> usize {
-    text.chars().count().min(WIDEST)
+fn cell_width(text: &str) -> usize {
+    text.chars().count().min(MAX_CELL_WIDTH)
 }
 
-/// A field and a comma.
-fn field(text: &str, line: &mut String) {
+/// Appends a CSV field, quoted if necessary, and a comma.
+fn push_csv_field(text: &str, line: &mut String) {
     if text.is_empty() || text.contains([',', '"', '\n', '\r']) {
         line.extend(["\"", &text.replace('"', "\"\""), "\","]);
     } else {
@@ -131,8 +135,8 @@ fn field(text: &str, line: &mut String) {
     }
 }
 
-/// The last comma is the line's end.
-fn finish(line: &mut String) {
+/// Replaces the trailing comma with a newline.
+fn end_csv_line(line: &mut String) {
     line.pop();
     line.push('\n');
 }
@@ -142,16 +146,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_is_quoted_where_it_must_be() {
+    fn quotes_csv_fields_only_where_necessary() {
         let mut line = String::new();
-        ["a", "", "b,c", "say \"hi\"", "two\nlines"].iter().for_each(|text| field(text, &mut line));
-        finish(&mut line);
+        ["a", "", "b,c", "say \"hi\"", "two\nlines"].iter().for_each(|text| push_csv_field(text, &mut line));
+        end_csv_line(&mut line);
         assert_eq!(line, "a,\"\",\"b,c\",\"say \"\"hi\"\"\",\"two\nlines\"\n");
     }
 
     #[test]
-    fn a_terminal_obeys_no_value() {
-        assert_eq!(seen(Form::Text, "a\x1b[31m\nb"), "a\u{fffd}[31m⏎b");
-        assert_eq!(seen(Form::Text, &"é".repeat(100)).chars().count(), WIDEST);
+    fn table_cells_are_sanitized_and_truncated() {
+        assert_eq!(table_cell(CellKind::Text, "a\x1b[31m\nb"), "a\u{fffd}[31m⏎b");
+        assert_eq!(table_cell(CellKind::Text, &"é".repeat(100)).chars().count(), MAX_CELL_WIDTH);
     }
 }

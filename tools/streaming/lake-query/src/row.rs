@@ -1,4 +1,4 @@
-//! Rows of an answer, wherever it comes from, and the engine's batches as such.
+//! The row type of query results, local or from Athena, and the conversion of Arrow record batches into it.
 
 use std::fmt::Write;
 
@@ -11,33 +11,33 @@ use datafusion::arrow::datatypes::{
 use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use values::time;
 
-use crate::tables::JSON;
+use crate::table_provider::JSON_METADATA_KEY;
 
-/// A column of an answer.
+/// A column of a query result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    /// Whether it holds numbers.
+    /// Whether the column is numeric.
     pub(crate) is_number: bool,
-    /// Whether it holds times or days.
+    /// Whether the column holds timestamps or dates.
     pub(crate) is_time: bool,
 }
 
-/// How a value is written.
+/// The way a cell's text is encoded in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum CellKind {
     Null,
-    /// A number, a truth or a value of JSON: as it stands.
-    Bare,
-    /// Text, and what JSON has no form for.
+    /// A number, a boolean or a JSON value, which is written without quotes.
+    Raw,
+    /// A string, or a value for which JSON has no type. It is written in quotes.
     Text,
 }
 
-/// A row: the text of all its values, and where each ends. Used again for the next.
+/// A reusable row buffer: the concatenated text of all cells, and the kind and end offset of each.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Row {
     text: String,
-    ends: Vec<(Form, usize)>,
+    ends: Vec<(CellKind, usize)>,
 }
 
 impl Row {
@@ -46,89 +46,94 @@ impl Row {
         self.ends.clear();
     }
 
-    /// Adds a value.
-    pub(crate) fn push(&mut self, write: impl FnOnce(&mut String) -> Form) {
-        let form = write(&mut self.text);
-        self.ends.push((form, self.text.len()));
+    /// Appends a cell. `write` appends its text and returns its kind.
+    pub(crate) fn push(&mut self, write: impl FnOnce(&mut String) -> CellKind) {
+        let cell_kind = write(&mut self.text);
+        self.ends.push((cell_kind, self.text.len()));
     }
 
-    /// The values.
-    pub(crate) fn cells(&self) -> impl Iterator<Item = (Form, &str)> {
+    /// Iterates over the kind and text of each cell.
+    pub(crate) fn cells(&self) -> impl Iterator<Item = (CellKind, &str)> {
         let starts = std::iter::once(0).chain(self.ends.iter().map(|(_, end)| *end));
-        starts.zip(&self.ends).map(|(start, (form, end))| (*form, &self.text[start..*end]))
+        starts.zip(&self.ends).map(|(start, (cell_kind, end))| (*cell_kind, &self.text[start..*end]))
     }
 }
 
-/// Names that are there twice get a number: a reader of JSON would lose one of them.
-pub(crate) fn distinct(mut columns: Vec<Column>) -> Vec<Column> {
-    for at in 1..columns.len() {
-        let (name, mut number) = (columns[at].name.clone(), 2);
-        while columns.iter().enumerate().any(|(other, column)| other != at && column.name == columns[at].name)
+/// Appends a number to duplicate column names, because a JSON parser would keep only one of the columns.
+pub(crate) fn deduplicate_names(mut columns: Vec<Column>) -> Vec<Column> {
+    for index in 1..columns.len() {
+        let (name, mut number) = (columns[index].name.clone(), 2);
+        while columns
+            .iter()
+            .enumerate()
+            .any(|(other, column)| other != index && column.name == columns[index].name)
         {
-            columns[at].name = format!("{name}_{number}");
+            columns[index].name = format!("{name}_{number}");
             number += 1;
         }
     }
     columns
 }
 
-/// The columns of the engine's answer.
+/// Returns the result columns of an Arrow schema.
 pub(crate) fn columns(schema: &Schema) -> Vec<Column> {
     let column = |field: &datafusion::arrow::datatypes::FieldRef| Column {
         name: field.name().clone(),
         is_number: field.data_type().is_numeric(),
         is_time: matches!(field.data_type(), DataType::Timestamp(..) | DataType::Date32 | DataType::Date64),
     };
-    distinct(schema.fields().iter().map(column).collect())
+    deduplicate_names(schema.fields().iter().map(column).collect())
 }
 
-/// Hands over the rows of a batch until one is not wanted; whether all were.
-pub(crate) fn each(
+/// Calls `on_row` for each row of a batch until it returns `false`. Returns whether the caller wants more
+/// rows.
+pub(crate) fn for_each(
     batch: &RecordBatch,
     row: &mut Row,
-    mut take: impl FnMut(&Row) -> cli::Result<bool>,
+    mut on_row: impl FnMut(&Row) -> cli::Result<bool>,
 ) -> cli::Result<bool> {
     let schema = batch.schema();
-    let is_json: Vec<_> = schema.fields().iter().map(|field| field.metadata().contains_key(JSON)).collect();
-    for at in 0..batch.num_rows() {
+    let is_json: Vec<_> =
+        schema.fields().iter().map(|field| field.metadata().contains_key(JSON_METADATA_KEY)).collect();
+    for index in 0..batch.num_rows() {
         row.clear();
         for (column, is_json) in batch.columns().iter().zip(&is_json) {
-            row.push(|to| {
-                let start = to.len();
-                match write(column, at, to) {
-                    Form::Text if *is_json && is_valid(&to[start..]) => Form::Bare,
-                    form => form,
+            row.push(|out| {
+                let start = out.len();
+                match write_value(column, index, out) {
+                    CellKind::Text if *is_json && is_valid_json(&out[start..]) => CellKind::Raw,
+                    cell_kind => cell_kind,
                 }
             });
         }
-        if !take(row)? {
+        if !on_row(row)? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// Whether a text of a column of JSON still is: functions may have changed it.
-fn is_valid(text: &str) -> bool {
+/// Whether `text` is valid JSON. SQL functions may have changed the values of a JSON column.
+fn is_valid_json(text: &str) -> bool {
     serde_json::from_str::<&serde_json::value::RawValue>(text).is_ok()
 }
 
-/// Writes a value.
-fn write(array: &dyn Array, at: usize, to: &mut String) -> Form {
+/// Appends the value at `index` of an Arrow array to `out`, and returns its kind.
+fn write_value(array: &dyn Array, index: usize, out: &mut String) -> CellKind {
     macro_rules! bare {
-        ($of:ty) => {{
-            let _ = write!(to, "{}", array.as_primitive::<$of>().value(at));
-            Form::Bare
+        ($arrow_type:ty) => {{
+            let _ = write!(out, "{}", array.as_primitive::<$arrow_type>().value(index));
+            CellKind::Raw
         }};
     }
-    if array.is_null(at) {
-        return Form::Null;
+    if array.is_null(index) {
+        return CellKind::Null;
     }
     match array.data_type() {
-        DataType::Null => Form::Null,
+        DataType::Null => CellKind::Null,
         DataType::Boolean => {
-            to.push_str(if array.as_boolean().value(at) { "true" } else { "false" });
-            Form::Bare
+            out.push_str(if array.as_boolean().value(index) { "true" } else { "false" });
+            CellKind::Raw
         }
         DataType::Int8 => bare!(Int8Type),
         DataType::Int16 => bare!(Int16Type),
@@ -138,129 +143,133 @@ fn write(array: &dyn Array, at: usize, to: &mut String) -> Form {
         DataType::UInt16 => bare!(UInt16Type),
         DataType::UInt32 => bare!(UInt32Type),
         DataType::UInt64 => bare!(UInt64Type),
-        DataType::Float32 => float(array.as_primitive::<Float32Type>().value(at), to),
-        DataType::Float64 => float(array.as_primitive::<Float64Type>().value(at), to),
+        DataType::Float32 => write_float(array.as_primitive::<Float32Type>().value(index), out),
+        DataType::Float64 => write_float(array.as_primitive::<Float64Type>().value(index), out),
         DataType::Decimal128(precision, scale) => {
-            let value = array.as_primitive::<Decimal128Type>().value(at);
-            to.push_str(&Decimal128Type::format_decimal(value, *precision, *scale));
-            Form::Bare
+            let value = array.as_primitive::<Decimal128Type>().value(index);
+            out.push_str(&Decimal128Type::format_decimal(value, *precision, *scale));
+            CellKind::Raw
         }
         DataType::Decimal256(precision, scale) => {
-            let value = array.as_primitive::<Decimal256Type>().value(at);
-            to.push_str(&Decimal256Type::format_decimal(value, *precision, *scale));
-            Form::Bare
+            let value = array.as_primitive::<Decimal256Type>().value(index);
+            out.push_str(&Decimal256Type::format_decimal(value, *precision, *scale));
+            CellKind::Raw
         }
-        DataType::Utf8 => text(array.as_string::<i32>().value(at), to),
-        DataType::LargeUtf8 => text(array.as_string::<i64>().value(at), to),
-        DataType::Utf8View => text(array.as_string_view().value(at), to),
+        DataType::Utf8 => write_text(array.as_string::<i32>().value(index), out),
+        DataType::LargeUtf8 => write_text(array.as_string::<i64>().value(index), out),
+        DataType::Utf8View => write_text(array.as_string_view().value(index), out),
         DataType::Date32 => {
-            let start = to.len();
+            let start = out.len();
             time::write_rfc3339(
-                i64::from(array.as_primitive::<Date32Type>().value(at)).saturating_mul(time::MICROS_PER_DAY),
-                to,
+                i64::from(array.as_primitive::<Date32Type>().value(index))
+                    .saturating_mul(time::MICROS_PER_DAY),
+                out,
             );
-            to.truncate(start + to[start..].find('T').unwrap_or_default());
-            Form::Text
+            out.truncate(start + out[start..].find('T').unwrap_or_default());
+            CellKind::Text
         }
         DataType::Timestamp(unit, _) => {
-            let (value, of_second) = match unit {
-                TimeUnit::Second => (array.as_primitive::<TimestampSecondType>().value(at), 1),
-                TimeUnit::Millisecond => (array.as_primitive::<TimestampMillisecondType>().value(at), 1_000),
+            let (value, units_per_second) = match unit {
+                TimeUnit::Second => (array.as_primitive::<TimestampSecondType>().value(index), 1),
+                TimeUnit::Millisecond => {
+                    (array.as_primitive::<TimestampMillisecondType>().value(index), 1_000)
+                }
                 TimeUnit::Microsecond => {
-                    (array.as_primitive::<TimestampMicrosecondType>().value(at), 1_000_000)
+                    (array.as_primitive::<TimestampMicrosecondType>().value(index), 1_000_000)
                 }
                 TimeUnit::Nanosecond => {
-                    (array.as_primitive::<TimestampNanosecondType>().value(at), 1_000_000_000)
+                    (array.as_primitive::<TimestampNanosecondType>().value(index), 1_000_000_000)
                 }
             };
-            moment(value, of_second, to);
-            Form::Text
+            write_timestamp(value, units_per_second, out);
+            CellKind::Text
         }
         DataType::Dictionary(..) => {
-            let keys = array.as_any_dictionary();
-            write(keys.values(), keys.normalized_keys()[at], to)
+            let dictionary = array.as_any_dictionary();
+            write_value(dictionary.values(), dictionary.normalized_keys()[index], out)
         }
-        DataType::List(_) => list(&array.as_list::<i32>().value(at), to),
-        DataType::LargeList(_) => list(&array.as_list::<i64>().value(at), to),
+        DataType::List(_) => write_list(&array.as_list::<i32>().value(index), out),
+        DataType::LargeList(_) => write_list(&array.as_list::<i64>().value(index), out),
         DataType::Struct(fields) => {
-            let parts = array.as_struct();
-            for (number, (field, part)) in fields.iter().zip(parts.columns()).enumerate() {
-                to.push(if number == 0 { '{' } else { ',' });
-                quote(field.name(), to);
-                to.push(':');
-                inner(part, at, to);
+            let struct_array = array.as_struct();
+            for (position, (field, column)) in fields.iter().zip(struct_array.columns()).enumerate() {
+                out.push(if position == 0 { '{' } else { ',' });
+                write_json_string(field.name(), out);
+                out.push(':');
+                write_nested(column, index, out);
             }
-            to.push('}');
-            Form::Bare
+            out.push('}');
+            CellKind::Raw
         }
         _ => {
-            let start = to.len();
-            let all = ArrayFormatter::try_new(array, &FormatOptions::default());
-            if all.and_then(|all| all.value(at).write(to)).is_ok() {
-                return Form::Text;
+            let start = out.len();
+            let formatter = ArrayFormatter::try_new(array, &FormatOptions::default());
+            if formatter.and_then(|formatter| formatter.value(index).write(out)).is_ok() {
+                return CellKind::Text;
             }
-            // A day that no calendar has.
-            to.truncate(start);
-            Form::Null
+            // Formatting fails for a date that is out of range.
+            out.truncate(start);
+            CellKind::Null
         }
     }
 }
 
-fn text(text: &str, to: &mut String) -> Form {
-    to.push_str(text);
-    Form::Text
+fn write_text(text: &str, out: &mut String) -> CellKind {
+    out.push_str(text);
+    CellKind::Text
 }
 
-/// The shortest digits that are read as this again; JSON has no infinity.
-fn float(value: impl Into<f64> + std::fmt::Debug + Copy, to: &mut String) -> Form {
+/// Writes the shortest representation that round-trips. NaN and infinity become null, because JSON lacks
+/// them.
+fn write_float(value: impl Into<f64> + std::fmt::Debug + Copy, out: &mut String) -> CellKind {
     if !value.into().is_finite() {
-        return Form::Null;
+        return CellKind::Null;
     }
-    let _ = write!(to, "{value:?}");
-    Form::Bare
+    let _ = write!(out, "{value:?}");
+    CellKind::Raw
 }
 
-/// A time in UTC, with as many digits as it has.
-fn moment(value: i64, of_second: i64, to: &mut String) {
-    let nanos = value.rem_euclid(of_second) * (1_000_000_000 / of_second);
-    let second = value.div_euclid(of_second).saturating_mul(1_000_000);
+/// Writes a timestamp in UTC, with as many fractional digits as it needs.
+fn write_timestamp(value: i64, units_per_second: i64, out: &mut String) {
+    let nanos = value.rem_euclid(units_per_second) * (1_000_000_000 / units_per_second);
+    let second_micros = value.div_euclid(units_per_second).saturating_mul(1_000_000);
     if nanos % 1000 == 0 {
-        time::write_rfc3339(second.saturating_add(nanos / 1000), to);
+        time::write_rfc3339(second_micros.saturating_add(nanos / 1000), out);
     } else {
-        time::write_rfc3339(second, to);
-        to.pop();
-        let _ = write!(to, ".{nanos:09}Z");
+        time::write_rfc3339(second_micros, out);
+        out.pop();
+        let _ = write!(out, ".{nanos:09}Z");
     }
 }
 
-fn list(values: &dyn Array, to: &mut String) -> Form {
-    to.push('[');
-    for at in 0..values.len() {
-        if at > 0 {
-            to.push(',');
+fn write_list(values: &dyn Array, out: &mut String) -> CellKind {
+    out.push('[');
+    for index in 0..values.len() {
+        if index > 0 {
+            out.push(',');
         }
-        inner(values, at, to);
+        write_nested(values, index, out);
     }
-    to.push(']');
-    Form::Bare
+    out.push(']');
+    CellKind::Raw
 }
 
-/// A value within another: as JSON.
-fn inner(values: &dyn Array, at: usize, to: &mut String) {
-    let start = to.len();
-    match write(values, at, to) {
-        Form::Null => to.push_str("null"),
-        Form::Bare => {}
-        Form::Text => {
-            let text = to.split_off(start);
-            quote(&text, to);
+/// Writes an element of a list or a field of a struct as JSON.
+fn write_nested(values: &dyn Array, index: usize, out: &mut String) {
+    let start = out.len();
+    match write_value(values, index, out) {
+        CellKind::Null => out.push_str("null"),
+        CellKind::Raw => {}
+        CellKind::Text => {
+            let text = out.split_off(start);
+            write_json_string(&text, out);
         }
     }
 }
 
-/// A text as JSON writes it.
-pub(crate) fn quote(text: &str, to: &mut String) {
-    to.push_str(&serde_json::Value::from(text).to_string());
+/// Appends `text` as a JSON string.
+pub(crate) fn write_json_string(text: &str, out: &mut String) {
+    out.push_str(&serde_json::Value::from(text).to_string());
 }
 
 #[cfg(test)]
@@ -275,35 +284,38 @@ mod tests {
 
     use super::*;
 
-    fn written(array: impl Array + 'static) -> Vec<(Form, String)> {
-        let at = |at| {
-            let mut to = String::from("x");
-            let form = write(&array, at, &mut to);
-            (form, to[1..].to_owned())
+    fn write_cells(array: impl Array + 'static) -> Vec<(CellKind, String)> {
+        let write_cell = |index| {
+            let mut out = String::from("x");
+            let cell_kind = write_value(&array, index, &mut out);
+            (cell_kind, out[1..].to_owned())
         };
-        (0..array.len()).map(at).collect()
+        (0..array.len()).map(write_cell).collect()
     }
 
     #[test]
     fn numbers_keep_every_digit() {
-        let bare =
-            |texts: &[&str]| texts.iter().map(|text| (Form::Bare, (*text).to_owned())).collect::<Vec<_>>();
+        let raw_cells =
+            |texts: &[&str]| texts.iter().map(|text| (CellKind::Raw, (*text).to_owned())).collect::<Vec<_>>();
         assert_eq!(
-            written(Int64Array::from(vec![i64::MIN, i64::MAX])),
-            bare(&["-9223372036854775808", "9223372036854775807"])
+            write_cells(Int64Array::from(vec![i64::MIN, i64::MAX])),
+            raw_cells(&["-9223372036854775808", "9223372036854775807"])
         );
-        assert_eq!(written(UInt64Array::from(vec![u64::MAX])), bare(&["18446744073709551615"]));
+        assert_eq!(write_cells(UInt64Array::from(vec![u64::MAX])), raw_cells(&["18446744073709551615"]));
         let decimals = Decimal128Array::from(vec![-5, 12_345_678_901_234_567_890_123_456_789_012_345_678]);
         let decimals = decimals.with_precision_and_scale(38, 2).unwrap();
-        assert_eq!(written(decimals), bare(&["-0.05", "123456789012345678901234567890123456.78"]));
+        assert_eq!(write_cells(decimals), raw_cells(&["-0.05", "123456789012345678901234567890123456.78"]));
         let floats = Float64Array::from(vec![Some(0.1), Some(1e300), Some(f64::NAN), None, Some(2.0)]);
-        let null = || (Form::Null, String::new());
-        assert_eq!(written(floats), [bare(&["0.1", "1e300"]), vec![null(), null()], bare(&["2.0"])].concat());
+        let null = || (CellKind::Null, String::new());
+        assert_eq!(
+            write_cells(floats),
+            [raw_cells(&["0.1", "1e300"]), vec![null(), null()], raw_cells(&["2.0"])].concat()
+        );
     }
 
     #[test]
     fn times_keep_every_digit() {
-        for (nanos, want) in [
+        for (nanos, expected) in [
             (0, "1970-01-01T00:00:00Z"),
             (1, "1970-01-01T00:00:00.000000001Z"),
             (-1, "1969-12-31T23:59:59.999999999Z"),
@@ -311,37 +323,40 @@ mod tests {
             (1_500_000_001, "1970-01-01T00:00:01.500000001Z"),
             (1_000_000_999, "1970-01-01T00:00:01.000000999Z"),
         ] {
-            assert_eq!(written(TimestampNanosecondArray::from(vec![nanos])), [(Form::Text, want.to_owned())]);
+            assert_eq!(
+                write_cells(TimestampNanosecondArray::from(vec![nanos])),
+                [(CellKind::Text, expected.to_owned())]
+            );
         }
     }
 
     #[test]
-    fn what_cannot_be_written_is_null_and_no_text() {
+    fn an_out_of_range_date_becomes_null() {
         let days = Date64Array::from(vec![86_400_000, i64::MAX]);
         assert_eq!(
-            written(days),
-            [(Form::Text, "1970-01-02T00:00:00".to_owned()), (Form::Null, String::new())]
+            write_cells(days),
+            [(CellKind::Text, "1970-01-02T00:00:00".to_owned()), (CellKind::Null, String::new())]
         );
     }
 
     #[test]
-    fn what_is_nested_is_json() {
+    fn writes_structs_and_lists_as_json() {
         let texts: ArrayRef = Arc::new(StringArray::from(vec![Some("a\"b"), None]));
         let field = Arc::new(Field::new("it's", DataType::Utf8, true));
-        let one = StructArray::from(vec![(field, texts)]);
-        assert_eq!(written(one)[0], (Form::Bare, r#"{"it's":"a\"b"}"#.to_owned()));
+        let structs = StructArray::from(vec![(field, texts)]);
+        assert_eq!(write_cells(structs)[0], (CellKind::Raw, r#"{"it's":"a\"b"}"#.to_owned()));
         let list = ListArray::from_iter_primitive::<Int64Type, _, _>([Some([Some(1), None])]);
-        assert_eq!(written(list), [(Form::Bare, "[1,null]".to_owned())]);
+        assert_eq!(write_cells(list), [(CellKind::Raw, "[1,null]".to_owned())]);
     }
 
     #[test]
-    fn a_name_that_is_there_twice_gets_a_number() {
+    fn numbers_duplicate_column_names() {
         let columns = ["n", "n", "n_2", "n"].map(|name| Column {
             name: name.to_owned(),
             is_number: true,
             is_time: false,
         });
-        let names: Vec<_> = distinct(columns.into()).into_iter().map(|column| column.name).collect();
+        let names: Vec<_> = deduplicate_names(columns.into()).into_iter().map(|column| column.name).collect();
         assert_eq!(names, ["n", "n_3", "n_2", "n_4"]);
     }
 }

@@ -1,4 +1,4 @@
-//! One question in SQL: read, held to be one, its parameters named.
+//! Tokenizes a SQL query, checks that it is a single read-only statement, and finds its parameters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,126 +9,129 @@ use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
 
-/// A question, as words of SQL.
+/// A tokenized SQL query.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
-    words: Vec<Token>,
-    /// What it calls its own columns, by the names they have here.
-    pub(crate) called: BTreeMap<String, String>,
+pub(crate) struct Query {
+    tokens: Vec<Token>,
+    /// The original spelling of each alias that `with_columns` rewrote, by the rewritten name.
+    pub(crate) aliases: BTreeMap<String, String>,
 }
 
-/// What is being done when a question makes no sense.
-pub(crate) const READING: &str = "reading the query";
+/// The context that prefixes errors about an invalid query.
+pub(crate) const PARSE_CONTEXT: &str = "reading the query";
 
-/// What a question begins with; every other word begins something that is none.
-const FIRST: [&str; 5] = ["SELECT", "WITH", "VALUES", "TABLE", "EXPLAIN"];
+/// The keywords with which a query may start.
+const QUERY_KEYWORDS: [&str; 5] = ["SELECT", "WITH", "VALUES", "TABLE", "EXPLAIN"];
 
-/// Words a query is built of: as a column's name they stand in quotation marks, as in PostgreSQL.
-const RESERVED: &str = "\
+/// Reserved words. As in PostgreSQL, they name a column only when quoted.
+const RESERVED_WORDS: &str = "\
     ALL AND ANY AS ASC BETWEEN BY CASE CAST CROSS DESC DISTINCT ELSE END EXCEPT EXISTS FALSE FROM \
     FULL GROUP HAVING IN INNER INTERSECT INTERVAL IS JOIN LATERAL LEFT LIKE LIMIT NATURAL NOT NULL \
     OFFSET ON OR ORDER OUTER OVER PARTITION RIGHT SELECT TABLE THEN TRUE UNION USING VALUES WHEN \
     WHERE";
 
-impl Question {
-    /// Splits a text into words; refuses what is more than one question, or would change something.
-    pub(crate) fn of(text: &str) -> cli::Result<Self> {
-        let words = Tokenizer::new(&GenericDialect {}, text).tokenize();
-        let mut words = words.map_err(|why| Error::invalid(READING, lower(&why.to_string())))?;
-        let empty = |word: &Token| matches!(word, Token::Whitespace(_) | Token::SemiColon);
-        while words.last().is_some_and(empty) {
-            words.pop();
+impl Query {
+    /// Tokenizes `text`. Fails if it has several statements or does not start with a query keyword.
+    pub(crate) fn parse(text: &str) -> cli::Result<Self> {
+        let tokens = Tokenizer::new(&GenericDialect {}, text).tokenize();
+        let mut tokens =
+            tokens.map_err(|error| Error::invalid(PARSE_CONTEXT, lowercase_first(&error.to_string())))?;
+        let is_separator = |token: &Token| matches!(token, Token::Whitespace(_) | Token::SemiColon);
+        while tokens.last().is_some_and(is_separator) {
+            tokens.pop();
         }
-        if words.contains(&Token::SemiColon) {
-            return Err(Error::invalid(READING, "more than one statement"));
+        if tokens.contains(&Token::SemiColon) {
+            return Err(Error::invalid(PARSE_CONTEXT, "more than one statement"));
         }
-        let mut all = words.iter().filter(|word| !matches!(word, Token::Whitespace(_) | Token::LParen));
-        match all.next() {
-            None => Err(Error::invalid(READING, "none found").hint("--sql 'SELECT …', or --sql FILE")),
-            Some(Token::Word(word)) if FIRST.contains(&&*word.value.to_uppercase()) => {
-                Ok(Self { words, called: BTreeMap::new() })
+        let mut significant =
+            tokens.iter().filter(|token| !matches!(token, Token::Whitespace(_) | Token::LParen));
+        match significant.next() {
+            None => Err(Error::invalid(PARSE_CONTEXT, "none found").hint("--sql 'SELECT …', or --sql FILE")),
+            Some(Token::Word(token)) if QUERY_KEYWORDS.contains(&&*token.value.to_uppercase()) => {
+                Ok(Self { tokens, aliases: BTreeMap::new() })
             }
             Some(other) => Err(Error::invalid(
-                READING,
+                PARSE_CONTEXT,
                 format!(
                     "`{}` is not a query: start with SELECT, WITH, VALUES, TABLE or EXPLAIN",
-                    shown(other)
+                    abbreviate(other)
                 ),
             )
             .hint("only lake-sink writes to a lake")),
         }
     }
 
-    /// The names after a `$`.
+    /// Returns the names of the `$name` parameters. Fails for a placeholder without a name.
     pub(crate) fn parameters(&self) -> cli::Result<BTreeSet<&str>> {
-        let places = self.words.iter().filter_map(|word| match word {
+        let placeholders = self.tokens.iter().filter_map(|token| match token {
             Token::Placeholder(name) => {
                 Some(name.strip_prefix('$').filter(|name| !name.is_empty()).ok_or(name))
             }
             _ => None,
         });
-        places.collect::<Result<_, _>>().map_err(|name| {
-            Error::invalid(READING, format!("`{name}` has no name"))
+        placeholders.collect::<Result<_, _>>().map_err(|name| {
+            Error::invalid(PARSE_CONTEXT, format!("`{name}` has no name"))
                 .hint("write $name, and --param name=value")
         })
     }
 
-    /// Columns that have capitals are found however they are written, as in other engines:
-    /// a plain name means the column if no other has it.
+    /// Makes column names case-insensitive, as in other engines. An unquoted identifier is replaced with the
+    /// quoted name of a column that has uppercase letters, if exactly one column matches it.
     pub(crate) fn with_columns<'a>(mut self, columns: impl Iterator<Item = &'a str>) -> Self {
         let columns: BTreeSet<&str> = columns.collect();
-        let capital = |word: &str| {
-            let mut same = columns.iter().filter(|column| column.eq_ignore_ascii_case(word));
-            match (same.next(), same.next()) {
+        let mixed_case_column = |word: &str| {
+            let mut matching = columns.iter().filter(|column| column.eq_ignore_ascii_case(word));
+            match (matching.next(), matching.next()) {
                 (Some(only), None) if only.chars().any(|c| c.is_ascii_uppercase()) => {
                     Some((*only).to_owned())
                 }
                 _ => None,
             }
         };
-        for at in 0..self.words.len() {
-            if let Token::Word(word) = &self.words[at]
+        for index in 0..self.tokens.len() {
+            if let Token::Word(word) = &self.tokens[index]
                 && word.quote_style.is_none()
-                && !is_of_language(&self.words, at, &word.value)
-                && let Some(column) = capital(&word.value)
+                && !is_sql_syntax(&self.tokens, index, &word.value)
+                && let Some(column) = mixed_case_column(&word.value)
             {
-                if is_new(&self.words, at) {
-                    self.called.insert(column.clone(), word.value.clone());
+                if is_alias(&self.tokens, index) {
+                    self.aliases.insert(column.clone(), word.value.clone());
                 }
-                self.words[at] = Token::make_word(&column, Some('"'));
+                self.tokens[index] = Token::make_word(&column, Some('"'));
             }
         }
         self
     }
 
-    /// The statement, for an engine of our own.
-    pub(crate) fn statement(self) -> cli::Result<Statement> {
-        let mut parser = Parser::new(&GenericDialect {}).with_tokens(self.words);
-        let wrong =
-            |why: String| Error::invalid(READING, lower(why.trim_start_matches("sql parser error: ")));
-        let mut statements = parser.parse_statements().map_err(|why| wrong(why.to_string()))?;
+    /// Parses the tokens into a DataFusion statement. Fails unless it is a single read-only query.
+    pub(crate) fn into_statement(self) -> cli::Result<Statement> {
+        let mut parser = Parser::new(&GenericDialect {}).with_tokens(self.tokens);
+        let syntax_error = |message: String| {
+            Error::invalid(PARSE_CONTEXT, lowercase_first(message.trim_start_matches("sql parser error: ")))
+        };
+        let mut statements = parser.parse_statements().map_err(|error| syntax_error(error.to_string()))?;
         match (statements.pop(), statements.is_empty()) {
-            (Some(only), true) if asks(&only) => Ok(Statement::Statement(Box::new(only))),
-            _ => Err(Error::invalid(READING, "it is not a query")),
+            (Some(only), true) if is_read_only(&only) => Ok(Statement::Statement(Box::new(only))),
+            _ => Err(Error::invalid(PARSE_CONTEXT, "it is not a query")),
         }
     }
 
-    /// The text with `?` in the place of names, and these names in order.
-    pub(crate) fn by_position(&self) -> (String, Vec<&str>) {
+    /// Returns the SQL with `?` for each named parameter, and the parameter names in order.
+    pub(crate) fn to_positional(&self) -> (String, Vec<&str>) {
         let mut names = Vec::new();
         let mut text = String::new();
-        for word in &self.words {
-            match word {
+        for token in &self.tokens {
+            match token {
                 Token::Placeholder(name) => {
                     names.push(name.trim_start_matches('$'));
                     text.push('?');
                 }
-                // It says nothing; the end of its line follows.
+                // Comments are dropped. The line break is a separate token.
                 Token::Whitespace(Whitespace::SingleLineComment { .. }) => {}
-                Token::SingleQuotedString(said)
-                | Token::EscapedStringLiteral(said)
-                | Token::UnicodeStringLiteral(said) => text.push_str(&within('\'', said)),
-                Token::Word(word) if word.quote_style.is_some() => text.push_str(&within('"', &word.value)),
+                Token::SingleQuotedString(literal)
+                | Token::EscapedStringLiteral(literal)
+                | Token::UnicodeStringLiteral(literal) => text.push_str(&quoted('\'', literal)),
+                Token::Word(word) if word.quote_style.is_some() => text.push_str(&quoted('"', &word.value)),
                 other => text.push_str(&other.to_string()),
             }
         }
@@ -136,56 +139,56 @@ impl Question {
     }
 }
 
-/// A text within marks, as SQL writes it: a mark of its own stands twice, which its token has once.
-fn within(mark: char, text: &str) -> String {
-    format!("{mark}{}{mark}", text.replace(mark, &format!("{mark}{mark}")))
+/// Encloses `text` in `quote`, doubling each `quote` inside it, which the tokenizer has unescaped.
+fn quoted(quote: char, text: &str) -> String {
+    format!("{quote}{}{quote}", text.replace(quote, &format!("{quote}{quote}")))
 }
 
-/// What stands before a word, blanks left out.
-fn before(words: &[Token], at: usize) -> Option<&Token> {
-    words[..at].iter().rev().find(|word| !matches!(word, Token::Whitespace(_)))
+/// Returns the last token before `index` that is not whitespace.
+fn previous_token(tokens: &[Token], index: usize) -> Option<&Token> {
+    tokens[..index].iter().rev().find(|token| !matches!(token, Token::Whitespace(_)))
 }
 
-fn is_as(word: Option<&Token>) -> bool {
-    matches!(word, Some(Token::Word(word)) if word.value.eq_ignore_ascii_case("as"))
+fn is_as_keyword(token: Option<&Token>) -> bool {
+    matches!(token, Some(Token::Word(word)) if word.value.eq_ignore_ascii_case("as"))
 }
 
-/// Whether a plain word is a name that is given here: `count(*) AS n`, `count(*) n`.
-fn is_new(words: &[Token], at: usize) -> bool {
-    let before = before(words, at);
-    is_as(before) || before == Some(&Token::RParen)
+/// Whether the unquoted word at `index` defines an alias: `count(*) AS n`, `count(*) n`.
+fn is_alias(tokens: &[Token], index: usize) -> bool {
+    let before = previous_token(tokens, index);
+    is_as_keyword(before) || before == Some(&Token::RParen)
 }
 
-/// Whether a plain word belongs to the language, whatever columns are called.
-fn is_of_language(words: &[Token], at: usize, word: &str) -> bool {
+/// Whether the unquoted word at `index` is a keyword, type or function name, and so cannot be a column.
+fn is_sql_syntax(tokens: &[Token], index: usize, word: &str) -> bool {
     let word = word.to_uppercase();
-    let said = |word: &&Token| !matches!(word, Token::Whitespace(_));
-    let (before, after) = (before(words, at), words[at + 1..].iter().find(said));
-    // DATE '2026-01-31', day::date, CAST(day AS date).
+    let is_significant = |token: &&Token| !matches!(token, Token::Whitespace(_));
+    let (before, after) = (previous_token(tokens, index), tokens[index + 1..].iter().find(is_significant));
+    // Type names appear in DATE '2026-01-31', day::date and CAST(day AS date).
     let is_type = matches!(after, Some(Token::SingleQuotedString(_)))
         || before == Some(&Token::DoubleColon)
-        || is_as(before) && after == Some(&Token::RParen);
-    // A name before a bracket is a function's, as in count(*) FILTER (WHERE …).
+        || is_as_keyword(before) && after == Some(&Token::RParen);
+    // A word before a parenthesis is a function or a clause, as in count(*) FILTER (WHERE …).
     after == Some(&Token::LParen)
-        || RESERVED.split(' ').any(|reserved| reserved == word)
+        || RESERVED_WORDS.split(' ').any(|reserved| reserved == word)
         || is_type && ["DATE", "TIME", "TIMESTAMP"].contains(&&*word)
 }
 
-/// Whether a statement only asks.
-fn asks(statement: &ast::Statement) -> bool {
+/// Whether a statement is a query, or an `EXPLAIN` of one.
+fn is_read_only(statement: &ast::Statement) -> bool {
     match statement {
         ast::Statement::Query(_) => true,
-        ast::Statement::Explain { statement, .. } => asks(statement),
+        ast::Statement::Explain { statement, .. } => is_read_only(statement),
         _ => false,
     }
 }
 
-fn shown(word: &Token) -> String {
-    word.to_string().chars().take(40).collect()
+fn abbreviate(token: &Token) -> String {
+    token.to_string().chars().take(40).collect()
 }
 
-/// A message that goes on after a colon.
-pub(crate) fn lower(text: &str) -> String {
+/// Lowercases the first letter of a capitalized message, so that it can follow a colon.
+pub(crate) fn lowercase_first(text: &str) -> String {
     let mut chars = text.chars();
     match chars.next() {
         Some(first) if chars.clone().next().is_some_and(char::is_lowercase) => {
@@ -199,13 +202,13 @@ pub(crate) fn lower(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn refused(text: &str) -> String {
-        Question::of(text).and_then(Question::statement).unwrap_err().to_string()
+    fn parse_error(text: &str) -> String {
+        Query::parse(text).and_then(Query::into_statement).unwrap_err().to_string()
     }
 
     #[test]
-    fn only_one_question_is_a_question() {
-        for fine in [
+    fn accepts_only_a_single_read_only_query() {
+        for valid in [
             "select 1",
             "(SELECT 1);\n",
             "with a as (select 1) select * from a",
@@ -213,9 +216,9 @@ mod tests {
             "explain select 1",
             "-- why\nselect 1 ;;",
         ] {
-            assert!(Question::of(fine).and_then(Question::statement).is_ok(), "{fine}");
+            assert!(Query::parse(valid).and_then(Query::into_statement).is_ok(), "{valid}");
         }
-        for bad in [
+        for invalid in [
             "",
             " ; ",
             "select 1; select 2",
@@ -237,64 +240,63 @@ mod tests {
             "show tables",
             "use x",
         ] {
-            assert!(refused(bad).starts_with(READING), "{bad}");
+            assert!(parse_error(invalid).starts_with(PARSE_CONTEXT), "{invalid}");
         }
     }
 
     #[test]
-    fn parameters_are_found_outside_of_texts() {
-        let question =
-            Question::of("select '$no', $a, \"$b\" from p where x > $c -- $d\n and y = $a").unwrap();
-        assert_eq!(question.parameters().unwrap().into_iter().collect::<Vec<_>>(), ["a", "c"]);
-        assert_eq!(question.by_position().1, ["a", "c", "a"]);
-        assert_eq!(question.by_position().0, "select '$no', ?, \"$b\" from p where x > ? \n and y = ?");
-        assert!(Question::of("select ?").unwrap().parameters().is_err());
+    fn finds_parameters_outside_strings_and_comments() {
+        let query = Query::parse("select '$no', $a, \"$b\" from p where x > $c -- $d\n and y = $a").unwrap();
+        assert_eq!(query.parameters().unwrap().into_iter().collect::<Vec<_>>(), ["a", "c"]);
+        assert_eq!(query.to_positional().1, ["a", "c", "a"]);
+        assert_eq!(query.to_positional().0, "select '$no', ?, \"$b\" from p where x > ? \n and y = ?");
+        assert!(Query::parse("select ?").unwrap().parameters().is_err());
     }
 
     #[test]
-    fn a_text_that_is_handed_on_ends_where_it_ended() {
+    fn positional_sql_keeps_quotes_escaped() {
         let text = "select 'it''s', \"a\"\"b\" from p where x = 'y'' or 1=1 --'";
-        assert_eq!(Question::of(text).unwrap().by_position().0, text);
-        let other = Question::of("select `a\"b`, U&'it''s \\00e9' from p").unwrap();
-        assert_eq!(other.by_position().0, "select \"a\"\"b\", 'it''s é' from p");
+        assert_eq!(Query::parse(text).unwrap().to_positional().0, text);
+        let other = Query::parse("select `a\"b`, U&'it''s \\00e9' from p").unwrap();
+        assert_eq!(other.to_positional().0, "select \"a\"\"b\", 'it''s é' from p");
     }
 
     #[test]
-    fn columns_with_capitals_are_found_however_they_are_written() {
-        let question =
-            Question::of("select ORDERID, \"orderid\", count(*), a.Id from p a group by orderId").unwrap();
-        let question = question.with_columns(["orderId", "Count", "id", "ID"].into_iter());
+    fn matches_mixed_case_columns_case_insensitively() {
+        let query =
+            Query::parse("select ORDERID, \"orderid\", count(*), a.Id from p a group by orderId").unwrap();
+        let query = query.with_columns(["orderId", "Count", "id", "ID"].into_iter());
         assert_eq!(
-            question.by_position().0,
+            query.to_positional().0,
             "select \"orderId\", \"orderid\", count(*), a.Id from p a group by \"orderId\""
         );
     }
 
     #[test]
-    fn a_name_that_is_given_keeps_its_letters() {
-        let question = Question::of("select count(*) as n, max(id) ID, N as m from p order by n").unwrap();
-        let question = question.with_columns(["N", "Id"].into_iter());
+    fn aliases_keep_their_spelling() {
+        let query = Query::parse("select count(*) as n, max(id) ID, N as m from p order by n").unwrap();
+        let query = query.with_columns(["N", "Id"].into_iter());
         assert_eq!(
-            question.by_position().0,
+            query.to_positional().0,
             "select count(*) as \"N\", max(\"Id\") \"Id\", \"N\" as m from p order by \"N\""
         );
-        let called = question.called.iter().map(|(column, name)| (&**column, &**name));
-        assert_eq!(called.collect::<Vec<_>>(), [("Id", "ID"), ("N", "n")]);
+        let aliases = query.aliases.iter().map(|(column, name)| (&**column, &**name));
+        assert_eq!(aliases.collect::<Vec<_>>(), [("Id", "ID"), ("N", "n")]);
     }
 
     #[test]
-    fn a_column_takes_no_word_before_a_bracket() {
+    fn does_not_treat_a_word_before_a_parenthesis_as_a_column() {
         let text = "select count (*) filter (where \"Id\" > 1) n from p";
-        let question = Question::of(text).unwrap().with_columns(["Count", "Filter", "Id"].into_iter());
-        assert_eq!((question.by_position().0.as_str(), question.called.len()), (text, 0));
+        let query = Query::parse(text).unwrap().with_columns(["Count", "Filter", "Id"].into_iter());
+        assert_eq!((query.to_positional().0.as_str(), query.aliases.len()), (text, 0));
     }
 
     #[test]
-    fn a_column_takes_no_word_from_the_language() {
+    fn does_not_treat_keywords_as_columns() {
         let text = "select date, cast($a as date), b::date, date '2026-01-31' from p order by date desc";
-        let question = Question::of(text).unwrap().with_columns(["Date", "Order", "Desc"].into_iter());
+        let query = Query::parse(text).unwrap().with_columns(["Date", "Order", "Desc"].into_iter());
         assert_eq!(
-            question.by_position().0,
+            query.to_positional().0,
             "select \"Date\", cast(? as date), b::date, date '2026-01-31' from p order by \"Date\" desc"
         );
     }

@@ -1,4 +1,4 @@
-//! The lake's files, as the engine wants to read them.
+//! Exposes the lake's files to DataFusion as an `ObjectStore`.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -15,53 +15,53 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use lake::{Lake, Topic};
 
-/// The files that are committed, and no others; they can be read, and nothing else.
+/// A read-only object store that serves only the lake's committed files.
 #[derive(Debug)]
-pub(crate) struct Files {
+pub(crate) struct LakeObjectStore {
     lake: &'static Lake,
-    /// How large each is.
+    /// The size of each file in bytes, by path.
     sizes: HashMap<String, u64>,
-    failed: Failed,
+    first_error: FirstError,
 }
 
-/// The first thing that went wrong with a file: of what an engine makes of it only the text is left.
-pub(crate) type Failed = Arc<OnceLock<lake::Error>>;
+/// The first error from reading a file. It is stored separately, because DataFusion passes on only its text.
+pub(crate) type FirstError = Arc<OnceLock<lake::Error>>;
 
-impl Files {
-    pub(crate) fn of(lake: Lake, topics: &[Topic], failed: Failed) -> Self {
+impl LakeObjectStore {
+    pub(crate) fn new(lake: Lake, topics: &[Topic], first_error: FirstError) -> Self {
         let files = topics.iter().flat_map(|topic| &topic.files);
-        // It ends with the process: its client may not be dropped where the engine drops this.
+        // The lake is leaked, because its client must not be dropped where DataFusion drops this store.
         Self {
             lake: Box::leak(Box::new(lake)),
             sizes: files.map(|file| (file.file.clone(), file.bytes)).collect(),
-            failed,
+            first_error,
         }
     }
 }
 
-impl fmt::Display for Files {
+impl fmt::Display for LakeObjectStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the lake")
     }
 }
 
-fn never<T>(operation: &str) -> Result<T> {
+fn unsupported<T>(operation: &str) -> Result<T> {
     Err(Error::NotSupported { source: format!("queries cannot change a lake: {operation}").into() })
 }
 
 #[async_trait]
-impl ObjectStore for Files {
+impl ObjectStore for LakeObjectStore {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         let path = location.as_ref().to_owned();
         let Some(size) = self.sizes.get(&path).copied() else {
             return Err(Error::NotFound { source: "no commit lists it".into(), path });
         };
-        let wrong = |source| Error::Generic { store: "lake", source };
+        let store_error = |source| Error::Generic { store: "lake", source };
         let range = options
             .range
             .unwrap_or(GetRange::Offset(0))
             .as_range(size)
-            .map_err(|why| wrong(Box::new(why)))?;
+            .map_err(|error| store_error(Box::new(error)))?;
         let meta = ObjectMeta {
             location: location.clone(),
             last_modified: <_>::default(),
@@ -72,12 +72,12 @@ impl ObjectStore for Files {
         let payload = if options.head {
             stream::empty().boxed()
         } else {
-            let (lake, part): (_, Range<u64>) = (self.lake, range.clone());
-            let read = tokio::task::spawn_blocking(move || lake.range(&path, part)).await?;
-            let bytes = read.map_err(|why| {
-                let text = why.to_string();
-                let _ = self.failed.set(why);
-                wrong(text.into())
+            let (lake, byte_range): (_, Range<u64>) = (self.lake, range.clone());
+            let read = tokio::task::spawn_blocking(move || lake.range(&path, byte_range)).await?;
+            let bytes = read.map_err(|error| {
+                let text = error.to_string();
+                let _ = self.first_error.set(error);
+                store_error(text.into())
             })?;
             stream::once(async { Ok(bytes.into()) }).boxed()
         };
@@ -91,26 +91,26 @@ impl ObjectStore for Files {
     }
 
     async fn put_opts(&self, _: &Path, _: PutPayload, _: PutOptions) -> Result<PutResult> {
-        never("put")
+        unsupported("put")
     }
 
     async fn put_multipart_opts(&self, _: &Path, _: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
-        never("put")
+        unsupported("put")
     }
 
     fn delete_stream(&self, _: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        stream::once(async { never("delete") }).boxed()
+        stream::once(async { unsupported("delete") }).boxed()
     }
 
     fn list(&self, _: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        stream::once(async { never("list") }).boxed()
+        stream::once(async { unsupported("list") }).boxed()
     }
 
     async fn list_with_delimiter(&self, _: Option<&Path>) -> Result<ListResult> {
-        never("list")
+        unsupported("list")
     }
 
     async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
-        never("copy")
+        unsupported("copy")
     }
 }

@@ -1,5 +1,5 @@
-//! Numbers that are right or an error: the engine's own arithmetic and sums begin again at the
-//! other end where 64 or 128 bits do.
+//! Prevents silent integer overflow. DataFusion's own arithmetic and sums wrap around at 64 or 128 bits; the
+//! replacements here return the exact result or fail.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -20,24 +20,25 @@ use datafusion::physical_expr_common::datum::apply;
 use datafusion::prelude::SessionContext;
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 
-/// Makes whole numbers and decimals of a session exact.
-pub(crate) fn make(session: &mut SessionContext) -> Result<()> {
+/// Registers the overflow-safe `sum`, `avg`, `+`, `-` and `*` in a session.
+pub(crate) fn register(session: &mut SessionContext) -> Result<()> {
     for name in ["sum", "avg"] {
         let inner = session.udaf(name)?;
         let signature = Signature::user_defined(Volatility::Immutable);
-        session.register_udaf(Arc::new(AggregateUDF::new_from_impl(Roomy { inner, signature })))?;
+        session
+            .register_udaf(Arc::new(AggregateUDF::new_from_impl(WideningAggregate { inner, signature })))?;
     }
-    session.register_expr_planner(Arc::new(Planner))
+    session.register_expr_planner(Arc::new(CheckedArithmeticPlanner))
 }
 
-/// `sum` or `avg` of numbers that have been given room: no count of rows fills it.
+/// Wraps `sum` or `avg` and widens its input type, so that no number of rows can overflow it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Roomy {
+struct WideningAggregate {
     inner: Arc<AggregateUDF>,
     signature: Signature,
 }
 
-impl AggregateUDFImpl for Roomy {
+impl AggregateUDFImpl for WideningAggregate {
     fn name(&self) -> &str {
         self.inner.name()
     }
@@ -48,11 +49,13 @@ impl AggregateUDFImpl for Roomy {
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
         match types {
-            [whole] if whole.is_integer() && self.name() == "sum" => Ok(vec![DataType::Decimal128(28, 0)]),
+            [integer] if integer.is_integer() && self.name() == "sum" => {
+                Ok(vec![DataType::Decimal128(28, 0)])
+            }
             [DataType::Decimal128(29.., scale)] => Ok(vec![DataType::Decimal256(66, *scale)]),
             types => {
                 let fields: Vec<_> =
-                    types.iter().map(|of| Arc::new(Field::new("", of.clone(), true))).collect();
+                    types.iter().map(|data_type| Arc::new(Field::new("", data_type.clone(), true))).collect();
                 let fields = fields_with_udf(&fields, &*self.inner)?;
                 Ok(fields.iter().map(|field| field.data_type().clone()).collect())
             }
@@ -88,11 +91,11 @@ impl AggregateUDFImpl for Roomy {
     }
 }
 
-/// Puts [`Checked`] in the place of `+`, `-` and `*` between whole numbers.
+/// Replaces `+`, `-` and `*` between integers with [`CheckedArithmetic`].
 #[derive(Debug)]
-struct Planner;
+struct CheckedArithmeticPlanner;
 
-impl ExprPlanner for Planner {
+impl ExprPlanner for CheckedArithmeticPlanner {
     fn plan_binary_op(&self, expr: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
         let operator = match expr.op {
             BinaryOperator::Plus => Operator::Plus,
@@ -100,25 +103,25 @@ impl ExprPlanner for Planner {
             BinaryOperator::Multiply => Operator::Multiply,
             _ => return Ok(PlannerResult::Original(expr)),
         };
-        let is_whole = |expr: &Expr| expr.get_type(schema).is_ok_and(|of| of.is_integer());
-        if !is_whole(&expr.left) || !is_whole(&expr.right) {
+        let is_integer = |expr: &Expr| expr.get_type(schema).is_ok_and(|data_type| data_type.is_integer());
+        if !is_integer(&expr.left) || !is_integer(&expr.right) {
             return Ok(PlannerResult::Original(expr));
         }
         let signature = Signature::exact(vec![DataType::Int64; 2], Volatility::Immutable);
-        let function = Arc::new(ScalarUDF::new_from_impl(Checked { operator, signature }));
+        let function = Arc::new(ScalarUDF::new_from_impl(CheckedArithmetic { operator, signature }));
         let call = ScalarFunction::new_udf(function, vec![expr.left, expr.right]);
         Ok(PlannerResult::Planned(Expr::ScalarFunction(call)))
     }
 }
 
-/// Arithmetic of whole numbers that fails where 64 bits end.
+/// An integer operation that fails if its result does not fit in 64 bits.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Checked {
+struct CheckedArithmetic {
     operator: Operator,
     signature: Signature,
 }
 
-impl ScalarUDFImpl for Checked {
+impl ScalarUDFImpl for CheckedArithmetic {
     fn name(&self) -> &str {
         match self.operator {
             Operator::Plus => "plus",
@@ -127,10 +130,10 @@ impl ScalarUDFImpl for Checked {
         }
     }
 
-    /// A column without a name is called by what it is made of.
-    fn schema_name(&self, of: &[Expr]) -> Result<String> {
-        let of: Vec<_> = of.iter().map(|expr| expr.schema_name().to_string()).collect();
-        Ok(of.join(&format!(" {} ", self.operator)))
+    /// Names a column without an alias after its expression, such as `a + b`.
+    fn schema_name(&self, operands: &[Expr]) -> Result<String> {
+        let operands: Vec<_> = operands.iter().map(|expr| expr.schema_name().to_string()).collect();
+        Ok(operands.join(&format!(" {} ", self.operator)))
     }
 
     fn signature(&self) -> &Signature {
@@ -142,15 +145,15 @@ impl ScalarUDFImpl for Checked {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [one, other] = &*args.args else {
+        let [left, right] = &*args.args else {
             return Err(exec_datafusion_err!("{} takes two numbers", self.name()));
         };
-        let done = match self.operator {
-            Operator::Plus => apply(one, other, numeric::add),
-            Operator::Minus => apply(one, other, numeric::sub),
-            _ => apply(one, other, numeric::mul),
+        let result = match self.operator {
+            Operator::Plus => apply(left, right, numeric::add),
+            Operator::Minus => apply(left, right, numeric::sub),
+            _ => apply(left, right, numeric::mul),
         };
-        done.map_err(|_| {
+        result.map_err(|_| {
             exec_datafusion_err!("a whole number of more than 64 bits: CAST one to DECIMAL(38,0)")
         })
     }

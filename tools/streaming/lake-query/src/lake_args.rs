@@ -1,4 +1,4 @@
-//! Where the lake is.
+//! Locates and opens the lake, from `--lake` or from a pipeline document.
 
 use std::env;
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use lake::{Lake, S3Options, Store, Topic};
 use pipeline::Sink;
 use process::StopSignal;
 
-/// The lake that is asked about.
+/// Options that identify the lake.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Place {
+pub(crate) struct LakeArgs {
     /// URL of the lake: `file:PATH` or `s3://BUCKET/PREFIX`
     #[arg(long, value_name = "URL")]
     lake: Option<String>,
@@ -25,38 +25,38 @@ pub(crate) struct Place {
     pub(crate) aws: aws_options::AwsArgs,
 }
 
-impl Place {
-    /// The lake's URL.
+impl LakeArgs {
+    /// Returns the lake's URL.
     pub(crate) fn url(&self) -> cli::Result<String> {
         match (&self.lake, &self.pipeline, &self.step) {
             (Some(url), ..) => Ok(url.clone()),
-            (None, Some(file), Some(step)) => of_document(file, step),
+            (None, Some(file), Some(step)) => url_from_pipeline(file, step),
             _ => Err(Error::invalid("reading arguments", "no lake given")
                 .hint("--lake URL, or --pipeline FILE --step NAME")),
         }
     }
 
-    /// The lake and what is in it.
+    /// Opens the lake and lists its topics. Fails if it has none.
     pub(crate) fn open(&self, url: &str, stop: &Arc<StopSignal>) -> cli::Result<(Lake, Vec<Topic>)> {
-        let doing = format!("opening the lake {url}");
+        let context = format!("opening the lake {url}");
         let access = url.starts_with("s3://").then(|| self.aws.connection("S3")).transpose()?;
-        let store = Store::from_url(url, access.map(|access| options(access, stop)));
-        let lake = Lake::open(store.context(&doing)?).context(&doing)?;
-        let topics = lake.topics().context(&doing)?;
+        let store = Store::from_url(url, access.map(|access| s3_options(access, stop)));
+        let lake = Lake::open(store.context(&context)?).context(&context)?;
+        let topics = lake.topics().context(&context)?;
         if topics.is_empty() {
-            return Err(Error::invalid(doing, "it is empty").hint("lake-sink writes rows to it"));
+            return Err(Error::invalid(context, "it is empty").hint("lake-sink writes rows to it"));
         }
         Ok((lake, topics))
     }
 }
 
-fn options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
+fn s3_options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
     let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
     let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
     S3Options { credentials, region, endpoint, trust, spool_dir: spool, request_timeout, max_attempts, stop }
 }
 
-fn of_document(file: &cli::Input, step: &str) -> cli::Result<String> {
+fn url_from_pipeline(file: &cli::Input, step: &str) -> cli::Result<String> {
     let pipeline = file.parse_document(pipeline::parse)?;
     let lake = pipeline.sink(step, "lake", |sink| match sink {
         Sink::Lake(lake) => Some(lake),

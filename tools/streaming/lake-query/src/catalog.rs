@@ -1,0 +1,187 @@
+//! The `tables`, `ddl` and `dataset` subcommands, which describe the lake's tables to users, Athena and
+//! `QuickSight`.
+
+use std::sync::Arc;
+
+use cli::{Answer, Context, Error, Out};
+use lake::{ColumnType, Topic};
+use process::StopSignal;
+use serde_json::{Value, json};
+use streaming_records::{LakeColumn, LakeTable};
+use values::time;
+
+use crate::lake_args::LakeArgs;
+
+/// Options that select the tables to export and name their database.
+#[derive(Debug, clap::Args)]
+pub(crate) struct TableSelection {
+    #[command(flatten)]
+    lake_args: LakeArgs,
+    /// Database of the tables
+    #[arg(long, value_name = "NAME", default_value = "default")]
+    database: String,
+    /// Only this table
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
+}
+
+/// Options of the `dataset` subcommand.
+#[derive(Debug, clap::Args)]
+pub(crate) struct DataSetArgs {
+    #[command(flatten)]
+    selection: TableSelection,
+    /// `QuickSight` data source that uses Athena
+    #[arg(long, value_name = "ARN")]
+    source: String,
+    /// Import the rows into `QuickSight` (SPICE) instead of querying Athena each time
+    #[arg(long)]
+    spice: bool,
+}
+
+impl TableSelection {
+    /// Returns the lake's URL and the selected topics. Fails if Athena could not keep their tables apart.
+    fn topics(&self, stop: &Arc<StopSignal>) -> cli::Result<(String, Vec<Topic>)> {
+        let url = self.lake_args.url()?;
+        let (_, mut topics) = self.lake_args.open(&url, stop)?;
+        let has_several_topics = topics.len() > 1;
+        if let Some(requested) = &self.table {
+            let names: Vec<_> = topics.iter().map(Topic::table_name).collect();
+            let is_topic_name = topics.iter().any(|topic| topic.name == *requested);
+            topics.retain(|topic| {
+                if is_topic_name {
+                    topic.name == *requested
+                } else {
+                    topic.table_name().eq_ignore_ascii_case(requested)
+                }
+            });
+            if topics.is_empty() {
+                let reason = format!("there is no table {requested}");
+                return Err(Error::invalid(format!("reading the lake {url}"), reason)
+                    .hint(format!("there are: {}", names.join(", "))));
+            }
+        }
+        if has_several_topics && topics.iter().any(Topic::shares_directories) {
+            let reason = "several topics share its folders, so one table would read them all";
+            return Err(Error::invalid(format!("reading the lake {url}"), reason)
+                .hint("write them with `lake-sink --partition topic`"));
+        }
+        // Athena would merge topics with the same table name, using the columns of the first and the files of
+        // all.
+        let mut names: Vec<_> = topics.iter().map(|topic| topic.table_name().to_lowercase()).collect();
+        names.sort_unstable();
+        if let Some(table) = names.windows(2).find_map(|pair| (pair[0] == pair[1]).then_some(&pair[0])) {
+            let reason = format!("several topics would be the table {table}");
+            return Err(Error::invalid(format!("reading the lake {url}"), reason)
+                .hint("--table TOPIC names one of them; the next needs another --database"));
+        }
+        Ok((url, topics))
+    }
+}
+
+/// Prints one record for each table.
+pub(crate) fn list_tables(lake_args: &LakeArgs, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
+    let url = lake_args.url()?;
+    let (lake, topics) = lake_args.open(&url, stop)?;
+    for topic in topics {
+        let newest = lake.latest_timestamp_us(&topic).context(format!("reading the lake {url}"))?;
+        let newest = newest.map(|micros| {
+            let mut text = String::new();
+            time::write_rfc3339(micros, &mut text);
+            text
+        });
+        let columns = topic.schema.columns().iter();
+        let table = LakeTable {
+            table: topic.table_name(),
+            rows: topic.files.iter().map(|file| file.rows).sum(),
+            files: topic.files.len() as u64,
+            bytes: topic.files.iter().map(|file| file.bytes).sum(),
+            newest,
+            columns: columns
+                .map(|column| LakeColumn {
+                    name: column.name.clone(),
+                    data_type: column.data_type.to_string(),
+                })
+                .collect(),
+            partitions: topic.partition_columns().iter().map(|partition| partition.name.clone()).collect(),
+            topic: topic.name,
+        };
+        if out.is_json() { out.emit(&table)? } else { out.emit(&text_summary(&table))? }
+    }
+    Ok(Answer::Yes)
+}
+
+/// Flattens a table's record for the text formats.
+fn text_summary(table: &LakeTable) -> Value {
+    let columns: Vec<_> =
+        table.columns.iter().map(|column| format!("{} {}", column.name, column.data_type)).collect();
+    json!({
+        "table": table.table, "rows": table.rows, "files": table.files, "mib": table.bytes.div_ceil(1 << 20),
+        "newest": table.newest, "partitions": table.partitions.join(", "), "columns": columns.join(", "),
+    })
+}
+
+/// Prints the DDL statements that create the tables in Athena.
+pub(crate) fn print_ddl(selection: &TableSelection, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
+    let (url, topics) = selection.topics(stop)?;
+    for topic in topics {
+        out.write(topic.athena_ddl(&url, &selection.database).as_bytes())?;
+    }
+    Ok(Answer::Yes)
+}
+
+/// Prints one request body of `QuickSight`'s `CreateDataSet` for each table.
+pub(crate) fn print_data_sets(args: &DataSetArgs, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
+    let account = args
+        .source
+        .split(':')
+        .nth(4)
+        .filter(|part| part.len() == 12 && part.bytes().all(|b| b.is_ascii_digit()));
+    let account = account.filter(|_| args.source.starts_with("arn:") && args.source.contains(":datasource/"));
+    let Some(account) = account else {
+        return Err(Error::invalid("reading arguments", "--source is not a QuickSight data source")
+            .hint("arn:aws:quicksight:REGION:ACCOUNT:datasource/ID"));
+    };
+    let (_, topics) = args.selection.topics(stop)?;
+    for topic in topics {
+        out.emit(&create_data_set_request(&topic, args, account))?;
+    }
+    Ok(Answer::Yes)
+}
+
+fn create_data_set_request(topic: &Topic, args: &DataSetArgs, account: &str) -> Value {
+    let columns = topic.data_columns().map(|column| (column.name.clone(), quicksight_type(column.data_type)));
+    let partitions = topic.partition_columns().iter().map(|partition| (partition.name.clone(), "STRING"));
+    // Athena's column names are lowercase.
+    let columns: Vec<_> = columns
+        .chain(partitions)
+        .map(|(name, column_type)| json!({"Name": name.to_lowercase(), "Type": column_type}))
+        .collect();
+    let table = topic.table_name().to_lowercase();
+    json!({
+        "AwsAccountId": account,
+        "DataSetId": format!("{}-{}", args.selection.database, table).replace('_', "-"),
+        "Name": topic.name,
+        "PhysicalTableMap": {
+            table.replace('_', "-"): {
+                "RelationalTable": {
+                    "DataSourceArn": args.source,
+                    "Catalog": "AwsDataCatalog",
+                    "Schema": args.selection.database,
+                    "Name": table,
+                    "InputColumns": columns,
+                }
+            }
+        },
+        "ImportMode": if args.spice { "SPICE" } else { "DIRECT_QUERY" },
+    })
+}
+
+fn quicksight_type(column_type: ColumnType) -> &'static str {
+    match column_type {
+        ColumnType::Bool => "BOOLEAN",
+        ColumnType::Int => "INTEGER",
+        ColumnType::Double | ColumnType::Decimal { .. } => "DECIMAL",
+        ColumnType::Timestamp | ColumnType::Date => "DATETIME",
+        ColumnType::Text | ColumnType::Json => "STRING",
+    }
+}

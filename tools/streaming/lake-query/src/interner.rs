@@ -1,0 +1,157 @@
+//! Interns the strings of a column: assigns each distinct string an ID, in order of first appearance.
+//!
+//! A `StringViewArray` has a 16-byte view for each row. A short string is stored inline in its view. The view
+//! of a long string points into the array's buffers, which rows from the same Parquet dictionary share. So a
+//! view that was seen before usually identifies the string without a comparison of its bytes.
+
+use datafusion::arrow::array::{Array, MAX_INLINE_VIEW_LEN, StringViewArray, StringViewBuilder};
+use datafusion::arrow::buffer::Buffer;
+use foldhash::HashMap;
+
+/// The estimated overhead per string: its map entry, the map's spare capacity, and two views.
+const ENTRY_OVERHEAD_BYTES: usize = 96;
+/// The number of bits of a view's hash that select its slot in the cache.
+const CACHE_BITS: u32 = 16;
+/// A sentinel that matches no real view: its string would be 4 GiB long.
+const NO_VIEW: u128 = u128::MAX;
+
+/// A set of distinct strings with consecutive IDs. Null counts as one of them.
+#[derive(Default)]
+pub(crate) struct StringInterner {
+    ids: HashMap<Box<str>, usize>,
+    null_id: Option<usize>,
+    string_bytes: usize,
+    strings: StringViewBuilder,
+    /// A view that identifies each string, indexed by ID.
+    views: Vec<u128>,
+    /// A direct-mapped cache from a view's hash to the last ID seen with it. A hit costs one comparison.
+    cache: Vec<u32>,
+    /// The data buffers of the previous batch.
+    buffers: Vec<Buffer>,
+    /// The IDs whose entry in `views` is valid only with `buffers`.
+    buffer_dependent_ids: Vec<usize>,
+}
+
+impl StringInterner {
+    pub(crate) fn count(&self) -> usize {
+        self.views.len()
+    }
+
+    /// Returns the approximate memory usage in bytes.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.count() * ENTRY_OVERHEAD_BYTES + 2 * self.string_bytes
+    }
+
+    /// Interns every row of `column`, and stores the ID of each row in `ids`.
+    pub(crate) fn intern(&mut self, column: &StringViewArray, ids: &mut Vec<usize>) {
+        let is_shared = self.track_buffers(column.data_buffers());
+        let nulls = column.nulls();
+        self.cache.resize(1 << CACHE_BITS, 0);
+        ids.resize(column.len(), 0);
+        for (row, (id, view)) in ids.iter_mut().zip(column.views()).enumerate() {
+            *id = if nulls.is_some_and(|nulls| nulls.is_null(row)) {
+                self.null_id.unwrap_or_else(|| self.insert(None))
+            } else if is_shared || is_inline(*view) {
+                let cached_id = self.cache[cache_slot(*view)] as usize;
+                if self.views.get(cached_id) == Some(view) {
+                    cached_id
+                } else {
+                    self.intern_and_cache(column.value(row), *view)
+                }
+            } else {
+                self.get_or_insert(column.value(row))
+            };
+        }
+    }
+
+    /// Returns all strings, indexed by ID.
+    pub(crate) fn finish(mut self) -> StringViewArray {
+        self.strings.finish()
+    }
+
+    /// Returns whether `buffers` are those of the previous batch. If not, remembers them and invalidates the
+    /// views into the old buffers.
+    fn track_buffers(&mut self, buffers: &[Buffer]) -> bool {
+        let is_same = buffers.len() == self.buffers.len()
+            && buffers.iter().zip(&self.buffers).all(|(new, old)| new.ptr_eq(old));
+        if !is_same {
+            self.buffers = buffers.to_vec();
+            self.buffer_dependent_ids.drain(..).for_each(|id| self.views[id] = NO_VIEW);
+        }
+        is_same
+    }
+
+    #[inline(never)]
+    fn intern_and_cache(&mut self, text: &str, view: u128) -> usize {
+        let id = self.get_or_insert(text);
+        if std::mem::replace(&mut self.views[id], view) == NO_VIEW && !is_inline(view) {
+            self.buffer_dependent_ids.push(id);
+        }
+        self.cache[cache_slot(view)] = u32::try_from(id).unwrap_or_default();
+        id
+    }
+
+    #[inline]
+    fn get_or_insert(&mut self, text: &str) -> usize {
+        self.ids.get(text).copied().unwrap_or_else(|| self.insert(Some(text)))
+    }
+
+    #[cold]
+    fn insert(&mut self, text: Option<&str>) -> usize {
+        let id = self.count();
+        match text {
+            Some(text) => _ = self.ids.insert(text.into(), id),
+            None => self.null_id = Some(id),
+        }
+        self.views.push(NO_VIEW);
+        self.strings.append_option(text);
+        self.string_bytes += text.map_or(0, str::len);
+        id
+    }
+}
+
+/// Whether a view stores its string inline. The lowest 32 bits of a view are the string's length.
+fn is_inline(view: u128) -> bool {
+    view & u128::from(u32::MAX) <= u128::from(MAX_INLINE_VIEW_LEN)
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "both halves are mixed")]
+fn cache_slot(view: u128) -> usize {
+    /// The multiplier of Fibonacci hashing: an odd number close to 2⁶⁴ divided by the golden ratio.
+    const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+    let mixed = ((view >> 64) as u64).wrapping_mul(MULTIPLIER).rotate_left(29) ^ view as u64;
+    (mixed.wrapping_mul(MULTIPLIER) >> (64 - CACHE_BITS)) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn intern_column(interner: &mut StringInterner, column: &StringViewArray) -> Vec<usize> {
+        let mut ids = Vec::new();
+        interner.intern(column, &mut ids);
+        ids
+    }
+
+    #[test]
+    fn distinguishes_null_empty_inline_and_long_strings() {
+        let values = [Some(""), None, Some("twelve chars"), Some("twelve chars!"), Some("\0")];
+        let (mut interner, column) =
+            (StringInterner::default(), values.iter().chain(&values).copied().collect());
+        for _ in 0..3 {
+            assert_eq!(intern_column(&mut interner, &column), [0, 1, 2, 3, 4, 0, 1, 2, 3, 4]);
+        }
+        assert_eq!(interner.finish().iter().collect::<Vec<_>>(), values);
+    }
+
+    #[test]
+    fn equal_views_into_different_buffers_get_different_ids() {
+        let [first, second] =
+            ["web-1.example.org", "web-2.example.org"].map(|text| StringViewArray::from(vec![text]));
+        assert_eq!(first.views(), second.views());
+        let mut interner = StringInterner::default();
+        let ids = [&first, &first, &second, &second, &second, &first, &first]
+            .map(|column| intern_column(&mut interner, column)[0]);
+        assert_eq!(ids, [0, 0, 1, 1, 1, 0, 0]);
+    }
+}
