@@ -1,26 +1,26 @@
-//! What is wrong with a lake, as findings.
+//! Implements `--check`: reports inconsistencies between a lake's log and its files as findings.
 
 use cli::{Context, Error, Out};
 use lake::{Inconsistency, Lake};
 use records::{Finding, Severity, Status};
 
-/// Prints what is wrong; no if anything is.
+/// Checks the lake and prints its findings. The answer is no if any of them fails.
 pub(crate) fn check(lake: &Lake, url: &str, out: &mut Out) -> cli::Result {
-    let checked = lake.check().context(format!("checking the lake {url}"))?;
-    if checked.commits == 0 && checked.inconsistencies.is_empty() {
+    let report = lake.check().context(format!("checking the lake {url}"))?;
+    if report.commits == 0 && report.inconsistencies.is_empty() {
         return Err(Error::invalid(format!("checking the lake {url}"), "none found"));
     }
-    let damaged = checked.inconsistencies.iter().any(|wrong| wrong.check.starts_with("log"));
-    let answer =
-        out.emit_findings(checked.inconsistencies.iter().map(|wrong| finding(wrong, url, damaged)))?;
-    let bad = checked.inconsistencies.iter().filter(|wrong| !wrong.may_be_transient).count();
-    let lake::CheckReport { commits, files, rows, .. } = checked;
-    cli::verbose(format!("{commits} commits, {files} files, {rows} rows; {bad} problems"));
+    let is_log_damaged = report.inconsistencies.iter().any(|problem| problem.check.starts_with("log"));
+    let answer = out
+        .emit_findings(report.inconsistencies.iter().map(|problem| finding(problem, url, is_log_damaged)))?;
+    let failures = report.inconsistencies.iter().filter(|problem| !problem.may_be_transient).count();
+    let lake::CheckReport { commits, files, rows, .. } = report;
+    cli::verbose(format!("{commits} commits, {files} files, {rows} rows; {failures} problems"));
     Ok(answer)
 }
 
-fn finding(wrong: &Inconsistency, url: &str, damaged: bool) -> Finding {
-    let (why, fix) = match wrong.check {
+fn finding(problem: &Inconsistency, url: &str, is_log_damaged: bool) -> Finding {
+    let (reason, fix) = match problem.check {
         "log-damaged" => ("an entry of the log cannot be read", "restore it from a copy"),
         "log-gap" => ("an entry of the log is missing", "restore it from a copy"),
         "offsets-gap" => {
@@ -32,26 +32,26 @@ fn finding(wrong: &Inconsistency, url: &str, damaged: bool) -> Finding {
         "file-missing" => ("a file of the log is missing, and its rows with it", "restore it from a copy"),
         "file-size" => ("a file is not the one that was committed", "restore it from a copy"),
         "file-rows" => ("a file does not have the committed number of rows", "restore it from a copy"),
-        _ if wrong.may_be_transient => (
+        _ if problem.may_be_transient => (
             "a file that is being written, or was when a run was killed",
             "the next run of the same topic commits it",
         ),
-        _ if damaged => {
+        _ if is_log_damaged => {
             ("a file that no commit lists", "repair the log first: the missing entry may list it")
         }
         _ => ("a file that no commit lists: programs that read whole folders read it too", "remove it"),
     };
     Finding {
         tool: "lake-sink".to_owned(),
-        target: if wrong.check.starts_with("file") { url.to_owned() } else { wrong.target.clone() },
-        check: wrong.check.to_owned(),
-        status: if wrong.may_be_transient { Status::Warn } else { Status::Fail },
-        severity: if wrong.may_be_transient { Severity::Low } else { Severity::High },
-        file: wrong.check.starts_with("file").then(|| wrong.target.clone()),
+        target: if problem.check.starts_with("file") { url.to_owned() } else { problem.target.clone() },
+        check: problem.check.to_owned(),
+        status: if problem.may_be_transient { Status::Warn } else { Status::Fail },
+        severity: if problem.may_be_transient { Severity::Low } else { Severity::High },
+        file: problem.check.starts_with("file").then(|| problem.target.clone()),
         line: None,
-        current: wrong.current.clone(),
-        want: wrong.want.clone(),
-        why: why.to_owned(),
+        current: problem.current.clone(),
+        want: problem.want.clone(),
+        why: reason.to_owned(),
         fix: Some(fix.to_owned()),
         reference: None,
     }

@@ -1,4 +1,4 @@
-//! What is to be done, from arguments or a step of the pipeline document.
+//! Builds the validated job from the arguments or from a step of the pipeline document.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,13 +10,13 @@ use pipeline::{Kafka, Partition, PartitionSource, Roll, Sink};
 
 use crate::Args;
 
-/// What is to be done.
+/// The validated settings of a run.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) url: String,
     pub(crate) folders: Vec<Partition>,
     pub(crate) roll: Roll,
-    /// The topic of rows that do not say theirs; none if they do.
+    /// The topic of all rows; `None` if each message names its own.
     pub(crate) topic: Option<String>,
     /// The topics of the step.
     pub(crate) topics: Vec<String>,
@@ -24,16 +24,16 @@ pub(crate) struct Job {
     pub(crate) schema: Option<Schema>,
 }
 
-/// Where rows come from.
+/// The source of rows (`--in`).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum From {
+pub(crate) enum RowSource {
     /// A file, or standard input.
     Input(cli::Input),
-    /// Topics; none mean all those of the step.
+    /// Kafka topics; an empty list means all topics of the step.
     Topics(Vec<String>),
 }
 
-impl FromStr for From {
+impl FromStr for RowSource {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -43,14 +43,14 @@ impl FromStr for From {
                 _ => Self::Input(text.parse().unwrap_or(cli::Input::Stdin)),
             });
         };
-        match topics.split(',').find(|topic| !is_name(topic)) {
-            Some(bad) => Err(format!("`{bad}` is not a valid topic name")),
+        match topics.split(',').find(|topic| !is_valid_topic_name(topic)) {
+            Some(invalid) => Err(format!("`{invalid}` is not a valid topic name")),
             None => Ok(Self::Topics(topics.split(',').map(str::to_owned).collect())),
         }
     }
 }
 
-impl fmt::Display for From {
+impl fmt::Display for RowSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Input(input) => input.fmt(f),
@@ -60,13 +60,13 @@ impl fmt::Display for From {
     }
 }
 
-/// Whether a name is one of a topic, and fit for a file.
-pub(crate) fn is_name(text: &str) -> bool {
-    let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    (1..=200).contains(&text.len()) && text.chars().all(fine) && !text.starts_with('.')
+/// Whether the text is a valid topic name that is also safe in a file name.
+pub(crate) fn is_valid_topic_name(text: &str) -> bool {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    (1..=200).contains(&text.len()) && text.chars().all(is_legal) && !text.starts_with('.')
 }
 
-/// A name of a topic or an input: a part of a file's name.
+/// A validated topic name, which becomes part of file names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Topic(pub(crate) String);
 
@@ -74,13 +74,13 @@ impl FromStr for Topic {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        is_name(text)
+        is_valid_topic_name(text)
             .then(|| Self(text.to_owned()))
             .ok_or_else(|| "a name is 1 to 200 letters, digits, `.`, `_` and `-`, no `.` first".to_owned())
     }
 }
 
-/// A name of an input among those of a topic: no hyphen, which ends the topic's name.
+/// The name of one of a topic's inputs. It has no hyphen, because in file names a hyphen ends the topic name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Source(pub(crate) String);
 
@@ -88,17 +88,19 @@ impl FromStr for Source {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_');
-        let ok = (1..=200).contains(&text.len()) && text.chars().all(fine) && !text.starts_with('.');
-        ok.then(|| Self(text.to_owned()))
+        let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_');
+        let is_valid =
+            (1..=200).contains(&text.len()) && text.chars().all(is_legal) && !text.starts_with('.');
+        is_valid
+            .then(|| Self(text.to_owned()))
             .ok_or_else(|| "a name is 1 to 200 letters, digits, `.` and `_`, no `.` first".to_owned())
     }
 }
 
 impl Job {
-    pub(crate) fn of(args: &Args) -> cli::Result<Self> {
+    pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
         let (url, folders, roll, topics, kafka) = match (&args.pipeline, &args.step) {
-            (Some(file), Some(step)) => step_of(file, step)?,
+            (Some(file), Some(step)) => load_step(file, step)?,
             _ => (
                 args.url.clone().unwrap_or_default(),
                 args.partitions.clone(),
@@ -109,18 +111,18 @@ impl Job {
         };
         let roll =
             Roll { size: args.roll_bytes.unwrap_or(roll.size), age: args.roll_age.unwrap_or(roll.age) };
-        let given = args.topic.as_ref().map(|topic| topic.0.clone());
-        let reads = !args.check && !matches!(args.input, From::Topics(_));
-        if args.input == From::Topics(Vec::new()) && topics.is_empty() {
+        let topic_arg = args.topic.as_ref().map(|topic| topic.0.clone());
+        let reads_lines = !args.check && !matches!(args.input, RowSource::Topics(_));
+        if args.input == RowSource::Topics(Vec::new()) && topics.is_empty() {
             return Err(Error::invalid("reading arguments", "--in topics needs a step of a pipeline"));
         }
-        if let (From::Topics(read), Some(topic)) = (&args.input, &given)
-            && !read.is_empty()
-            && !read.contains(topic)
+        if let (RowSource::Topics(input_topics), Some(topic)) = (&args.input, &topic_arg)
+            && !input_topics.is_empty()
+            && !input_topics.contains(topic)
         {
             cli::warn(format!("--topic {topic} changes nothing: rows stay those of {}", args.input));
         }
-        let topic = match (args.messages || !reads, given, &*topics) {
+        let topic = match (args.messages || !reads_lines, topic_arg, &*topics) {
             (true, _, _) => None,
             (false, Some(topic), _) => Some(topic),
             (false, None, [only]) => Some(only.clone()),
@@ -130,14 +132,14 @@ impl Job {
                     .hint(format!("there are: {}", several.join(", "))));
             }
         };
-        let schema = args.row_schema.as_ref().map(schema).transpose()?;
+        let schema = args.row_schema.as_ref().map(load_schema).transpose()?;
         Ok(Self { url, folders, roll, topic, topics, kafka, schema })
     }
 }
 
-type Step = (String, Vec<Partition>, Roll, Vec<String>, Option<Kafka>);
+type StepSettings = (String, Vec<Partition>, Roll, Vec<String>, Option<Kafka>);
 
-fn step_of(file: &cli::Input, step: &str) -> cli::Result<Step> {
+fn load_step(file: &cli::Input, step: &str) -> cli::Result<StepSettings> {
     let pipeline = file.parse_document(pipeline::parse)?;
     let lake = pipeline.sink(step, "lake", |sink| match sink {
         Sink::Lake(lake) => Some(lake),
@@ -164,29 +166,30 @@ impl Job {
         folders.chain(columns).map(String::as_str).collect()
     }
 
-    /// The fields folders are named after, in rows or in messages with rows.
-    pub(crate) fn named(&self, in_messages: bool) -> ndjson::FieldNameChecker {
-        let mut named = ndjson::FieldNameChecker::new();
+    /// Returns the fields that `--partition` refers to, to warn about those that never occur. With
+    /// `in_messages`, they are inside each message's value.
+    pub(crate) fn expected_fields(&self, in_messages: bool) -> ndjson::FieldNameChecker {
+        let mut fields = ndjson::FieldNameChecker::new();
         for folder in &self.folders {
             let (PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field)) =
                 &folder.source
             else {
                 continue;
             };
-            // A folder's field is at the top of a row, whatever its name holds.
+            // A partition field is always a top-level field, so escape any path characters in its name.
             let path = format!("/{}", field.replace('~', "~0").replace('/', "~1"));
             let path = if field.contains(['.', '/', '~']) { &path } else { field };
             let _ = if in_messages {
-                named.add_nested_field("--partition", "value", path)
+                fields.add_nested_field("--partition", "value", path)
             } else {
-                named.add_field("--partition", path)
+                fields.add_field("--partition", path)
             };
         }
-        named
+        fields
     }
 }
 
-fn schema(file: &cli::Input) -> cli::Result<Schema> {
+fn load_schema(file: &cli::Input) -> cli::Result<Schema> {
     file.parse_json(1 << 20, |text| serde_json::from_slice(text))
 }
 
@@ -195,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_fit_for_a_file() {
+    fn topic_name_must_be_safe_in_a_file_name() {
         for bad in ["", ".x", "a/b", "a b", "é", &"x".repeat(201)] {
             assert!(bad.parse::<Topic>().is_err(), "{bad}");
         }

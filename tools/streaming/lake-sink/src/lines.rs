@@ -1,4 +1,4 @@
-//! Rows from standard input or a file.
+//! Reads rows from standard input or a file.
 
 use std::borrow::Cow;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -12,37 +12,42 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 
 use crate::Args;
-use crate::job::From;
-use crate::run::{Cut, Row, Run, Whole};
+use crate::job::RowSource;
+use crate::run::{CommitTrigger, Loader, Row, RowOrigin};
 
-/// The longest line.
-const LINE_BYTES: usize = 16 << 20;
+/// The maximum length of a line.
+const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// Reads all there is.
-pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
-    let mut lines =
-        LineReader::new(input.rows(stop)?, LINE_BYTES).with_name_checker(run.job.named(args.messages));
-    let doing = format!("reading {}", args.input);
-    let mut known = Known::of(run, args, BatchId::current()?);
+/// Loads all lines of the input into the lake.
+pub(crate) fn load(
+    loader: &mut Loader,
+    input: &Input,
+    args: &Args,
+    stop: &Arc<StopSignal>,
+) -> cli::Result<()> {
+    let mut lines = LineReader::new(input.rows(stop)?, MAX_LINE_BYTES)
+        .with_name_checker(loader.job.expected_fields(args.messages));
+    let context = format!("reading {}", args.input);
+    let mut resume = ResumeState::new(loader, args, BatchId::current()?);
     let mut interrupted = false;
-    if let Some(topic) = run.job.topic.as_ref().filter(|topic| run.lake.has_topic(topic)) {
-        // Other columns or folders are told before anything is read.
-        run.stream(topic, &known.source)?;
+    if let Some(topic) = loader.job.topic.as_ref().filter(|topic| loader.lake.has_topic(topic)) {
+        // Open the stream early, to report mismatched columns or partitioning before reading any input.
+        loader.stream(topic, &resume.source)?;
     }
     loop {
         while let Some(line) = lines.next_line() {
-            let taken = take(run, &line, &mut known);
-            run.whole(taken)?;
+            let result = load_line(loader, &line, &mut resume);
+            loader.commit_on_invalid(result)?;
         }
-        run.commit_old()?;
-        let woken = match lines.input() {
-            input if input.has_buffered_data() => Woken::Input,
-            input => wait(input.input().as_fd(), stop, run.left()).unavailable(&doing)?,
+        loader.commit_if_due()?;
+        let wakeup = match lines.input() {
+            input if input.has_buffered_data() => Wakeup::Input,
+            input => wait(input.input().as_fd(), stop, loader.time_until_commit()).unavailable(&context)?,
         };
-        match woken {
-            Woken::Input => {}
-            Woken::Time => continue,
-            Woken::Signal => {
+        match wakeup {
+            Wakeup::Input => {}
+            Wakeup::Timeout => continue,
+            Wakeup::Signal => {
                 interrupted = true;
                 break;
             }
@@ -54,148 +59,156 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSign
                 interrupted = true;
                 break;
             }
-            Err(error) => return Err(error).context(doing),
+            Err(error) => return Err(error).context(context),
         }
     }
     if interrupted {
-        run.commit_all(Cut::Early)?;
-        let part = if run.batch.is_some() { "nothing of this batch" } else { "what was read" };
-        return Err(Error::unavailable(doing, format!("{}; {part} is in the lake", stop.reason())));
+        loader.commit_all(CommitTrigger::Early)?;
+        let stored = if loader.batch.is_some() { "nothing of this batch" } else { "what was read" };
+        return Err(Error::unavailable(context, format!("{}; {stored} is in the lake", stop.reason())));
     }
     if let Some(line) = lines.unterminated_line() {
-        let taken = take(run, &line, &mut known);
-        run.whole(taken)?;
+        let result = load_line(loader, &line, &mut resume);
+        loader.commit_on_invalid(result)?;
     }
-    known.finish()?;
-    run.commit_all(Cut::End)?;
+    resume.finish()?;
+    loader.commit_all(CommitTrigger::End)?;
     cli::warn_missing_fields(lines.name_checker());
     Ok(())
 }
 
-fn take(run: &mut Run, line: &Line, known: &mut Known) -> cli::Result<()> {
+fn load_line(loader: &mut Loader, line: &Line, resume: &mut ResumeState) -> cli::Result<()> {
     if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
         return Ok(());
     }
-    run.counts.read += 1;
-    let job = run.job;
-    let Some(topic) = &job.topic else { return message(run, line, known) };
-    let offset = known.base + line.number - 1;
-    if offset < known.to {
-        run.counts.held += 1;
-        return known.check(offset, line.bytes);
+    loader.counts.read += 1;
+    let job = loader.job;
+    let Some(topic) = &job.topic else { return load_message(loader, line, resume) };
+    let offset = resume.base_offset + line.number - 1;
+    if offset < resume.stored_end {
+        loader.counts.duplicates += 1;
+        return resume.verify_line(offset, line.bytes);
     }
-    let whole = Whole::Line { bytes: line.bytes, name: &known.name };
-    let row = Row { offset, number: line.number, whole, value: line.bytes };
+    let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
+    let row = Row { offset, number: line.number, origin, value: line.bytes };
     if line.is_too_long() {
-        run.settle(topic)?;
-        let bad = InvalidRow { field: None, reason: "longer than 16 MiB".to_owned() };
-        return run.rejected(topic, &known.source, &row, line.length_bytes, bad);
+        loader.finish_sampling(topic)?;
+        let error = InvalidRow { field: None, reason: "longer than 16 MiB".to_owned() };
+        return loader.reject_row(topic, &resume.source, &row, line.length_bytes, error);
     }
-    run.row(topic, &known.source, row)
+    loader.write_row(topic, &resume.source, row)
 }
 
-/// A message: its value is the row. Without an offset it could not be told from others.
-fn message(run: &mut Run, line: &Line, known: &Known) -> cli::Result<()> {
-    let doing = || format!("reading {} line {}", known.name, line.number);
+/// Loads a line that is a Kafka message, whose value is the row. The message needs an offset, so that
+/// duplicates can be detected.
+fn load_message(loader: &mut Loader, line: &Line, resume: &ResumeState) -> cli::Result<()> {
+    let context = || format!("reading {} line {}", resume.input_name, line.number);
     if line.is_too_long() {
-        return Err(Error::invalid(doing(), "longer than 16 MiB"));
+        return Err(Error::invalid(context(), "longer than 16 MiB"));
     }
     let message = message::read(line.bytes)
-        .invalid(doing())
+        .invalid(context())
         .map_err(|error| error.hint("--messages needs the output of kafka-relay"))?;
-    let place = message.topic.as_deref().zip(message.partition).zip(message.offset);
-    let Some(((topic, partition), offset)) = place.filter(|((topic, _), _)| crate::job::is_name(topic))
+    let position = message.topic.as_deref().zip(message.partition).zip(message.offset);
+    let Some(((topic, partition), offset)) =
+        position.filter(|((topic, _), _)| crate::job::is_valid_topic_name(topic))
     else {
-        return Err(Error::invalid(doing(), "a message without topic, partition or offset"));
+        return Err(Error::invalid(context(), "a message without topic, partition or offset"));
     };
     let (partition, offset) = (partition.to_string(), u64::try_from(offset).unwrap_or_default());
-    if run
+    if loader
         .lake
         .committed_offsets(topic, &partition)
-        .is_some_and(|held| (held.from..held.to).contains(&offset))
+        .is_some_and(|stored| (stored.from..stored.to).contains(&offset))
     {
-        run.counts.held += 1;
+        loader.counts.duplicates += 1;
         return Ok(());
     }
     let value = message.value.as_ref().map_or(&b""[..], Cow::as_ref);
-    let whole = Whole::Line { bytes: line.bytes, name: &known.name };
-    run.row(topic, &partition, Row { offset, number: line.number, whole, value })
+    let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
+    loader.write_row(topic, &partition, Row { offset, number: line.number, origin, value })
 }
 
-/// What the lake holds of an input of lines.
-struct Known {
-    name: String,
+/// The rows of a line input that the lake already has, which a rerun skips.
+struct ResumeState {
+    input_name: String,
     source: String,
     /// The offset of the input's first row.
-    base: u64,
-    to: u64,
+    base_offset: u64,
+    stored_end: u64,
     last_sha256: Option<String>,
-    checked: bool,
+    is_verified: bool,
 }
 
-impl Known {
-    /// A source that gives batches is an input of its own: each comes after the last one, or is there.
-    fn of(run: &mut Run, args: &Args, batch: Option<BatchId>) -> Self {
-        let batch = batch.filter(|_| run.job.topic.is_some() && args.input == From::Input(cli::Input::Stdin));
-        let said = args.source.as_ref().map(|source| &source.0);
-        let source = said.or(batch.as_ref().map(|batch| &batch.stream)).cloned().unwrap_or("0".to_owned());
-        let held = run.job.topic.as_ref().and_then(|topic| run.lake.committed_offsets(topic, &source));
-        let to = held.map_or(0, |held| held.to);
+impl ResumeState {
+    /// Looks up the input in the lake. An `--into` batch is appended after the previous one, unless the lake
+    /// already has it.
+    fn new(loader: &mut Loader, args: &Args, batch: Option<BatchId>) -> Self {
+        let batch =
+            batch.filter(|_| loader.job.topic.is_some() && args.input == RowSource::Input(cli::Input::Stdin));
+        let source_arg = args.source.as_ref().map(|source| &source.0);
+        let source =
+            source_arg.or(batch.as_ref().map(|batch| &batch.stream)).cloned().unwrap_or("0".to_owned());
+        let stored =
+            loader.job.topic.as_ref().and_then(|topic| loader.lake.committed_offsets(topic, &source));
+        let stored_end = stored.map_or(0, |stored| stored.to);
         let batch = batch.map(|batch| batch.to_string());
-        let is_there = batch.is_some() && held.is_some_and(|held| held.batch == batch);
-        let known = Self {
-            name: args.input.to_string(),
+        let has_batch = batch.is_some() && stored.is_some_and(|stored| stored.batch == batch);
+        let resume = Self {
+            input_name: args.input.to_string(),
             source,
-            base: if (args.append || batch.is_some()) && !is_there { to } else { 0 },
-            to: if is_there { u64::MAX } else { to },
-            last_sha256: held.and_then(|held| held.last_sha256.clone()),
-            checked: args.append || batch.is_some() || to == 0,
+            base_offset: if (args.append || batch.is_some()) && !has_batch { stored_end } else { 0 },
+            stored_end: if has_batch { u64::MAX } else { stored_end },
+            last_sha256: stored.and_then(|stored| stored.last_sha256.clone()),
+            is_verified: args.append || batch.is_some() || stored_end == 0,
         };
-        run.batch = batch;
-        known
+        loader.batch = batch;
+        resume
     }
 
-    /// The last row the lake holds says whether this is the same input.
-    fn check(&mut self, offset: u64, line: &[u8]) -> cli::Result<()> {
-        if offset + 1 < self.to {
+    /// Verifies that the input is unchanged, by the hash of the last row that the lake has.
+    fn verify_line(&mut self, offset: u64, line: &[u8]) -> cli::Result<()> {
+        if offset + 1 < self.stored_end {
             return Ok(());
         }
-        if self.last_sha256.as_ref().is_some_and(|known| *known != lake::row_hash(line)) {
-            return Err(self.other());
+        if self.last_sha256.as_ref().is_some_and(|expected| *expected != lake::row_hash(line)) {
+            return Err(self.mismatch_error());
         }
-        self.checked = true;
+        self.is_verified = true;
         Ok(())
     }
 
-    /// An input that ends before what the lake holds of it is another one.
+    /// Fails if the input ended before the last row that the lake has, since it is then a different input.
     fn finish(&self) -> cli::Result<()> {
-        if self.checked { Ok(()) } else { Err(self.other()) }
+        if self.is_verified { Ok(()) } else { Err(self.mismatch_error()) }
     }
 
-    fn other(&self) -> Error {
-        let why =
-            format!("not the input of which the lake already has {} rows as source {}", self.to, self.source);
-        Error::invalid(format!("reading {}", self.name), why)
+    fn mismatch_error(&self) -> Error {
+        let reason = format!(
+            "not the input of which the lake already has {} rows as source {}",
+            self.stored_end, self.source
+        );
+        Error::invalid(format!("reading {}", self.input_name), reason)
             .hint("use --source NAME for another input; --append adds these rows each time you run it")
     }
 }
 
-enum Woken {
+enum Wakeup {
     Input,
-    Time,
+    Timeout,
     Signal,
 }
 
-/// Waits for input, a signal, or so long.
-fn wait(input: BorrowedFd, stop: &StopSignal, left: Option<Duration>) -> nix::Result<Woken> {
-    let mut wanted = [PollFd::new(input, PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
-    let left = left.map_or(PollTimeout::NONE, |left| {
-        PollTimeout::try_from(left.as_millis() + 1).unwrap_or(PollTimeout::MAX)
+/// Waits for input, a signal or the timeout.
+fn wait(input: BorrowedFd, stop: &StopSignal, timeout: Option<Duration>) -> nix::Result<Wakeup> {
+    let mut poll_fds = [PollFd::new(input, PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
+    let timeout = timeout.map_or(PollTimeout::NONE, |timeout| {
+        PollTimeout::try_from(timeout.as_millis() + 1).unwrap_or(PollTimeout::MAX)
     });
-    match poll(&mut wanted, left) {
-        _ if stop.is_requested() => Ok(Woken::Signal),
-        Ok(0) | Err(nix::errno::Errno::EINTR) => Ok(Woken::Time),
+    match poll(&mut poll_fds, timeout) {
+        _ if stop.is_requested() => Ok(Wakeup::Signal),
+        Ok(0) | Err(nix::errno::Errno::EINTR) => Ok(Wakeup::Timeout),
         Err(error) => Err(error),
-        Ok(_) => Ok(Woken::Input),
+        Ok(_) => Ok(Wakeup::Input),
     }
 }

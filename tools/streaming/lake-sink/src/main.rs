@@ -81,11 +81,14 @@
 //! allows, or another run has committed the same rows; 2 invalid argument, document or lake, or a bad row
 //! without `--reject`; 3 interrupted, another run is active, or the disk is full: try again.
 
+// `Job` holds the validated options, and `storage` opens the lake. `lines` (a file or pipe) and `topics`
+// (Kafka) pass rows to `Loader` (in `run`), which determines each topic's columns, writes a `lake::Stream`
+// for each partition, and commits it. `check` implements `--check`.
 mod check;
 mod job;
 mod lines;
-mod place;
 mod run;
+mod storage;
 mod topics;
 
 use std::path::PathBuf;
@@ -108,7 +111,7 @@ struct Args {
     check: bool,
     /// Input: a file, standard input if `-`, topic:NAME,…, or topics for those of the step
     #[arg(long = "in", value_name = "WHERE", default_value = "-")]
-    input: job::From,
+    input: job::RowSource,
     /// URL of the lake: `file:PATH` or `s3://BUCKET/PREFIX`
     #[arg(long, value_name = "URL", required_unless_present = "pipeline")]
     url: Option<String>,
@@ -156,15 +159,15 @@ struct Args {
     #[command(flatten)]
     brokers: kafka_options::BrokerArgs,
     #[command(flatten)]
-    place: Place,
+    place: StorageArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }
 
-/// How a bucket is reached.
+/// The options for reaching a bucket.
 #[derive(clap::Args)]
 #[command(next_help_heading = "Storage options")]
-struct Place {
+struct StorageArgs {
     #[command(flatten)]
     aws: aws_options::AwsArgs,
     /// Folder for temporary files [default: $TMPDIR, or /tmp]
@@ -183,10 +186,10 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let job = job::Job::of(args)?;
+    let job = job::Job::from_args(args)?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);
-    let lake = place::open(&job.url, &args.place, &stop, args.check)?;
+    let lake = storage::open(&job.url, &args.place, &stop, args.check)?;
     if args.check {
         return check::check(&lake, &job.url, out);
     }

@@ -1,4 +1,4 @@
-//! Rows in, files out, and what was put aside.
+//! Writes rows to the lake: infers and widens schemas, commits files, and records rejected rows.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -15,19 +15,19 @@ use records::Reject;
 use streaming_records::LakeFile;
 
 use crate::Args;
-use crate::job::{From, Job};
+use crate::job::{Job, RowSource};
 use crate::{lines, topics};
 
-/// The rows columns are found in, if nobody says them.
+/// The number of rows from which a schema is inferred if none is given.
 const SAMPLE_ROWS: usize = 10_000;
 const SAMPLE_BYTES: usize = 16 << 20;
 
-/// What became of the rows; `read` is the sum of the others.
+/// The row counts of a run. `read` is the sum of the other fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) read: u64,
     pub(crate) written: u64,
-    pub(crate) held: u64,
+    pub(crate) duplicates: u64,
     pub(crate) rejected: u64,
 }
 
@@ -37,86 +37,88 @@ impl Counts {
         [
             ("lake_sink_in_total", "rows read", self.read as f64),
             ("lake_sink_written_total", "rows that became part of the lake", self.written as f64),
-            ("lake_sink_duplicate_total", "rows that were part of it already", self.held as f64),
+            ("lake_sink_duplicate_total", "rows that were part of it already", self.duplicates as f64),
             ("lake_sink_rejected_total", "rows that were put aside", self.rejected as f64),
         ]
     }
 
-    /// Tells them, aloud if rows were put aside.
-    pub(crate) fn say(&self) {
-        let Self { read, written, held, rejected } = self;
-        let said = format!("{read} in = {written} written + {held} held already + {rejected} rejected");
-        if *rejected > 0 { cli::info(said) } else { cli::verbose(said) }
+    /// Logs the counts; without `-v`, only if rows were rejected.
+    pub(crate) fn log_summary(&self) {
+        let Self { read, written, duplicates, rejected } = self;
+        let summary =
+            format!("{read} in = {written} written + {duplicates} held already + {rejected} rejected");
+        if *rejected > 0 { cli::info(summary) } else { cli::verbose(summary) }
     }
 }
 
-/// Reads all there is, and says what became of it however that ends.
+/// Loads the whole input, and reports the counts even after an error.
 pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
-    let mut run = Run {
+    let mut loader = Loader {
         job,
         lake,
         out,
         reject: args.aside.open()?,
         counts: Counts::default(),
         topics: BTreeMap::new(),
-        since: None,
+        oldest_row_at: None,
         batch: None,
         limits: WriterOptions {
             max_commit_bytes: job.roll.size.bytes,
-            max_buffered_bytes: ROWS_BYTES,
+            max_buffered_bytes: MAX_BUFFERED_BYTES,
             max_directories: 1024,
-            should_hash_last_row: !args.messages && !matches!(args.input, From::Topics(_)),
+            should_hash_last_row: !args.messages && !matches!(args.input, RowSource::Topics(_)),
         },
-        fenced: false,
-        plain: job.plain_fields(),
+        is_fenced: false,
+        plain_fields: job.plain_fields(),
     };
-    let went = match &args.input {
-        From::Input(input) => lines::all(&mut run, input, args, stop),
-        From::Topics(topics) => {
+    let result = match &args.input {
+        RowSource::Input(input) => lines::load(&mut loader, input, args, stop),
+        RowSource::Topics(topics) => {
             let topics = if topics.is_empty() { &job.topics } else { topics };
-            topics::all(&mut run, topics, args, stop)
+            topics::load(&mut loader, topics, args, stop)
         }
     };
-    let Run { mut counts, fenced, .. } = run;
-    if went.is_err() {
-        // What did not get into the lake is read again.
-        counts.read = counts.written + counts.held + counts.rejected;
+    let Loader { mut counts, is_fenced, .. } = loader;
+    if result.is_err() {
+        // Do not count uncommitted rows: the next run reads them again.
+        counts.read = counts.written + counts.duplicates + counts.rejected;
     }
-    counts.say();
-    let told = args.metrics.write(&counts.metrics());
-    match went {
-        // Another try would only push the other one out.
-        Err(error) if fenced => {
+    counts.log_summary();
+    let metrics_written = args.metrics.write(&counts.metrics());
+    match result {
+        // Not retryable: a retry would only fence the other run.
+        Err(error) if is_fenced => {
             cli::warn(error.to_string());
-            told.map(|()| Answer::No)
+            metrics_written.map(|()| Answer::No)
         }
-        went => went.and(told).map(|()| args.aside.answer(counts.rejected)),
+        result => result.and(metrics_written).map(|()| args.aside.answer(counts.rejected)),
     }
 }
 
-/// Rows that are not written yet, in all.
-const ROWS_BYTES: usize = 32 << 20;
+/// The total memory for buffered rows, shared by all partitions.
+const MAX_BUFFERED_BYTES: usize = 32 << 20;
 
-pub(crate) struct Run<'a> {
+/// Routes rows to the stream of their topic and partition, and commits the streams.
+pub(crate) struct Loader<'a> {
     pub(crate) job: &'a Job,
     pub(crate) lake: Lake,
     pub(crate) counts: Counts,
     out: &'a mut Out,
     reject: Option<RejectWriter>,
-    topics: BTreeMap<String, Topic>,
-    /// When the first row came that is not committed.
-    since: Option<Instant>,
-    /// The batch the rows are of, if a source gives batches: committed whole.
+    topics: BTreeMap<String, TopicState>,
+    /// The arrival time of the oldest uncommitted row.
+    oldest_row_at: Option<Instant>,
+    /// The name of the current `--into` batch, whose rows are committed together.
     pub(crate) batch: Option<String>,
     limits: WriterOptions,
-    /// Whether somebody else has committed what we were about to.
-    fenced: bool,
-    plain: PlainRowGuard,
+    /// Whether another run has committed the rows that this run was about to commit.
+    is_fenced: bool,
+    plain_fields: PlainRowGuard,
 }
 
 /// A topic's columns, and an open stream for each of its partitions.
 #[derive(Default)]
-struct Topic {
+struct TopicState {
     columns: Columns,
     streams: BTreeMap<String, PartitionWriter>,
 }
@@ -145,52 +147,52 @@ impl Columns {
 #[derive(Default)]
 struct SampleBuffer {
     sample: SchemaSampler,
-    rows: Vec<Waiting>,
+    rows: Vec<BufferedRow>,
     bytes: usize,
 }
 
-/// A row that waits for its columns.
-struct Waiting {
+/// A row that is buffered until the schema is inferred.
+struct BufferedRow {
     partition: String,
     offset: u64,
     number: u64,
-    whole: Vec<u8>,
-    name: String,
+    raw: Vec<u8>,
+    input_name: String,
     value: Vec<u8>,
 }
 
-/// A row.
+/// An input row, with its position and origin.
 #[derive(Clone, Copy)]
 pub(crate) struct Row<'a> {
     pub(crate) offset: u64,
-    /// Its line, or how many messages there were before it.
+    /// The line number, or the message's position in this run.
     pub(crate) number: u64,
-    /// What it came in.
-    pub(crate) whole: Whole<'a>,
+    /// The line or message that contained the row.
+    pub(crate) origin: RowOrigin<'a>,
     pub(crate) value: &'a [u8],
 }
 
 impl Row<'_> {
-    /// Returns the beginning of a message about this row.
+    /// Returns the context for an error message about this row.
     fn location(&self, topic: &str, partition: &str) -> String {
-        match &self.whole {
-            Whole::Line { name, .. } => format!("reading {name} line {}", self.number),
-            Whole::Message(_) => format!("reading topic {topic}/{partition} offset {}", self.offset),
+        match &self.origin {
+            RowOrigin::Line { name, .. } => format!("reading {name} line {}", self.number),
+            RowOrigin::Message(_) => format!("reading topic {topic}/{partition} offset {}", self.offset),
         }
     }
 }
 
-/// What a row came in.
+/// The line or message that contained a row.
 #[derive(Clone, Copy)]
-pub(crate) enum Whole<'a> {
-    /// A line of an input of that name.
+pub(crate) enum RowOrigin<'a> {
+    /// A line of the input called `name`.
     Line { bytes: &'a [u8], name: &'a str },
-    /// A message of Kafka.
+    /// A Kafka message.
     Message(&'a kafka::Message<'a>),
 }
 
-impl<'a> Whole<'a> {
-    /// As it is put aside.
+impl<'a> RowOrigin<'a> {
+    /// Returns the line, or the message as JSON, for the reject file.
     fn bytes(&self) -> Cow<'a, [u8]> {
         match self {
             Self::Line { bytes, .. } => Cow::Borrowed(bytes),
@@ -218,91 +220,98 @@ impl<'a> Whole<'a> {
     }
 }
 
-impl Run<'_> {
-    /// So many partitions share the room for rows.
-    pub(crate) fn share(&mut self, partitions: usize) {
-        self.limits.max_buffered_bytes = (ROWS_BYTES / partitions.max(1)).max(1 << 20);
+impl Loader<'_> {
+    /// Divides the memory for buffered rows among this many partitions.
+    pub(crate) fn divide_buffer(&mut self, partitions: usize) {
+        self.limits.max_buffered_bytes = (MAX_BUFFERED_BYTES / partitions.max(1)).max(1 << 20);
     }
 
-    /// How long the first row may still wait; `None` if there is none.
-    pub(crate) fn left(&self) -> Option<Duration> {
+    /// Returns the time until `--roll-age` forces a commit, or `None` if no row is uncommitted.
+    pub(crate) fn time_until_commit(&self) -> Option<Duration> {
         let age = Duration::from(self.job.roll.age);
-        self.since.map(|since| age.saturating_sub(since.elapsed()))
+        self.oldest_row_at.map(|oldest| age.saturating_sub(oldest.elapsed()))
     }
 
-    /// Commits what has waited for long enough.
-    pub(crate) fn commit_old(&mut self) -> cli::Result<()> {
-        if self.left().is_some_and(|left| left.is_zero()) { self.commit_all(Cut::Early) } else { Ok(()) }
+    /// Commits all streams if the oldest row has reached `--roll-age`.
+    pub(crate) fn commit_if_due(&mut self) -> cli::Result<()> {
+        if self.time_until_commit().is_some_and(|remaining| remaining.is_zero()) {
+            self.commit_all(CommitTrigger::Early)
+        } else {
+            Ok(())
+        }
     }
 
-    /// What came before a row that ends the run is made part of the lake.
-    pub(crate) fn whole(&mut self, taken: cli::Result<()>) -> cli::Result<()> {
-        match taken {
-            Err(error) if error.kind() == FaultKind::Invalid && !self.fenced => {
-                self.commit_all(Cut::Early).and(Err(error))
+    /// If `result` is an invalid-input error, commits the rows before the bad one. Then returns `result`.
+    pub(crate) fn commit_on_invalid(&mut self, result: cli::Result<()>) -> cli::Result<()> {
+        match result {
+            Err(error) if error.kind() == FaultKind::Invalid && !self.is_fenced => {
+                self.commit_all(CommitTrigger::Early).and(Err(error))
             }
-            taken => taken,
+            result => result,
         }
     }
 
     #[inline]
-    pub(crate) fn row(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
-        self.plain.check(row.value).map_err(|error| {
+    pub(crate) fn write_row(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
+        self.plain_fields.check(row.value).map_err(|error| {
             Error::invalid(row.location(topic, partition), error).hint(UnexpectedChangeRecord::HINT)
         })?;
-        if self.since.is_none() {
-            self.since = Some(Instant::now());
+        if self.oldest_row_at.is_none() {
+            self.oldest_row_at = Some(Instant::now());
         }
-        let Some(stream) = self.stream(topic, partition)? else { return self.sample(topic, partition, row) };
+        let Some(stream) = self.stream(topic, partition)? else {
+            return self.buffer_sample(topic, partition, row);
+        };
         match stream.push(row.offset, row.value).context("writing rows")? {
             PushOutcome::Accepted if stream.is_full() => self.commit(topic, partition),
             PushOutcome::Accepted => Ok(()),
             PushOutcome::Duplicate => {
-                self.counts.held += 1;
+                self.counts.duplicates += 1;
                 Ok(())
             }
-            PushOutcome::Invalid(_) if self.widen(topic, row.value)? => self.row(topic, partition, row),
-            PushOutcome::Invalid(bad) => self.rejected(topic, partition, &row, 0, bad),
+            PushOutcome::Invalid(_) if self.widen(topic, row.value)? => self.write_row(topic, partition, row),
+            PushOutcome::Invalid(error) => self.reject_row(topic, partition, &row, 0, error),
             PushOutcome::Full => {
                 self.commit(topic, partition)?;
-                self.row(topic, partition, row)
+                self.write_row(topic, partition, row)
             }
         }
     }
 
-    /// Gives a topic wider columns if that is all a row wants and nobody has said them. The rows so far
-    /// stay as they are.
+    /// Widens a topic's schema if that makes the row fit and `--row-schema` is not set. Earlier rows are not
+    /// rewritten. Returns whether the schema changed.
     #[cold]
     fn widen(&mut self, topic: &str, row: &[u8]) -> cli::Result<bool> {
         let Some(state) = self.topics.get(topic).filter(|_| self.job.schema.is_none()) else {
             return Ok(false);
         };
-        let named = self.job.folders.iter().filter_map(|folder| match &folder.source {
+        let partition_fields = self.job.folders.iter().filter_map(|folder| match &folder.source {
             PartitionSource::Topic => None,
             PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {
                 Some(&**field)
             }
         });
-        let named: Vec<_> = named.collect();
-        let wider = state.columns.table().and_then(|table| table.schema().widened(row, &named));
+        let partition_fields: Vec<_> = partition_fields.collect();
+        let wider = state.columns.table().and_then(|table| table.schema().widened(row, &partition_fields));
         let Some(wider) = wider else { return Ok(false) };
-        let doing = format!("writing {topic} to the lake {}", self.job.url);
-        let table = Arc::new(Table::new(wider, self.job.folders.clone()).invalid(&doing)?);
-        // The files of a commit have the same columns, except where it has to be made whole.
-        let whole = |stream: &PartitionWriter| self.batch.is_some() || stream.is_replaying();
-        let due = state.streams.iter().filter(|(_, stream)| !whole(stream));
+        let context = format!("writing {topic} to the lake {}", self.job.url);
+        let table = Arc::new(Table::new(wider, self.job.folders.clone()).invalid(&context)?);
+        // The files of a commit share one schema, except in a batch or a replayed commit, which cannot be
+        // split.
+        let is_indivisible = |stream: &PartitionWriter| self.batch.is_some() || stream.is_replaying();
+        let due = state.streams.iter().filter(|(_, stream)| !is_indivisible(stream));
         let due: Vec<_> = due.map(|(partition, _)| partition.clone()).collect();
         due.iter().try_for_each(|partition| self.commit(topic, partition))?;
         if let Some(state) = self.topics.get_mut(topic) {
             for stream in state.streams.values_mut() {
-                stream.widen(Arc::clone(&table)).context(&doing)?;
+                stream.widen(Arc::clone(&table)).context(&context)?;
             }
             state.columns = Columns::Known(table);
         }
         Ok(true)
     }
 
-    /// The stream rows of a partition go to; none while the columns are not known.
+    /// Returns the stream of a partition, opening it if needed; `None` while the columns are unknown.
     #[inline]
     pub(crate) fn stream(
         &mut self,
@@ -310,12 +319,12 @@ impl Run<'_> {
         partition: &str,
     ) -> cli::Result<Option<&mut PartitionWriter>> {
         if !self.topics.contains_key(topic) {
-            self.topics.insert(topic.to_owned(), Topic::default());
+            self.topics.insert(topic.to_owned(), TopicState::default());
         }
         let Some(state) = self.topics.get_mut(topic) else { return Ok(None) };
         if matches!(state.columns, Columns::Unchecked) {
             state.columns = Columns::Sampling(SampleBuffer::default());
-            if let Some(table) = table(self.job, &self.lake, topic, None)? {
+            if let Some(table) = resolve_table(self.job, &self.lake, topic, None)? {
                 state.columns = Columns::Known(table);
             }
         }
@@ -333,115 +342,116 @@ impl Run<'_> {
     }
 
     /// Buffers a row of a topic for which [`Self::stream`] found no columns.
-    fn sample(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
-        let Some(Topic { columns: Columns::Sampling(buffer), .. }) = self.topics.get_mut(topic) else {
+    fn buffer_sample(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
+        let Some(TopicState { columns: Columns::Sampling(buffer), .. }) = self.topics.get_mut(topic) else {
             unreachable!("a topic without a stream is being sampled");
         };
-        // What is no row is told when its turn comes.
+        // An invalid row is reported later, when the buffered rows are written.
         let _ = buffer.sample.add_row(row.value);
         buffer.bytes += row.value.len();
-        buffer.rows.push(Waiting {
+        buffer.rows.push(BufferedRow {
             partition: partition.to_owned(),
             offset: row.offset,
             number: row.number,
-            whole: row.whole.bytes().into_owned(),
-            name: row.whole.name(),
+            raw: row.origin.bytes().into_owned(),
+            input_name: row.origin.name(),
             value: row.value.to_vec(),
         });
         if buffer.rows.len() >= SAMPLE_ROWS || buffer.bytes >= SAMPLE_BYTES {
-            self.settle(topic)?;
+            self.finish_sampling(topic)?;
         }
         Ok(())
     }
 
-    /// Decides on the columns of a topic, and takes the rows that waited for that.
-    pub(crate) fn settle(&mut self, topic: &str) -> cli::Result<()> {
+    /// Infers a topic's schema from its sample, and writes the buffered rows.
+    pub(crate) fn finish_sampling(&mut self, topic: &str) -> cli::Result<()> {
         let Some(state) = self.topics.get_mut(topic) else { return Ok(()) };
         let Columns::Sampling(buffer) = &mut state.columns else { return Ok(()) };
         if buffer.rows.is_empty() {
             return Ok(());
         }
         buffer.bytes = 0;
-        let waiting = std::mem::take(&mut buffer.rows);
+        let buffered = std::mem::take(&mut buffer.rows);
         let has_fields = !buffer.sample.is_empty();
-        if has_fields && let Some(table) = table(self.job, &self.lake, topic, Some(&buffer.sample))? {
+        if has_fields && let Some(table) = resolve_table(self.job, &self.lake, topic, Some(&buffer.sample))? {
             state.columns = Columns::Known(table);
         }
-        for Waiting { partition, offset, number, whole, name, value } in waiting {
-            let whole = Whole::Line { bytes: &whole, name: &name };
-            let row = Row { offset, number, whole, value: &value };
+        for BufferedRow { partition, offset, number, raw, input_name, value } in buffered {
+            let origin = RowOrigin::Line { bytes: &raw, name: &input_name };
+            let row = Row { offset, number, origin, value: &value };
             if has_fields {
-                self.row(topic, &partition, row)?;
+                self.write_row(topic, &partition, row)?;
                 continue;
             }
-            let why = ndjson::for_each_field(row.value, |_, _| ()).err().map_or_else(
+            let reason = ndjson::for_each_field(row.value, |_, _| ()).err().map_or_else(
                 || "a row without fields, and no earlier row had any".to_owned(),
-                |broken| broken.to_string(),
+                |error| error.to_string(),
             );
-            self.rejected(topic, &partition, &row, 0, InvalidRow { field: None, reason: why })?;
+            self.reject_row(topic, &partition, &row, 0, InvalidRow { field: None, reason })?;
         }
         Ok(())
     }
 
-    /// Commits what there is, except where a commit is made again whose end has not come yet.
-    pub(crate) fn commit_all(&mut self, cut: Cut) -> cli::Result<()> {
+    /// Commits all streams. Before the end of the input, skips those that are replaying a commit and have not
+    /// reached its last offset.
+    pub(crate) fn commit_all(&mut self, trigger: CommitTrigger) -> cli::Result<()> {
         let topics: Vec<_> = self.topics.keys().cloned().collect();
         for topic in topics {
-            let settled = self.settle(&topic);
-            self.whole(settled)?;
+            let result = self.finish_sampling(&topic);
+            self.commit_on_invalid(result)?;
             let streams = self.topics.get(&topic).into_iter().flat_map(|state| &state.streams);
-            let due = streams.filter(|(_, stream)| cut == Cut::End || !stream.is_replaying());
+            let due = streams.filter(|(_, stream)| trigger == CommitTrigger::End || !stream.is_replaying());
             let due: Vec<_> = due.map(|(partition, _)| partition.clone()).collect();
             for partition in due {
                 self.commit(&topic, &partition)?;
             }
         }
-        self.since = None;
+        self.oldest_row_at = None;
         Ok(())
     }
 
-    /// Makes the rows of a partition part of the lake; those put aside are on disk before.
+    /// Commits a partition's rows to the lake, after syncing the reject file.
     fn commit(&mut self, topic: &str, partition: &str) -> cli::Result<()> {
         let stream = self.topics.get_mut(topic).and_then(|state| state.streams.get_mut(partition));
-        let anything = stream.as_ref().is_none_or(|stream| !stream.is_empty());
-        if let Some(reject) = self.reject.as_mut().filter(|_| anything) {
+        let has_rows = stream.as_ref().is_none_or(|stream| !stream.is_empty());
+        if let Some(reject) = self.reject.as_mut().filter(|_| has_rows) {
             reject.sync()?;
         }
         let Some(stream) = stream else { return Ok(()) };
         let to = stream.next_offset();
         let commit = stream.commit(&mut self.lake, to);
-        self.fenced |= matches!(commit, Err(lake::Error::Fenced { .. }));
+        self.is_fenced |= matches!(commit, Err(lake::Error::Fenced { .. }));
         let commit = commit.context(format!("committing to the lake {}", self.job.url))?;
         if let Some(commit) = commit {
             self.counts.written += commit.files.iter().map(|file| file.rows).sum::<u64>();
-            records(&commit).try_for_each(|record| self.out.emit(&record))?;
+            file_records(&commit).try_for_each(|record| self.out.emit(&record))?;
             self.out.flush()?;
         }
         Ok(())
     }
 
-    /// Puts a row aside; `bytes` is its length if it was cut.
+    /// Rejects a row. `bytes` is its original length if it was truncated.
     #[cold]
-    pub(crate) fn rejected(
+    pub(crate) fn reject_row(
         &mut self,
         topic: &str,
         partition: &str,
         row: &Row,
         bytes: u64,
-        bad: InvalidRow,
+        error: InvalidRow,
     ) -> cli::Result<()> {
         self.counts.rejected += 1;
         let Some(reject) = &mut self.reject else {
-            let field = bad.field.map(|field| format!("{field}: ")).unwrap_or_default();
-            return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", bad.reason))
+            let field = error.field.map(|field| format!("{field}: ")).unwrap_or_default();
+            return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", error.reason))
                 .hint("--reject FILE keeps such rows and continues"));
         };
-        let whole = row.whole.bytes();
+        let raw = row.origin.bytes();
         reject.write(&Reject {
-            rule: bad.field.is_some().then(|| "column".to_owned()),
-            field: bad.field,
-            error: bad.reason,
-            ..Reject::new(row.number, &whole, bytes.max(whole.len() as u64))
+            rule: error.field.is_some().then(|| "column".to_owned()),
+            field: error.field,
+            error: error.reason,
+            ..Reject::new(row.number, &raw, bytes.max(raw.len() as u64))
         })?;
         if self.stream(topic, partition)?.is_some_and(|stream| stream.must_commit_before(row.offset)) {
             self.commit(topic, partition)?;
@@ -453,40 +463,43 @@ impl Run<'_> {
     }
 }
 
-/// The columns and folders of a topic, if they are known.
-fn table(
+/// Determines a topic's schema and partitioning from the job, the lake or a sample. Returns `None` if none
+/// has a schema.
+fn resolve_table(
     job: &Job,
     lake: &Lake,
     topic: &str,
     sample: Option<&SchemaSampler>,
 ) -> cli::Result<Option<Arc<Table>>> {
-    let doing = format!("writing {topic} to the lake {}", job.url);
-    let changed = |what: &str| {
-        Err(Error::invalid(&doing, format!("its rows there have different {what}"))
+    let context = format!("writing {topic} to the lake {}", job.url);
+    let changed = |aspect: &str| {
+        Err(Error::invalid(&context, format!("its rows there have different {aspect}"))
             .hint("use --topic to write these to another topic"))
     };
     if topic.starts_with('_') {
-        let why = "its files would begin with `_`, and lake readers skip such files";
-        return Err(Error::invalid(&doing, why).hint("use --topic to write these to another topic"));
+        let reason = "its files would begin with `_`, and lake readers skip such files";
+        return Err(Error::invalid(&context, reason).hint("use --topic to write these to another topic"));
     }
     let folders: Vec<_> = job.folders.iter().map(ToString::to_string).collect();
-    let schema = match (&job.schema, lake.table_layout(topic).context(&doing)?, sample) {
-        (_, Some((_, there)), _) if there != folders => return changed("folders"),
-        // Who says them may widen them, to text as well.
-        (Some(asked), Some((there, _)), _) => match there.merged(asked) {
-            Some(both) if both.columns().iter().all(|column| asked.columns().contains(column)) => both,
+    let schema = match (&job.schema, lake.table_layout(topic).context(&context)?, sample) {
+        (_, Some((_, existing)), _) if existing != folders => return changed("folders"),
+        // An explicit schema may widen the existing columns, even to text.
+        (Some(requested), Some((existing, _)), _) => match existing.merged(requested) {
+            Some(merged) if merged.columns().iter().all(|column| requested.columns().contains(column)) => {
+                merged
+            }
             _ => return changed("columns"),
         },
-        (_, Some((there, _)), _) => there,
-        (Some(asked), None, _) => asked.clone(),
-        (None, None, Some(sample)) => sample.schema().map_err(|why| Error::invalid(&doing, why))?,
+        (_, Some((existing, _)), _) => existing,
+        (Some(requested), None, _) => requested.clone(),
+        (None, None, Some(sample)) => sample.schema().map_err(|reason| Error::invalid(&context, reason))?,
         (None, None, None) => return Ok(None),
     };
-    let table = Table::new(schema, job.folders.clone()).invalid(&doing)?;
+    let table = Table::new(schema, job.folders.clone()).invalid(&context)?;
     Ok(Some(Arc::new(table)))
 }
 
-fn records(commit: &Commit) -> impl Iterator<Item = LakeFile> {
+fn file_records(commit: &Commit) -> impl Iterator<Item = LakeFile> {
     commit.files.iter().map(|file| LakeFile {
         file: file.file.clone(),
         rows: file.rows,
@@ -499,11 +512,11 @@ fn records(commit: &Commit) -> impl Iterator<Item = LakeFile> {
     })
 }
 
-/// Why a commit is made before its files are large.
+/// The reason for a commit before the files have reached their full size.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cut {
-    /// It is time, or somebody asks to end.
+pub(crate) enum CommitTrigger {
+    /// The run reached `--roll-age`, received a signal or met a bad row.
     Early,
-    /// There is no more.
+    /// The input has ended.
     End,
 }

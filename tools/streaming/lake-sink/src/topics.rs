@@ -1,4 +1,4 @@
-//! Rows from topics: what transactions have committed, from where the lake ends.
+//! Reads committed messages from Kafka topics, starting at the offsets where the lake ends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,133 +10,143 @@ use kafka::{Consumer, Event, Isolation, TopicPartition};
 use process::StopSignal;
 
 use crate::Args;
-use crate::run::{Cut, Row, Run, Whole};
+use crate::run::{CommitTrigger, Loader, Row, RowOrigin};
 
-/// How many messages go by between two looks at the clock.
-const STRIDE: u32 = 1000;
+/// The maximum number of messages polled between two checks of the timers.
+const MAX_POLL_MESSAGES: u32 = 1000;
 
-/// A partition that is read.
-struct Part {
+/// The read position in one partition.
+struct PartitionState {
     name: String,
-    next: i64,
-    /// Where it ends, if the run does.
-    end: Option<i64>,
-    /// All there is was read, for now.
-    at_end: bool,
+    next_offset: i64,
+    /// The offset at which reading stops; `None` without `--until`.
+    end_offset: Option<i64>,
+    /// Whether no message has arrived since the last end-of-partition event.
+    is_at_eof: bool,
 }
 
-impl Part {
+impl PartitionState {
     fn is_done(&self) -> bool {
-        self.end.is_some_and(|end| self.next >= end)
+        self.end_offset.is_some_and(|end| self.next_offset >= end)
     }
 }
 
-/// Reads until a signal, or, with `--until end`, what is there now. The lake
-/// itself says where to begin: no group has to know.
-pub(crate) fn all(run: &mut Run, topics: &[String], args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
-    let doing = format!("reading {}", args.input);
-    let ended = Arc::clone(stop);
+/// Loads messages until a signal arrives or, with `--until end`, up to the current end offsets. The lake
+/// provides the start offsets, so no consumer group is needed.
+pub(crate) fn load(
+    loader: &mut Loader,
+    topics: &[String],
+    args: &Args,
+    stop: &Arc<StopSignal>,
+) -> cli::Result<()> {
+    let context = format!("reading {}", args.input);
+    let cancel = Arc::clone(stop);
     let connection =
-        args.brokers.connection(run.job.kafka.as_ref())?.with_stop_check(move || ended.is_requested());
-    let cluster = connection.cluster().map_err(told(&doing))?;
-    let mut places = Vec::new();
+        args.brokers.connection(loader.job.kafka.as_ref())?.with_stop_check(move || cancel.is_requested());
+    let cluster = connection.cluster().map_err(map_kafka_error(&context))?;
+    let mut partitions = Vec::new();
     for topic in topics {
-        places.extend(cluster.wait_for_topic(topic).map_err(told(&doing))?.topic_partitions());
+        partitions
+            .extend(cluster.wait_for_topic(topic).map_err(map_kafka_error(&context))?.topic_partitions());
     }
-    run.share(places.len());
-    let begins = cluster.start_offsets(&places).map_err(told(&doing))?;
-    let ends = if args.until.is_some() {
-        cluster.settled_end_offsets(&places)
+    loader.divide_buffer(partitions.len());
+    let start_offsets = cluster.start_offsets(&partitions).map_err(map_kafka_error(&context))?;
+    let end_offsets = if args.until.is_some() {
+        cluster.settled_end_offsets(&partitions)
     } else {
-        cluster.end_offsets(&places)
+        cluster.end_offsets(&partitions)
     };
-    let ends = ends.map_err(told(&doing))?;
-    let mut parts = BTreeMap::new();
-    for place in places {
-        let begin = begins.get(&place).copied().unwrap_or_default();
-        let name = place.partition.to_string();
-        let held = run
+    let end_offsets = end_offsets.map_err(map_kafka_error(&context))?;
+    let mut states = BTreeMap::new();
+    for partition in partitions {
+        let start_offset = start_offsets.get(&partition).copied().unwrap_or_default();
+        let name = partition.partition.to_string();
+        let stored = loader
             .lake
-            .committed_offsets(&place.topic, &name)
-            .map(|held| i64::try_from(held.to).unwrap_or(i64::MAX));
-        let end = ends.get(&place).copied();
-        if let Some((held, end)) = held.zip(end).filter(|(held, end)| end < held) {
-            let why = format!(
-                "{place} ends at offset {end}, but the lake has rows up to {held}: the topic was deleted and created again"
+            .committed_offsets(&partition.topic, &name)
+            .map(|stored| i64::try_from(stored.to).unwrap_or(i64::MAX));
+        let end = end_offsets.get(&partition).copied();
+        if let Some((stored, end)) = stored.zip(end).filter(|(stored, end)| end < stored) {
+            let reason = format!(
+                "{partition} ends at offset {end}, but the lake has rows up to {stored}: the topic was deleted and created again"
             );
-            return Err(Error::invalid(doing, why).hint("use another lake (--url), or another topic name"));
+            return Err(
+                Error::invalid(context, reason).hint("use another lake (--url), or another topic name")
+            );
         }
-        let next = match held {
-            Some(held) if held < begin && !args.accept_gap => {
-                let why = format!(
-                    "{place}: the offsets {held} to {} were deleted before they were read",
-                    begin - 1
+        let next_offset = match stored {
+            Some(stored) if stored < start_offset && !args.accept_gap => {
+                let reason = format!(
+                    "{partition}: the offsets {stored} to {} were deleted before they were read",
+                    start_offset - 1
                 );
-                return Err(Error::invalid(doing, why).hint("use --accept-gap to continue without them"));
+                return Err(Error::invalid(context, reason).hint("use --accept-gap to continue without them"));
             }
-            Some(held) => held.max(begin),
-            None => begin,
+            Some(stored) => stored.max(start_offset),
+            None => start_offset,
         };
         let end = end.filter(|_| args.until.is_some());
-        parts.insert(place, Part { name, next, end, at_end: false });
+        states.insert(partition, PartitionState { name, next_offset, end_offset: end, is_at_eof: false });
     }
-    let from =
-        parts.iter().filter(|(_, part)| !part.is_done()).map(|(place, part)| (place.clone(), part.next));
-    let consumer =
-        Consumer::assigned(&connection, None, Isolation::Committed, &from.collect()).map_err(told(&doing))?;
-    let went = through(run, &consumer, &mut parts, args, stop, &doing);
-    run.whole(went)?;
+    let from = states
+        .iter()
+        .filter(|(_, state)| !state.is_done())
+        .map(|(partition, state)| (partition.clone(), state.next_offset));
+    let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &from.collect())
+        .map_err(map_kafka_error(&context))?;
+    let result = consume(loader, &consumer, &mut states, args, stop, &context);
+    loader.commit_on_invalid(result)?;
     let interrupted = stop.is_requested();
-    run.commit_all(if interrupted { Cut::Early } else { Cut::End })?;
+    loader.commit_all(if interrupted { CommitTrigger::Early } else { CommitTrigger::End })?;
     if interrupted && (args.until.is_some() || stop.is_timed_out()) {
-        return Err(Error::unavailable(doing, format!("{}; what was read is in the lake", stop.reason())));
+        return Err(Error::unavailable(context, format!("{}; what was read is in the lake", stop.reason())));
     }
     Ok(())
 }
 
-fn through(
-    run: &mut Run,
+fn consume(
+    loader: &mut Loader,
     consumer: &Consumer,
-    parts: &mut BTreeMap<TopicPartition, Part>,
+    states: &mut BTreeMap<TopicPartition, PartitionState>,
     args: &Args,
     stop: &StopSignal,
-    doing: &str,
+    context: &str,
 ) -> cli::Result<()> {
-    let mut came = Instant::now();
+    let mut last_message_at = Instant::now();
     let mut number = 0;
-    let mut named = run.job.named(false);
-    while !stop.is_requested() && !parts.values().all(Part::is_done) {
-        let mut any = false;
-        for _ in 0..STRIDE {
-            let timeout = if any { Duration::ZERO } else { Duration::from_millis(50) };
-            match consumer.poll(timeout).map_err(told(doing))? {
+    let mut expected_fields = loader.job.expected_fields(false);
+    while !stop.is_requested() && !states.values().all(PartitionState::is_done) {
+        let mut has_messages = false;
+        for _ in 0..MAX_POLL_MESSAGES {
+            let timeout = if has_messages { Duration::ZERO } else { Duration::from_millis(50) };
+            match consumer.poll(timeout).map_err(map_kafka_error(context))? {
                 Event::Message(message) => {
-                    any = true;
+                    has_messages = true;
                     number += 1;
-                    let place = TopicPartition::new(message.topic(), message.partition());
-                    let Some(part) = parts.get_mut(&place) else { continue };
+                    let partition = TopicPartition::new(message.topic(), message.partition());
+                    let Some(state) = states.get_mut(&partition) else { continue };
                     let offset = message.offset();
-                    part.at_end = false;
-                    if let Some(end) = part.end.filter(|end| offset >= *end) {
-                        part.next = end;
+                    state.is_at_eof = false;
+                    if let Some(end) = state.end_offset.filter(|end| offset >= *end) {
+                        state.next_offset = end;
                         continue;
                     }
-                    // One that comes again is no sign that the others came.
-                    if offset < part.next {
+                    // Skip a redelivered message, so that the position never moves back.
+                    if offset < state.next_offset {
                         continue;
                     }
-                    part.next = offset + 1;
-                    run.counts.read += 1;
+                    state.next_offset = offset + 1;
+                    loader.counts.read += 1;
                     let offset = u64::try_from(offset).unwrap_or_default();
                     let value = message.value().unwrap_or_default();
-                    named.observe_row(value);
-                    let row = Row { offset, number, whole: Whole::Message(&message), value };
-                    run.row(&place.topic, &part.name, row)?;
+                    expected_fields.observe_row(value);
+                    let row = Row { offset, number, origin: RowOrigin::Message(&message), value };
+                    loader.write_row(&partition.topic, &state.name, row)?;
                 }
-                Event::PartitionEof(place, offset) => {
-                    if let Some(part) = parts.get_mut(&place) {
-                        part.at_end = true;
-                        part.next = part.next.max(offset);
+                Event::PartitionEof(partition, offset) => {
+                    if let Some(state) = states.get_mut(&partition) {
+                        state.is_at_eof = true;
+                        state.next_offset = state.next_offset.max(offset);
                     }
                     break;
                 }
@@ -144,31 +154,32 @@ fn through(
                 Event::Assigned(_) | Event::Revoked(_) => {}
             }
         }
-        named.check_sample().context(doing)?;
-        run.commit_old()?;
-        if any {
-            came = Instant::now();
+        expected_fields.check_sample().context(context)?;
+        loader.commit_if_due()?;
+        if has_messages {
+            last_message_at = Instant::now();
         }
-        let waits = |(_, part): &(&TopicPartition, &Part)| !part.at_end && !part.is_done();
-        let patience = Duration::from(args.stall_timeout);
-        if came.elapsed() > patience
-            && let Some((place, _)) = parts.iter().find(waits)
+        let expects_messages =
+            |(_, state): &(&TopicPartition, &PartitionState)| !state.is_at_eof && !state.is_done();
+        let stall_timeout = Duration::from(args.stall_timeout);
+        if last_message_at.elapsed() > stall_timeout
+            && let Some((partition, _)) = states.iter().find(expects_messages)
         {
-            let why = format!("nothing received from {place} for {} s", patience.as_secs());
-            let error = consumer.explain(kafka::Error::Other(why));
-            return Err(Error::unavailable(doing, format!("stalled: {error}")));
+            let reason = format!("nothing received from {partition} for {} s", stall_timeout.as_secs());
+            let error = consumer.explain(kafka::Error::Other(reason));
+            return Err(Error::unavailable(context, format!("stalled: {error}")));
         }
     }
-    cli::warn_missing_fields(&named);
+    cli::warn_missing_fields(&expected_fields);
     Ok(())
 }
 
-fn told(doing: &str) -> impl FnOnce(kafka::Error) -> Error {
+fn map_kafka_error(context: &str) -> impl FnOnce(kafka::Error) -> Error {
     move |error| {
-        let why = format!("{}: {error}", error.code());
+        let reason = format!("{}: {error}", error.code());
         match error.kind() {
-            FaultKind::Invalid => Error::invalid(doing, why),
-            FaultKind::Unavailable => Error::unavailable(doing, why),
+            FaultKind::Invalid => Error::invalid(context, reason),
+            FaultKind::Unavailable => Error::unavailable(context, reason),
         }
     }
 }

@@ -1,0 +1,40 @@
+//! Opens the lake's storage: a directory, or an S3 bucket with its credentials.
+
+use std::env;
+use std::sync::Arc;
+
+use aws_options::AwsConnection;
+use cli::Context;
+use lake::{Lake, S3Options, Store};
+use process::StopSignal;
+
+use crate::StorageArgs;
+
+/// Opens the lake at a URL. With `allow_damaged`, a damaged lake is opened too, for checking.
+pub(crate) fn open(
+    url: &str,
+    storage: &StorageArgs,
+    stop: &Arc<StopSignal>,
+    allow_damaged: bool,
+) -> cli::Result<Lake> {
+    let context = format!("opening the lake {url}");
+    let access = url.starts_with("s3://").then(|| storage.aws.connection("S3")).transpose()?;
+    let store =
+        Store::from_url(url, access.map(|access| s3_options(access, storage, stop))).context(&context)?;
+    if allow_damaged { Lake::open_skipping_corrupt(store) } else { Lake::open(store) }.context(context)
+}
+
+fn s3_options(access: AwsConnection, storage: &StorageArgs, stop: &Arc<StopSignal>) -> S3Options {
+    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
+    let spool = storage.spool.clone().unwrap_or_else(env::temp_dir);
+    S3Options {
+        credentials,
+        region,
+        endpoint,
+        trust,
+        spool_dir: spool,
+        request_timeout,
+        max_attempts,
+        stop: Arc::clone(stop),
+    }
+}
