@@ -1,77 +1,90 @@
-//! Rules of cleaning as processors that work on lines.
+//! Translates cleaning rules into regular expressions for NiFi's line-based processors.
 //!
-//! A row is one line of JSON, as NiFi wrote it: flat, without blanks between its
-//! parts, each column there. A quotation mark within a text has a backslash before it,
-//! so `,"name":` is found where a field begins and nowhere else. Lines are looked at and
-//! cut, never parsed and written anew: every digit stays as the database gave it.
+//! A row is one line of JSON as NiFi wrote it: flat, without whitespace between tokens, and with every column
+//! present. A quotation mark inside a string is escaped, so `,"name":` matches only at the start of a field.
+//! Lines are matched and edited, never parsed and serialized again, so numbers keep all their digits.
 
 use std::collections::BTreeMap;
 
 use nifi::{escape_regex, is_literal};
 use pipeline::clean::{FieldPath, Rule, Scalar};
 
-/// A processor's worth of cleaning.
+/// A cleaning operation that one NiFi processor performs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Work {
-    /// Lines this is found in break the rule.
+pub(crate) enum LineOperation {
+    /// Rejects the lines that match this regex.
     Reject(String),
-    /// Lines this is found in are filtered out.
+    /// Discards the lines that match this regex.
     Discard(String),
-    /// What is found becomes that.
+    /// Replaces each match of the regex with the second string.
     Replace(String, String),
 }
 
-/// A value without parts.
-const VALUE: &str = r#"(?:"[^"\\]*+(?:\\.[^"\\]*+)*+"|[^",{}\[\]]*+)"#;
+/// A regex that matches a scalar JSON value.
+const SCALAR_REGEX: &str = r#"(?:"[^"\\]*+(?:\\.[^"\\]*+)*+"|[^",{}\[\]]*+)"#;
 
-/// What a rule comes to, where NiFi can do exactly that. `columns` are those the row has now, if known.
-pub(crate) fn work(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec<Work>, String> {
+/// Translates a rule into operations, or fails if NiFi has no exact equivalent. `columns` holds the row's
+/// current columns, if they are known, and is updated.
+pub(crate) fn translate_rule(
+    rule: &Rule,
+    columns: &mut Option<Vec<String>>,
+) -> Result<Vec<LineOperation>, String> {
     match rule {
         Rule::Require(fields) => {
-            let good = |path| Ok(format!("(?!.*{}(?!(?:null|\"\")[,}}]))", key(path)?));
-            let missing: Vec<_> = fields.iter().map(good).collect::<Result<_, String>>()?;
-            Ok(vec![Work::Reject(format!("^(?:{})", missing.join("|")))])
+            let missing_regex = |path| Ok(format!("(?!.*{}(?!(?:null|\"\")[,}}]))", key_regex(path)?));
+            let missing: Vec<_> = fields.iter().map(missing_regex).collect::<Result<_, String>>()?;
+            Ok(vec![LineOperation::Reject(format!("^(?:{})", missing.join("|")))])
         }
         Rule::OneOf(fields) => {
-            let other =
-                |path: &_, values: &Vec<_>| Ok(format!("{}(?!(?:null|{})[,}}])", key(path)?, any(values)?));
-            Ok(vec![Work::Reject(either(fields, other)?)])
+            let disallowed_regex = |path: &_, values: &Vec<_>| {
+                Ok(format!("{}(?!(?:null|{})[,}}])", key_regex(path)?, values_regex(values)?))
+            };
+            Ok(vec![LineOperation::Reject(join_alternatives(fields, disallowed_regex)?)])
         }
         Rule::Discard(fields) => {
-            let one = |path: &_, values: &Vec<_>| Ok(format!("{}(?:{})[,}}]", key(path)?, any(values)?));
-            Ok(vec![Work::Discard(either(fields, one)?)])
+            let matching_regex = |path: &_, values: &Vec<_>| {
+                Ok(format!("{}(?:{})[,}}]", key_regex(path)?, values_regex(values)?))
+            };
+            Ok(vec![LineOperation::Discard(join_alternatives(fields, matching_regex)?)])
         }
         Rule::Default(fields) => fields
             .iter()
             .map(|(path, value)| {
-                Ok(Work::Replace(format!("(?<={})null(?=[,}}])", key(path)?), by(value.to_json())?))
+                Ok(LineOperation::Replace(
+                    format!("(?<={})null(?=[,}}])", key_regex(path)?),
+                    validate_replacement(value.to_json())?,
+                ))
             })
             .collect(),
-        Rule::Drop(fields) => fields.iter().map(|path| drop(path, columns)).collect(),
+        Rule::Drop(fields) => fields.iter().map(|path| drop_column(path, columns)).collect(),
         Rule::Keep(fields) => {
-            let all =
+            let current =
                 columns.clone().ok_or("the resulting columns are unknown: list the source's `columns`")?;
-            let kept: Vec<_> = fields.iter().map(top).collect::<Result<_, _>>()?;
-            let gone = all.iter().filter(|column| !kept.contains(&column.as_str()));
-            gone.map(|column| {
-                drop(&format!("/{}", column.replace('~', "~0").replace('/', "~1")).parse()?, columns)
-            })
-            .collect()
+            let retained: Vec<_> = fields.iter().map(top_level_name).collect::<Result<_, _>>()?;
+            let removed = current.iter().filter(|column| !retained.contains(&column.as_str()));
+            removed
+                .map(|column| {
+                    drop_column(
+                        &format!("/{}", column.replace('~', "~0").replace('/', "~1")).parse()?,
+                        columns,
+                    )
+                })
+                .collect()
         }
-        Rule::Rename(names) => rename(names, columns),
+        Rule::Rename(names) => rename_columns(names, columns),
         _ => Err("no NiFi processor does exactly this".into()),
     }
 }
 
-fn either<V>(
+fn join_alternatives<V>(
     fields: &BTreeMap<FieldPath, V>,
-    one: impl Fn(&FieldPath, &V) -> Result<String, String>,
+    to_regex: impl Fn(&FieldPath, &V) -> Result<String, String>,
 ) -> Result<String, String> {
-    let all: Result<Vec<_>, _> = fields.iter().map(|(path, value)| one(path, value)).collect();
-    Ok(all?.join("|"))
+    let alternatives: Result<Vec<_>, _> = fields.iter().map(|(path, value)| to_regex(path, value)).collect();
+    Ok(alternatives?.join("|"))
 }
 
-fn top(path: &FieldPath) -> Result<&str, String> {
+fn top_level_name(path: &FieldPath) -> Result<&str, String> {
     if path.rest().is_empty() {
         Ok(path.first())
     } else {
@@ -79,31 +92,31 @@ fn top(path: &FieldPath) -> Result<&str, String> {
     }
 }
 
-/// Finds where a field's value begins.
-fn key(path: &FieldPath) -> Result<String, String> {
-    Ok(format!("[{{,]{}:", escape_regex(&json(top(path)?))))
+/// Returns a regex that matches a field's key, up to the start of its value.
+fn key_regex(path: &FieldPath) -> Result<String, String> {
+    Ok(format!("[{{,]{}:", escape_regex(&json_string(top_level_name(path)?))))
 }
 
-fn json(text: &str) -> String {
+fn json_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// Finds one of these values, however a number is written.
-fn any(values: &[Scalar]) -> Result<String, String> {
-    let one = |value: &Scalar| match value {
+/// Returns a regex that matches any of `values`. An integer also matches with a zero fraction.
+fn values_regex(values: &[Scalar]) -> Result<String, String> {
+    let to_regex = |value: &Scalar| match value {
         Scalar::Int(0) => Ok("-?0(?:\\.0*)?".to_owned()),
-        // From here on a floating number has an exponent.
+        // From 10,000,000 on, NiFi writes a floating-point number with an exponent.
         Scalar::Int(number) if number.unsigned_abs() < 10_000_000 => Ok(format!("{number}(?:\\.0*)?")),
         Scalar::Int(number) => {
             Err(format!("{number}: NiFi may write numbers from 10000000 on with an exponent"))
         }
         value => Ok(escape_regex(&value.to_json())),
     };
-    Ok(values.iter().map(one).collect::<Result<Vec<_>, _>>()?.join("|"))
+    Ok(values.iter().map(to_regex).collect::<Result<Vec<_>, _>>()?.join("|"))
 }
 
-/// What is put in a found text's place: these signs mean something there.
-fn by(text: String) -> Result<String, String> {
+/// Validates a replacement string: NiFi would interpret `\`, `$` and expressions in it.
+fn validate_replacement(text: String) -> Result<String, String> {
     if is_literal(&text) && !text.contains(['\\', '$']) {
         Ok(text)
     } else {
@@ -111,49 +124,50 @@ fn by(text: String) -> Result<String, String> {
     }
 }
 
-fn drop(path: &FieldPath, columns: &mut Option<Vec<String>>) -> Result<Work, String> {
-    let name = top(path)?;
+fn drop_column(path: &FieldPath, columns: &mut Option<Vec<String>>) -> Result<LineOperation, String> {
+    let name = top_level_name(path)?;
     if let Some(columns) = columns {
         columns.retain(|column| column != name);
     }
-    let field = format!("{}:{VALUE}", escape_regex(&json(name)));
-    Ok(Work::Replace(format!("(?<=^\\{{){field},?|,{field}(?=[,}}])"), String::new()))
+    let field = format!("{}:{SCALAR_REGEX}", escape_regex(&json_string(name)));
+    Ok(LineOperation::Replace(format!("(?<=^\\{{){field},?|,{field}(?=[,}}])"), String::new()))
 }
 
-/// One after the other, so no new name may be an old one.
-fn rename(
+/// Renames columns one after the other, so a new name must not be in use yet.
+fn rename_columns(
     names: &BTreeMap<FieldPath, FieldPath>,
     columns: &mut Option<Vec<String>>,
-) -> Result<Vec<Work>, String> {
+) -> Result<Vec<LineOperation>, String> {
     let columns = columns.as_mut().ok_or("the new name may be taken: list the source's `columns`")?;
-    let mut all = Vec::new();
+    let mut operations = Vec::new();
     for (old, new) in names {
-        let (from, to) = (top(old)?, top(new)?);
+        let (from, to) = (top_level_name(old)?, top_level_name(new)?);
         if columns.iter().any(|column| column == to) {
             return Err(format!("`{to}` already exists when `{from}` is renamed to it"));
         }
         if let Some(column) = columns.iter_mut().find(|column| *column == from) {
             to.clone_into(column);
         }
-        let found = format!("(?<=[{{,]){}:", escape_regex(&json(from)));
-        all.push(Work::Replace(found, by(format!("{}:", json(to)))?));
+        let pattern = format!("(?<=[{{,]){}:", escape_regex(&json_string(from)));
+        operations
+            .push(LineOperation::Replace(pattern, validate_replacement(format!("{}:", json_string(to)))?));
     }
-    Ok(all)
+    Ok(operations)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn of(rule: &str, columns: &[&str]) -> Result<Vec<Work>, String> {
+    fn translate(rule: &str, columns: &[&str]) -> Result<Vec<LineOperation>, String> {
         let mut columns =
             (!columns.is_empty()).then(|| columns.iter().map(|&column| column.to_owned()).collect());
-        work(&pipeline::clean::parse(rule).unwrap()[0], &mut columns)
+        translate_rule(&pipeline::clean::parse(rule).unwrap()[0], &mut columns)
     }
 
     #[test]
-    fn what_nifi_does_otherwise_is_refused_with_the_reason() {
-        for (rule, why) in [
+    fn rejects_rules_without_an_exact_equivalent() {
+        for (rule, reason) in [
             ("cast: {a: int}", "no NiFi processor does exactly this"),
             ("drop: [a.b]", "they have no fields"),
             ("keep: [a]", "list the source's `columns`"),
@@ -161,23 +175,25 @@ mod tests {
             ("one_of: {a: [10000000]}", "exponent"),
             ("default: {a: \"${b}\"}", "cannot put in"),
         ] {
-            assert!(of(rule, &[]).unwrap_err().contains(why), "{rule}");
+            assert!(translate(rule, &[]).unwrap_err().contains(reason), "{rule}");
         }
-        assert!(of("rename: {a: b, b: a}", &["a", "b"]).unwrap_err().contains("already exists"));
+        assert!(translate("rename: {a: b, b: a}", &["a", "b"]).unwrap_err().contains("already exists"));
     }
 
     #[test]
-    fn no_name_of_the_document_is_code_in_a_property() {
+    fn escapes_nifi_expressions_in_names_and_values() {
         for rule in ["require: [\"${a}#{b}\"]", "discard: {\"#{a}\": [\"${b}\"]}", "drop: [\"${a\"]"] {
-            for work in of(rule, &[]).unwrap() {
-                let (Work::Reject(text) | Work::Discard(text) | Work::Replace(text, _)) = work;
+            for operation in translate(rule, &[]).unwrap() {
+                let (LineOperation::Reject(text)
+                | LineOperation::Discard(text)
+                | LineOperation::Replace(text, _)) = operation;
                 assert!(is_literal(&text), "{text}");
             }
         }
     }
 
     #[test]
-    fn to_keep_columns_is_to_drop_the_others() {
-        assert_eq!(of("keep: [b]", &["a", "b", "c"]).unwrap().len(), 2);
+    fn keep_drops_all_other_columns() {
+        assert_eq!(translate("keep: [b]", &["a", "b", "c"]).unwrap().len(), 2);
     }
 }

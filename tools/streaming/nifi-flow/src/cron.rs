@@ -1,12 +1,13 @@
-//! A line of crontab(5) as NiFi reads it: six fields, the first of them seconds.
+//! Converts a crontab(5) schedule to NiFi's format, which has six fields and starts with the seconds.
 
 const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/// The same times. Days of the week have names: NiFi has counted them from 1 and from 0.
-pub(crate) fn line(cron: &str) -> Result<String, String> {
+/// Returns the equivalent NiFi cron expression. Weekdays are written as names, because NiFi versions have
+/// numbered them both from 1 and from 0.
+pub(crate) fn to_nifi(cron: &str) -> Result<String, String> {
     let fields: Vec<_> = cron.split_whitespace().collect();
     let [minute, hour, day, month, weekday] = fields[..] else { return Err("expected five fields".into()) };
-    let days = days(weekday).ok_or("unknown day of the week")?;
+    let days = parse_weekdays(weekday).ok_or("unknown day of the week")?;
     let (day, weekday) = match (day, days.len()) {
         (day, 7) => (day, "?".to_owned()),
         ("*", _) => ("?", days.join(",")),
@@ -15,8 +16,8 @@ pub(crate) fn line(cron: &str) -> Result<String, String> {
     Ok(format!("0 {minute} {hour} {day} {month} {weekday}"))
 }
 
-fn days(field: &str) -> Option<Vec<&'static str>> {
-    let mut on = [false; 7];
+fn parse_weekdays(field: &str) -> Option<Vec<&'static str>> {
+    let mut selected = [false; 7];
     for part in field.split(',') {
         let (range, step) = part.split_once('/').unwrap_or((part, "1"));
         let step: usize = step.parse().ok().filter(|step| *step > 0)?;
@@ -27,9 +28,9 @@ fn days(field: &str) -> Option<Vec<&'static str>> {
             Some((first, last)) => (first.parse().ok()?, last.parse().ok()?),
         };
         let last: usize = last;
-        (first..=last.min(7)).step_by(step).for_each(|day: usize| on[day % 7] = true);
+        (first..=last.min(7)).step_by(step).for_each(|day: usize| selected[day % 7] = true);
     }
-    Some(DAYS.into_iter().zip(on).filter_map(|(day, on)| on.then_some(day)).collect())
+    Some(DAYS.into_iter().zip(selected).filter_map(|(day, selected)| selected.then_some(day)).collect())
 }
 
 #[cfg(test)]
@@ -37,16 +38,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_of_the_week_have_names_and_one_of_both_days_is_open() {
-        for (cron, want) in [
+    fn converts_weekdays_to_names_and_leaves_one_day_field_open() {
+        for (cron, expected) in [
             ("*/5 * * * *", "0 */5 * * * ?"),
             ("0 2 1 * *", "0 0 2 1 * ?"),
             ("0 2 * * 1-5", "0 0 2 ? * MON,TUE,WED,THU,FRI"),
             ("0 2 * * 7", "0 0 2 ? * SUN"),
             ("0 2 * * 0,*/3", "0 0 2 ? * SUN,WED,SAT"),
         ] {
-            assert_eq!(line(cron).as_deref(), Ok(want), "{cron}");
+            assert_eq!(to_nifi(cron).as_deref(), Ok(expected), "{cron}");
         }
-        assert!(line("0 2 1 * 1").is_err());
+        assert!(to_nifi("0 2 1 * 1").is_err());
     }
 }

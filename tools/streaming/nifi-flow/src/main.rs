@@ -93,16 +93,19 @@
 //! 2 invalid document or argument, something NiFi cannot do, or refused by NiFi; 3 NiFi is unavailable, or
 //! time limit reached: try again.
 
+// `flow` renders the pipeline document as a NiFi flow snapshot, with one process group from `source` for each
+// source. `Reconciler` compares it with the live flow and applies it, and `journal` records the previous
+// state for undo. `control` starts, stops and inspects an installed flow.
 mod clean;
+mod connection;
+mod control;
 mod cron;
 mod flow;
-mod kept;
+mod journal;
 mod parameters;
-mod place;
+mod reconcile;
 mod server;
-mod site;
 mod source;
-mod watch;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -113,22 +116,22 @@ use nifi::{Catalogue, Version};
 use pipeline::Pipeline;
 use serde_json::Value;
 
-use crate::parameters::Secrets;
-use crate::server::Server;
-use crate::site::Site;
+use crate::parameters::SecretSelection;
+use crate::reconcile::Reconciler;
+use crate::server::ServerArgs;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Print the flow
     Render {
         #[command(flatten)]
-        how: How,
+        render: RenderArgs,
         /// Version of NiFi
         #[arg(long, value_name = "VERSION", default_value = "2.3.0")]
         nifi: Version,
@@ -136,7 +139,7 @@ enum Verb {
     /// Validate the flow against NiFi's extensions
     Check {
         #[command(flatten)]
-        how: How,
+        render: RenderArgs,
         /// Version of NiFi
         #[arg(long, value_name = "VERSION", default_value = "2.3.0")]
         nifi: Version,
@@ -147,16 +150,16 @@ enum Verb {
     /// Show differences between NiFi and the document
     Diff {
         #[command(flatten)]
-        how: How,
+        render: RenderArgs,
         #[command(flatten)]
-        server: Server,
+        server: ServerArgs,
     },
     /// Show what would change
     Plan {
         #[command(flatten)]
-        how: How,
+        render: RenderArgs,
         #[command(flatten)]
-        server: Server,
+        server: ServerArgs,
         /// Set all secrets, even if they have a value
         #[arg(long)]
         renew_secrets: bool,
@@ -164,58 +167,58 @@ enum Verb {
     /// Apply the changes to a running NiFi
     Apply {
         #[command(flatten)]
-        how: How,
+        render: RenderArgs,
         #[command(flatten)]
-        server: Server,
+        server: ServerArgs,
         /// Set all secrets, even if they have a value
         #[arg(long)]
         renew_secrets: bool,
         /// Folder to store the previous flow in
-        #[arg(long, value_name = "DIR", default_value = KEEP)]
+        #[arg(long, value_name = "DIR", default_value = DEFAULT_JOURNAL_DIR)]
         keep: PathBuf,
     },
     /// Revert the last apply
     Undo {
         #[command(flatten)]
-        how: How,
+        render: RenderArgs,
         #[command(flatten)]
-        server: Server,
+        server: ServerArgs,
         /// Folder with the previous flow
-        #[arg(long, value_name = "DIR", default_value = KEEP)]
+        #[arg(long, value_name = "DIR", default_value = DEFAULT_JOURNAL_DIR)]
         keep: PathBuf,
     },
     /// Start the flow
-    Start(There),
+    Start(FlowArgs),
     /// Stop the flow after all rows are out
     Stop {
         #[command(flatten)]
-        there: There,
+        flow: FlowArgs,
         /// Stop at once; rows stay in NiFi's queues
         #[arg(long)]
         now: bool,
     },
     /// Run the flow once
-    Run(There),
+    Run(FlowArgs),
     /// Report problems of the flow
-    Status(There),
+    Status(FlowArgs),
 }
 
-/// Where apply keeps what it found.
-const KEEP: &str = "/var/lib/bareplane/nifi-flow";
+/// The default directory for the journals that `apply` writes and `undo` reads.
+const DEFAULT_JOURNAL_DIR: &str = "/var/lib/bareplane/nifi-flow";
 
-/// A flow that is there.
+/// The options that identify an installed flow.
 #[derive(Group)]
-struct There {
+struct FlowArgs {
     /// Name of the pipeline
     #[arg(value_name = "PIPELINE")]
     name: String,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
-/// What of the document is rendered, and how.
+/// The options that select the sources to render, and control the rendering.
 #[derive(Group)]
-pub(crate) struct How {
+pub(crate) struct RenderArgs {
     /// Pipeline document; standard input if `-`
     #[arg(long, value_name = "FILE")]
     pipeline: Input,
@@ -241,50 +244,50 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Render { how, nifi } => {
-            let flow = how.render(nifi)?;
+    match &args.command {
+        Command::Render { render: options, nifi } => {
+            let flow = options.render(nifi)?;
             let text = serde_json::to_string_pretty(&flow).invalid("writing the flow")?;
             out.write(text.as_bytes())?;
             out.write(b"\n")?;
             Ok(Answer::Yes)
         }
-        Verb::Check { how, nifi, manifests } => {
-            let flow = how.render(nifi)?;
+        Command::Check { render: options, nifi, manifests } => {
+            let flow = options.render(nifi)?;
             let catalogue = Catalogue::read(manifests).context(format!("reading {}", manifests.display()))?;
-            let (flaws, components) = nifi::check(&flow, &catalogue);
-            out.emit_findings(watch::flaws(&flaws, components))
+            let (problems, component_count) = nifi::check(&flow, &catalogue);
+            out.emit_findings(control::problems(&problems, component_count))
         }
-        Verb::Diff { how, server } => Site::open(server, how)?.diff(out),
-        Verb::Plan { how, server, renew_secrets } => {
-            Site::open(server, how)?.plan(secrets(*renew_secrets), out)
+        Command::Diff { render: options, server } => Reconciler::open(server, options)?.diff(out),
+        Command::Plan { render: options, server, renew_secrets } => {
+            Reconciler::open(server, options)?.plan(secrets_to_read(*renew_secrets), out)
         }
-        Verb::Apply { how, server, renew_secrets, keep } => {
-            Site::open(server, how)?.apply(secrets(*renew_secrets), keep, out)
+        Command::Apply { render: options, server, renew_secrets, keep } => {
+            Reconciler::open(server, options)?.apply(secrets_to_read(*renew_secrets), keep, out)
         }
-        Verb::Undo { how, server, keep } => Site::open(server, how)?.undo(keep, out),
-        Verb::Start(There { name, server }) => watch::start(server, name, out),
-        Verb::Stop { there: There { name, server }, now } => watch::stop(server, name, *now, out),
-        Verb::Run(There { name, server }) => watch::run(server, name, out),
-        Verb::Status(There { name, server }) => watch::status(server, name, out),
+        Command::Undo { render: options, server, keep } => Reconciler::open(server, options)?.undo(keep, out),
+        Command::Start(FlowArgs { name, server }) => control::start(server, name, out),
+        Command::Stop { flow: FlowArgs { name, server }, now } => control::stop(server, name, *now, out),
+        Command::Run(FlowArgs { name, server }) => control::run(server, name, out),
+        Command::Status(FlowArgs { name, server }) => control::status(server, name, out),
     }
 }
 
-fn secrets(renews: bool) -> Secrets {
-    if renews { Secrets::All } else { Secrets::Missing }
+fn secrets_to_read(should_renew: bool) -> SecretSelection {
+    if should_renew { SecretSelection::All } else { SecretSelection::Missing }
 }
 
-impl How {
-    fn pipeline(&self) -> cli::Result<Pipeline> {
+impl RenderArgs {
+    fn read_pipeline(&self) -> cli::Result<Pipeline> {
         self.pipeline.parse_document(pipeline::parse)
     }
 
     fn render(&self, version: &Version) -> cli::Result<Value> {
-        let pipeline = self.pipeline()?;
-        for pipeline::Warning { path, message: why, hint, .. } in pipeline.warnings() {
-            cli::warn_with_hint(format!("{path}: {why}"), hint);
+        let pipeline = self.read_pipeline()?;
+        for pipeline::Warning { path, message: reason, hint, .. } in pipeline.warnings() {
+            cli::warn_with_hint(format!("{path}: {reason}"), hint);
         }
         flow::render(&pipeline, self, version)
-            .map_err(|wrong| Error::invalid_all(format!("rendering {}", self.pipeline), wrong))
+            .map_err(|errors| Error::invalid_all(format!("rendering {}", self.pipeline), errors))
     }
 }

@@ -1,4 +1,4 @@
-//! The changes that a document makes to its parameter context.
+//! Computes the changes that a document makes to its NiFi parameter context.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use pipeline::Pipeline;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::place;
+use crate::connection;
 
 /// NiFi's stand-in for the value of a sensitive parameter.
 const MASK: &str = "********";
@@ -23,12 +23,12 @@ pub(crate) struct Update {
 /// Updates by the name of their parameter.
 pub(crate) type Updates = BTreeMap<String, Update>;
 
-/// Which secrets are read on this machine.
+/// Selects the secrets to read on the local host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Secrets {
-    /// Those that have no value in NiFi are still reported, with a placeholder.
+pub(crate) enum SecretSelection {
+    /// Reads no secrets. Those that have no value in NiFi are still reported, with a placeholder.
     None,
-    /// Those that have no value in NiFi.
+    /// Reads the secrets that have no value in NiFi.
     Missing,
     All,
 }
@@ -55,7 +55,7 @@ pub(crate) fn value(parameter: Option<&Value>) -> &Value {
 }
 
 /// Returns a parameter's value as plans show it.
-pub(crate) fn shown(parameter: Option<&Value>) -> Option<String> {
+pub(crate) fn display_value(parameter: Option<&Value>) -> Option<String> {
     let text = match (value(parameter).as_str(), parameter?["sensitive"] == true) {
         (None, _) => "(no value)",
         (Some(_), true) => "(secret)",
@@ -73,8 +73,8 @@ pub(crate) fn writable(parameter: &Value) -> Value {
 /// Whether nifi-flow created this parameter, by its name and description.
 pub(crate) fn is_rendered(parameter: &Value) -> bool {
     let name = parameter["name"].as_str().unwrap_or_default();
-    let database = name.rsplit_once('.').map(|(database, what)| format!("Database {database}: {what}"));
-    let kafka = name.strip_prefix("kafka.").map(|what| format!("Kafka: {what}"));
+    let database = name.rsplit_once('.').map(|(database, suffix)| format!("Database {database}: {suffix}"));
+    let kafka = name.strip_prefix("kafka.").map(|suffix| format!("Kafka: {suffix}"));
     ["drivers", "kafka.brokers"].contains(&name)
         || database.into_iter().chain(kafka).any(|description| parameter["description"] == description)
 }
@@ -82,14 +82,15 @@ pub(crate) fn is_rendered(parameter: &Value) -> bool {
 /// Whether the parameter has a value that the document does not hold, so that it could not be restored.
 pub(crate) fn holds_secret(parameter: &Value) -> bool {
     let name = parameter["name"].as_str().unwrap_or_default();
-    let is_setting = name.strip_prefix("kafka.").is_some_and(|name| place::SETTINGS.contains(&name));
+    let is_setting =
+        name.strip_prefix("kafka.").is_some_and(|name| connection::KAFKA_SECURITY_SETTINGS.contains(&name));
     !parameter["value"].is_null() && (parameter["sensitive"] == true || is_setting)
 }
 
 /// Returns the parameters of a rendered flow, by name.
 pub(crate) fn rendered<'a>(flow: &'a Value, pipeline: &Pipeline) -> BTreeMap<&'a str, &'a Value> {
     let parameters = flow["parameterContexts"][&pipeline.name]["parameters"].as_array().into_iter().flatten();
-    parameters.filter_map(|one| Some((one["name"].as_str()?, one))).collect()
+    parameters.filter_map(|parameter| Some((parameter["name"].as_str()?, parameter))).collect()
 }
 
 /// Returns the parameters that are to be created or set.
@@ -97,22 +98,23 @@ pub(crate) fn updates(
     pipeline: &Pipeline,
     flow: &Value,
     context: Option<&ParameterContext>,
-    secrets: Secrets,
+    secrets: SecretSelection,
 ) -> cli::Result<Updates> {
-    let wanted = rendered(flow, pipeline);
+    let desired = rendered(flow, pipeline);
     let live = |name: &str| context.and_then(|context| context.parameters.get(name));
     let is_needed = |name: &str| match secrets {
-        Secrets::None => false,
-        Secrets::Missing => value(live(name)).is_null(),
-        Secrets::All => true,
+        SecretSelection::None => false,
+        SecretSelection::Missing => value(live(name)).is_null(),
+        SecretSelection::All => true,
     };
-    let local = local_values(pipeline, |name| wanted.contains_key(name), is_needed)?;
+    let local = local_values(pipeline, |name| desired.contains_key(name), is_needed)?;
     let mut updates = Updates::new();
-    for (name, parameter) in wanted {
+    for (name, parameter) in desired {
         let mut after = writable(parameter);
         if let Some(value) = local.get(name) {
             after["value"] = value.as_str().into();
-        } else if secrets == Secrets::None && is_required_secret(name) && value(live(name)).is_null() {
+        } else if secrets == SecretSelection::None && is_required_secret(name) && value(live(name)).is_null()
+        {
             after["value"] = MASK.into();
         }
         let differs =
@@ -127,7 +129,8 @@ pub(crate) fn updates(
 /// Whether a flow that has this parameter cannot work without its value.
 fn is_required_secret(name: &str) -> bool {
     name == "kafka.security.protocol"
-        || name != "kafka.sasl.password" && name.rsplit_once('.').is_some_and(|(_, what)| what == "password")
+        || name != "kafka.sasl.password"
+            && name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == "password")
 }
 
 /// Reads the addresses and secrets that the document only refers to.
@@ -138,25 +141,30 @@ fn local_values(
 ) -> cli::Result<BTreeMap<String, String>> {
     let mut values = BTreeMap::new();
     for (name, database) in pipeline.databases.iter().filter(|(name, _)| is_used(&format!("{name}.url"))) {
-        if let Some(place) = place::elsewhere(&database.url) {
-            let wrong = |why| Error::invalid(format!("reading databases.{name}.url"), why);
-            let address = place::address(&cli::read_secret(&place)?).map_err(wrong)?;
-            values.extend(place::ADDRESS.into_iter().map(|what| format!("{name}.{what}")).zip(address));
+        if let Some(secret) = connection::secret_reference(&database.url) {
+            let to_error = |reason| Error::invalid(format!("reading databases.{name}.url"), reason);
+            let address = connection::address_values(&cli::read_secret(&secret)?).map_err(to_error)?;
+            values.extend(
+                connection::ADDRESS_PARAMETERS
+                    .into_iter()
+                    .map(|suffix| format!("{name}.{suffix}"))
+                    .zip(address),
+            );
         }
         let password = format!("{name}.password");
-        if let Some(place) = database.password.as_ref().filter(|_| is_needed(&password)) {
-            values.insert(password, cli::read_secret(place)?);
+        if let Some(secret) = database.password.as_ref().filter(|_| is_needed(&password)) {
+            values.insert(password, cli::read_secret(secret)?);
         }
     }
     let security = pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());
-    if let Some(place) = security.filter(|_| is_needed("kafka.security.protocol")) {
-        let wrong = |why| Error::invalid(format!("reading the settings {place}"), why);
-        values.extend(place::settings(&cli::read_secret(place)?).map_err(wrong)?);
+    if let Some(secret) = security.filter(|_| is_needed("kafka.security.protocol")) {
+        let to_error = |reason| Error::invalid(format!("reading the settings {secret}"), reason);
+        values.extend(connection::parse_kafka_security(&cli::read_secret(secret)?).map_err(to_error)?);
     }
     Ok(values)
 }
 
-/// Returns the body that makes a parameter what `after` says.
+/// Returns the request body that sets a parameter to `after`, or deletes it for `None`.
 pub(crate) fn request(name: &str, after: Option<&Value>) -> Value {
     match after {
         // NiFi deletes a parameter that has only a name.

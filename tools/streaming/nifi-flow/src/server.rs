@@ -1,4 +1,4 @@
-//! The options that locate a NiFi.
+//! The command-line options for connecting to NiFi.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -8,9 +8,9 @@ use cli::{Context, Error};
 use http_client::{Identity, Token, Trust};
 use nifi::Api;
 
-/// Where it is, and who we are there.
+/// The URL of NiFi, the credentials, and the parent process group.
 #[derive(Group)]
-pub(crate) struct Server {
+pub(crate) struct ServerArgs {
     /// URL of NiFi, with scheme and port
     #[arg(long, value_name = "URL")]
     url: String,
@@ -27,24 +27,24 @@ pub(crate) struct Server {
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Parent process group of the flow [default: the root group]
-    #[arg(long, visible_alias = "within", value_name = "ID", value_parser = id)]
+    #[arg(long, visible_alias = "within", value_name = "ID", value_parser = parse_group_id)]
     pub(crate) parent_group: Option<String>,
     /// Time limit
     #[arg(long, value_name = "TIME", default_value = "5m")]
     timeout: cli::Duration,
 }
 
-fn id(text: &str) -> Result<String, &'static str> {
+fn parse_group_id(text: &str) -> Result<String, &'static str> {
     let is_id = text.len() == 36 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
     if is_id { Ok(text.to_owned()) } else { Err("not an identifier of NiFi, 36 digits and hyphens") }
 }
 
-impl Server {
+impl ServerArgs {
     pub(crate) fn url(&self) -> cli::Result<String> {
         Ok(cli::parse_url_option(&self.url)?.trim_end_matches('/').to_owned())
     }
 
-    pub(crate) fn api(&self) -> cli::Result<Api> {
+    pub(crate) fn connect(&self) -> cli::Result<Api> {
         let url = self.url()?;
         let trust =
             self.ca_file.as_deref().map(Trust::ca_file).transpose().context("reading certificates")?;
@@ -64,18 +64,18 @@ impl Server {
         Ok(Api::new(client, &url, Instant::now() + *self.timeout))
     }
 
-    /// The API, and the group of this name.
-    pub(crate) fn group(&self, name: &str) -> cli::Result<(Api, String)> {
-        let api = self.api()?;
-        let (_, group) = api.find_group(self.parent_group.as_deref(), name).context(self.asking())?;
+    /// Returns an API client and the ID of the process group with this name.
+    pub(crate) fn connect_to_group(&self, name: &str) -> cli::Result<(Api, String)> {
+        let api = self.connect()?;
+        let (_, group) = api.find_group(self.parent_group.as_deref(), name).context(self.error_context())?;
         let missing = || {
-            Error::invalid(self.asking(), format!("it has no group {name}"))
+            Error::invalid(self.error_context(), format!("it has no group {name}"))
                 .hint("nifi-flow apply creates it")
         };
         Ok((api, group.ok_or_else(missing)?))
     }
 
-    pub(crate) fn asking(&self) -> String {
+    pub(crate) fn error_context(&self) -> String {
         format!("asking {}", self.url)
     }
 }

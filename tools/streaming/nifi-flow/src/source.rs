@@ -1,43 +1,44 @@
-//! The processors of one source: read, clean, publish.
+//! Renders the processors that read, clean and publish one source.
 
 use nifi::component_type::{self, ComponentType};
 use nifi::{Connectable, ProcessGroup, Processor, Schedule, is_literal};
 use pipeline::clean::Rule;
 use pipeline::{Mode, Pipeline, Source};
 
-use crate::How;
-use crate::clean::{Work, work};
-use crate::place::Maker;
+use crate::RenderArgs;
+use crate::clean::{LineOperation, translate_rule};
+use crate::connection::DatabaseKind;
 
-/// The services all sources share.
+/// The IDs of the controller services that all sources share.
 pub(crate) struct Services {
-    pub(crate) rows: String,
+    pub(crate) record_writer: String,
     pub(crate) kafka: String,
 }
 
-/// Distances on the canvas, in pixels: a processor is 350 wide and 130 high.
-const DOWN: i32 = 216;
-const RIGHT: i32 = 560;
+/// The vertical and horizontal spacing on the canvas, in pixels. A processor is 350 wide and 130 high.
+const ROW_SPACING: i32 = 216;
+const COLUMN_SPACING: i32 = 560;
 
-/// How many rows are a file.
-const ROWS: &str = "10000";
+/// The maximum number of rows in a `FlowFile`.
+const ROWS_PER_FLOW_FILE: &str = "10000";
 
-/// How often a table is read that nobody says a time for: once, whenever the flow is started.
-const NEVER_MS: u64 = 1000 * 86_400_000;
+/// The run interval for a source without a schedule: so long that the table is read only once each time the
+/// flow starts.
+const RUN_ONCE_INTERVAL_MS: u64 = 1000 * 86_400_000;
 
-/// A column of processors that grows downwards.
-struct Column<'a> {
+/// Builds a chain of connected processors, laid out from top to bottom.
+struct ProcessorChain<'a> {
     group: &'a mut ProcessGroup,
-    down: i32,
+    next_y: i32,
     last: Option<(Connectable, &'static str)>,
-    /// Where files wait that nothing could be done with.
-    stuck: Connectable,
+    /// The funnel in front of which failed `FlowFile`s queue up.
+    failure_funnel: Connectable,
     /// Relationships that lead to rejected rows.
     rejects: Vec<(Connectable, String)>,
 }
 
-/// A processor, without what the column knows.
-fn plain<'a>(
+/// Returns a processor with default settings. The chain sets its position and retries.
+fn new_processor<'a>(
     kind: &'static ComponentType,
     name: &'a str,
     properties: Vec<(&'static str, String)>,
@@ -55,143 +56,160 @@ fn plain<'a>(
     }
 }
 
-impl Column<'_> {
-    /// Adds a processor below the last one. `on` leads on; `stuck` has what nothing can be done with.
-    fn add<'a>(&mut self, mut it: Processor<'a>, on: &'static str, stuck: &'a [&'a str]) -> Connectable {
-        it.position = (0, self.down);
-        it.retried = stuck;
-        self.down += DOWN;
-        let node = self.group.add_processor(it);
+impl ProcessorChain<'_> {
+    /// Adds a processor below the last one and connects them. The relationship `output` feeds the next
+    /// processor; `failures` are retried, and then routed to the failure funnel.
+    fn push<'a>(
+        &mut self,
+        mut processor: Processor<'a>,
+        output: &'static str,
+        failures: &'a [&'a str],
+    ) -> Connectable {
+        processor.position = (0, self.next_y);
+        processor.retried = failures;
+        self.next_y += ROW_SPACING;
+        let node = self.group.add_processor(processor);
         if let Some((last, relationship)) = &self.last {
             self.group.connect(last, &[relationship], &node);
         }
-        if !stuck.is_empty() {
-            self.group.connect(&node, stuck, &self.stuck);
+        if !failures.is_empty() {
+            self.group.connect(&node, failures, &self.failure_funnel);
         }
-        self.last = Some((node.clone(), on));
+        self.last = Some((node.clone(), output));
         node
     }
 }
 
-/// Fills a source's group; or all reasons why not.
-pub(crate) fn fill(
+/// Adds the processors of a source to its group, or returns all the reasons why NiFi cannot run it.
+pub(crate) fn add_processors(
     group: &mut ProcessGroup,
     pipeline: &Pipeline,
     source: &Source,
-    how: &How,
+    options: &RenderArgs,
     services: &Services,
-    database: &str,
+    pool_id: &str,
 ) -> Result<(), Vec<String>> {
-    let maker = crate::flow::maker(pipeline, source).map_err(|why| vec![why])?;
-    let stuck = group.add_funnel("stuck", (-RIGHT / 2, DOWN));
-    let mut column = Column { group, down: 0, last: None, stuck, rejects: vec![] };
-    let mut wrong = Vec::new();
-    let read = match source.mode {
-        Mode::Cdc => follow(source, maker),
-        _ => read(pipeline, source, how, services, maker, database),
+    let db_kind = crate::flow::database_kind(pipeline, source).map_err(|reason| vec![reason])?;
+    let failure_funnel = group.add_funnel("stuck", (-COLUMN_SPACING / 2, ROW_SPACING));
+    let mut chain = ProcessorChain { group, next_y: 0, last: None, failure_funnel, rejects: vec![] };
+    let mut errors = Vec::new();
+    let reader = match source.mode {
+        Mode::Cdc => binlog_reader(source, db_kind),
+        _ => table_reader(pipeline, source, options, services, db_kind, pool_id),
     };
-    match read {
-        Ok(it) => drop(column.add(it, "success", &[])),
-        Err(more) => wrong.extend(more),
+    match reader {
+        Ok(processor) => drop(chain.push(processor, "success", &[])),
+        Err(reader_errors) => errors.extend(reader_errors),
     }
-    match &how.record_clean {
+    match &options.record_clean {
         Some(command) if !source.clean.is_empty() || pipeline.topics[&source.to].schema.is_some() => {
-            command_cleans(&mut column, pipeline, source, command, how);
+            add_record_clean(&mut chain, pipeline, source, command, options);
         }
-        _ => wrong.extend(processors_clean(&mut column, pipeline, source)),
+        _ => errors.extend(add_cleaning_processors(&mut chain, pipeline, source)),
     }
     let key = &pipeline.topics[&source.to].key;
     if key.len() > 1 || key.iter().any(|key| !is_literal(key)) {
-        wrong.push(format!("topics.{}.key: in NiFi a key is one field, without `${{` and `#{{`", source.to));
+        errors.push(format!("topics.{}.key: in NiFi a key is one field, without `${{` and `#{{`", source.to));
     }
-    if !wrong.is_empty() {
-        return Err(wrong);
+    if !errors.is_empty() {
+        return Err(errors);
     }
-    let name = format!("{}.{}.", pipeline.name, source.name);
-    publish(&mut column, services, &source.to, key.first().filter(|_| source.mode != Mode::Cdc), &name);
-    rejects(column, services, &source.to, &name);
+    let txn_prefix = format!("{}.{}.", pipeline.name, source.name);
+    add_publisher(
+        &mut chain,
+        services,
+        &source.to,
+        key.first().filter(|_| source.mode != Mode::Cdc),
+        &txn_prefix,
+    );
+    add_reject_publisher(chain, services, &source.to, &txn_prefix);
     Ok(())
 }
 
-/// Whether all rows of a reading are one file: what removes duplicates has to see them together.
-fn whole(source: &Source, how: &How) -> bool {
-    how.record_clean.is_some() && source.clean.iter().any(|rule| matches!(rule, Rule::Dedupe(_)))
+/// Whether all rows of a query must be in one `FlowFile`, because deduplication has to see them together.
+fn needs_single_flow_file(source: &Source, options: &RenderArgs) -> bool {
+    options.record_clean.is_some() && source.clean.iter().any(|rule| matches!(rule, Rule::Dedupe(_)))
 }
 
-fn read(
+fn table_reader(
     pipeline: &Pipeline,
     source: &Source,
-    how: &How,
+    options: &RenderArgs,
     services: &Services,
-    maker: Maker,
-    database: &str,
+    db_kind: DatabaseKind,
+    pool_id: &str,
 ) -> Result<Processor<'static>, Vec<String>> {
-    let mut wrong = Vec::new();
-    if source.cursor.len() > 1 && !how.first_column {
-        wrong.push(
+    let mut errors = Vec::new();
+    if source.cursor.len() > 1 && !options.first_column {
+        errors.push(
             "cursor: NiFi compares each column by itself and would miss rows; use one column, or accept that with --first-column"
                 .to_owned(),
         );
     }
-    if source.overlap.ms > 0 && !how.first_column {
-        wrong.push("overlap: NiFi continues strictly after the last row; leave it out, or accept that with --first-column".to_owned());
+    if source.overlap.ms > 0 && !options.first_column {
+        errors.push("overlap: NiFi continues strictly after the last row; leave it out, or accept that with --first-column".to_owned());
     }
-    let mut sql = |names: Vec<&str>, between: &str| {
-        let quoted: Result<Vec<_>, _> = names.into_iter().map(|name| maker.quoted(name)).collect();
+    let mut quote_all = |names: Vec<&str>, separator: &str| {
+        let quoted: Result<Vec<_>, _> =
+            names.into_iter().map(|name| db_kind.quote_identifier(name)).collect();
         quoted.map_or_else(
-            |why| {
-                wrong.push(why);
+            |reason| {
+                errors.push(reason);
                 String::new()
             },
-            |names| names.join(between),
+            |names| names.join(separator),
         )
     };
     let table = match source.table.split_once('.') {
-        Some((schema, table)) if maker != Maker::Sqlite => vec![schema, table],
+        Some((schema, table)) if db_kind != DatabaseKind::Sqlite => vec![schema, table],
         _ => vec![source.table.as_str()],
     };
     let mut properties = vec![
-        ("Database Connection Pooling Service", database.to_owned()),
-        ("Database Type", maker.name().to_owned()),
-        ("Table Name", sql(table, ".")),
-        ("Record Writer", services.rows.clone()),
-        ("Fetch Size", ROWS.to_owned()),
-        ("Max Rows Per Flow File", if whole(source, how) { "0" } else { ROWS }.to_owned()),
+        ("Database Connection Pooling Service", pool_id.to_owned()),
+        ("Database Type", db_kind.nifi_name().to_owned()),
+        ("Table Name", quote_all(table, ".")),
+        ("Record Writer", services.record_writer.clone()),
+        ("Fetch Size", ROWS_PER_FLOW_FILE.to_owned()),
+        (
+            "Max Rows Per Flow File",
+            if needs_single_flow_file(source, options) { "0" } else { ROWS_PER_FLOW_FILE }.to_owned(),
+        ),
         ("Use Avro Logical Types", "true".to_owned()),
     ];
     if !source.columns.is_empty() {
-        properties.push(("Columns to Return", sql(source.columns.iter().map(String::as_str).collect(), ",")));
+        properties
+            .push(("Columns to Return", quote_all(source.columns.iter().map(String::as_str).collect(), ",")));
     }
     if let Some(first) = source.cursor.first() {
-        properties.push(("Maximum-value Columns", sql(vec![first], ",")));
+        properties.push(("Maximum-value Columns", quote_all(vec![first], ",")));
     }
-    if maker == Maker::Postgres {
-        // Otherwise its driver holds the whole table in memory.
+    if db_kind == DatabaseKind::Postgres {
+        // With auto-commit, the PostgreSQL driver holds the whole table in memory.
         properties.push(("Set Auto Commit", "false".to_owned()));
     }
     let schedule = match (&source.every, &pipeline.schedule) {
         (Some(every), _) => Ok(Schedule::Every(every.ms)),
-        (None, Some(schedule)) => crate::cron::line(&schedule.cron).map(Schedule::Cron),
-        (None, None) => Ok(Schedule::Every(NEVER_MS)),
+        (None, Some(schedule)) => crate::cron::to_nifi(&schedule.cron).map(Schedule::Cron),
+        (None, None) => Ok(Schedule::Every(RUN_ONCE_INTERVAL_MS)),
     };
     match schedule {
-        Ok(schedule) if wrong.is_empty() => Ok(Processor {
+        Ok(schedule) if errors.is_empty() => Ok(Processor {
             schedule,
             primary_node_only: true,
-            ..plain(&component_type::QUERY_DATABASE_TABLE_RECORD, "Read", properties)
+            ..new_processor(&component_type::QUERY_DATABASE_TABLE_RECORD, "Read", properties)
         }),
-        Ok(_) => Err(wrong),
-        Err(why) => {
-            wrong.push(format!("schedule.cron: {why}"));
-            Err(wrong)
+        Ok(_) => Err(errors),
+        Err(reason) => {
+            errors.push(format!("schedule.cron: {reason}"));
+            Err(errors)
         }
     }
 }
 
-fn follow(source: &Source, maker: Maker) -> Result<Processor<'static>, Vec<String>> {
-    if maker != Maker::Mysql {
-        let why = "mode: NiFi only captures changes of MySQL; use db-extract(1) for this source, and name the others with --step";
-        return Err(vec![why.to_owned()]);
+fn binlog_reader(source: &Source, db_kind: DatabaseKind) -> Result<Processor<'static>, Vec<String>> {
+    if db_kind != DatabaseKind::Mysql {
+        let reason = "mode: NiFi only captures changes of MySQL; use db-extract(1) for this source, and name the others with --step";
+        return Err(vec![reason.to_owned()]);
     }
     if !source.clean.is_empty() {
         return Err(vec!["clean: NiFi writes changes in its own format, not as rows".to_owned()]);
@@ -200,7 +218,7 @@ fn follow(source: &Source, maker: Maker) -> Result<Processor<'static>, Vec<Strin
     let name = &source.from;
     let mut properties = vec![
         ("MySQL Nodes", format!("#{{{name}.nodes}}")),
-        ("MySQL Driver Class Name", maker.driver().to_owned()),
+        ("MySQL Driver Class Name", db_kind.driver_class().to_owned()),
         ("MySQL Driver Locations", "#{drivers}".to_owned()),
         ("Username", format!("#{{{name}.user}}")),
         ("Table Name Pattern", nifi::escape_regex(table)),
@@ -213,79 +231,94 @@ fn follow(source: &Source, maker: Maker) -> Result<Processor<'static>, Vec<Strin
     }
     Ok(Processor {
         primary_node_only: true,
-        ..plain(&component_type::CAPTURE_CHANGE_MYSQL, "Follow", properties)
+        ..new_processor(&component_type::CAPTURE_CHANGE_MYSQL, "Follow", properties)
     })
 }
 
-/// One processor a rule; what none can do exactly is told by name.
-fn processors_clean(column: &mut Column, pipeline: &Pipeline, source: &Source) -> Vec<String> {
+/// Adds the processors for each cleaning rule. Returns an error for each rule that NiFi cannot run exactly.
+fn add_cleaning_processors(chain: &mut ProcessorChain, pipeline: &Pipeline, source: &Source) -> Vec<String> {
     let mut columns = (!source.columns.is_empty()).then(|| source.columns.clone());
-    let mut wrong = Vec::new();
-    for (at, rule) in source.clean.iter().enumerate() {
-        let works = work(rule, &mut columns).unwrap_or_else(|why| {
-            wrong.push(format!("clean[{at}].{}: {why}", rule.name()));
+    let mut errors = Vec::new();
+    for (index, rule) in source.clean.iter().enumerate() {
+        let operations = translate_rule(rule, &mut columns).unwrap_or_else(|reason| {
+            errors.push(format!("clean[{index}].{}: {reason}", rule.name()));
             vec![]
         });
-        for (part, work) in works.into_iter().enumerate() {
-            let part = if part == 0 { String::new() } else { format!(" ({})", part + 1) };
-            let name = format!("Clean {}: {}{part}", at + 1, rule.name());
-            one_cleans(column, &name, format!("clean[{at}].{}", rule.name()), work);
+        for (position, operation) in operations.into_iter().enumerate() {
+            let suffix = if position == 0 { String::new() } else { format!(" ({})", position + 1) };
+            let name = format!("Clean {}: {}{suffix}", index + 1, rule.name());
+            add_line_operation(chain, &name, format!("clean[{index}].{}", rule.name()), operation);
         }
     }
     if pipeline.topics[&source.to].schema.is_some() {
-        wrong.push(format!("topics.{}.schema: no processor does exactly this", source.to));
+        errors.push(format!("topics.{}.schema: no processor does exactly this", source.to));
     }
-    wrong
+    errors
 }
 
-/// How lines are told apart. The first two are so by themselves, but have to be said: a flow that is
-/// replaced gets null for what is left out. `RouteText` 2.3 loses its own relationships by the one, and
-/// stumbles over the other.
-fn matching(how: &str) -> Vec<(&'static str, String)> {
+/// Returns the properties of a `RouteText` processor. The first two are defaults, but must be explicit,
+/// because replacing a flow sets omitted properties to null. `RouteText` 2.3 then loses its dynamic
+/// relationships (routing strategy) and fails (ignore case).
+fn route_text_properties(strategy: &str) -> Vec<(&'static str, String)> {
     vec![
         ("Routing Strategy", "Route to each matching Property Name".to_owned()),
         ("Ignore Case", "false".to_owned()),
-        ("Matching Strategy", how.to_owned()),
+        ("Matching Strategy", strategy.to_owned()),
         ("Ignore Leading/Trailing Whitespace", "false".to_owned()),
     ]
 }
 
-fn one_cleans(column: &mut Column, name: &str, reason: String, work: Work) {
-    let route = |regex: String, ends: &'static [&'static str]| Processor {
+fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, operation: LineOperation) {
+    let route = |regex: String, terminated: &'static [&'static str]| Processor {
         dynamic_properties: vec![(reason.clone(), regex)],
-        auto_terminated: ends,
-        ..plain(&component_type::ROUTE_TEXT, name, matching("Contains Regular Expression"))
+        auto_terminated: terminated,
+        ..new_processor(
+            &component_type::ROUTE_TEXT,
+            name,
+            route_text_properties("Contains Regular Expression"),
+        )
     };
-    match work {
-        Work::Reject(regex) => {
-            let node = column.add(route(regex, &["original"]), "unmatched", &[]);
-            column.rejects.push((node, reason));
+    match operation {
+        LineOperation::Reject(regex) => {
+            let node = chain.push(route(regex, &["original"]), "unmatched", &[]);
+            chain.rejects.push((node, reason));
         }
-        Work::Discard(regex) => {
-            let ends = ["original", reason.as_str()];
-            let it = Processor { auto_terminated: &ends, ..route(regex, &[]) };
-            column.add(it, "unmatched", &[]);
+        LineOperation::Discard(regex) => {
+            let terminated = ["original", reason.as_str()];
+            let processor = Processor { auto_terminated: &terminated, ..route(regex, &[]) };
+            chain.push(processor, "unmatched", &[]);
         }
-        Work::Replace(regex, by) => {
+        LineOperation::Replace(regex, replacement) => {
             let properties = vec![
                 ("Regular Expression", regex),
-                ("Replacement Value", by),
+                ("Replacement Value", replacement),
                 ("Maximum Buffer Size", "16 MB".to_owned()),
             ];
-            column.add(plain(&component_type::REPLACE_TEXT, name, properties), "success", &["failure"]);
+            chain.push(
+                new_processor(&component_type::REPLACE_TEXT, name, properties),
+                "success",
+                &["failure"],
+            );
         }
     }
 }
 
-/// Gives rows to record-clean, and once more for the rejected ones: a command has one output here.
-fn command_cleans(column: &mut Column, pipeline: &Pipeline, source: &Source, command: &str, how: &How) {
-    let document = how.document(pipeline);
-    let shell = |line: &str| {
-        let words = ["-c", line, "sh", command, "--pipeline", &document, "--step", &source.name];
-        words
+/// Adds processors that run record-clean twice, for the clean rows and for the rejected ones, because NiFi
+/// captures only one output of a command.
+fn add_record_clean(
+    chain: &mut ProcessorChain,
+    pipeline: &Pipeline,
+    source: &Source,
+    command: &str,
+    options: &RenderArgs,
+) {
+    let document = options.document_path(pipeline);
+    let shell_arguments = |script: &str| {
+        let arguments = ["-c", script, "sh", command, "--pipeline", &document, "--step", &source.name];
+        arguments
             .iter()
             .enumerate()
-            .map(|(at, word)| (format!("command.argument.{at}"), (*word).to_owned()))
+            .map(|(index, argument)| (format!("command.argument.{index}"), (*argument).to_owned()))
             .collect()
     };
     let properties = || {
@@ -295,111 +328,129 @@ fn command_cleans(column: &mut Column, pipeline: &Pipeline, source: &Source, com
         ]
     };
     let clean = Processor {
-        dynamic_properties: shell("exec \"$@\" --reject /dev/null"),
-        ..plain(&component_type::EXECUTE_STREAM_COMMAND, "Clean", properties())
+        dynamic_properties: shell_arguments("exec \"$@\" --reject /dev/null"),
+        ..new_processor(&component_type::EXECUTE_STREAM_COMMAND, "Clean", properties())
     };
-    let clean = column.add(clean, "output stream", &["nonzero status"]);
+    let clean = chain.push(clean, "output stream", &["nonzero status"]);
     let rejected = Processor {
-        dynamic_properties: shell("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
+        dynamic_properties: shell_arguments("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
         auto_terminated: &["original"],
-        position: (RIGHT, column.down - DOWN),
+        position: (COLUMN_SPACING, chain.next_y - ROW_SPACING),
         retried: &["nonzero status"],
-        ..plain(&component_type::EXECUTE_STREAM_COMMAND, "Find rejected rows", properties())
+        ..new_processor(&component_type::EXECUTE_STREAM_COMMAND, "Find rejected rows", properties())
     };
-    let rejected = column.group.add_processor(rejected);
-    column.group.connect(&clean, &["original"], &rejected);
-    column.group.connect(&rejected, &["nonzero status"], &column.stuck);
-    // A file without a line is no message.
-    let lines = |name, relationship: &str, at| Processor {
+    let rejected = chain.group.add_processor(rejected);
+    chain.group.connect(&clean, &["original"], &rejected);
+    chain.group.connect(&rejected, &["nonzero status"], &chain.failure_funnel);
+    // Filter out empty `FlowFile`s, so that they are not published as messages.
+    let non_empty_filter = |name, relationship: &str, position| Processor {
         dynamic_properties: vec![(relationship.to_owned(), "{".to_owned())],
         auto_terminated: &["original", "unmatched"],
-        position: at,
-        ..plain(&component_type::ROUTE_TEXT, name, matching("Starts With"))
+        position,
+        ..new_processor(&component_type::ROUTE_TEXT, name, route_text_properties("Starts With"))
     };
-    column.add(lines("Clean rows", "rows", (0, 0)), "rows", &[]);
-    if whole(source, how) {
-        let parts = plain(&component_type::SPLIT_TEXT, "Parts", vec![("Line Split Count", ROWS.to_owned())]);
-        column.add(Processor { auto_terminated: &["original"], ..parts }, "splits", &["failure"]);
+    chain.push(non_empty_filter("Clean rows", "rows", (0, 0)), "rows", &[]);
+    if needs_single_flow_file(source, options) {
+        let split = new_processor(
+            &component_type::SPLIT_TEXT,
+            "Parts",
+            vec![("Line Split Count", ROWS_PER_FLOW_FILE.to_owned())],
+        );
+        chain.push(Processor { auto_terminated: &["original"], ..split }, "splits", &["failure"]);
     }
-    let some =
-        column.group.add_processor(lines("Rejected rows", "record-clean", (RIGHT, column.down - DOWN)));
-    column.group.connect(&rejected, &["output stream"], &some);
-    column.rejects.push((some, "record-clean".to_owned()));
+    let rejected_rows = chain.group.add_processor(non_empty_filter(
+        "Rejected rows",
+        "record-clean",
+        (COLUMN_SPACING, chain.next_y - ROW_SPACING),
+    ));
+    chain.group.connect(&rejected, &["output stream"], &rejected_rows);
+    chain.rejects.push((rejected_rows, "record-clean".to_owned()));
 }
 
-fn publish(column: &mut Column, services: &Services, topic: &str, key: Option<&String>, prefix: &str) {
-    let mut properties = publisher(services, topic, prefix);
+fn add_publisher(
+    chain: &mut ProcessorChain,
+    services: &Services,
+    topic: &str,
+    key: Option<&String>,
+    txn_prefix: &str,
+) {
+    let mut properties = publisher_properties(services, topic, txn_prefix);
     match key {
-        // A message with a key of its own is a file of its own.
+        // The message key is a `FlowFile` attribute, so each keyed message needs its own `FlowFile`.
         Some(key) => {
-            let split =
-                plain(&component_type::SPLIT_TEXT, "Split", vec![("Line Split Count", "1".to_owned())]);
-            column.add(Processor { auto_terminated: &["original"], ..split }, "splits", &["failure"]);
+            let split = new_processor(
+                &component_type::SPLIT_TEXT,
+                "Split",
+                vec![("Line Split Count", "1".to_owned())],
+            );
+            chain.push(Processor { auto_terminated: &["original"], ..split }, "splits", &["failure"]);
             let path: String = key
                 .chars()
                 .flat_map(|c| if matches!(c, '\'' | '\\') { vec!['\\', c] } else { vec![c] })
                 .collect();
-            let find = Processor {
+            let extract_key = Processor {
                 dynamic_properties: vec![("kafka.key".to_owned(), format!("$['{path}']"))],
-                ..plain(
+                ..new_processor(
                     &component_type::EVALUATE_JSON_PATH,
                     "Key",
                     vec![("Destination", "flowfile-attribute".to_owned())],
                 )
             };
-            column.add(find, "matched", &["failure", "unmatched"]);
+            chain.push(extract_key, "matched", &["failure", "unmatched"]);
         }
         None => properties.push(("Message Demarcator", "\n".to_owned())),
     }
-    let it = Processor {
+    let publisher = Processor {
         auto_terminated: &["success"],
-        ..plain(&component_type::PUBLISH_KAFKA, "Publish", properties)
+        ..new_processor(&component_type::PUBLISH_KAFKA, "Publish", properties)
     };
-    column.add(it, "success", &["failure"]);
+    chain.push(publisher, "success", &["failure"]);
 }
 
-/// A file that cannot be sent goes back to its queue: order is kept, and nothing lost.
-fn publisher(services: &Services, topic: &str, prefix: &str) -> Vec<(&'static str, String)> {
+/// Returns the properties of a Kafka publisher. A `FlowFile` that cannot be sent is rolled back to its queue,
+/// which keeps the order and loses nothing.
+fn publisher_properties(services: &Services, topic: &str, txn_prefix: &str) -> Vec<(&'static str, String)> {
     vec![
         ("Kafka Connection Service", services.kafka.clone()),
         ("Topic Name", topic.to_owned()),
         ("Failure Strategy", "Rollback".to_owned()),
-        ("Transactional ID Prefix", prefix.to_owned()),
+        ("Transactional ID Prefix", txn_prefix.to_owned()),
     ]
 }
 
-/// Rejected rows go to the topic's own of them, the reason in the header `error`.
-fn rejects(column: Column, services: &Services, topic: &str, prefix: &str) {
-    let Column { group, stuck, rejects, .. } = column;
+/// Adds the processors that publish rejected rows to `TOPIC.reject`, with the reason in the header `error`.
+fn add_reject_publisher(chain: ProcessorChain, services: &Services, topic: &str, txn_prefix: &str) {
+    let ProcessorChain { group, failure_funnel, rejects, .. } = chain;
     if rejects.is_empty() {
         return;
     }
-    let name = Processor {
-        position: (RIGHT, 3 * DOWN),
+    let set_reason = Processor {
+        position: (COLUMN_SPACING, 3 * ROW_SPACING),
         dynamic_properties: vec![("error".to_owned(), "${RouteText.Route}".to_owned())],
-        // Said for the same reason as in `matching`: null is taken for a wish to store it.
-        ..plain(
+        // This default is explicit for the same reason as in `route_text_properties`: NiFi treats null as a
+        // request to store state.
+        ..new_processor(
             &component_type::UPDATE_ATTRIBUTE,
             "Name the reason",
             vec![("Store State", "Do not store state".to_owned())],
         )
     };
-    let name = group.add_processor(name);
+    let set_reason = group.add_processor(set_reason);
     for (node, relationship) in &rejects {
-        group.connect(node, &[relationship], &name);
+        group.connect(node, &[relationship], &set_reason);
     }
-    let mut properties = publisher(services, &format!("{topic}.reject"), prefix);
+    let mut properties = publisher_properties(services, &format!("{topic}.reject"), txn_prefix);
     properties.push(("Message Demarcator", "\n".to_owned()));
     properties.push(("FlowFile Attribute Header Pattern", "error".to_owned()));
     let publish = Processor {
-        position: (RIGHT, 4 * DOWN),
+        position: (COLUMN_SPACING, 4 * ROW_SPACING),
         auto_terminated: &["success"],
         retried: &["failure"],
-        ..plain(&component_type::PUBLISH_KAFKA, "Publish rejected rows", properties)
+        ..new_processor(&component_type::PUBLISH_KAFKA, "Publish rejected rows", properties)
     };
     let publish = group.add_processor(publish);
-    group.connect(&name, &["success"], &publish);
-    group.connect(&publish, &["failure"], &stuck);
+    group.connect(&set_reason, &["success"], &publish);
+    group.connect(&publish, &["failure"], &failure_funnel);
 }
 
 #[cfg(test)]
@@ -407,16 +458,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_relationships_hang_on_is_said_though_it_is_the_default() {
+    fn sets_defaults_explicitly_where_nifi_misreads_null() {
         let mut group = ProcessGroup::new(&"2.3.0".parse().unwrap(), "shop", "");
-        let stuck = group.add_funnel("stuck", (0, 0));
-        let mut column = Column { group: &mut group, down: 0, last: None, stuck, rejects: vec![] };
-        one_cleans(&mut column, "Clean", "clean[0].require".to_owned(), Work::Reject("a".to_owned()));
-        let services = Services { rows: "rows".to_owned(), kafka: "kafka".to_owned() };
-        rejects(column, &services, "V", "shop.");
+        let failure_funnel = group.add_funnel("stuck", (0, 0));
+        let mut chain =
+            ProcessorChain { group: &mut group, next_y: 0, last: None, failure_funnel, rejects: vec![] };
+        add_line_operation(
+            &mut chain,
+            "Clean",
+            "clean[0].require".to_owned(),
+            LineOperation::Reject("a".to_owned()),
+        );
+        let services = Services { record_writer: "rows".to_owned(), kafka: "kafka".to_owned() };
+        add_reject_publisher(chain, &services, "V", "shop.");
         let flow = group.snapshot(&[]);
-        let said = |at: usize| &flow["flowContents"]["processors"][at]["properties"];
-        assert_eq!(said(0)["Routing Strategy"], "Route to each matching Property Name");
-        assert_eq!(said(1)["Store State"], "Do not store state");
+        let properties = |index: usize| &flow["flowContents"]["processors"][index]["properties"];
+        assert_eq!(properties(0)["Routing Strategy"], "Route to each matching Property Name");
+        assert_eq!(properties(1)["Store State"], "Do not store state");
     }
 }

@@ -1,0 +1,229 @@
+//! Converts database URLs and Kafka settings into the parameters that NiFi connects with.
+
+use database::{Server, Tls, Url};
+use http_client::percent_encode;
+use nifi::Parameter;
+use pipeline::{Kafka, Pipeline, SecretRef};
+
+/// A database system that NiFi can read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DatabaseKind {
+    Postgres,
+    Mysql,
+    Sqlite,
+}
+
+impl DatabaseKind {
+    /// Detects the kind from the scheme of a URL; `None` for any other scheme, or a reference to a secret.
+    pub(crate) fn from_url(url: &str) -> Option<Self> {
+        match url.split_once(':')?.0 {
+            "postgres" | "postgresql" => Some(Self::Postgres),
+            "mysql" | "mariadb" => Some(Self::Mysql),
+            "sqlite" => Some(Self::Sqlite),
+            _ => None,
+        }
+    }
+
+    /// Returns the class name of the JDBC driver.
+    pub(crate) fn driver_class(self) -> &'static str {
+        match self {
+            Self::Postgres => "org.postgresql.Driver",
+            Self::Mysql => "org.mariadb.jdbc.Driver",
+            Self::Sqlite => "org.sqlite.JDBC",
+        }
+    }
+
+    /// Returns the value for NiFi's `Database Type` property.
+    pub(crate) fn nifi_name(self) -> &'static str {
+        match self {
+            Self::Postgres => "PostgreSQL",
+            Self::Mysql => "MySQL",
+            Self::Sqlite => "Generic",
+        }
+    }
+
+    /// Quotes an SQL identifier. NiFi derives an Avro schema from a table and its columns, so names may only
+    /// contain letters, digits and `_` (Avro specification, Names).
+    pub(crate) fn quote_identifier(self, name: &str) -> Result<String, String> {
+        let is_letter = |c: char| c.is_alphabetic() || c == '_';
+        if !name.starts_with(is_letter) || !name.chars().all(|c| is_letter(c) || c.is_numeric()) {
+            return Err(format!(
+                "{name:?}: NiFi reads tables and columns whose names are letters, digits and `_`"
+            ));
+        }
+        let quote = if self == Self::Mysql { '`' } else { '"' };
+        Ok(format!("{quote}{name}{quote}"))
+    }
+}
+
+/// The name suffixes of a database's parameters: JDBC URL, user name, and the hosts that serve the `MySQL`
+/// binlog.
+pub(crate) const ADDRESS_PARAMETERS: [&str; 3] = ["url", "user", "nodes"];
+
+/// Returns the values of [`ADDRESS_PARAMETERS`] for a database URL.
+pub(crate) fn address_values(url: &str) -> Result<[String; 3], String> {
+    Ok(match url.parse()? {
+        Url::Sqlite(path) => [format!("jdbc:sqlite:{}", path.display()), "nobody".into(), "none".into()],
+        Url::Postgres(server) => [jdbc_url("postgresql", &server)?, server.user, "none".into()],
+        Url::Mysql(server) => {
+            let nodes = format!("{}:{}", server.host, server.port);
+            [jdbc_url("mariadb", &server)?, server.user, nodes]
+        }
+    })
+}
+
+fn jdbc_url(subprotocol: &str, server: &Server) -> Result<String, String> {
+    if server.host.starts_with('/') {
+        return Err("a JDBC driver cannot use a socket: give host and port".into());
+    }
+    let host = if server.host.contains(':') { format!("[{}]", server.host) } else { server.host.clone() };
+    let (port, database) = (server.port, percent_encode(&server.database, "/"));
+    let tls = match (&server.tls, subprotocol) {
+        (Tls::Disable, "postgresql") => "sslmode=disable".to_owned(),
+        (Tls::Disable, _) => "sslMode=disable".to_owned(),
+        (Tls::Verify(None), "postgresql") => {
+            "sslmode=verify-full&sslfactory=org.postgresql.ssl.DefaultJavaSSLFactory".to_owned()
+        }
+        (Tls::Verify(None), _) => "sslMode=verify-full".to_owned(),
+        (Tls::Verify(Some(file)), "postgresql") => {
+            format!("sslmode=verify-full&sslrootcert={}", percent_encode(&file.to_string_lossy(), "/"))
+        }
+        (Tls::Verify(Some(file)), _) => {
+            format!("sslMode=verify-full&serverSslCert={}", percent_encode(&file.to_string_lossy(), "/"))
+        }
+    };
+    Ok(format!("jdbc:{subprotocol}://{host}:{port}/{database}?{tls}"))
+}
+
+/// The security settings of the Java Kafka client that NiFi's connection service supports.
+pub(crate) const KAFKA_SECURITY_SETTINGS: [&str; 4] =
+    ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
+
+/// Parses `key=value` lines with librdkafka's setting names into NiFi parameter names and values.
+pub(crate) fn parse_kafka_security(text: &str) -> Result<Vec<(String, String)>, String> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines
+        .map(|line| {
+            let (name, value) = line.split_once('=').ok_or("a line is key=value")?;
+            let name = match name.trim() {
+                "sasl.mechanisms" => "sasl.mechanism",
+                name => name,
+            };
+            if !KAFKA_SECURITY_SETTINGS.contains(&name) {
+                let truncated: String = name.chars().take(40).collect();
+                return Err(format!(
+                    "`{truncated}`: a connection of NiFi has {}",
+                    KAFKA_SECURITY_SETTINGS.join(", ")
+                ));
+            }
+            let value = if name == "security.protocol" {
+                value.trim().to_uppercase()
+            } else {
+                value.trim().to_owned()
+            };
+            Ok((format!("kafka.{name}"), value))
+        })
+        .collect()
+}
+
+/// Returns the secret that holds the URL, if `url` is a reference such as `env:NAME`.
+pub(crate) fn secret_reference(url: &str) -> Option<SecretRef> {
+    url.parse().ok()
+}
+
+/// Returns all parameters of a pipeline. Those that come from secrets have no value; `apply` fills them in.
+pub(crate) fn parameters(
+    pipeline: &Pipeline,
+    databases: &[&str],
+    drivers: &str,
+) -> Result<Vec<Parameter>, String> {
+    let parameter = |name: String, value: Option<String>, sensitive, description: String| Parameter {
+        name,
+        value,
+        sensitive,
+        description,
+    };
+    let mut parameters =
+        vec![parameter("drivers".into(), Some(drivers.into()), false, "Folder of the JDBC drivers".into())];
+    for &name in databases {
+        let database = &pipeline.databases[name];
+        if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._- ".contains(&byte)) {
+            return Err(format!(
+                "databases.{name}: a parameter of NiFi has letters, digits, `.`, `_`, `-` and blanks"
+            ));
+        }
+        let url_secret = secret_reference(&database.url);
+        let values = if url_secret.is_some() { None } else { Some(address_values(&database.url)?) };
+        for (index, suffix) in ADDRESS_PARAMETERS.into_iter().enumerate() {
+            let value = values.as_ref().map(|values| values[index].clone());
+            parameters.push(parameter(
+                format!("{name}.{suffix}"),
+                value,
+                false,
+                format!("Database {name}: {suffix}"),
+            ));
+        }
+        if database.password.is_some() {
+            parameters.push(parameter(
+                format!("{name}.password"),
+                None,
+                true,
+                format!("Database {name}: password"),
+            ));
+        }
+    }
+    if let Some(Kafka { brokers, security, .. }) = &pipeline.kafka {
+        parameters.push(parameter(
+            "kafka.brokers".into(),
+            Some(brokers.join(",")),
+            false,
+            "Kafka: the brokers".into(),
+        ));
+        if security.is_some() {
+            parameters.extend(KAFKA_SECURITY_SETTINGS.map(|name| {
+                parameter(format!("kafka.{name}"), None, name == "sasl.password", format!("Kafka: {name}"))
+            }));
+        }
+    }
+    Ok(parameters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jdbc_urls_keep_the_tls_settings() {
+        let jdbc = |url| address_values(url).unwrap()[0].clone();
+        assert_eq!(
+            jdbc("postgres://app@127.0.0.1:5432/shop"),
+            "jdbc:postgresql://127.0.0.1:5432/shop?sslmode=disable"
+        );
+        assert_eq!(
+            jdbc("postgres://app@db/shop%26x?sslrootcert=/ca.crt"),
+            "jdbc:postgresql://db:5432/shop%26x?sslmode=verify-full&sslrootcert=/ca.crt"
+        );
+        assert_eq!(jdbc("mysql://app@db/shop"), "jdbc:mariadb://db:3306/shop?sslMode=verify-full");
+        assert!(address_values("postgres://app@localhost/shop?host=/run/pg").is_err());
+    }
+
+    #[test]
+    fn parses_kafka_security_and_omits_values_from_errors() {
+        let parsed = parse_kafka_security(
+            "# ours\nsecurity.protocol=sasl_ssl\nsasl.mechanisms = PLAIN\n\nsasl.password=a=b",
+        )
+        .unwrap();
+        assert_eq!(parsed[0], ("kafka.security.protocol".into(), "SASL_SSL".into()));
+        assert_eq!(parsed[2], ("kafka.sasl.password".into(), "a=b".into()));
+        assert!(!parse_kafka_security("ssl.key.password=topsecret").unwrap_err().contains("topsecret"));
+    }
+
+    #[test]
+    fn quotes_valid_identifiers_and_rejects_others() {
+        assert_eq!(DatabaseKind::Postgres.quote_identifier("Größe_2").unwrap(), "\"Größe_2\"");
+        assert_eq!(DatabaseKind::Mysql.quote_identifier("order").unwrap(), "`order`");
+        for invalid in ["", "2a", "a b", "a-b", "a\"; DROP TABLE b; --", "${a}", "#{a}"] {
+            assert!(DatabaseKind::Postgres.quote_identifier(invalid).is_err(), "{invalid}");
+        }
+    }
+}
