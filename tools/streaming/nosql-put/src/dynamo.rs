@@ -1,4 +1,4 @@
-//! `DynamoDB`: one conditional put an item, several at a time.
+//! The `DynamoDB` store: one conditional `PutItem` per item, with several requests in flight.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,396 +13,427 @@ use records::RowError;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
+use crate::config::SinkConfig;
 use crate::item::{Item, Key};
-use crate::job::Job;
-use crate::store::{Store, Tally, newest_first};
+use crate::store::{PutOutcomes, Store, put_newest_first};
 
-/// So many items are looked at in one go.
-const BATCH: usize = 256;
+/// The number of items in a batch.
+const BATCH_SIZE: usize = 256;
 
-/// So many are on their way at a time, if the server keeps up.
-const WIDTH: usize = 16;
+/// The maximum number of concurrent requests.
+const MAX_CONCURRENCY: usize = 16;
 
-/// The largest item, as Amazon counts.
-const ITEM_BYTES: usize = 400 << 10;
+/// The maximum size of an item, as `DynamoDB` calculates it.
+const MAX_ITEM_BYTES: usize = 400 << 10;
 
-/// An item's attributes may be nested so deep.
-const DEPTH: usize = 32;
+/// The maximum nesting depth of an item's attributes.
+const MAX_NESTING_DEPTH: usize = 32;
 
-/// The version of what is there.
-const VERSION: &str = "_v";
+/// The attribute that holds an item's version.
+const VERSION_ATTRIBUTE: &str = "_v";
 
-/// What was deleted has it.
-const DELETED: &str = "_deleted";
+/// The attribute that marks a tombstone.
+const DELETED_ATTRIBUTE: &str = "_deleted";
 
-/// A table of `DynamoDB`.
+/// A writer of one `DynamoDB` table.
 pub(crate) struct Dynamo {
-    doing: String,
+    context: String,
     service: Service,
     table: String,
-    hash: Part,
-    range: Option<Part>,
-    /// So many are on their way at a time now.
-    width: usize,
+    partition_key: KeyAttribute,
+    sort_key: Option<KeyAttribute>,
+    /// The current number of concurrent requests. It is halved on throttling and doubled after a round
+    /// without retries.
+    concurrency: usize,
     backoff: Backoff,
 }
 
-/// A part of the table's key, and the field it comes from.
+/// A key attribute of the table, and the row field that supplies its value.
 #[derive(Clone, Debug, Default)]
-struct Part {
+struct KeyAttribute {
     name: String,
     is_number: bool,
     field: String,
-    longest_bytes: usize,
+    max_bytes: usize,
 }
 
-/// What became of an item.
-enum Went {
-    Put,
-    Same,
-    Older,
-    /// The store will never take it.
-    Refused(RowError),
-    /// It may go better: the word, why, and when.
-    Later(&'static str, String, Option<Duration>),
+/// The outcome of writing one item.
+enum PutOutcome {
+    Written,
+    Unchanged,
+    Stale,
+    /// The item is invalid, so a retry cannot succeed.
+    Rejected(RowError),
+    /// A transient error: its code, its message and the server's `Retry-After` delay.
+    Retry(&'static str, String, Option<Duration>),
     Failed(Error),
 }
 
-/// Why there is no good answer.
-enum No {
-    /// What is there is newer, or the same, or not ours.
-    Condition(Value),
-    Row(String),
-    Later(&'static str, String, Option<Duration>),
-    Failed(Error),
+/// A failed API call.
+enum CallError {
+    /// The condition failed. Holds the stored item, which has the same or a newer version, or none at all.
+    ConditionFailed(Value),
+    InvalidItem(String),
+    Transient(&'static str, String, Option<Duration>),
+    Fatal(Error),
 }
 
 impl Dynamo {
-    pub(crate) fn open(job: &Job, access: AwsConnection, stop: &Arc<StopSignal>) -> cli::Result<Self> {
-        let doing = format!("writing to DynamoDB's {}", job.table);
+    pub(crate) fn open(
+        config: &SinkConfig,
+        access: AwsConnection,
+        stop: &Arc<StopSignal>,
+    ) -> cli::Result<Self> {
+        let context = format!("writing to DynamoDB's {}", config.table);
         let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
-        let endpoint = job.url.clone().or(endpoint);
+        let endpoint = config.url.clone().or(endpoint);
         let service =
             Service::new(DYNAMODB, Options { credentials, region, endpoint, trust, request_timeout })
-                .map_err(|why| Error::invalid(&doing, why))?;
+                .map_err(|reason| Error::invalid(&context, reason))?;
         let backoff = Backoff::new(stop).with_max_retries(max_attempts);
-        let (table, hash) = (job.table.clone(), Part::default());
-        let mut dynamo = Self { doing, service, table, hash, range: None, width: WIDTH, backoff };
-        let table = dynamo.describe()?;
-        (dynamo.hash, dynamo.range) =
-            key_of(&table, job).map_err(|why| Error::invalid(&dynamo.doing, why))?;
+        let (table, partition_key) = (config.table.clone(), KeyAttribute::default());
+        let mut dynamo = Self {
+            context,
+            service,
+            table,
+            partition_key,
+            sort_key: None,
+            concurrency: MAX_CONCURRENCY,
+            backoff,
+        };
+        let table = dynamo.describe_table()?;
+        (dynamo.partition_key, dynamo.sort_key) =
+            parse_key_schema(&table, config).map_err(|reason| Error::invalid(&dynamo.context, reason))?;
         Ok(dynamo)
     }
 
-    /// What the table is.
-    fn describe(&mut self) -> cli::Result<Value> {
+    /// Returns the table's description, waiting while the table is being created.
+    fn describe_table(&mut self) -> cli::Result<Value> {
         loop {
-            let (word, why, asked) = match self.call("DescribeTable", &json!({"TableName": self.table})) {
-                Ok(mut answer) => match answer["Table"]["TableStatus"].as_str() {
-                    Some("CREATING") => ("throttled", "the table is being created".to_owned(), None),
-                    _ => return Ok(answer["Table"].take()),
-                },
-                Err(No::Later(word, why, asked)) => (word, why, asked),
-                Err(No::Failed(error)) => return Err(error),
-                Err(No::Row(why)) => return Err(Error::invalid(&self.doing, why)),
-                Err(No::Condition(_)) => {
-                    return Err(Error::invalid(&self.doing, "unexpected answer"));
-                }
-            };
-            self.backoff.wait(&self.doing, word, &why, asked)?;
+            let (code, reason, retry_after) =
+                match self.call("DescribeTable", &json!({"TableName": self.table})) {
+                    Ok(mut response) => match response["Table"]["TableStatus"].as_str() {
+                        Some("CREATING") => ("throttled", "the table is being created".to_owned(), None),
+                        _ => return Ok(response["Table"].take()),
+                    },
+                    Err(CallError::Transient(code, reason, retry_after)) => (code, reason, retry_after),
+                    Err(CallError::Fatal(error)) => return Err(error),
+                    Err(CallError::InvalidItem(reason)) => return Err(Error::invalid(&self.context, reason)),
+                    Err(CallError::ConditionFailed(_)) => {
+                        return Err(Error::invalid(&self.context, "unexpected answer"));
+                    }
+                };
+            self.backoff.wait(&self.context, code, &reason, retry_after)?;
         }
     }
 
-    fn call(&self, what: &str, body: &Value) -> Result<Value, No> {
-        self.service.call(what, body).map_err(|refusal| self.refused(refusal))
+    fn call(&self, action: &str, body: &Value) -> Result<Value, CallError> {
+        self.service.call(action, body).map_err(|error| self.classify_error(error))
     }
 
-    fn refused(&self, mut refusal: ApiError) -> No {
-        if let Some(word) = refusal.retry_reason() {
-            return No::Later(word, refusal.to_string(), refusal.retry_after);
+    fn classify_error(&self, mut error: ApiError) -> CallError {
+        if let Some(code) = error.retry_reason() {
+            return CallError::Transient(code, error.to_string(), error.retry_after);
         }
-        match &*refusal.code {
-            "ConditionalCheckFailedException" => No::Condition(refusal.body["Item"].take()),
-            "ValidationException" | "ItemCollectionSizeLimitExceededException" => No::Row(refusal.message),
-            "ResourceNotFoundException" => {
-                No::Failed(Error::invalid(&self.doing, format!("no_such_table: {}", refusal.message)))
+        match &*error.code {
+            "ConditionalCheckFailedException" => CallError::ConditionFailed(error.body["Item"].take()),
+            "ValidationException" | "ItemCollectionSizeLimitExceededException" => {
+                CallError::InvalidItem(error.message)
             }
-            _ => No::Failed(Error::invalid(&self.doing, refusal)),
+            "ResourceNotFoundException" => {
+                CallError::Fatal(Error::invalid(&self.context, format!("no_such_table: {}", error.message)))
+            }
+            _ => CallError::Fatal(Error::invalid(&self.context, error)),
         }
     }
 
-    /// An item as the table has it.
+    /// Converts an item to its `DynamoDB` attributes, including the key and the version.
     fn attributes(&self, item: &Item) -> Result<Map<String, Value>, RowError> {
         let mut size = 0;
-        let mut all = match &item.row {
-            Some(row) => fields(row, &mut size)?,
-            None => Map::from_iter([(DELETED.to_owned(), json!({"BOOL": true}))]),
+        let mut attributes = match &item.row {
+            Some(row) => encode_row(row, &mut size)?,
+            None => Map::from_iter([(DELETED_ATTRIBUTE.to_owned(), json!({"BOOL": true}))]),
         };
-        let parts = [(Some(&self.hash), Some(&item.pk)), (self.range.as_ref(), item.sk.as_ref())];
-        for (part, key) in parts.into_iter().filter_map(|(part, key)| part.zip(key)) {
-            let value = part.value(key)?;
-            if part.field != part.name && all.get(&part.name).is_some_and(|there| *there != value) {
-                let why = format!("the table's key has this name, and is {}", part.field);
-                return Err(RowError::field(&part.name, "name", why));
+        let key_parts =
+            [(Some(&self.partition_key), Some(&item.pk)), (self.sort_key.as_ref(), item.sk.as_ref())];
+        for (key_attribute, key) in
+            key_parts.into_iter().filter_map(|(key_attribute, key)| key_attribute.zip(key))
+        {
+            let value = key_attribute.encode(key)?;
+            if key_attribute.field != key_attribute.name
+                && attributes.get(&key_attribute.name).is_some_and(|existing| *existing != value)
+            {
+                let reason = format!("the table's key has this name, and is {}", key_attribute.field);
+                return Err(RowError::field(&key_attribute.name, "name", reason));
             }
-            size += part.name.len() + key.text().len();
-            all.insert(part.name.clone(), value);
+            size += key_attribute.name.len() + key.text().len();
+            attributes.insert(key_attribute.name.clone(), value);
         }
-        all.insert(VERSION.to_owned(), json!({"N": item.version.to_string()}));
-        if size > ITEM_BYTES {
+        attributes.insert(VERSION_ATTRIBUTE.to_owned(), json!({"N": item.version.to_string()}));
+        if size > MAX_ITEM_BYTES {
             return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 400 KB") });
         }
-        Ok(all)
+        Ok(attributes)
     }
 
-    fn one(&self, item: &Item) -> Went {
+    fn put_item(&self, item: &Item) -> PutOutcome {
         let attributes = match self.attributes(item) {
             Ok(attributes) => attributes,
-            Err(bad) => return Went::Refused(bad),
+            Err(bad) => return PutOutcome::Rejected(bad),
         };
         let body = json!({
             "TableName": self.table,
             "Item": attributes,
             "ConditionExpression": "attribute_not_exists(#k) OR #v < :v",
-            "ExpressionAttributeNames": {"#k": self.hash.name, "#v": VERSION},
+            "ExpressionAttributeNames": {"#k": self.partition_key.name, "#v": VERSION_ATTRIBUTE},
             "ExpressionAttributeValues": {":v": {"N": item.version.to_string()}},
             "ReturnValuesOnConditionCheckFailure": "ALL_OLD",
         });
         match self.call("PutItem", &body) {
-            Ok(_) => Went::Put,
-            Err(No::Condition(there)) => {
-                let version = there[VERSION]["N"].as_str().and_then(|version| version.parse::<u64>().ok());
+            Ok(_) => PutOutcome::Written,
+            Err(CallError::ConditionFailed(existing)) => {
+                let version =
+                    existing[VERSION_ATTRIBUTE]["N"].as_str().and_then(|version| version.parse::<u64>().ok());
                 match version {
-                    Some(version) if version == item.version => Went::Same,
-                    Some(_) => Went::Older,
-                    None => Went::Failed(
+                    Some(version) if version == item.version => PutOutcome::Unchanged,
+                    Some(_) => PutOutcome::Stale,
+                    None => PutOutcome::Failed(
                         Error::invalid(
-                            &self.doing,
+                            &self.context,
                             format!("foreign: {} was not written by nosql-put", item.pk.text()),
                         )
-                        .hint(format!("an item without {VERSION} already has a key of these rows")),
+                        .hint(format!("an item without {VERSION_ATTRIBUTE} already has a key of these rows")),
                     ),
                 }
             }
-            Err(No::Row(why)) if why.contains("size") => {
-                Went::Refused(RowError { rule: Some("size"), ..RowError::whole_row(why) })
+            Err(CallError::InvalidItem(reason)) if reason.contains("size") => {
+                PutOutcome::Rejected(RowError { rule: Some("size"), ..RowError::whole_row(reason) })
             }
-            Err(No::Row(why)) => Went::Refused(RowError::whole_row(why)),
-            Err(No::Later(word, why, asked)) => Went::Later(word, why, asked),
-            Err(No::Failed(error)) => Went::Failed(error),
+            Err(CallError::InvalidItem(reason)) => PutOutcome::Rejected(RowError::whole_row(reason)),
+            Err(CallError::Transient(code, reason, retry_after)) => {
+                PutOutcome::Retry(code, reason, retry_after)
+            }
+            Err(CallError::Fatal(error)) => PutOutcome::Failed(error),
         }
     }
 
-    /// Puts items, several at a time, until one has to wait; what was not tried is `None`.
-    fn round(&self, items: &[Item]) -> Vec<Option<Went>> {
-        let went: Vec<_> = items.iter().map(|_| Mutex::new(None)).collect();
-        let (next, enough) = (AtomicUsize::new(0), AtomicBool::new(false));
+    /// Puts items concurrently until one fails or must be retried. Items that were not attempted get `None`.
+    fn put_concurrently(&self, items: &[Item]) -> Vec<Option<PutOutcome>> {
+        let outcomes: Vec<_> = items.iter().map(|_| Mutex::new(None)).collect();
+        let (next_index, should_stop) = (AtomicUsize::new(0), AtomicBool::new(false));
         std::thread::scope(|scope| {
-            for _ in 0..self.width.min(items.len()) {
+            for _ in 0..self.concurrency.min(items.len()) {
                 scope.spawn(|| {
-                    while !enough.load(Ordering::Relaxed) {
-                        let at = next.fetch_add(1, Ordering::Relaxed);
-                        let Some(item) = items.get(at) else { return };
-                        let one = self.one(item);
-                        if matches!(one, Went::Later(..) | Went::Failed(_)) {
-                            enough.store(true, Ordering::Relaxed);
+                    while !should_stop.load(Ordering::Relaxed) {
+                        let index = next_index.fetch_add(1, Ordering::Relaxed);
+                        let Some(item) = items.get(index) else { return };
+                        let outcome = self.put_item(item);
+                        if matches!(outcome, PutOutcome::Retry(..) | PutOutcome::Failed(_)) {
+                            should_stop.store(true, Ordering::Relaxed);
                         }
-                        *went[at].lock().unwrap_or_else(PoisonError::into_inner) = Some(one);
+                        *outcomes[index].lock().unwrap_or_else(PoisonError::into_inner) = Some(outcome);
                     }
                 });
             }
         });
-        went.into_iter().map(|one| one.into_inner().unwrap_or_else(PoisonError::into_inner)).collect()
+        outcomes.into_iter().map(|slot| slot.into_inner().unwrap_or_else(PoisonError::into_inner)).collect()
     }
 }
 
 impl Store for Dynamo {
-    fn check(&self, item: &Item) -> Result<(), RowError> {
+    fn validate(&self, item: &Item) -> Result<(), RowError> {
         self.attributes(item).map(|_| ())
     }
 
-    fn batch(&self) -> usize {
-        BATCH
+    fn batch_size(&self) -> usize {
+        BATCH_SIZE
     }
 
-    fn put(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()> {
-        newest_first(items, tally, &mut |items, tally| self.settle(items, tally))
+    fn put(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
+        put_newest_first(items, outcomes, &mut |items, outcomes| self.put_with_retries(items, outcomes))
     }
 }
 
 impl Dynamo {
-    fn settle(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()> {
-        let mut left = items;
-        while !left.is_empty() {
-            self.backoff.check_stop(&self.doing)?;
-            let went = self.round(&left);
-            let (mut again, mut later, mut failed) = (Vec::new(), None, None);
-            let before = left.len();
-            for (item, went) in left.into_iter().zip(went) {
-                match went {
-                    None => again.push(item),
-                    Some(Went::Put) if item.row.is_some() => tally.put += 1,
-                    Some(Went::Put) => tally.deleted += 1,
-                    Some(Went::Same) => tally.same += 1,
-                    Some(Went::Older) => tally.older += 1,
-                    Some(Went::Refused(bad)) => tally.refused.push((item, bad)),
-                    Some(Went::Later(word, why, asked)) => {
-                        later = Some((word, why, asked));
-                        again.push(item);
+    /// Puts items with distinct keys, retrying until each is written, superseded or rejected.
+    fn put_with_retries(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
+        let mut pending = items;
+        while !pending.is_empty() {
+            self.backoff.check_stop(&self.context)?;
+            let results = self.put_concurrently(&pending);
+            let (mut to_retry, mut transient_error, mut fatal_error) = (Vec::new(), None, None);
+            let pending_count = pending.len();
+            for (item, outcome) in pending.into_iter().zip(results) {
+                match outcome {
+                    None => to_retry.push(item),
+                    Some(PutOutcome::Written) if item.row.is_some() => outcomes.written += 1,
+                    Some(PutOutcome::Written) => outcomes.deleted += 1,
+                    Some(PutOutcome::Unchanged) => outcomes.unchanged += 1,
+                    Some(PutOutcome::Stale) => outcomes.stale += 1,
+                    Some(PutOutcome::Rejected(bad)) => outcomes.rejected.push((item, bad)),
+                    Some(PutOutcome::Retry(code, reason, retry_after)) => {
+                        transient_error = Some((code, reason, retry_after));
+                        to_retry.push(item);
                     }
-                    Some(Went::Failed(error)) => failed = Some(error),
+                    Some(PutOutcome::Failed(error)) => fatal_error = Some(error),
                 }
             }
-            if let Some(error) = failed {
+            if let Some(error) = fatal_error {
                 return Err(error);
             }
-            if again.len() < before {
+            if to_retry.len() < pending_count {
                 self.backoff.reset();
             }
-            if let Some((word, why, asked)) = later {
-                if word == "throttled" {
-                    self.width = (self.width / 2).max(1);
+            if let Some((code, reason, retry_after)) = transient_error {
+                if code == "throttled" {
+                    self.concurrency = (self.concurrency / 2).max(1);
                 }
-                self.backoff.wait(&self.doing, word, &why, asked)?;
+                self.backoff.wait(&self.context, code, &reason, retry_after)?;
             } else {
-                self.width = (self.width * 2).min(WIDTH);
+                self.concurrency = (self.concurrency * 2).min(MAX_CONCURRENCY);
             }
-            left = again;
+            pending = to_retry;
         }
         Ok(())
     }
 }
 
-impl Part {
-    fn value(&self, key: &Key) -> Result<Value, RowError> {
-        let bad = |why: String| RowError::field(&self.field, "key", why);
+impl KeyAttribute {
+    fn encode(&self, key: &Key) -> Result<Value, RowError> {
+        let invalid_key = |reason: String| RowError::field(&self.field, "key", reason);
         match (key, self.is_number) {
-            (Key::Number(text) | Key::Either(text), true) => number(text).map_err(|bad| RowError {
-                field: Some(self.field.clone()),
-                rule: Some("key"),
-                ..bad
-            }),
-            (Key::Text(_), true) => Err(bad(format!("the table's {} is a number", self.name))),
-            (key, false) if key.text().len() > self.longest_bytes => {
-                Err(bad(format!("longer than {} bytes", self.longest_bytes)))
+            (Key::Number(text) | Key::Ambiguous(text), true) => encode_number(text)
+                .map_err(|error| RowError { field: Some(self.field.clone()), rule: Some("key"), ..error }),
+            (Key::Text(_), true) => Err(invalid_key(format!("the table's {} is a number", self.name))),
+            (key, false) if key.text().len() > self.max_bytes => {
+                Err(invalid_key(format!("longer than {} bytes", self.max_bytes)))
             }
             (key, false) => Ok(json!({"S": key.text()})),
         }
     }
 }
 
-/// The parts of a table's key.
-fn key_of(table: &Value, job: &Job) -> Result<(Part, Option<Part>), String> {
+/// Returns the partition key and the sort key from a table's description.
+fn parse_key_schema(
+    table: &Value,
+    config: &SinkConfig,
+) -> Result<(KeyAttribute, Option<KeyAttribute>), String> {
     let list = |name: &str| table[name].as_array().cloned().unwrap_or_default();
-    let part = |kind: &str, field: &str, longest_bytes| {
-        let key = list("KeySchema").into_iter().find(|key| key["KeyType"] == kind)?;
+    let find_key = |key_type: &str, field: &str, max_bytes| {
+        let key = list("KeySchema").into_iter().find(|key| key["KeyType"] == key_type)?;
         let name = key["AttributeName"].as_str()?.to_owned();
-        let of = list("AttributeDefinitions").into_iter().find(|of| of["AttributeName"] == *name)?;
-        let of = of["AttributeType"].as_str()?.to_owned();
-        Some((Part { name, is_number: of == "N", field: field.to_owned(), longest_bytes }, of))
+        let definition = list("AttributeDefinitions")
+            .into_iter()
+            .find(|definition| definition["AttributeName"] == *name)?;
+        let attribute_type = definition["AttributeType"].as_str()?.to_owned();
+        Some((
+            KeyAttribute { name, is_number: attribute_type == "N", field: field.to_owned(), max_bytes },
+            attribute_type,
+        ))
     };
-    let readable = |(part, of): (Part, String)| match &*of {
-        "S" | "N" => Ok(part),
-        _ => Err(format!("the table's {} is binary, which rows cannot have", part.name)),
+    let check_type = |(key, attribute_type): (KeyAttribute, String)| match &*attribute_type {
+        "S" | "N" => Ok(key),
+        _ => Err(format!("the table's {} is binary, which rows cannot have", key.name)),
     };
-    let hash = part("HASH", &job.pk, 2048).ok_or("unexpected answer")?;
-    let range = part("RANGE", job.sk.as_deref().unwrap_or_default(), 1024);
-    match (&range, &job.sk) {
-        (Some((part, _)), None) => {
-            Err(format!("the table has a sort key {}: --sk FIELD is missing", part.name))
+    let partition_key = find_key("HASH", &config.pk, 2048).ok_or("unexpected answer")?;
+    let sort_key = find_key("RANGE", config.sk.as_deref().unwrap_or_default(), 1024);
+    match (&sort_key, &config.sk) {
+        (Some((key, _)), None) => {
+            Err(format!("the table has a sort key {}: --sk FIELD is missing", key.name))
         }
         (None, Some(_)) => Err("the table has no sort key, but --sk names one".to_owned()),
-        _ => Ok((readable(hash)?, range.map(readable).transpose()?)),
+        _ => Ok((check_type(partition_key)?, sort_key.map(check_type).transpose()?)),
     }
 }
 
-/// A row's fields as attributes.
-fn fields(row: &[u8], size: &mut usize) -> Result<Map<String, Value>, RowError> {
+/// Converts the fields of a row to attributes, and adds their size to `size`.
+fn encode_row(row: &[u8], size: &mut usize) -> Result<Map<String, Value>, RowError> {
     let fields: BTreeMap<String, &RawValue> =
         serde_json::from_slice(row).map_err(|error| RowError::whole_row(error.to_string()))?;
-    let mut all = Map::new();
+    let mut attributes = Map::new();
     for (name, value) in fields {
-        if [VERSION, DELETED].contains(&&*name) {
+        if [VERSION_ATTRIBUTE, DELETED_ATTRIBUTE].contains(&&*name) {
             return Err(RowError::field(&name, "name", "this field name is reserved"));
         }
         *size += name.len();
-        let value = attribute(value, 1, size)
-            .map_err(|bad| RowError { field: bad.field.or(Some(name.clone())), ..bad })?;
-        all.insert(name, value);
+        let value = encode_value(value, 1, size)
+            .map_err(|error| RowError { field: error.field.or(Some(name.clone())), ..error })?;
+        attributes.insert(name, value);
     }
-    Ok(all)
+    Ok(attributes)
 }
 
-/// A value as an attribute, and how large it is at least.
-fn attribute(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value, RowError> {
+/// Converts a JSON value to an attribute value, and adds a lower bound of its size to `size`.
+fn encode_value(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value, RowError> {
     let text = raw.get();
-    let broken = |error: serde_json::Error| RowError::whole_row(error.to_string());
-    if depth > DEPTH {
+    let invalid_json = |error: serde_json::Error| RowError::whole_row(error.to_string());
+    if depth > MAX_NESTING_DEPTH {
         return Err(RowError { rule: Some("size"), ..RowError::whole_row("nested deeper than 32 levels") });
     }
     *size += 1;
     Ok(match text.as_bytes().first() {
         Some(b'{') => {
-            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text).map_err(broken)?;
-            let mut all = Map::new();
+            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text).map_err(invalid_json)?;
+            let mut attributes = Map::new();
             for (name, value) in fields {
                 *size += name.len();
-                let value = attribute(value, depth + 1, size)?;
-                all.insert(name, value);
+                let value = encode_value(value, depth + 1, size)?;
+                attributes.insert(name, value);
             }
-            json!({"M": all})
+            json!({"M": attributes})
         }
         Some(b'[') => {
-            let values: Vec<&RawValue> = serde_json::from_str(text).map_err(broken)?;
-            let values = values.into_iter().map(|value| attribute(value, depth + 1, size));
+            let values: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid_json)?;
+            let values = values.into_iter().map(|value| encode_value(value, depth + 1, size));
             json!({"L": values.collect::<Result<Vec<_>, _>>()?})
         }
         Some(b'"') => {
-            let text: String = serde_json::from_str(text).map_err(broken)?;
+            let text: String = serde_json::from_str(text).map_err(invalid_json)?;
             *size += text.len().saturating_sub(1);
             json!({"S": text})
         }
         Some(b'n') => json!({"NULL": true}),
         Some(b't') => json!({"BOOL": true}),
         Some(b'f') => json!({"BOOL": false}),
-        _ => number(text)?,
+        _ => encode_number(text)?,
     })
 }
 
-/// A number, which has at most 38 digits there and stays below 1e126.
-fn number(text: &str) -> Result<Value, RowError> {
-    let bad = |why: &str| RowError { rule: Some("number"), ..RowError::whole_row(why) };
+/// Encodes a number. `DynamoDB` allows at most 38 significant digits and magnitudes from 1e-130 to below
+/// 1e126.
+fn encode_number(text: &str) -> Result<Value, RowError> {
+    let invalid_number = |reason: &str| RowError { rule: Some("number"), ..RowError::whole_row(reason) };
     let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let exponent: i64 = exponent.parse().map_err(|_| bad("its exponent is too large"))?;
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let all: String = [whole.trim_start_matches('-'), fraction].concat();
-    let significant = all.trim_start_matches('0');
-    // The power of ten of its first digit.
-    let long = |text: &str| i64::try_from(text.len()).unwrap_or(i64::MAX);
-    let first = long(significant) - 1 - long(fraction);
+    let exponent: i64 = exponent.parse().map_err(|_| invalid_number("its exponent is too large"))?;
+    let (integer, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let all_digits: String = [integer.trim_start_matches('-'), fraction].concat();
+    let significant = all_digits.trim_start_matches('0');
+    // `magnitude` is the power of ten of the first significant digit, before the exponent is applied.
+    let length = |text: &str| i64::try_from(text.len()).unwrap_or(i64::MAX);
+    let magnitude = length(significant) - 1 - length(fraction);
     if significant.trim_end_matches('0').len() > 38 {
-        return Err(bad("more than 38 digits"));
+        return Err(invalid_number("more than 38 digits"));
     }
-    let zero = significant.is_empty();
-    if !zero && !(-130..=125).contains(&first.saturating_add(exponent)) {
-        return Err(bad("not between 1e-130 and 1e126"));
+    let is_zero = significant.is_empty();
+    if !is_zero && !(-130..=125).contains(&magnitude.saturating_add(exponent)) {
+        return Err(invalid_number("not between 1e-130 and 1e126"));
     }
-    Ok(json!({"N": if zero { "0" } else { text }}))
+    Ok(json!({"N": if is_zero { "0" } else { text }}))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn put(row: &str) -> Result<Value, (Option<String>, Option<&'static str>, String)> {
-        let told = |bad: RowError| (bad.field, bad.rule, bad.message);
-        fields(row.as_bytes(), &mut 0).map(Value::Object).map_err(told)
+    fn encode(row: &str) -> Result<Value, (Option<String>, Option<&'static str>, String)> {
+        let details = |error: RowError| (error.field, error.rule, error.message);
+        encode_row(row.as_bytes(), &mut 0).map(Value::Object).map_err(details)
     }
 
     #[test]
-    fn a_row_becomes_attributes_with_all_its_digits() {
+    fn encodes_a_row_without_losing_digits() {
         assert_eq!(
-            put(
+            encode(
                 r#"{"s":"é\n","n":12345678901234567890.123456789,"b":true,"z":null,"l":[1,""],"m":{"a":-0.0}}"#
             ),
             Ok(json!({
@@ -413,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_table_cannot_hold_is_told_by_field() {
+    fn reports_the_field_that_dynamodb_cannot_store() {
         let deep = format!("{{\"d\":{}1{}}}", "[".repeat(33), "]".repeat(33));
         for (row, field, rule) in [
             (r#"{"_v":1}"#, "_v", "name"),
@@ -422,30 +453,34 @@ mod tests {
             (r#"{"x":123456789012345678901234567890123456789}"#, "x", "number"),
             (&*deep, "d", "size"),
         ] {
-            let told = put(row).unwrap_err();
-            assert_eq!((told.0.as_deref(), told.1), (Some(field), Some(rule)), "{row}");
+            let error = encode(row).unwrap_err();
+            assert_eq!((error.0.as_deref(), error.1), (Some(field), Some(rule)), "{row}");
         }
-        for fine in ["1e125", "1e-130", "123e123", "1230000000000000000000000000000000000000000"] {
-            assert!(put(&format!("{{\"x\":{fine}}}")).is_ok(), "{fine}");
+        for valid in ["1e125", "1e-130", "123e123", "1230000000000000000000000000000000000000000"] {
+            assert!(encode(&format!("{{\"x\":{valid}}}")).is_ok(), "{valid}");
         }
-        assert!(put("[1]").is_err());
+        assert!(encode("[1]").is_err());
     }
 
     #[test]
-    fn a_tables_key_decides_what_keys_are() {
-        let job = |sk: Option<&str>| Job { pk: "a.id".into(), sk: sk.map(str::to_owned), ..Job::default() };
+    fn encodes_keys_by_the_key_schema() {
+        let config = |sk: Option<&str>| SinkConfig {
+            pk: "a.id".into(),
+            sk: sk.map(str::to_owned),
+            ..SinkConfig::default()
+        };
         let table = json!({
             "KeySchema": [{"AttributeName": "k", "KeyType": "HASH"}, {"AttributeName": "s", "KeyType": "RANGE"}],
             "AttributeDefinitions": [{"AttributeName": "s", "AttributeType": "N"}, {"AttributeName": "k", "AttributeType": "S"}],
         });
-        let (hash, range) = key_of(&table, &job(Some("at"))).unwrap();
-        assert_eq!(hash.value(&Key::Number("1.50".into())).unwrap(), json!({"S": "1.50"}));
-        assert!(hash.value(&Key::Text("x".repeat(2049))).is_err());
-        let range = range.unwrap();
-        assert_eq!(range.value(&Key::Number("7".into())).unwrap(), json!({"N": "7"}));
-        assert_eq!(range.value(&Key::Either("7".into())).unwrap(), json!({"N": "7"}));
-        assert_eq!(hash.value(&Key::Either("7".into())).unwrap(), json!({"S": "7"}));
-        assert_eq!(range.value(&Key::Text("7".into())).unwrap_err().field.as_deref(), Some("at"));
-        assert!(key_of(&table, &job(None)).is_err());
+        let (partition_key, sort_key) = parse_key_schema(&table, &config(Some("at"))).unwrap();
+        assert_eq!(partition_key.encode(&Key::Number("1.50".into())).unwrap(), json!({"S": "1.50"}));
+        assert!(partition_key.encode(&Key::Text("x".repeat(2049))).is_err());
+        let sort_key = sort_key.unwrap();
+        assert_eq!(sort_key.encode(&Key::Number("7".into())).unwrap(), json!({"N": "7"}));
+        assert_eq!(sort_key.encode(&Key::Ambiguous("7".into())).unwrap(), json!({"N": "7"}));
+        assert_eq!(partition_key.encode(&Key::Ambiguous("7".into())).unwrap(), json!({"S": "7"}));
+        assert_eq!(sort_key.encode(&Key::Text("7".into())).unwrap_err().field.as_deref(), Some("at"));
+        assert!(parse_key_schema(&table, &config(None)).is_err());
     }
 }

@@ -79,12 +79,15 @@
 //! refused (`auth`), or no such table (`no_such_table`); 3 interrupted, or the store is unavailable
 //! (`network`, `throttled`, `stalled`, `deadline`): try again.
 
+// `config::SinkConfig` merges the arguments with the pipeline document. `loader::Loader` reads the input, has
+// `item::ItemParser` turn each line into an `Item`, and sends batches to a `store::Store`: `dynamo`, `mongo`
+// or `redis`.
+mod config;
 mod dynamo;
 mod item;
-mod job;
+mod loader;
 mod mongo;
 mod redis;
-mod run;
 mod store;
 
 use std::process::ExitCode;
@@ -96,19 +99,19 @@ use cli::{Context, Error, Input, Out};
 use pipeline::{SecretRef, Span};
 use process::{Linger, StopSignal};
 
+use crate::config::SinkConfig;
 use crate::dynamo::Dynamo;
-use crate::item::Reading;
-use crate::job::Job;
+use crate::item::ItemParser;
+use crate::loader::{Counts, Loader};
 use crate::mongo::Mongo;
 use crate::redis::{Endpoint, Redis};
-use crate::run::{Counts, Run};
 use crate::store::Store;
 
 #[derive(Parser)]
 struct Args {
     /// Type of store
     #[arg(long, value_name = "KIND", required_unless_present = "pipeline")]
-    store: Option<Kind>,
+    store: Option<StoreKind>,
     /// URL of the store, such as `redis://127.0.0.1`, or `env:NAME` or `file:PATH` that contains it
     #[arg(long, value_name = "URL")]
     url: Option<String>,
@@ -141,7 +144,7 @@ struct Args {
     #[arg(long)]
     messages: bool,
     #[command(flatten)]
-    aside: cli::RejectArgs,
+    rejects: cli::RejectArgs,
     /// Time limit
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
@@ -152,7 +155,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum Kind {
+enum StoreKind {
     /// `DynamoDB` or a compatible store.
     Dynamodb,
     /// `MongoDB` 4.4 or later, or a compatible store.
@@ -167,49 +170,50 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, _: &mut Out) -> cli::Result {
-    let job = Job::of(args)?;
-    let reading = Reading::new(&job.pk, job.sk.as_deref(), job.version_field.as_deref())
+    let config = SinkConfig::from_args(args)?;
+    let parser = ItemParser::new(&config.pk, config.sk.as_deref(), config.version_field.as_deref())
         .invalid("reading arguments")?;
-    let limit = args.timeout.map(|limit| Instant::now() + Duration::from(limit));
+    let deadline = args.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
     let stop =
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?;
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?;
     let stop = Arc::new(stop);
-    let mut store = open(&job, args, &stop)?;
-    let mut run = Run {
-        doing: format!("reading {}", args.input),
-        reading,
-        messages: args.messages,
+    let mut store = open_store(&config, args, &stop)?;
+    let mut loader = Loader {
+        context: format!("reading {}", args.input),
+        parser,
+        reads_messages: args.messages,
         store: &mut *store,
-        rejects: args.aside.open()?,
+        rejects: args.rejects.open()?,
         batch: Vec::new(),
         batch_bytes: 0,
         linger: Linger::default(),
         counts: Counts::default(),
     };
-    let went = run.all(&args.input, &stop);
-    let counts = if went.is_err() { run.counts.confirmed() } else { run.counts };
-    counts.say();
-    let told = args.metrics.write(&counts.metrics());
-    went.and(told).map(|()| args.aside.answer(counts.rejected))
+    let loaded = loader.load_all(&args.input, &stop);
+    let counts = if loaded.is_err() { loader.counts.confirmed() } else { loader.counts };
+    counts.log();
+    let reported = args.metrics.write(&counts.metrics());
+    loaded.and(reported).map(|()| args.rejects.answer(counts.rejected))
 }
 
-fn open(job: &Job, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {
-    let doing = "reading the store's URL";
-    let url = |of: &str, example: &str| {
-        let missing = || Error::invalid(doing, format!("{of} URL missing")).hint(format!("--url {example}"));
-        job.url.as_deref().ok_or_else(missing)
+fn open_store(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {
+    let context = "reading the store's URL";
+    let url = |store_name: &str, example: &str| {
+        let missing =
+            || Error::invalid(context, format!("{store_name} URL missing")).hint(format!("--url {example}"));
+        config.url.as_deref().ok_or_else(missing)
     };
-    match job.kind {
-        Kind::Dynamodb => Ok(Box::new(Dynamo::open(job, args.aws.connection("DYNAMODB")?, stop)?)),
-        Kind::Mongo => {
-            let place = url("MongoDB", "mongodb://127.0.0.1/shop")?.parse();
-            let place = place.map_err(|why: String| Error::invalid(doing, why))?;
-            Ok(Box::new(Mongo::open(job, place, stop)?))
+    match config.kind {
+        StoreKind::Dynamodb => Ok(Box::new(Dynamo::open(config, args.aws.connection("DYNAMODB")?, stop)?)),
+        StoreKind::Mongo => {
+            let endpoint = url("MongoDB", "mongodb://127.0.0.1/shop")?.parse();
+            let endpoint = endpoint.map_err(|reason: String| Error::invalid(context, reason))?;
+            Ok(Box::new(Mongo::open(config, endpoint, stop)?))
         }
-        Kind::Redis => {
-            let endpoint = Endpoint::parse(url("Redis", "redis://127.0.0.1")?, job.password.clone());
-            let endpoint = endpoint.map_err(|why| Error::invalid(doing, why))?;
-            Ok(Box::new(Redis::open(endpoint, &job.table, stop)?))
+        StoreKind::Redis => {
+            let endpoint = Endpoint::parse(url("Redis", "redis://127.0.0.1")?, config.password.clone());
+            let endpoint = endpoint.map_err(|reason| Error::invalid(context, reason))?;
+            Ok(Box::new(Redis::open(endpoint, &config.table, stop)?))
         }
     }
 }

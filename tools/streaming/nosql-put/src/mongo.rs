@@ -1,5 +1,5 @@
-//! `MongoDB`: new keys are inserted, many at a time; where something is, versions are looked at, and
-//! what is newer takes its place if nobody was there meanwhile.
+//! The `MongoDB` store. New keys are inserted in bulk. For existing keys, the stored versions are read, and
+//! older documents are replaced with a conditional update that is safe against concurrent writers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,307 +11,349 @@ use process::StopSignal;
 use records::RowError;
 use serde_json::Value;
 
+use crate::config::SinkConfig;
 use crate::item::{Item, Key};
-use crate::job::Job;
-use crate::store::{Store, Tally, newest_first};
+use crate::store::{PutOutcomes, Store, put_newest_first};
 
-/// So many items go in at a time.
-const BATCH: usize = 1000;
+/// The number of items in a batch.
+const BATCH_SIZE: usize = 1000;
 
-/// So many bytes: a message may have 48 MB.
-const BATCH_BYTES: usize = 16 << 20;
+/// The size at which a batch is split. A wire protocol message may have at most 48 MB.
+const MAX_BATCH_BYTES: usize = 16 << 20;
 
-/// The largest document.
-const DOCUMENT_BYTES: usize = 16 << 20;
+/// The maximum size of a BSON document.
+const MAX_DOCUMENT_BYTES: usize = 16 << 20;
 
-/// The version of what is there.
-const VERSION: &str = "_v";
+/// The field that holds a document's version.
+const VERSION_FIELD: &str = "_v";
 
-/// What was deleted has it.
-const DELETED: &str = "_deleted";
+/// The field that marks a tombstone.
+const DELETED_FIELD: &str = "_deleted";
 
-/// A collection.
+/// A writer of one `MongoDB` collection.
 pub(crate) struct Mongo {
-    doing: String,
+    context: String,
     client: Client,
     collection: String,
     /// Whether the row's own `_id` is the key.
-    has_id: bool,
-    /// Whether most keys of the last batch were there.
-    mostly_there: bool,
-    batches: u64,
+    is_keyed_by_id: bool,
+    /// Whether most keys of the last insert already existed.
+    most_keys_existed: bool,
+    batch_count: u64,
     backoff: Backoff,
-    /// The same for a shard that is away while others answer.
-    away: Backoff,
+    /// A separate backoff for a shard that is unavailable while commands still succeed.
+    shard_backoff: Backoff,
 }
 
-/// An item, as it is sent.
-struct Ready {
+/// An item with its BSON encoding.
+struct EncodedItem {
     item: Item,
     /// `{_id: KEY}`.
     id: Document,
-    /// The key as answers have it.
+    /// The canonical form of the key, to match it with the documents in a response.
     key: String,
     document: Document,
 }
 
-/// An answer to a command for several items.
-struct Answered {
-    answer: Value,
-    /// Those the server will have anything to do with.
-    items: Vec<Ready>,
+/// The response to a bulk write.
+struct WriteResponse {
+    body: Value,
+    /// The items that the command contained, in order.
+    items: Vec<EncodedItem>,
 }
 
 impl Mongo {
-    pub(crate) fn open(job: &Job, place: ConnectionString, stop: &Arc<StopSignal>) -> cli::Result<Self> {
-        let doing = format!("writing to MongoDB at {place}");
-        let client = Client::new(place, job.password.clone(), stop);
-        let has_id = job.pk == "_id" && job.sk.is_none();
-        let (collection, backoff, away) = (job.table.clone(), Backoff::new(stop), Backoff::new(stop));
-        let mut mongo =
-            Self { doing, client, collection, has_id, mostly_there: false, batches: 0, backoff, away };
-        // Who is not there at the beginning is not waited for.
+    pub(crate) fn open(
+        config: &SinkConfig,
+        endpoint: ConnectionString,
+        stop: &Arc<StopSignal>,
+    ) -> cli::Result<Self> {
+        let context = format!("writing to MongoDB at {endpoint}");
+        let client = Client::new(endpoint, config.password.clone(), stop);
+        let is_keyed_by_id = config.pk == "_id" && config.sk.is_none();
+        let (collection, backoff, shard_backoff) =
+            (config.table.clone(), Backoff::new(stop), Backoff::new(stop));
+        let mut mongo = Self {
+            context,
+            client,
+            collection,
+            is_keyed_by_id,
+            most_keys_existed: false,
+            batch_count: 0,
+            backoff,
+            shard_backoff,
+        };
+        // A server that is unreachable at startup fails the run without retries.
         let ping = Document::new().int64("ping", 1);
         if let Err(error @ ::mongo::Error::Network(_)) = mongo.client.run(&ping, None) {
-            return Err(Error::unavailable(&mongo.doing, format!("{}: {error}", error.code())));
+            return Err(Error::unavailable(&mongo.context, format!("{}: {error}", error.code())));
         }
         mongo.call(&ping, None)?;
         Ok(mongo)
     }
 
-    /// An item as it is sent; none if the collection could never take it.
-    fn ready(&self, item: Item, tally: &mut Tally) -> Option<Ready> {
-        match self.documents(&item) {
+    /// Encodes an item. If it is invalid, adds it to the rejected items and returns `None`.
+    fn encode_or_reject(&self, item: Item, outcomes: &mut PutOutcomes) -> Option<EncodedItem> {
+        match self.encode(&item) {
             Ok((id, document)) => {
-                let key = decode(&id.to_bytes()).map(|id| same(&id["_id"])).unwrap_or_default();
-                Some(Ready { item, id, key, document })
+                let key = decode(&id.to_bytes()).map(|id| canonical_key(&id["_id"])).unwrap_or_default();
+                Some(EncodedItem { item, id, key, document })
             }
-            Err(bad) => {
-                tally.refused.push((item, bad));
+            Err(error) => {
+                outcomes.rejected.push((item, error));
                 None
             }
         }
     }
 
-    /// An item's key, as `{_id: KEY}`, and its document.
-    fn documents(&self, item: &Item) -> Result<(Document, Document), RowError> {
+    /// Encodes an item's key, as `{_id: KEY}`, and its document.
+    fn encode(&self, item: &Item) -> Result<(Document, Document), RowError> {
         let id = match &item.sk {
-            None => part(Document::new(), "_id", &item.pk)?,
+            None => append_key(Document::new(), "_id", &item.pk)?,
             Some(sk) => {
-                let both = part(part(Document::new(), "pk", &item.pk)?, "sk", sk)?;
-                Document::new().document("_id", &both)
+                let composite = append_key(append_key(Document::new(), "pk", &item.pk)?, "sk", sk)?;
+                Document::new().document("_id", &composite)
             }
         };
         let version = i64::try_from(item.version)
             .map_err(|_| RowError { rule: Some("version"), ..RowError::whole_row("a version above 2^63") })?;
-        let taken = if self.has_id { &[VERSION, DELETED][..] } else { &[VERSION, DELETED, "_id"] };
+        let reserved = if self.is_keyed_by_id {
+            &[VERSION_FIELD, DELETED_FIELD][..]
+        } else {
+            &[VERSION_FIELD, DELETED_FIELD, "_id"]
+        };
         let row = match &item.row {
-            Some(row) => Document::from_json_with_reserved(row, taken).map_err(bad)?,
-            None => Document::new().bool(DELETED, true),
+            Some(row) => Document::from_json_with_reserved(row, reserved).map_err(to_bad_row)?,
+            None => Document::new().bool(DELETED_FIELD, true),
         };
         let document = match &item.row {
-            Some(_) if self.has_id => row,
+            Some(_) if self.is_keyed_by_id => row,
             _ => id.clone().with_fields(&row),
         };
-        let document = document.int64(VERSION, version);
-        if document.encoded_len() > DOCUMENT_BYTES {
+        let document = document.int64(VERSION_FIELD, version);
+        if document.encoded_len() > MAX_DOCUMENT_BYTES {
             return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 16 MB") });
         }
         Ok((id, document))
     }
 
-    /// Runs a command as long as another try could help.
-    fn call(&mut self, command: &Document, list: Option<(&str, &[Document])>) -> cli::Result<Value> {
-        match self.judged(command, list)? {
-            Ok(answer) => Ok(answer),
-            Err(why) => Err(Error::invalid(&self.doing, why)),
+    /// Runs a command, retrying after transient errors.
+    fn call(&mut self, command: &Document, sequence: Option<(&str, &[Document])>) -> cli::Result<Value> {
+        match self.try_call(command, sequence)? {
+            Ok(response) => Ok(response),
+            Err(reason) => Err(Error::invalid(&self.context, reason)),
         }
     }
 
-    /// The same; what the server has against a document is told apart from what ends the run.
-    fn judged(
+    /// Like [`Self::call`], but returns an error that one document caused as `Ok(Err(message))`, since it
+    /// does not end the run.
+    fn try_call(
         &mut self,
         command: &Document,
-        list: Option<(&str, &[Document])>,
+        sequence: Option<(&str, &[Document])>,
     ) -> cli::Result<Result<Value, String>> {
         loop {
-            let error = match self.client.run(command, list) {
-                // Written, but not by enough of them yet: a new primary may not know of it.
-                Ok(answer) if answer["writeConcernError"].is_object() => {
-                    let why = answer["writeConcernError"]["errmsg"].as_str().unwrap_or_default().to_owned();
-                    self.backoff.wait(&self.doing, "network", &why, None)?;
+            let error = match self.client.run(command, sequence) {
+                // The write has not reached a majority, so a new primary could lose it.
+                Ok(response) if response["writeConcernError"].is_object() => {
+                    let reason =
+                        response["writeConcernError"]["errmsg"].as_str().unwrap_or_default().to_owned();
+                    self.backoff.wait(&self.context, "network", &reason, None)?;
                     continue;
                 }
-                Ok(answer) => {
+                Ok(response) => {
                     self.backoff.reset();
-                    return Ok(Ok(answer));
+                    return Ok(Ok(response));
                 }
                 Err(error) => error,
             };
-            let why = error.to_string();
+            let reason = error.to_string();
             if error.kind() == FaultKind::Unavailable {
-                self.backoff.wait(&self.doing, error.code(), &why, None)?;
+                self.backoff.wait(&self.context, error.code(), &reason, None)?;
                 continue;
             }
             match error {
-                ::mongo::Error::Command { code, message, .. } if OF_DOCUMENTS.contains(&code) => {
+                ::mongo::Error::Command { code, message, .. } if DOCUMENT_ERROR_CODES.contains(&code) => {
                     return Ok(Err(message));
                 }
                 ::mongo::Error::Auth(_) => {
-                    return Err(Error::invalid(&self.doing, format!("auth: {why}"))
+                    return Err(Error::invalid(&self.context, format!("auth: {reason}"))
                         .hint("--password file:PATH or env:NAME; ?authSource= names the database that knows the user"));
                 }
-                other => return Err(Error::invalid(&self.doing, format!("{}: {why}", other.code()))),
+                other => return Err(Error::invalid(&self.context, format!("{}: {reason}", other.code()))),
             }
         }
     }
 
-    /// Runs a command for several items. One the server will not have at all ends the whole
-    /// command: halves are tried until it is alone.
-    fn write(
+    /// Runs a bulk write. One invalid document can fail the whole command, so a failed batch is bisected
+    /// until that document is isolated and rejected.
+    fn bulk_write(
         &mut self,
         command: &Document,
-        list: &str,
-        items: Vec<Ready>,
-        of: &dyn Fn(&Ready) -> Document,
-        tally: &mut Tally,
-    ) -> cli::Result<Vec<Answered>> {
-        let documents: Vec<_> = items.iter().map(of).collect();
-        let why = match self.judged(command, Some((list, &documents)))? {
-            Ok(answer) => return Ok(vec![Answered { answer, items }]),
-            Err(why) => why,
+        sequence_name: &str,
+        items: Vec<EncodedItem>,
+        to_document: &dyn Fn(&EncodedItem) -> Document,
+        outcomes: &mut PutOutcomes,
+    ) -> cli::Result<Vec<WriteResponse>> {
+        let documents: Vec<_> = items.iter().map(to_document).collect();
+        let reason = match self.try_call(command, Some((sequence_name, &documents)))? {
+            Ok(response) => return Ok(vec![WriteResponse { body: response, items }]),
+            Err(reason) => reason,
         };
         let mut first = items;
         if first.len() < 2 {
-            tally
-                .refused
-                .extend(first.into_iter().map(|ready| (ready.item, RowError::whole_row(why.clone()))));
+            outcomes
+                .rejected
+                .extend(first.into_iter().map(|encoded| (encoded.item, RowError::whole_row(reason.clone()))));
             return Ok(Vec::new());
         }
         let second = first.split_off(first.len() / 2);
-        let mut all = self.write(command, list, first, of, tally)?;
-        all.extend(self.write(command, list, second, of, tally)?);
-        Ok(all)
+        let mut responses = self.bulk_write(command, sequence_name, first, to_document, outcomes)?;
+        responses.extend(self.bulk_write(command, sequence_name, second, to_document, outcomes)?);
+        Ok(responses)
     }
 
-    /// Items that a shard could not take for a moment come back.
-    fn later(&mut self, passing: Vec<(Ready, String)>, again: &mut Vec<Ready>) -> cli::Result<()> {
-        match passing.first() {
-            Some((_, why)) => self.away.wait(&self.doing, "network", why, None)?,
-            None => self.away.reset(),
+    /// Backs off if any items failed with a transient shard error, and adds them to `to_retry`.
+    fn queue_retries(
+        &mut self,
+        transient: Vec<(EncodedItem, String)>,
+        to_retry: &mut Vec<EncodedItem>,
+    ) -> cli::Result<()> {
+        match transient.first() {
+            Some((_, reason)) => self.shard_backoff.wait(&self.context, "network", reason, None)?,
+            None => self.shard_backoff.reset(),
         }
-        again.extend(passing.into_iter().map(|(ready, _)| ready));
+        to_retry.extend(transient.into_iter().map(|(encoded, _)| encoded));
         Ok(())
     }
 
-    /// Inserts items; those whose key is there come back.
-    fn insert(&mut self, items: Vec<Ready>, tally: &mut Tally) -> cli::Result<Vec<Ready>> {
-        let (count, mut there, mut passing) = (items.len(), Vec::new(), Vec::new());
-        let command = concerned(Document::new().string("insert", &self.collection));
-        for Answered { answer, items } in
-            self.write(&command, "documents", items, &|ready| ready.document.clone(), tally)?
+    /// Inserts items. Returns those whose key already exists or that must be retried.
+    fn insert(
+        &mut self,
+        items: Vec<EncodedItem>,
+        outcomes: &mut PutOutcomes,
+    ) -> cli::Result<Vec<EncodedItem>> {
+        let (count, mut remaining, mut transient) = (items.len(), Vec::new(), Vec::new());
+        let command = with_write_options(Document::new().string("insert", &self.collection));
+        for WriteResponse { body, items } in
+            self.bulk_write(&command, "documents", items, &|encoded| encoded.document.clone(), outcomes)?
         {
-            let mut errors = errors(&answer);
-            for (at, ready) in items.into_iter().enumerate() {
-                match errors.remove(&at) {
-                    None => count_put(&ready.item, tally),
-                    Some((Wrong::There, _)) => there.push(ready),
-                    Some((Wrong::Passing, why)) => passing.push((ready, why)),
-                    Some((Wrong::Document, why)) => {
-                        tally.refused.push((ready.item, RowError::whole_row(why)))
+            let mut errors = write_errors(&body);
+            for (index, encoded) in items.into_iter().enumerate() {
+                match errors.remove(&index) {
+                    None => count_put(&encoded.item, outcomes),
+                    Some((WriteErrorKind::DuplicateId, _)) => remaining.push(encoded),
+                    Some((WriteErrorKind::Transient, reason)) => transient.push((encoded, reason)),
+                    Some((WriteErrorKind::InvalidDocument, reason)) => {
+                        outcomes.rejected.push((encoded.item, RowError::whole_row(reason)));
                     }
                 }
             }
         }
-        self.mostly_there = there.len() * 2 > count;
-        self.later(passing, &mut there)?;
-        Ok(there)
+        self.most_keys_existed = remaining.len() * 2 > count;
+        self.queue_retries(transient, &mut remaining)?;
+        Ok(remaining)
     }
 
-    /// Looks at what is there and replaces what is older; those whose key is gone, or was somebody
-    /// else's in between, come back.
-    fn replace(&mut self, items: Vec<Ready>, tally: &mut Tally) -> cli::Result<Vec<Ready>> {
-        let versions = self.versions(&items)?;
-        let (mut again, mut newer) = (Vec::new(), Vec::new());
-        for ready in items {
-            match versions.get(&ready.key) {
-                None => again.push(ready),
+    /// Reads the stored versions and replaces older documents. Returns the items to try again: those whose
+    /// key is absent, that may have raced with another writer, or that had a transient error.
+    fn replace(
+        &mut self,
+        items: Vec<EncodedItem>,
+        outcomes: &mut PutOutcomes,
+    ) -> cli::Result<Vec<EncodedItem>> {
+        let versions = self.fetch_versions(&items)?;
+        let (mut to_retry, mut newer) = (Vec::new(), Vec::new());
+        for encoded in items {
+            match versions.get(&encoded.key) {
+                None => to_retry.push(encoded),
                 Some(None) => {
-                    let why = format!("foreign: {} was not written by nosql-put", ready.item.pk.text());
-                    return Err(Error::invalid(&self.doing, why)
-                        .hint(format!("a document without {VERSION} already has a key of these rows")));
+                    let reason = format!("foreign: {} was not written by nosql-put", encoded.item.pk.text());
+                    return Err(Error::invalid(&self.context, reason).hint(format!(
+                        "a document without {VERSION_FIELD} already has a key of these rows"
+                    )));
                 }
-                Some(Some(there)) if *there < ready.item.version => newer.push(ready),
-                Some(Some(there)) if *there == ready.item.version => tally.same += 1,
-                Some(Some(_)) => tally.older += 1,
+                Some(Some(stored)) if *stored < encoded.item.version => newer.push(encoded),
+                Some(Some(stored)) if *stored == encoded.item.version => outcomes.unchanged += 1,
+                Some(Some(_)) => outcomes.stale += 1,
             }
         }
         if newer.is_empty() {
-            return Ok(again);
+            return Ok(to_retry);
         }
-        let command = concerned(Document::new().string("update", &self.collection));
-        let update = |ready: &Ready| {
-            let version = i64::try_from(ready.item.version).unwrap_or(i64::MAX);
+        let command = with_write_options(Document::new().string("update", &self.collection));
+        let update = |encoded: &EncodedItem| {
+            let version = i64::try_from(encoded.item.version).unwrap_or(i64::MAX);
             let older = Document::new().int64("$lt", version);
-            let which = ready.id.clone().document(VERSION, &older);
-            Document::new().document("q", &which).document("u", &ready.document)
+            let filter = encoded.id.clone().document(VERSION_FIELD, &older);
+            Document::new().document("q", &filter).document("u", &encoded.document)
         };
-        let mut passing = Vec::new();
-        for Answered { answer, items } in self.write(&command, "updates", newer, &update, tally)? {
-            let mut errors = errors(&answer);
-            let replaced = answer["n"].as_u64().unwrap_or_default();
-            let all = replaced + errors.len() as u64 == items.len() as u64;
-            for (at, ready) in items.into_iter().enumerate() {
-                match errors.remove(&at) {
-                    Some((Wrong::Passing, why)) => passing.push((ready, why)),
-                    Some((_, why)) => tally.refused.push((ready.item, RowError::whole_row(why))),
-                    None if all => count_put(&ready.item, tally),
-                    // Which of them is not said: another look tells.
-                    None => again.push(ready),
+        let mut transient = Vec::new();
+        for WriteResponse { body, items } in self.bulk_write(&command, "updates", newer, &update, outcomes)? {
+            let mut errors = write_errors(&body);
+            let replaced = body["n"].as_u64().unwrap_or_default();
+            let all_matched = replaced + errors.len() as u64 == items.len() as u64;
+            for (index, encoded) in items.into_iter().enumerate() {
+                match errors.remove(&index) {
+                    Some((WriteErrorKind::Transient, reason)) => transient.push((encoded, reason)),
+                    Some((_, reason)) => outcomes.rejected.push((encoded.item, RowError::whole_row(reason))),
+                    None if all_matched => count_put(&encoded.item, outcomes),
+                    // The response does not say which updates matched, so the versions are read again.
+                    None => to_retry.push(encoded),
                 }
             }
         }
-        self.later(passing, &mut again)?;
-        Ok(again)
+        self.queue_retries(transient, &mut to_retry)?;
+        Ok(to_retry)
     }
 
-    /// The versions of what is there, by key; none of what is not ours.
-    fn versions(&mut self, items: &[Ready]) -> cli::Result<HashMap<String, Option<u64>>> {
+    /// Returns the stored version of each existing key; `None` for a document that nosql-put did not write.
+    fn fetch_versions(&mut self, items: &[EncodedItem]) -> cli::Result<HashMap<String, Option<u64>>> {
         let keys = items.iter().enumerate();
-        let keys = keys.fold(Document::new(), |keys, (at, ready)| keys.document(&at.to_string(), &ready.id));
-        let which = Document::new().array("$or", &keys);
+        let keys = keys
+            .fold(Document::new(), |keys, (index, encoded)| keys.document(&index.to_string(), &encoded.id));
+        let filter = Document::new().array("$or", &keys);
         let command = Document::new()
             .string("find", &self.collection)
-            .document("filter", &which)
-            .document("projection", &Document::new().int64(VERSION, 1))
+            .document("filter", &filter)
+            .document("projection", &Document::new().int64(VERSION_FIELD, 1))
             .int64("batchSize", i64::try_from(items.len()).unwrap_or(i64::MAX))
             .bool("singleBatch", true);
-        let mut answer = self.call(&command, None)?;
-        let found = answer["cursor"]["firstBatch"].as_array_mut().map(std::mem::take).unwrap_or_default();
-        Ok(found.into_iter().map(|there| (same(&there["_id"]), there[VERSION].as_u64())).collect())
+        let mut response = self.call(&command, None)?;
+        let documents =
+            response["cursor"]["firstBatch"].as_array_mut().map(std::mem::take).unwrap_or_default();
+        Ok(documents
+            .into_iter()
+            .map(|document| (canonical_key(&document["_id"]), document[VERSION_FIELD].as_u64()))
+            .collect())
     }
 }
 
 impl Mongo {
-    /// Puts items of different keys, until the collection has each or something newer.
-    fn settle(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()> {
-        // Now and then it is found out whether keys are new again.
-        self.batches += 1;
-        let mut look = self.mostly_there && !self.batches.is_multiple_of(16);
-        let (mut left, mut bytes) = (Vec::new(), 0);
-        let mut waiting = items.into_iter().peekable();
-        while let Some(item) = waiting.next() {
-            if let Some(ready) = self.ready(item, tally) {
-                bytes += ready.document.encoded_len();
-                left.push(ready);
+    /// Writes items with distinct keys, until each is stored, superseded or rejected.
+    fn put_with_retries(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
+        // While most keys exist, every 16th batch still starts with an insert, to detect that keys are new
+        // again.
+        self.batch_count += 1;
+        let mut should_replace = self.most_keys_existed && !self.batch_count.is_multiple_of(16);
+        let (mut pending, mut bytes) = (Vec::new(), 0);
+        let mut remaining = items.into_iter().peekable();
+        while let Some(item) = remaining.next() {
+            if let Some(encoded) = self.encode_or_reject(item, outcomes) {
+                bytes += encoded.document.encoded_len();
+                pending.push(encoded);
             }
-            if bytes < BATCH_BYTES && waiting.peek().is_some() {
+            if bytes < MAX_BATCH_BYTES && remaining.peek().is_some() {
                 continue;
             }
-            while !left.is_empty() {
-                self.backoff.check_stop(&self.doing)?;
-                left = if look { self.replace(left, tally)? } else { self.insert(left, tally)? };
-                look = !look;
+            while !pending.is_empty() {
+                self.backoff.check_stop(&self.context)?;
+                pending = if should_replace {
+                    self.replace(pending, outcomes)?
+                } else {
+                    self.insert(pending, outcomes)?
+                };
+                should_replace = !should_replace;
             }
             bytes = 0;
         }
@@ -320,70 +362,72 @@ impl Mongo {
 }
 
 impl Store for Mongo {
-    fn check(&self, item: &Item) -> Result<(), RowError> {
-        self.documents(item).map(|_| ())
+    fn validate(&self, item: &Item) -> Result<(), RowError> {
+        self.encode(item).map(|_| ())
     }
 
-    fn batch(&self) -> usize {
-        BATCH
+    fn batch_size(&self) -> usize {
+        BATCH_SIZE
     }
 
-    fn put(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()> {
-        let numbers: Vec<_> = items.iter().filter_map(Item::as_number).collect();
-        newest_first(items, tally, &mut |items, tally| self.settle(items, tally))?;
-        if numbers.is_empty() {
+    fn put(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
+        let numeric_items: Vec<_> = items.iter().filter_map(Item::with_numeric_key).collect();
+        put_newest_first(items, outcomes, &mut |items, outcomes| self.put_with_retries(items, outcomes))?;
+        if numeric_items.is_empty() {
             return Ok(());
         }
-        // The text and the number are two documents here: both are deleted, and counted once.
-        newest_first(numbers, &mut Tally::default(), &mut |items, tally| self.settle(items, tally))
+        // An ambiguous key matches two documents, a string and a number. Both are deleted, but counted once.
+        put_newest_first(numeric_items, &mut PutOutcomes::default(), &mut |items, outcomes| {
+            self.put_with_retries(items, outcomes)
+        })
     }
 }
 
-/// What the server says against a document, and not against all we ask: `BadValue`, `FailedToParse`,
+/// The error codes that concern one document rather than the whole command: `BadValue`, `FailedToParse`,
 /// `DollarPrefixedFieldName`, `DottedFieldName`, `ImmutableField`, `DocumentValidationFailure`,
 /// `BSONObjectTooLarge`, `KeyTooLong`.
-const OF_DOCUMENTS: [i64; 8] = [2, 9, 52, 57, 66, 121, 10334, 17280];
+const DOCUMENT_ERROR_CODES: [i64; 8] = [2, 9, 52, 57, 66, 121, 10334, 17280];
 
-/// Each write is the majority's: a new primary has it, too.
-fn concerned(command: Document) -> Document {
+/// Makes a write unordered, with the write concern `majority`, so that it survives a failover.
+fn with_write_options(command: Document) -> Document {
     command.bool("ordered", false).document("writeConcern", &Document::new().string("w", "majority"))
 }
 
-fn count_put(item: &Item, tally: &mut Tally) {
-    if item.row.is_some() { tally.put += 1 } else { tally.deleted += 1 }
+fn count_put(item: &Item, outcomes: &mut PutOutcomes) {
+    if item.row.is_some() { outcomes.written += 1 } else { outcomes.deleted += 1 }
 }
 
-/// What keeps a single item out.
+/// The reason why one item of a bulk write failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wrong {
-    /// Its key is there already.
-    There,
-    /// Whoever would have it is not there for a moment.
-    Passing,
-    Document,
+enum WriteErrorKind {
+    /// A document with this `_id` already exists.
+    DuplicateId,
+    /// The shard or its primary is temporarily unavailable.
+    Transient,
+    InvalidDocument,
 }
 
-/// What was wrong with single items, by their place, and in words.
-fn errors(answer: &Value) -> HashMap<usize, (Wrong, String)> {
-    let errors = answer["writeErrors"].as_array().map(Vec::as_slice).unwrap_or_default();
+/// Returns the kind and message of each entry in `writeErrors`, by the index of its item.
+fn write_errors(response: &Value) -> HashMap<usize, (WriteErrorKind, String)> {
+    let errors = response["writeErrors"].as_array().map(Vec::as_slice).unwrap_or_default();
     let error = |error: &Value| {
-        let at = usize::try_from(error["index"].as_u64()?).ok()?;
-        // DuplicateKey; of another unique index it says which.
-        let of_id = error["keyPattern"].as_object().is_none_or(|index| index.contains_key("_id"));
-        let wrong = match error["code"].as_i64() {
-            Some(11000) if of_id => Wrong::There,
-            Some(code) if ::mongo::is_retryable_code(code) => Wrong::Passing,
-            _ => Wrong::Document,
+        let index = usize::try_from(error["index"].as_u64()?).ok()?;
+        // Code 11000 is DuplicateKey. `keyPattern` tells `_id` from other unique indexes.
+        let is_id_index = error["keyPattern"].as_object().is_none_or(|pattern| pattern.contains_key("_id"));
+        let kind = match error["code"].as_i64() {
+            Some(11000) if is_id_index => WriteErrorKind::DuplicateId,
+            Some(code) if ::mongo::is_retryable_code(code) => WriteErrorKind::Transient,
+            _ => WriteErrorKind::InvalidDocument,
         };
-        Some((at, (wrong, error["errmsg"].as_str().unwrap_or_default().to_owned())))
+        Some((index, (kind, error["errmsg"].as_str().unwrap_or_default().to_owned())))
     };
     errors.iter().filter_map(error).collect()
 }
 
-/// Adds a part of a key: a number is a number, whatever it was written like.
-fn part(document: Document, name: &str, key: &Key) -> Result<Document, RowError> {
+/// Appends a key component to a document. A numeric key becomes a BSON number, whatever its notation.
+fn append_key(document: Document, name: &str, key: &Key) -> Result<Document, RowError> {
     match key {
-        Key::Text(text) | Key::Either(text) => Ok(document.string(name, text)),
+        Key::Text(text) | Key::Ambiguous(text) => Ok(document.string(name, text)),
         Key::Number(text) => match Number::parse(text) {
             Some(number) => Ok(document.number(name, number)),
             None => {
@@ -393,20 +437,23 @@ fn part(document: Document, name: &str, key: &Key) -> Result<Document, RowError>
     }
 }
 
-/// A key as text, the same for what `MongoDB` takes for the same: 1 and 1.0.
-fn same(id: &Value) -> String {
+/// Returns a canonical string for an `_id`, which is equal for values that `MongoDB` considers equal, such as
+/// 1 and 1.0.
+fn canonical_key(id: &Value) -> String {
     match id {
         Value::Number(number) => match number.as_f64().filter(|_| !number.is_i64()) {
             Some(double) if double.fract() == 0.0 && double.abs() < 9e15 => format!("{double:.0}"),
             _ => number.to_string(),
         },
-        Value::Object(both) => both.iter().map(|(name, part)| format!("{name}\0{}\0", same(part))).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| format!("{name}\0{}\0", canonical_key(value))).collect()
+        }
         other => other.to_string(),
     }
 }
 
-fn bad(wrong: ::mongo::EncodeError) -> RowError {
-    RowError { field: wrong.field, rule: wrong.rule, message: wrong.message }
+fn to_bad_row(error: ::mongo::EncodeError) -> RowError {
+    RowError { field: error.field, rule: error.rule, message: error.message }
 }
 
 #[cfg(test)]
@@ -415,40 +462,51 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_key_is_the_same_however_its_number_is_held() {
-        assert_eq!(same(&json!(1.0)), same(&json!(1)));
-        assert_ne!(same(&json!("1")), same(&json!(1)));
+    fn canonical_keys_ignore_the_numeric_type() {
+        assert_eq!(canonical_key(&json!(1.0)), canonical_key(&json!(1)));
+        assert_ne!(canonical_key(&json!("1")), canonical_key(&json!(1)));
         let key = |key: Key| {
-            let id = part(Document::new(), "_id", &key).unwrap();
-            same(&decode(&id.to_bytes()).unwrap()["_id"])
+            let id = append_key(Document::new(), "_id", &key).unwrap();
+            canonical_key(&decode(&id.to_bytes()).unwrap()["_id"])
         };
         let digits = "12345678901234567890";
         assert_ne!(key(Key::Text(digits.into())), key(Key::Number(digits.into())));
-        assert_ne!(same(&json!({"pk": "a", "sk": "b"})), same(&json!({"pk": "ab", "sk": ""})));
+        assert_ne!(
+            canonical_key(&json!({"pk": "a", "sk": "b"})),
+            canonical_key(&json!({"pk": "ab", "sk": ""}))
+        );
     }
 
     #[test]
-    fn errors_are_found_by_the_place_of_their_document() {
-        let answer =
+    fn indexes_write_errors_by_document() {
+        let response =
             json!({"n": 1, "writeErrors": [{"index": 2, "code": 11000, "errmsg": "E11000 duplicate"}]});
-        assert_eq!(errors(&answer)[&2].0, Wrong::There);
-        assert!(errors(&json!({"n": 3})).is_empty());
+        assert_eq!(write_errors(&response)[&2].0, WriteErrorKind::DuplicateId);
+        assert!(write_errors(&json!({"n": 3})).is_empty());
     }
 
     #[test]
-    fn a_duplicate_of_another_unique_index_is_not_looked_for_under_its_key() {
-        let told = |index: Value| {
+    fn a_duplicate_in_another_unique_index_is_an_invalid_document() {
+        let error_kind = |index: Value| {
             let error = json!({"index": 0, "code": 11000, "keyPattern": index, "errmsg": "E11000 duplicate"});
-            errors(&json!({"writeErrors": [error]}))[&0].0
+            write_errors(&json!({"writeErrors": [error]}))[&0].0
         };
-        assert_eq!((told(json!({"_id": 1})), told(json!({"email": 1}))), (Wrong::There, Wrong::Document));
+        assert_eq!(
+            (error_kind(json!({"_id": 1})), error_kind(json!({"email": 1}))),
+            (WriteErrorKind::DuplicateId, WriteErrorKind::InvalidDocument)
+        );
     }
 
     #[test]
-    fn of_a_shard_that_is_away_nothing_is_put_aside() {
-        for (code, wrong) in [(133, Wrong::Passing), (189, Wrong::Passing), (121, Wrong::Document)] {
-            let answer = json!({"ok": 1, "n": 0, "writeErrors": [{"index": 0, "code": code, "errmsg": ""}]});
-            assert_eq!(errors(&answer)[&0].0, wrong, "{code}");
+    fn an_unavailable_shard_is_a_transient_error() {
+        for (code, expected) in [
+            (133, WriteErrorKind::Transient),
+            (189, WriteErrorKind::Transient),
+            (121, WriteErrorKind::InvalidDocument),
+        ] {
+            let response =
+                json!({"ok": 1, "n": 0, "writeErrors": [{"index": 0, "code": code, "errmsg": ""}]});
+            assert_eq!(write_errors(&response)[&0].0, expected, "{code}");
         }
     }
 }

@@ -19,7 +19,7 @@ pub(crate) use self::endpoint::Endpoint;
 use self::layout::SET_IF_NEWER_SCRIPT;
 use self::resp::Reply;
 use crate::item::Item;
-use crate::store::{Store, Tally};
+use crate::store::{PutOutcomes, Store};
 
 /// The number of items in a batch.
 const BATCH_SIZE: usize = 128;
@@ -111,12 +111,12 @@ impl Redis {
 
     /// Reads the replies to the oldest batch, and resends the items that were not applied. Later batches may
     /// have been applied in the meantime. They are not overwritten, since the script writes only newer versions.
-    fn complete_oldest_batch(&mut self, tally: &mut Tally) -> cli::Result<()> {
-        let mut retry = self.read_oldest_batch(tally)?;
+    fn complete_oldest_batch(&mut self, outcomes: &mut PutOutcomes) -> cli::Result<()> {
+        let mut retry = self.read_oldest_batch(outcomes)?;
         while !retry.items.is_empty() {
             // Replies arrive in order, so those in flight must be read before a new handshake can read its own.
             if retry.error.is_some() {
-                self.drain_in_flight(&mut retry, tally)?;
+                self.drain_in_flight(&mut retry, outcomes)?;
             }
             match retry.error.take() {
                 Some(text) if text.starts_with("NOSCRIPT") => {
@@ -129,36 +129,36 @@ impl Redis {
                 self.send_batch(WriteMode::SetIfNewer, items)?;
             }
             retry.items.clear();
-            self.drain_in_flight(&mut retry, tally)?;
+            self.drain_in_flight(&mut retry, outcomes)?;
         }
         Ok(())
     }
 
     /// Reads the replies to all batches in flight, and adds their unapplied items and first error to `retry`.
-    fn drain_in_flight(&mut self, retry: &mut Retry, tally: &mut Tally) -> cli::Result<()> {
+    fn drain_in_flight(&mut self, retry: &mut Retry, outcomes: &mut PutOutcomes) -> cli::Result<()> {
         while !self.in_flight.is_empty() {
-            let Retry { items, error } = self.read_oldest_batch(tally)?;
+            let Retry { items, error } = self.read_oldest_batch(outcomes)?;
             retry.items.extend(items);
             retry.error = retry.error.take().or(error);
         }
         Ok(())
     }
 
-    fn read_oldest_batch(&mut self, tally: &mut Tally) -> cli::Result<Retry> {
+    fn read_oldest_batch(&mut self, outcomes: &mut PutOutcomes) -> cli::Result<Retry> {
         match self.in_flight.pop_front() {
             None => Ok(Retry::default()),
-            Some((WriteMode::SetIfAbsent, items)) => self.read_set_replies(items, tally),
-            Some((WriteMode::SetIfNewer, items)) => self.read_script_reply(items, tally),
+            Some((WriteMode::SetIfAbsent, items)) => self.read_set_replies(items, outcomes),
+            Some((WriteMode::SetIfNewer, items)) => self.read_script_reply(items, outcomes),
         }
     }
 
-    fn read_set_replies(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<Retry> {
+    fn read_set_replies(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<Retry> {
         let mut retry = Retry::default();
         let count = items.len();
         for item in items {
             match self.connection.read_reply()? {
-                Reply::Text(Some(_)) if item.row.is_some() => tally.put += 1,
-                Reply::Text(Some(_)) => tally.deleted += 1,
+                Reply::Text(Some(_)) if item.row.is_some() => outcomes.written += 1,
+                Reply::Text(Some(_)) => outcomes.deleted += 1,
                 Reply::Text(None) => retry.items.push(item),
                 Reply::Error(text) => {
                     retry.error = Some(text);
@@ -175,7 +175,7 @@ impl Redis {
         Ok(retry)
     }
 
-    fn read_script_reply(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<Retry> {
+    fn read_script_reply(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<Retry> {
         let counts = match self.connection.read_reply()? {
             Reply::List(counts) => counts,
             Reply::Error(text) => return Ok(Retry { items, error: Some(text) }),
@@ -185,41 +185,41 @@ impl Redis {
             Some(Reply::Number(count)) => u64::try_from(*count).unwrap_or_default(),
             _ => 0,
         };
-        let (put, deleted, same, older) = (count(0), count(1), count(2), count(3));
-        if put + deleted + same + older != items.len() as u64 {
+        let (written, deleted, unchanged, stale) = (count(0), count(1), count(2), count(3));
+        if written + deleted + unchanged + stale != items.len() as u64 {
             return Err(Error::invalid(
-                &self.connection.doing,
+                &self.connection.context,
                 "unexpected answer: its count does not match what was sent",
             ));
         }
-        tally.put += put;
-        tally.deleted += deleted;
-        tally.same += same;
-        tally.older += older;
+        outcomes.written += written;
+        outcomes.deleted += deleted;
+        outcomes.unchanged += unchanged;
+        outcomes.stale += stale;
         self.connection.backoff.reset();
         Ok(Retry::default())
     }
 }
 
 impl Store for Redis {
-    fn batch(&self) -> usize {
+    fn batch_size(&self) -> usize {
         BATCH_SIZE
     }
 
-    fn put(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()> {
-        self.connection.backoff.check_stop(&self.connection.doing)?;
+    fn put(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
+        self.connection.backoff.check_stop(&self.connection.context)?;
         self.batch_count += 1;
         let is_probe = self.batch_count.is_multiple_of(PROBE_INTERVAL_BATCHES);
         self.send_batch(if is_probe { WriteMode::SetIfAbsent } else { self.preferred_mode }, items)?;
         while self.in_flight.len() > MAX_IN_FLIGHT_BATCHES {
-            self.complete_oldest_batch(tally)?;
+            self.complete_oldest_batch(outcomes)?;
         }
         Ok(())
     }
 
-    fn finish(&mut self, tally: &mut Tally) -> cli::Result<()> {
+    fn flush(&mut self, outcomes: &mut PutOutcomes) -> cli::Result<()> {
         while !self.in_flight.is_empty() {
-            self.complete_oldest_batch(tally)?;
+            self.complete_oldest_batch(outcomes)?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What every store does.
+//! The interface of a key-value store, and the deduplication of batches by key.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -7,73 +7,74 @@ use records::RowError;
 
 use crate::item::Item;
 
-/// What became of items.
+/// The outcomes of the items that were sent to a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
-    pub(crate) put: u64,
+pub(crate) struct PutOutcomes {
+    pub(crate) written: u64,
     pub(crate) deleted: u64,
-    /// The store has this version already.
-    pub(crate) same: u64,
-    /// The store has a newer one.
-    pub(crate) older: u64,
-    /// Those the store will never take.
-    pub(crate) refused: Vec<(Item, RowError)>,
+    /// The number of items whose version the store already has.
+    pub(crate) unchanged: u64,
+    /// The number of items for which the store has a newer version.
+    pub(crate) stale: u64,
+    /// The items that the store cannot accept, each with the reason.
+    pub(crate) rejected: Vec<(Item, RowError)>,
 }
 
-/// A store of keys.
+/// A key-value store that keeps the newest version of each key.
 pub(crate) trait Store {
-    /// Whether an item could go in at all.
-    fn check(&self, _: &Item) -> Result<(), RowError> {
+    /// Checks an item against the store's limits, without a request.
+    fn validate(&self, _: &Item) -> Result<(), RowError> {
         Ok(())
     }
 
-    /// How many items go in at a time.
-    fn batch(&self) -> usize;
+    /// Returns the number of items in a batch.
+    fn batch_size(&self) -> usize;
 
-    /// Puts items, in their order; their tally may come later.
-    fn put(&mut self, items: Vec<Item>, tally: &mut Tally) -> cli::Result<()>;
+    /// Writes a batch in order. Its outcomes may be recorded by a later call.
+    fn put(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()>;
 
-    /// Waits until all is put.
-    fn finish(&mut self, _: &mut Tally) -> cli::Result<()> {
+    /// Waits until all writes are confirmed.
+    fn flush(&mut self, _: &mut PutOutcomes) -> cli::Result<()> {
         Ok(())
     }
 }
 
-/// Puts items into a store that looks before it puts, which costs: of the same key only the newest
-/// is tried, and the others if the store will not have that.
-pub(crate) fn newest_first(
+/// Writes only the newest item of each key, for stores in which a conditional write is expensive. If the
+/// store rejects that item, the next newest is tried.
+pub(crate) fn put_newest_first(
     items: Vec<Item>,
-    tally: &mut Tally,
-    put: &mut dyn FnMut(Vec<Item>, &mut Tally) -> cli::Result<()>,
+    outcomes: &mut PutOutcomes,
+    put: &mut dyn FnMut(Vec<Item>, &mut PutOutcomes) -> cli::Result<()>,
 ) -> cli::Result<()> {
-    let (newest, mut beaten) = newest(items);
-    put(newest, tally)?;
-    let refused: Vec<_> = tally.refused.iter().map(|(item, _)| (&item.pk, &item.sk)).collect();
-    let again = beaten.extract_if(.., |(item, _)| refused.contains(&(&item.pk, &item.sk)));
-    let again: Vec<_> = again.map(|(item, _)| item).collect();
-    let same = beaten.iter().filter(|(_, same)| *same).count() as u64;
-    tally.same += same;
-    tally.older += beaten.len() as u64 - same;
-    if again.is_empty() { Ok(()) } else { newest_first(again, tally, put) }
+    let (newest, mut superseded) = split_newest(items);
+    put(newest, outcomes)?;
+    let rejected_keys: Vec<_> = outcomes.rejected.iter().map(|(item, _)| (&item.pk, &item.sk)).collect();
+    let to_retry = superseded.extract_if(.., |(item, _)| rejected_keys.contains(&(&item.pk, &item.sk)));
+    let to_retry: Vec<_> = to_retry.map(|(item, _)| item).collect();
+    let equal = superseded.iter().filter(|(_, equal)| *equal).count() as u64;
+    outcomes.unchanged += equal;
+    outcomes.stale += superseded.len() as u64 - equal;
+    if to_retry.is_empty() { Ok(()) } else { put_newest_first(to_retry, outcomes, put) }
 }
 
-/// The newest of each key, and the others, with whether they are as new.
-fn newest(items: Vec<Item>) -> (Vec<Item>, Vec<(Item, bool)>) {
+/// Splits items into the newest of each key and the others. Each of the others comes with whether its version
+/// equaled the newest so far.
+fn split_newest(items: Vec<Item>) -> (Vec<Item>, Vec<(Item, bool)>) {
     let mut newest: BTreeMap<_, Item> = BTreeMap::new();
-    let mut beaten = Vec::new();
+    let mut superseded = Vec::new();
     for item in items {
         match newest.entry((item.pk.clone(), item.sk.clone())) {
-            Entry::Vacant(place) => _ = place.insert(item),
-            Entry::Occupied(mut place) if place.get().version < item.version => {
-                beaten.push((place.insert(item), false));
+            Entry::Vacant(entry) => _ = entry.insert(item),
+            Entry::Occupied(mut entry) if entry.get().version < item.version => {
+                superseded.push((entry.insert(item), false));
             }
-            Entry::Occupied(place) => {
-                let same = place.get().version == item.version;
-                beaten.push((item, same));
+            Entry::Occupied(entry) => {
+                let is_same_version = entry.get().version == item.version;
+                superseded.push((item, is_same_version));
             }
         }
     }
-    (newest.into_values().collect(), beaten)
+    (newest.into_values().collect(), superseded)
 }
 
 #[cfg(test)]
@@ -82,7 +83,7 @@ mod tests {
     use crate::item::Key;
 
     #[test]
-    fn of_a_key_the_newest_is_put_and_of_two_as_new_the_first() {
+    fn keeps_the_newest_item_per_key_and_the_first_on_a_tie() {
         let item = |line, pk: &str, version| Item {
             line,
             pk: Key::Text(pk.into()),
@@ -91,11 +92,19 @@ mod tests {
             row: None,
             message: None,
         };
-        let (put, beaten) =
-            newest(vec![item(1, "a", 1), item(2, "b", 5), item(3, "a", 3), item(4, "a", 3), item(5, "b", 4)]);
-        assert_eq!(put.iter().map(|item| item.line).collect::<Vec<_>>(), [3, 2]);
+        let (newest, superseded) = split_newest(vec![
+            item(1, "a", 1),
+            item(2, "b", 5),
+            item(3, "a", 3),
+            item(4, "a", 3),
+            item(5, "b", 4),
+        ]);
+        assert_eq!(newest.iter().map(|item| item.line).collect::<Vec<_>>(), [3, 2]);
         assert_eq!(
-            beaten.iter().map(|(item, same)| (item.line, *same)).collect::<Vec<_>>(),
+            superseded
+                .iter()
+                .map(|(item, is_same_version)| (item.line, *is_same_version))
+                .collect::<Vec<_>>(),
             [(1, false), (4, true), (5, false)]
         );
     }

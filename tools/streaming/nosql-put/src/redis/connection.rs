@@ -15,7 +15,7 @@ impl<T: Read + Write> Stream for T {}
 /// A connection to one Redis server.
 pub(super) struct Connection {
     /// The context that prefixes error messages: `writing to Redis at ADDRESS`.
-    pub(super) doing: String,
+    pub(super) context: String,
     /// The delay before a command is retried after a transient error reply.
     pub(super) backoff: Backoff,
     endpoint: Endpoint,
@@ -25,10 +25,10 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects to the server. [`Self::handshake`] must precede other commands.
     pub(super) fn open(endpoint: Endpoint, stop: &Arc<StopSignal>) -> cli::Result<Self> {
-        let doing = format!("writing to Redis at {}", endpoint.address);
-        let stream = connect(&endpoint.address, stop).map_err(|error| connect_error(&doing, &error))?;
+        let context = format!("writing to Redis at {}", endpoint.address);
+        let stream = connect(&endpoint.address, stop).map_err(|error| connect_error(&context, &error))?;
         Ok(Self {
-            doing,
+            context,
             backoff: Backoff::new(stop),
             endpoint,
             stream: BufReader::with_capacity(64 << 10, stream),
@@ -69,22 +69,20 @@ impl Connection {
         let code = text.split(' ').next().unwrap_or_default();
         match code {
             "LOADING" | "BUSY" | "TRYAGAIN" | "MASTERDOWN" | "CLUSTERDOWN" => {
-                self.backoff.wait(&self.doing, "throttled", text, None)
+                self.backoff.wait(&self.context, "throttled", text, None)
             }
             // Waiting does not help: nosql-put never frees memory on the server.
-            "OOM" => Err(Error::unavailable(&self.doing, format!("throttled: {text}"))),
+            "OOM" => Err(Error::unavailable(&self.context, format!("throttled: {text}"))),
             "ERR" if text.contains("max number of clients") => {
-                Err(Error::unavailable(&self.doing, format!("throttled: {text}")))
+                Err(Error::unavailable(&self.context, format!("throttled: {text}")))
             }
-            "READONLY" | "MISCONF" | "NOREPLICAS" => Err(Error::unavailable(&self.doing, text)),
-            "NOAUTH" | "WRONGPASS" | "NOPERM" => {
-                Err(Error::invalid(&self.doing, format!("auth: {text}"))
-                    .hint("--password file:PATH or env:NAME"))
-            }
+            "READONLY" | "MISCONF" | "NOREPLICAS" => Err(Error::unavailable(&self.context, text)),
+            "NOAUTH" | "WRONGPASS" | "NOPERM" => Err(Error::invalid(&self.context, format!("auth: {text}"))
+                .hint("--password file:PATH or env:NAME")),
             "WRONGTYPE" => {
-                Err(Error::invalid(&self.doing, text).hint("a key of this table is used by something else"))
+                Err(Error::invalid(&self.context, text).hint("a key of this table is used by something else"))
             }
-            _ => Err(Error::invalid(&self.doing, text)),
+            _ => Err(Error::invalid(&self.context, text)),
         }
     }
 
@@ -98,29 +96,29 @@ impl Connection {
     }
 
     fn io_error(&self, error: &io::Error) -> Error {
-        if let Err(stopped) = self.backoff.check_stop(&self.doing) {
+        if let Err(stopped) = self.backoff.check_stop(&self.context) {
             return stopped;
         }
         let reason = match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => "stalled: no answer in time".to_owned(),
             ErrorKind::UnexpectedEof => "network: the server closed the connection".to_owned(),
-            ErrorKind::InvalidData => return Error::invalid(&self.doing, error),
+            ErrorKind::InvalidData => return Error::invalid(&self.context, error),
             _ => format!("network: {error}"),
         };
-        Error::unavailable(&self.doing, reason)
+        Error::unavailable(&self.context, reason)
     }
 
     pub(super) fn unexpected_reply(&self, reply: &Reply) -> Error {
-        Error::invalid(&self.doing, format!("unexpected answer: {reply:?}"))
+        Error::invalid(&self.context, format!("unexpected answer: {reply:?}"))
     }
 }
 
-fn connect_error(doing: &str, error: &io::Error) -> Error {
+fn connect_error(context: &str, error: &io::Error) -> Error {
     let reason = match error.kind() {
         ErrorKind::ConnectionRefused => "connection refused".to_owned(),
         _ => error.to_string(),
     };
-    Error::unavailable(doing, format!("network: {reason}"))
+    Error::unavailable(context, format!("network: {reason}"))
 }
 
 fn connect(address: &Address, stop: &Arc<StopSignal>) -> io::Result<Box<dyn Stream>> {

@@ -1,14 +1,14 @@
-//! What is put where, by arguments or by the document.
+//! Builds the sink's configuration from the arguments or from a pipeline document.
 
 use cli::{Context, Error, Input};
 use pipeline::{NosqlKind, SecretRef, Sink};
 
-use crate::{Args, Kind};
+use crate::{Args, StoreKind};
 
-/// What is put where.
+/// The store and table to write to, and the fields that hold the key and the version.
 #[derive(Debug, Default)]
-pub(crate) struct Job {
-    pub(crate) kind: Kind,
+pub(crate) struct SinkConfig {
+    pub(crate) kind: StoreKind,
     pub(crate) url: Option<String>,
     pub(crate) password: Option<String>,
     pub(crate) table: String,
@@ -17,12 +17,12 @@ pub(crate) struct Job {
     pub(crate) version_field: Option<String>,
 }
 
-impl Job {
-    pub(crate) fn of(args: &Args) -> cli::Result<Self> {
-        let mut job = match (&args.pipeline, &args.step) {
-            (Some(document), Some(step)) => of_document(document, step)?,
+impl SinkConfig {
+    pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
+        let mut config = match (&args.pipeline, &args.step) {
+            (Some(document), Some(step)) => from_pipeline(document, step)?,
             _ => Self {
-                kind: args.store.unwrap_or(Kind::Redis),
+                kind: args.store.unwrap_or(StoreKind::Redis),
                 url: args.url.clone(),
                 password: None,
                 table: args.table.clone().unwrap_or_default(),
@@ -31,29 +31,30 @@ impl Job {
                 version_field: None,
             },
         };
-        job.version_field = args.version_field.clone().or(job.version_field);
-        if job.version_field.is_none() && !args.messages {
+        config.version_field = args.version_field.clone().or(config.version_field);
+        if config.version_field.is_none() && !args.messages {
             return Err(Error::invalid("reading arguments", "cannot tell which of two rows is newer")
                 .hint("use --version-field FIELD, or --messages, which uses offsets"));
         }
-        if let Some(text) = job.url.take() {
-            job.url = Some(match text.split_once(':') {
+        if let Some(text) = config.url.take() {
+            config.url = Some(match text.split_once(':') {
                 Some(("env" | "file", _)) => {
-                    let place: SecretRef =
-                        text.parse().map_err(|why: String| Error::invalid("reading the store's URL", why))?;
-                    cli::read_secret(&place)?.trim().to_owned()
+                    let secret: SecretRef = text
+                        .parse()
+                        .map_err(|reason: String| Error::invalid("reading the store's URL", reason))?;
+                    cli::read_secret(&secret)?.trim().to_owned()
                 }
                 _ => text,
             });
         }
-        if let Some(place) = &args.password {
-            job.password = Some(cli::read_secret(place)?);
+        if let Some(secret) = &args.password {
+            config.password = Some(cli::read_secret(secret)?);
         }
-        Ok(job)
+        Ok(config)
     }
 }
 
-fn of_document(document: &Input, step: &str) -> cli::Result<Job> {
+fn from_pipeline(document: &Input, step: &str) -> cli::Result<SinkConfig> {
     let pipeline = document.parse_document(pipeline::parse)?;
     let nosql = pipeline.sink(step, "store of keys", |sink| match sink {
         Sink::Nosql(nosql) => Some(nosql),
@@ -61,11 +62,11 @@ fn of_document(document: &Input, step: &str) -> cli::Result<Job> {
     });
     let nosql = nosql.invalid(format!("reading {document}"))?.clone();
     let kind = match nosql.store {
-        NosqlKind::Redis => Kind::Redis,
-        NosqlKind::Dynamodb => Kind::Dynamodb,
-        NosqlKind::Mongo => Kind::Mongo,
+        NosqlKind::Redis => StoreKind::Redis,
+        NosqlKind::Dynamodb => StoreKind::Dynamodb,
+        NosqlKind::Mongo => StoreKind::Mongo,
     };
-    Ok(Job {
+    Ok(SinkConfig {
         kind,
         url: nosql.url,
         password: nosql.password.as_ref().map(cli::read_secret).transpose()?,
