@@ -1,39 +1,40 @@
-//! The rows inside a change record: taken out of their envelope, and put back.
+//! Extracts the `before` and `after` rows from the envelope of a change record, and writes them back.
 
 use std::collections::HashSet;
 
 use message::change::{self, Op};
 use pipeline::clean::{FieldPath, Rule};
 
-use crate::Wrong;
-use crate::clean::Step;
+use crate::Violation;
 use crate::expression;
-use crate::repeats::Repeat;
+use crate::key_and_headers::MessagePart;
 use crate::row::{Row, quoted};
+use crate::step::Step;
 
 /// Debezium's placeholder for a long value that an update did not change. While the rules run, it also
 /// stands for the columns in `unchanged` of a `row_change`.
 pub(crate) const UNAVAILABLE: &str = "\"__debezium_unavailable_value\"";
 
-/// Whether a value is that placeholder, as text, in an array, or as bytes.
+/// Whether a value is the [`UNAVAILABLE`] placeholder, as a string, in an array, or as Base64 bytes.
 pub(crate) fn is_unavailable(json: &str) -> bool {
     json.trim_start_matches('[').trim_end_matches(']') == UNAVAILABLE
         || json == "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""
 }
 
-/// Names of the envelope that columns rarely have.
-const RESERVED: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
+/// Field names of the envelope that columns rarely have.
+const ENVELOPE_FIELDS: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
 
-/// The kind of a change record, and where its envelope is.
+/// The operation and format of a change record, and the location of its envelope.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Shape {
+pub(crate) struct ChangeFormat {
     pub(crate) op: Op,
+    /// True for a `row_change` of db-extract, false for Debezium's format.
     pub(crate) is_native: bool,
-    /// `None` for a tombstone, a message without a value.
+    /// The field names that lead to the envelope; `None` for a tombstone, a message without a value.
     path: Option<&'static [&'static str]>,
 }
 
-impl Shape {
+impl ChangeFormat {
     /// Recognises a change record or a tombstone.
     pub(crate) fn detect(record: &Row) -> Option<Self> {
         if !record.fields.iter().any(|field| matches!(&*field.name, "op" | "payload" | "value")) {
@@ -52,111 +53,117 @@ impl Shape {
     }
 }
 
-/// An opened change record.
+/// A change record whose rows have been parsed out of the envelope.
 #[derive(Debug)]
 pub(crate) struct Change {
-    pub(crate) shape: Shape,
-    /// The objects on the way to the envelope, and the envelope, unless the record itself is that.
+    pub(crate) format: ChangeFormat,
+    /// The nested objects from the record down to the envelope. Empty if the record itself is the envelope.
     layers: Vec<Row<'static>>,
     pub(crate) before: Option<Row<'static>>,
     pub(crate) after: Option<Row<'static>>,
-    pub(crate) repeats: Vec<Repeat>,
-    /// Set if a row is there but cannot be read, as with Debezium for MongoDB, which sends text.
-    pub(crate) unreadable: Option<Wrong>,
+    pub(crate) message_parts: Vec<MessagePart>,
+    /// Set if `before` or `after` is present but is not an object. Debezium for `MongoDB` sends them as
+    /// strings.
+    pub(crate) unreadable: Option<Violation>,
 }
 
 impl Change {
-    /// Opens a record; `None` if a rule has taken its envelope apart.
-    pub(crate) fn open(record: &Row, shape: Shape) -> Option<Self> {
+    /// Parses the rows of a record. Returns `None` if an earlier rule has removed them from the envelope.
+    pub(crate) fn unwrap_envelope(record: &Row, format: ChangeFormat) -> Option<Self> {
         let mut layers: Vec<Row> = Vec::new();
-        for name in shape.path.unwrap_or_default() {
-            let layer = Row::parse(layers.last().unwrap_or(record).field(name)?.as_bytes()).ok()?.owned();
+        for name in format.path.unwrap_or_default() {
+            let layer =
+                Row::parse(layers.last().unwrap_or(record).field(name)?.as_bytes()).ok()?.into_owned();
             layers.push(layer);
         }
         let envelope = layers.last().unwrap_or(record);
         let images = ["before", "after"].map(|name| envelope.field(name));
-        if images == [None, None] && !shape.is_tombstone() && !matches!(shape.op, Op::Truncate | Op::Message)
+        if images == [None, None]
+            && !format.is_tombstone()
+            && !matches!(format.op, Op::Truncate | Op::Message)
         {
             return None;
         }
         let mut unreadable = None;
         let [before, mut after] = images.map(|json| {
-            let row = Row::parse(json.filter(|json| *json != "null")?.as_bytes()).map(Row::owned);
+            let row = Row::parse(json.filter(|json| *json != "null")?.as_bytes()).map(Row::into_owned);
             if row.is_err() {
-                unreadable = Some(Wrong::row("before or after is not a JSON object with unique names"));
+                unreadable =
+                    Some(Violation::in_row("before or after is not a JSON object with unique names"));
             }
             row.ok()
         });
-        if let Some(after) = after.as_mut().filter(|_| shape.is_native) {
+        if let Some(after) = after.as_mut().filter(|_| format.is_native) {
             let names =
                 envelope.field("unchanged").and_then(|json| serde_json::from_str::<Vec<String>>(json).ok());
-            names.iter().flatten().for_each(|name| after.put(name, UNAVAILABLE.to_owned()));
+            names.iter().flatten().for_each(|name| after.set_field(name, UNAVAILABLE.to_owned()));
         }
         let rows: Vec<_> = after.iter().chain(&before).collect();
-        let repeats = if record.is_message() { Repeat::find(record, &rows) } else { Vec::new() };
-        Some(Self { shape, layers, before, after, repeats, unreadable })
+        let message_parts =
+            if record.is_message() { MessagePart::find_all(record, &rows) } else { Vec::new() };
+        Some(Self { format, layers, before, after, message_parts, unreadable })
     }
 
     /// Turns an update into the delete of its row.
     pub(crate) fn turn_into_delete(&mut self) {
-        self.shape.op = Op::Delete;
+        self.format.op = Op::Delete;
         let after = self.after.take();
         self.before = self.before.take().or(after);
         self.before.iter_mut().for_each(|row| row.fields.retain(|field| !is_unavailable(&field.json)));
     }
 
-    /// Puts the rows back into the record.
-    pub(crate) fn store<'a>(mut self, record: &mut Row<'a>) {
-        self.repeats.drain(..).for_each(|repeat| repeat.store(record));
-        let Some(path) = self.shape.path else { return };
+    /// Writes the rows back into the record's envelope.
+    pub(crate) fn write_back<'a>(mut self, record: &mut Row<'a>) {
+        self.message_parts.drain(..).for_each(|part| part.write_back(record));
+        let Some(path) = self.format.path else { return };
         let mut layers: Vec<Row<'a>> = std::mem::take(&mut self.layers);
-        self.fill(layers.last_mut().unwrap_or(record));
+        self.fill_envelope(layers.last_mut().unwrap_or(record));
         for name in path.iter().rev() {
             let json = layers.pop().map(|layer| layer.json()).unwrap_or_default();
-            layers.last_mut().unwrap_or(record).put(name, json);
+            layers.last_mut().unwrap_or(record).set_field(name, json);
         }
     }
 
-    fn fill(self, envelope: &mut Row) {
+    fn fill_envelope(self, envelope: &mut Row) {
         if let Some(before) = self.before {
-            envelope.put("before", before.json());
+            envelope.set_field("before", before.json());
         }
         let Some(mut after) = self.after else {
-            if self.shape.op == Op::Delete
+            if self.format.op == Op::Delete
                 && envelope.field("after").is_some_and(|json| json.starts_with('{'))
             {
-                envelope.put("op", quoted("d"));
-                envelope.put("after", "null".to_owned());
+                envelope.set_field("op", quoted("d"));
+                envelope.set_field("after", "null".to_owned());
                 envelope.remove("unchanged");
             }
             return;
         };
-        if self.shape.is_native {
+        if self.format.is_native {
             let unchanged = after.fields.extract_if(.., |field| field.json == UNAVAILABLE);
             let names: Vec<_> = unchanged.map(|field| quoted(&field.name)).collect();
             if !names.is_empty() || envelope.field("unchanged").is_some() {
-                envelope.put("unchanged", format!("[{}]", names.join(",")));
+                envelope.set_field("unchanged", format!("[{}]", names.join(",")));
             }
         }
-        envelope.put("after", after.json());
+        envelope.set_field("after", after.json());
     }
 }
 
-/// The columns that change records have had, to tell them from the fields of the envelope.
+/// The column names seen in change records so far, which distinguish columns from fields of the envelope.
 #[derive(Debug, Default)]
-pub(crate) struct Columns {
+pub(crate) struct KnownColumns {
     names: HashSet<String>,
     has_seen_complete_row: bool,
 }
 
-impl Columns {
-    /// More than any table has.
-    const MAX: usize = 1 << 16;
+impl KnownColumns {
+    /// The maximum number of names that are remembered. No table has this many columns.
+    const MAX_NAMES: usize = 1 << 16;
 
-    pub(crate) fn learn(&mut self, change: &Change) {
+    pub(crate) fn record_names(&mut self, change: &Change) {
         self.has_seen_complete_row |= change.after.is_some();
         for field in change.after.iter().chain(&change.before).flat_map(|row| &row.fields) {
-            if !self.names.contains(&*field.name) && self.names.len() < Self::MAX {
+            if !self.names.contains(&*field.name) && self.names.len() < Self::MAX_NAMES {
                 self.names.insert(field.name.to_string());
             }
         }
@@ -179,26 +186,26 @@ impl Columns {
         }
         if record.field(name).is_none() {
             // Debezium's truncate has no rows, and few updates have `unchanged`.
-            let is_outermost = change.shape.path.is_some_and(<[_]>::is_empty);
+            let is_outermost = change.format.path.is_some_and(<[_]>::is_empty);
             return is_outermost && matches!(name, "before" | "after" | "unchanged");
         }
         if !path.rest().is_empty() {
             return self.has_seen_complete_row
                 || path.names().any(|name| matches!(name, "before" | "after"))
-                || change.shape.is_tombstone()
+                || change.format.is_tombstone()
                 || record.get(path).is_ok_and(|found| found.is_some());
         }
         match rule {
             Rule::Default(_) => false,
             Rule::Mask(_) | Rule::Hash(_) => {
-                name == "key" || self.has_seen_complete_row && !RESERVED.contains(&name)
+                name == "key" || self.has_seen_complete_row && !ENVELOPE_FIELDS.contains(&name)
             }
-            _ if self.has_seen_complete_row || RESERVED.contains(&name) => true,
-            // Only deletes came so far, so the name may still be that of a column.
+            _ if self.has_seen_complete_row || ENVELOPE_FIELDS.contains(&name) => true,
+            // Only deletes have been seen so far, so the name may still belong to a column.
             Rule::Keep(_) => true,
             Rule::Drop(_) => !matches!(name, "payload" | "value"),
             Rule::Jq(text) => {
-                matches!(name, "payload" | "value") && expression::begins_by_entering(text, name)
+                matches!(name, "payload" | "value") && expression::starts_with_field(text, name)
             }
             _ => false,
         }

@@ -1,28 +1,28 @@
-//! The meaning of each rule for the rows of a change.
+//! Applies rules to the rows inside a change record, including key-only deletes and unchanged long values.
 
 use jiff::civil::DateTime;
 use message::change::Op;
 use pipeline::clean::{FieldPath, Rule};
 
-use crate::Wrong;
+use crate::Violation;
 use crate::change::{Change, UNAVAILABLE, is_unavailable};
-use crate::clean::{Step, Verdict};
-use crate::guard::Evidence;
+use crate::mask_guard::ColumnEvidence;
 use crate::row::Row;
+use crate::step::{Step, Verdict};
 
-/// Applies a rule to `after`, `before`, and the columns that the message repeats.
-pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Result<Verdict, Wrong> {
-    if let Some(wrong) = &change.unreadable {
-        return Err(wrong.clone());
+/// Applies a rule to `after`, `before`, and the columns that are repeated in the message's key and headers.
+pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Result<Verdict, Violation> {
+    if let Some(error) = &change.unreadable {
+        return Err(error.clone());
     }
-    let op = change.shape.op;
+    let op = change.format.op;
     if let Rule::Dedupe(dedupe) = &step.rule
         && op != Op::Insert
     {
-        if let Some(seen) = &mut step.seen {
-            seen.invalidate(&dedupe.key, change);
+        if let Some(dedupe_state) = &mut step.dedupe_state {
+            dedupe_state.invalidate(&dedupe.key, change);
         }
-        return Ok(Verdict::Out);
+        return Ok(Verdict::Passed);
     }
     if let Some(after) = &mut change.after
         && apply_to_after(step, after, now)? == Verdict::Filtered
@@ -36,56 +36,62 @@ pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Resu
         if op != Op::Update || was_filtered {
             return Ok(Verdict::Filtered);
         }
-        // Readers may have the row, and would keep it forever.
+        // Consumers may already have the row, and would keep it forever without a delete.
         change.turn_into_delete();
     }
     apply_to_before(step, change, now)?;
-    apply_to_repeats(step, change, now)?;
-    Ok(Verdict::Out)
+    apply_to_message_parts(step, change, now)?;
+    Ok(Verdict::Passed)
 }
 
-fn is_unknown(row: &Row, path: &FieldPath) -> bool {
+fn has_unavailable_value(row: &Row, path: &FieldPath) -> bool {
     row.field(path.first()).is_some_and(is_unavailable)
 }
 
-/// A long value that the update did not change passes every check, and what is made of it is unchanged too.
-fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Result<Verdict, Wrong> {
+/// Applies a rule to `after`. A long value that the update did not change passes every check, and fields
+/// derived from it are marked as unchanged too.
+fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Result<Verdict, Violation> {
     let unknown = row.fields.iter().filter(|field| is_unavailable(&field.json));
     let unknown: Vec<String> = unknown.map(|field| field.name.to_string()).collect();
-    let is_named = step.paths.iter().any(|path| is_unknown(row, path));
+    let uses_unavailable_value = step.paths.iter().any(|path| has_unavailable_value(row, path));
     if let Some(schema) = step.schema.as_ref().filter(|_| !unknown.is_empty()) {
-        return schema.check(row.json().as_bytes(), &unknown).map(|()| Verdict::Out);
+        return schema.validate(row.json().as_bytes(), &unknown).map(|()| Verdict::Passed);
     }
-    if !is_named {
-        step.inspect(row, Evidence::Complete)?;
+    if !uses_unavailable_value {
+        step.inspect(row, ColumnEvidence::Complete)?;
         return step.apply(row, now);
     }
     let needs_value = |path: &FieldPath| {
-        Err(Wrong::field(path, "the update does not repeat this long value; use REPLICA IDENTITY FULL"))
+        Err(Violation::in_field(
+            path,
+            "the update does not repeat this long value; use REPLICA IDENTITY FULL",
+        ))
     };
     match &step.rule {
         Rule::Drop(_) => return step.apply(row, now),
         Rule::Keep(paths) => {
-            let whole = |path: &FieldPath| if is_unknown(row, path) { path.top() } else { path.clone() };
-            let paths: Vec<_> = paths.iter().map(whole).collect();
+            let kept_path =
+                |path: &FieldPath| if has_unavailable_value(row, path) { path.top() } else { path.clone() };
+            let paths: Vec<_> = paths.iter().map(kept_path).collect();
             row.keep(&paths);
         }
         Rule::Rename(names) | Rule::Copy(names) => {
             let is_copy = matches!(step.rule, Rule::Copy(_));
             for (left, right) in names {
                 let (old, new) = if is_copy { (right, left) } else { (left, right) };
-                if is_unknown(row, old) && !(old.rest().is_empty() && new.rest().is_empty()) {
+                if has_unavailable_value(row, old) && !(old.rest().is_empty() && new.rest().is_empty()) {
                     return needs_value(old);
                 }
             }
             return step.apply(row, now);
         }
         Rule::Format(templates) => {
-            let dependent =
-                templates.iter().filter(|(_, text)| text.fields().any(|path| is_unknown(row, path)));
+            let dependent = templates
+                .iter()
+                .filter(|(_, text)| text.fields().any(|path| has_unavailable_value(row, path)));
             let dependent: Vec<_> = dependent.map(|(new, _)| new.clone()).collect();
-            if let Some(path) = step.paths.iter().find(|path| !is_unknown(row, path)) {
-                // The text would go stale if its other column has changed.
+            if let Some(path) = step.paths.iter().find(|path| !has_unavailable_value(row, path)) {
+                // The formatted text would go stale if another column in its template has changed.
                 let is_mixed =
                     |new| templates.get(new).is_some_and(|text| text.fields().any(|field| field == path));
                 if let Some(new) = dependent.iter().find(|new| is_mixed(*new)) {
@@ -96,38 +102,45 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
                 return needs_value(new);
             }
             step.apply(row, now)?;
-            dependent.iter().for_each(|new| row.put(new.first(), UNAVAILABLE.to_owned()));
+            dependent.iter().for_each(|new| row.set_field(new.first(), UNAVAILABLE.to_owned()));
         }
         Rule::Jq(_) => {
-            let Some(expression) = &step.expression else { return Ok(Verdict::Out) };
-            let is_decidable = !expression.tested.iter().any(|path| is_unknown(row, path));
-            let can_filter = is_decidable && !expression.tested.is_empty();
+            let Some(expression) = &step.expression else { return Ok(Verdict::Passed) };
+            let is_decidable = !expression.select_paths.iter().any(|path| has_unavailable_value(row, path));
+            let can_filter = is_decidable && !expression.select_paths.is_empty();
             if can_filter && expression.filter.apply(row.json().as_bytes()) == Ok(None) {
                 return Ok(Verdict::Filtered);
             }
             let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();
-            let (known, dependent) = expression.partial(row, &unknown)?;
-            *row = known;
-            dependent.iter().for_each(|name| row.put(name, UNAVAILABLE.to_owned()));
+            let (independent, dependent) = expression.apply_partial(row, &unknown)?;
+            *row = independent;
+            dependent.iter().for_each(|name| row.set_field(name, UNAVAILABLE.to_owned()));
         }
         _ => {}
     }
-    Ok(Verdict::Out)
+    Ok(Verdict::Passed)
 }
 
-pub(crate) fn apply_to_before(step: &mut Step, change: &mut Change, now: DateTime) -> Result<(), Wrong> {
+pub(crate) fn apply_to_before(step: &mut Step, change: &mut Change, now: DateTime) -> Result<(), Violation> {
     let Some(before) = &mut change.before else { return Ok(()) };
     // In Debezium's deletes, null also stands for a column that the log does not have.
-    if matches!(step.rule, Rule::Default(_)) && change.shape.op == Op::Delete && !change.shape.is_native {
+    if matches!(step.rule, Rule::Default(_)) && change.format.op == Op::Delete && !change.format.is_native {
         return Ok(());
     }
-    step.inspect(before, if change.after.is_some() { Evidence::None } else { Evidence::Partial })?;
+    step.inspect(
+        before,
+        if change.after.is_some() { ColumnEvidence::None } else { ColumnEvidence::Partial },
+    )?;
     apply_to_partial(step, before, now)
 }
 
-/// Keys and headers get no new fields.
-pub(crate) fn apply_to_repeats(step: &mut Step, change: &mut Change, now: DateTime) -> Result<(), Wrong> {
-    for row in change.repeats.iter_mut().flat_map(|repeat| repeat.rows()) {
+/// Applies a rule to the columns in the message's key and headers, without adding new fields to them.
+pub(crate) fn apply_to_message_parts(
+    step: &mut Step,
+    change: &mut Change,
+    now: DateTime,
+) -> Result<(), Violation> {
+    for row in change.message_parts.iter_mut().flat_map(|part| part.rows()) {
         if !matches!(step.rule, Rule::Copy(_) | Rule::Format(_) | Rule::Jq(_)) {
             apply_to_partial(step, row, now)?;
             continue;
@@ -142,22 +155,24 @@ pub(crate) fn apply_to_repeats(step: &mut Step, change: &mut Change, now: DateTi
 }
 
 /// Transforms a row that may have only its key. It is neither checked nor filtered, so that no delete is lost.
-fn apply_to_partial(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Result<(), Wrong> {
-    let has_all =
+fn apply_to_partial(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Result<(), Violation> {
+    let has_all_fields =
         step.paths.iter().all(|path| row.field(path.first()).is_some_and(|json| !is_unavailable(json)));
     match &step.rule {
-        Rule::Format(templates) if !has_all => {
+        Rule::Format(templates) if !has_all_fields => {
             templates.keys().try_for_each(|new| row.take(new).map(drop))?;
         }
         Rule::Keep(_) | Rule::Drop(_) | Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) => {
             step.apply(row, now)?;
         }
-        // A value that cannot be converted stays.
-        Rule::Cast(_) | Rule::Default(_) | Rule::Trim(_) | Rule::Lower(_) | Rule::Upper(_) if has_all => {
+        // A value that cannot be converted is left unchanged.
+        Rule::Cast(_) | Rule::Default(_) | Rule::Trim(_) | Rule::Lower(_) | Rule::Upper(_)
+            if has_all_fields =>
+        {
             drop(step.apply(row, now));
         }
-        // A value that cannot be hidden is removed.
-        Rule::Mask(_) | Rule::Hash(_) if has_all => {
+        // A value that cannot be masked or hashed is removed.
+        Rule::Mask(_) | Rule::Hash(_) if has_all_fields => {
             let has_failed = step.apply(row, now).is_err();
             step.paths.iter().filter(|_| has_failed).try_for_each(|path| row.take(path).map(drop))?;
         }
@@ -165,7 +180,7 @@ fn apply_to_partial(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> R
             let Some(expression) = &step.expression else { return Ok(()) };
             let names = step.paths.iter().map(FieldPath::first);
             let unknown: Vec<_> = names.filter(|name| row.field(name).is_none_or(is_unavailable)).collect();
-            *row = expression.partial(row, &unknown)?.0;
+            *row = expression.apply_partial(row, &unknown)?.0;
         }
         _ => {}
     }

@@ -1,91 +1,98 @@
-//! Runs the rules over a record: a plain row, or a change with rows in it.
+//! Applies all rules to a record, which is either a plain row or a change record that contains rows.
 
 use jiff::civil::DateTime;
 use message::change::Op;
 use pipeline::clean::{FieldPath, Hash, Rule};
 use ring::hmac;
 
-use crate::change::{Change, Columns, Shape};
+use crate::change::{Change, ChangeFormat, KnownColumns};
 use crate::change_rules;
-use crate::clean::{Step, Verdict, Wrong};
-use crate::guard::{Evidence, Guard};
-use crate::hidden::Hidden;
-use crate::repeats::Repeat;
+use crate::hidden::HiddenFields;
+use crate::key_and_headers::MessagePart;
+use crate::mask_guard::{ColumnEvidence, MaskGuard};
 use crate::row::Row;
+use crate::step::{Step, Verdict, Violation};
 
-/// The rules, ready to run.
+/// The compiled rules, with the state that they keep between records.
 #[derive(Debug)]
 pub(crate) struct Cleaner {
     steps: Vec<Step>,
-    /// For each step that hides `after.COLUMN`, its counterpart for the other places of that column.
-    mirrors: Vec<Option<Mirror>>,
+    /// For each step that hides `after.COLUMN`, a step that hides the same column in `before`, the key and
+    /// the headers.
+    mirrors: Vec<Option<MirrorStep>>,
     now: DateTime,
-    pub(crate) hidden: Hidden,
-    columns: Columns,
-    /// True after a plain row: a tombstone is then a plain row too.
+    pub(crate) hidden: HiddenFields,
+    columns: KnownColumns,
+    /// True if the last record was a plain row. A tombstone is then treated as a plain row too.
     is_plain_stream: bool,
-    /// The key of the last change message, as it came and as it was written.
+    /// The key of the last change message, before and after cleaning.
     last_key: Option<(String, String)>,
     /// Whether a rule has named the envelope of a change.
     pub(crate) has_used_envelope: bool,
 }
 
+/// A step that applies a rule for `after.COLUMN` to the other copies of that column.
 #[derive(Debug)]
-struct Mirror {
+struct MirrorStep {
     step: Step,
     /// False if another rule names `before.COLUMN`.
     covers_before: bool,
 }
 
 impl Cleaner {
-    /// Prepares rules; `key` finds the key of a hash.
+    /// Compiles the rules. `load_key` returns the HMAC key of a `hash` rule.
     pub(crate) fn new(
         rules: Vec<Rule>,
         now: DateTime,
-        mut key: impl FnMut(&Hash) -> cli::Result<hmac::Key>,
+        mut load_key: impl FnMut(&Hash) -> cli::Result<hmac::Key>,
     ) -> cli::Result<Self> {
         let mut steps = Vec::new();
         for rule in rules {
-            let key = if let Rule::Hash(hash) = &rule { Some(key(hash)?) } else { None };
+            let hmac_key = if let Rule::Hash(hash) = &rule { Some(load_key(hash)?) } else { None };
             for rule in rule.split() {
-                steps.push(Step::new(rule, key.clone())?);
+                steps.push(Step::new(rule, hmac_key.clone())?);
             }
         }
-        let hidden = Hidden::trace(steps.iter());
-        let origins = |at: usize| {
-            let earlier = steps[..at].iter().filter(|step| !is_hiding(step));
-            Hidden::trace(earlier.chain(&steps[at..=at])).paths()
+        let hidden = HiddenFields::trace(steps.iter());
+        let origins = |index: usize| {
+            let earlier = steps[..index].iter().filter(|step| !hides_fields(step));
+            HiddenFields::trace(earlier.chain(&steps[index..=index])).paths()
         };
         let origins: Vec<_> = (0..steps.len()).map(origins).collect();
         for (step, origins) in steps.iter_mut().zip(origins) {
             step.is_sensitive = step.paths.iter().any(|path| hidden.contains(path))
                 || hidden.has_masks && matches!(step.rule, Rule::Jq(_));
             if let (Rule::Mask(_) | Rule::Hash(_), [path]) = (&step.rule, &step.paths[..]) {
-                step.guard = Some(Guard::new(path.clone(), hidden.paths(), origins));
+                step.guard = Some(MaskGuard::new(path.clone(), hidden.paths(), origins));
             }
         }
-        let mirrors = steps.iter().map(|step| mirror(step, &steps)).collect::<cli::Result<_>>()?;
+        let mirrors = steps.iter().map(|step| mirror_step(step, &steps)).collect::<cli::Result<_>>()?;
         Ok(Self {
             steps,
             mirrors,
             now,
             hidden,
-            columns: Columns::default(),
+            columns: KnownColumns::default(),
             is_plain_stream: false,
             last_key: None,
             has_used_envelope: false,
         })
     }
 
-    /// Returns a cleaner that only removes what this one hides.
+    /// Returns a cleaner that only removes the fields that this one masks, hashes or drops.
     pub(crate) fn redactor(&self) -> cli::Result<Self> {
-        Self::new(self.hidden.redaction(), self.now, |_| Err(cli::Error::invalid("reading rules", "no key")))
+        Self::new(self.hidden.redaction_rules(), self.now, |_| {
+            Err(cli::Error::invalid("reading rules", "no key"))
+        })
     }
 
-    /// Whether the redactor reaches the masked values of a record: it is a readable change, and each masked
-    /// column is where the rules expect it. A mask whose column it lacks counts as unmatched until a row has it.
+    /// Returns whether the redactor can remove all masked values from a record: it must be a readable change
+    /// record with each masked column where the rules expect it. A mask whose column is missing counts as
+    /// unmatched until a row has it.
     pub(crate) fn prepare_redaction(&mut self, record: &Row) -> bool {
-        let Some(change) = Shape::detect(record).and_then(|shape| Change::open(record, shape)) else {
+        let Some(change) =
+            ChangeFormat::detect(record).and_then(|format| Change::unwrap_envelope(record, format))
+        else {
             return false;
         };
         if let Some(after) = &change.after {
@@ -95,50 +102,55 @@ impl Cleaner {
         let paths = self.hidden.paths();
         let is_reachable = |row: &Row| {
             paths.iter().all(|path| {
-                Guard::new(path.clone(), paths.clone(), Vec::new()).inspect(row, Evidence::None).is_ok()
+                MaskGuard::new(path.clone(), paths.clone(), Vec::new())
+                    .inspect(row, ColumnEvidence::None)
+                    .is_ok()
             })
         };
         let rows: Vec<_> = change.after.iter().chain(&change.before).collect();
         change.unreadable.is_none() && !rows.is_empty() && rows.into_iter().all(is_reachable)
     }
 
-    /// Whether a dedupe had to forget keys before their time.
-    pub(crate) fn overflowed(&self) -> bool {
-        self.steps.iter().filter_map(|step| step.seen.as_ref()).any(|seen| seen.overflowed)
+    /// Whether a `dedupe` rule had to evict keys before their time window ended.
+    pub(crate) fn has_dedupe_overflowed(&self) -> bool {
+        self.steps.iter().filter_map(|step| step.dedupe_state.as_ref()).any(|state| state.has_overflowed)
     }
 
-    /// Returns the first mask or hash whose field all rows so far have lacked, with the rule's name.
-    pub(crate) fn unmatched(&self) -> Option<(&'static str, &Guard)> {
+    /// Returns the guard and rule name of the first `mask` or `hash` whose field all rows so far have lacked.
+    pub(crate) fn unmatched_mask(&self) -> Option<(&'static str, &MaskGuard)> {
         let mut guards = self.steps.iter().filter_map(|step| Some((step.rule.name(), step.guard.as_ref()?)));
         guards.find(|(_, guard)| guard.is_unmatched())
     }
 
-    /// Applies all rules. A rule remembers a row only if the row gets through: of two equal rows, one that
-    /// is rejected does not hide the other.
-    pub(crate) fn clean(&mut self, record: &mut Row) -> Result<Verdict, Wrong> {
-        let shape = Shape::detect(record).filter(|shape| !(shape.is_tombstone() && self.is_plain_stream));
-        let change = shape.and_then(|shape| Change::open(record, shape));
+    /// Applies all rules to a record. Rules remember a row only if it passes, so a rejected row does not make
+    /// a later, equal row a duplicate.
+    pub(crate) fn clean(&mut self, record: &mut Row) -> Result<Verdict, Violation> {
+        let format =
+            ChangeFormat::detect(record).filter(|format| !(format.is_tombstone() && self.is_plain_stream));
+        let change = format.and_then(|format| Change::unwrap_envelope(record, format));
         self.is_plain_stream = change.is_none();
         let verdict = match change {
             Some(change) => self.clean_change(record, change),
-            None => self.run(record, None),
+            None => self.apply_steps(record, None),
         };
-        self.steps.iter_mut().for_each(|step| step.finish(verdict == Ok(Verdict::Out)));
+        self.steps.iter_mut().for_each(|step| step.finish_record(verdict == Ok(Verdict::Passed)));
         verdict
     }
 
-    fn clean_change(&mut self, record: &mut Row, change: Change) -> Result<Verdict, Wrong> {
-        self.columns.learn(&change);
-        let key = record.field("key").filter(|_| change.repeats.iter().any(Repeat::is_unnamed_key));
-        let Some(key) = key.map(str::to_owned) else { return self.run(record, Some(change)) };
-        if !change.shape.is_tombstone() {
-            let verdict = self.run(record, Some(change))?;
-            if verdict == Verdict::Out {
+    fn clean_change(&mut self, record: &mut Row, change: Change) -> Result<Verdict, Violation> {
+        self.columns.record_names(&change);
+        let key =
+            record.field("key").filter(|_| change.message_parts.iter().any(MessagePart::is_unnamed_key));
+        let Some(key) = key.map(str::to_owned) else { return self.apply_steps(record, Some(change)) };
+        if !change.format.is_tombstone() {
+            let verdict = self.apply_steps(record, Some(change))?;
+            if verdict == Verdict::Passed {
                 self.last_key = record.field("key").map(|cleaned| (key, cleaned.to_owned()));
             }
             return Ok(verdict);
         }
-        // Only an earlier change tells whether such a key repeats a hidden column.
+        // The tombstone's key has no column names, so only an earlier change shows whether it repeats a
+        // hidden column.
         let masks_a_column = self.steps.iter().any(|step| {
             step.guard.is_some() && step.paths.iter().all(|path| record.field(path.first()).is_none())
         });
@@ -146,67 +158,72 @@ impl Cleaner {
             Some((old, new)) if old == new => None,
             Some((old, new)) if *old == key => Some(new.clone()),
             _ if masks_a_column => {
-                return Err(Wrong::row(
+                return Err(Violation::in_row(
                     "the key of this tombstone names no columns, and may be a masked value",
                 ));
             }
             _ => None,
         };
-        let verdict = self.run(record, Some(change))?;
+        let verdict = self.apply_steps(record, Some(change))?;
         if let Some(cleaned) = cleaned.filter(|_| record.field("key") == Some(&key)) {
-            record.put("key", cleaned);
+            record.set_field("key", cleaned);
         }
         Ok(verdict)
     }
 
-    fn run(&mut self, record: &mut Row, mut change: Option<Change>) -> Result<Verdict, Wrong> {
+    fn apply_steps(&mut self, record: &mut Row, mut change: Option<Change>) -> Result<Verdict, Violation> {
         let now = self.now;
         for (step, mirror) in self.steps.iter_mut().zip(&mut self.mirrors) {
             let verdict = match &mut change {
-                None => step.inspect(record, Evidence::Complete).and_then(|()| step.apply(record, now)),
-                Some(open) if self.columns.is_for_envelope(step, record, open) => {
+                None => step.inspect(record, ColumnEvidence::Complete).and_then(|()| step.apply(record, now)),
+                Some(unwrapped) if self.columns.is_for_envelope(step, record, unwrapped) => {
                     self.has_used_envelope = true;
                     apply_to_envelope(step, mirror.as_mut(), record, &mut change, now)
                 }
-                Some(open) => change_rules::apply(step, open, now),
+                Some(unwrapped) => change_rules::apply(step, unwrapped, now),
             };
-            if verdict.map_err(|wrong| Wrong { rule: Some(step.rule.name()), ..wrong })? == Verdict::Filtered
+            if verdict.map_err(|violation| Violation { rule: Some(step.rule.name()), ..violation })?
+                == Verdict::Filtered
             {
                 return Ok(Verdict::Filtered);
             }
         }
         if let Some(change) = change {
-            change.store(record);
+            change.write_back(record);
         }
-        Ok(Verdict::Out)
+        Ok(Verdict::Passed)
     }
 }
 
-/// Applies a rule to the whole record, and opens the result if that is still a change.
+/// Applies a rule to the whole record, and unwraps the result again if it is still a change record.
 fn apply_to_envelope(
     step: &mut Step,
-    mirror: Option<&mut Mirror>,
+    mirror: Option<&mut MirrorStep>,
     record: &mut Row,
     change: &mut Option<Change>,
     now: DateTime,
-) -> Result<Verdict, Wrong> {
-    let Some(mut open) = change.take() else { return Ok(Verdict::Out) };
+) -> Result<Verdict, Violation> {
+    let Some(mut unwrapped) = change.take() else { return Ok(Verdict::Passed) };
     if let Some(mirror) = mirror {
-        change_rules::apply_to_repeats(&mut mirror.step, &mut open, now)?;
+        change_rules::apply_to_message_parts(&mut mirror.step, &mut unwrapped, now)?;
         if mirror.covers_before {
-            change_rules::apply_to_before(&mut mirror.step, &mut open, now)?;
+            change_rules::apply_to_before(&mut mirror.step, &mut unwrapped, now)?;
         }
     }
-    let shape = open.shape;
-    open.store(record);
-    step.inspect(record, if shape.op == Op::Insert { Evidence::Complete } else { Evidence::None })?;
+    let format = unwrapped.format;
+    unwrapped.write_back(record);
+    step.inspect(
+        record,
+        if format.op == Op::Insert { ColumnEvidence::Complete } else { ColumnEvidence::None },
+    )?;
     let verdict = step.apply(record, now)?;
-    let remaining = Some(shape).filter(|shape| !shape.is_tombstone());
-    *change = Shape::detect(record).or(remaining).and_then(|shape| Change::open(record, shape));
+    let remaining = Some(format).filter(|format| !format.is_tombstone());
+    *change =
+        ChangeFormat::detect(record).or(remaining).and_then(|format| Change::unwrap_envelope(record, format));
     Ok(verdict)
 }
 
-fn is_hiding(step: &Step) -> bool {
+fn hides_fields(step: &Step) -> bool {
     matches!(step.rule, Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_))
 }
 
@@ -216,9 +233,9 @@ fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
     path.skip(depth + 1).filter(|_| path.names().nth(depth) == Some(image))
 }
 
-fn mirror(step: &Step, steps: &[Step]) -> cli::Result<Option<Mirror>> {
+fn mirror_step(step: &Step, steps: &[Step]) -> cli::Result<Option<MirrorStep>> {
     let Some(column) = step.paths.first().and_then(|path| column_in("after", path)) else { return Ok(None) };
-    let mut hiding = steps.iter().filter(|step| is_hiding(step));
+    let mut hiding = steps.iter().filter(|step| hides_fields(step));
     let covers_before =
         !hiding.any(|step| step.paths.iter().any(|path| column_in("before", path).as_ref() == Some(&column)));
     let rule = match &step.rule {
@@ -227,7 +244,7 @@ fn mirror(step: &Step, steps: &[Step]) -> cli::Result<Option<Mirror>> {
         Rule::Drop(_) => Rule::Drop(vec![column]),
         _ => return Ok(None),
     };
-    Ok(Some(Mirror { step: Step::new(rule, step.key.clone())?, covers_before }))
+    Ok(Some(MirrorStep { step: Step::new(rule, step.hmac_key.clone())?, covers_before }))
 }
 
 #[cfg(test)]

@@ -1,50 +1,59 @@
-//! jq expressions on rows that lack columns: the key of a delete, or an update without its long values.
+//! Evaluates jq expressions on rows that lack columns: the key of a delete, or an update without its long
+//! values.
 
 use pipeline::clean::FieldPath;
 
-use crate::Wrong;
+use crate::Violation;
 use crate::row::Row;
 
-/// Values that are tried for an unknown column. A result that differs between them is unknown too.
-const TRIALS: [&str; 5] = ["null", "\"1\"", "\"22\"", "1", "22"];
+/// Values that are substituted for an unknown column. A result field that differs between them is unknown
+/// too.
+const PROBE_VALUES: [&str; 5] = ["null", "\"1\"", "\"22\"", "1", "22"];
 
-/// A jq rule.
+/// A compiled `jq` rule.
 #[derive(Debug)]
-pub(crate) struct Expression {
+pub(crate) struct JqExpression {
     pub(crate) filter: jq::Filter,
-    /// The same without its `select` stages, and with assignments that remove their field if they fail.
+    /// The filter without its `select` stages, and with assignments that remove their field if they fail.
     unfiltered: jq::Filter,
-    /// The fields that it appears to read.
+    /// The fields that the expression appears to read, found by scanning its text.
     pub(crate) paths: Vec<FieldPath>,
-    /// Those of them that its `select` stages read.
-    pub(crate) tested: Vec<FieldPath>,
+    /// The fields that the `select` stages read.
+    pub(crate) select_paths: Vec<FieldPath>,
 }
 
-impl Expression {
+impl JqExpression {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let filter = jq::Filter::parse(text)?;
-        let stages = stages(text);
-        let rewritten: Vec<_> = stages.iter().copied().map(unfiltered).collect();
+        let stages = split_stages(text);
+        let rewritten: Vec<_> = stages.iter().copied().map(without_filtering).collect();
         let unfiltered = jq::Filter::parse(&rewritten.join(" | ")).or_else(|_| jq::Filter::parse(text))?;
-        let tested = stages.into_iter().filter(|stage| is_select(stage)).flat_map(paths).collect();
-        Ok(Self { filter, unfiltered, paths: paths(text), tested })
+        let select_paths =
+            stages.into_iter().filter(|stage| is_select(stage)).flat_map(find_read_paths).collect();
+        Ok(Self { filter, unfiltered, paths: find_read_paths(text), select_paths })
     }
 
-    /// Transforms a row without knowing these columns. Returns the fields of the result that do not depend
-    /// on them, and the names of those that do.
-    pub(crate) fn partial(&self, row: &Row, unknown: &[&str]) -> Result<(Row<'static>, Vec<String>), Wrong> {
+    /// Transforms a row in which the `unknown` columns have no value. Returns the result fields that do not
+    /// depend on those columns, and the names of the fields that do.
+    pub(crate) fn apply_partial(
+        &self,
+        row: &Row,
+        unknown: &[&str],
+    ) -> Result<(Row<'static>, Vec<String>), Violation> {
         let (mut results, mut text) = (Vec::new(), Vec::new());
-        for trial in if unknown.is_empty() { &TRIALS[..1] } else { &TRIALS[..] } {
+        for probe in if unknown.is_empty() { &PROBE_VALUES[..1] } else { &PROBE_VALUES[..] } {
             let mut filled = row.clone();
-            unknown.iter().for_each(|name| filled.put(name, (*trial).to_owned()));
+            unknown.iter().for_each(|name| filled.set_field(name, (*probe).to_owned()));
             text.clear();
             filled.write(&mut text);
             if let Ok(Some(result)) = self.unfiltered.apply(&text) {
-                results.push(Row::parse(&result)?.owned());
+                results.push(Row::parse(&result)?.into_owned());
             }
         }
-        let Some(mut known) = results.first().cloned() else {
-            return Err(Wrong::row("no result for the row or key of this change, which may lack columns"));
+        let Some(mut independent) = results.first().cloned() else {
+            return Err(Violation::in_row(
+                "no result for the row or key of this change, which may lack columns",
+            ));
         };
         let mut dependent = Vec::new();
         for field in results.iter().flat_map(|result| &result.fields) {
@@ -53,73 +62,76 @@ impl Expression {
                 dependent.push(field.name.to_string());
             }
         }
-        dependent.iter().for_each(|name| known.remove(name));
-        Ok((known, dependent))
+        dependent.iter().for_each(|name| independent.remove(name));
+        Ok((independent, dependent))
     }
 }
 
-fn is_word(c: char) -> bool {
+fn is_identifier_char(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
 /// Returns the characters outside of strings, brackets and `if … end`, with their positions.
-fn top_level(text: &str) -> Vec<(usize, char)> {
-    let (mut found, mut open) = (Vec::new(), Vec::new());
+fn top_level_chars(text: &str) -> Vec<(usize, char)> {
+    let (mut found, mut open_delimiters) = (Vec::new(), Vec::new());
     let mut chars = text.char_indices();
-    while let Some((at, c)) = chars.next() {
-        if open.last() == Some(&'"') {
+    while let Some((index, c)) = chars.next() {
+        if open_delimiters.last() == Some(&'"') {
             if c == '"' {
-                open.pop();
+                open_delimiters.pop();
             } else if c == '\\' && chars.next().is_some_and(|(_, escaped)| escaped == '(') {
-                open.push('(');
+                open_delimiters.push('(');
             }
             continue;
         }
         let is_keyword = |word: &str| {
-            text[at..].strip_prefix(word).is_some_and(|rest| !rest.starts_with(is_word))
-                && !text[..at].ends_with(|c| is_word(c) || c == '.' || c == '$')
+            text[index..].strip_prefix(word).is_some_and(|rest| !rest.starts_with(is_identifier_char))
+                && !text[..index].ends_with(|c| is_identifier_char(c) || c == '.' || c == '$')
         };
         if matches!(c, '"' | '(' | '[' | '{') || is_keyword("if") {
-            open.push(c);
-        } else if matches!(c, ')' | ']' | '}') || open.last() == Some(&'i') && is_keyword("end") {
-            open.pop();
-        } else if open.is_empty() {
-            found.push((at, c));
+            open_delimiters.push(c);
+        } else if matches!(c, ')' | ']' | '}') || open_delimiters.last() == Some(&'i') && is_keyword("end") {
+            open_delimiters.pop();
+        } else if open_delimiters.is_empty() {
+            found.push((index, c));
         }
     }
     found
 }
 
 /// Splits an expression at its outermost pipes.
-fn stages(text: &str) -> Vec<&str> {
-    let outside = top_level(text);
-    // A pipe in a definition or a comment ends no stage.
+fn split_stages(text: &str) -> Vec<&str> {
+    let outside = top_level_chars(text);
+    // A pipe inside a definition or a comment does not end a stage, so such expressions are not split.
     if outside.iter().any(|(_, c)| matches!(c, ';' | '#')) {
         return vec![text];
     }
     let (mut stages, mut start) = (Vec::new(), 0);
-    for (at, _) in outside.into_iter().filter(|(at, c)| *c == '|' && !text[*at..].starts_with("|=")) {
-        stages.push(text[start..at].trim());
-        start = at + 1;
+    for (index, _) in outside.into_iter().filter(|(index, c)| *c == '|' && !text[*index..].starts_with("|="))
+    {
+        stages.push(text[start..index].trim());
+        start = index + 1;
     }
     stages.push(text[start..].trim());
     stages
 }
 
 /// Whether the first stage of an expression is `.NAME`.
-pub(crate) fn begins_by_entering(text: &str, name: &str) -> bool {
-    stages(text).first().and_then(|stage| stage.strip_prefix('.')) == Some(name)
+pub(crate) fn starts_with_field(text: &str, name: &str) -> bool {
+    split_stages(text).first().and_then(|stage| stage.strip_prefix('.')) == Some(name)
 }
 
 fn is_select(stage: &str) -> bool {
-    top_level(stage).into_iter().map(|(_, c)| c).filter(|c| !c.is_whitespace()).eq("select".chars())
+    top_level_chars(stage).into_iter().map(|(_, c)| c).filter(|c| !c.is_whitespace()).eq("select".chars())
 }
 
-fn unfiltered(stage: &str) -> String {
+/// Rewrites a stage so that it cannot drop the row: `select` becomes `.`, and a failed assignment deletes its
+/// target.
+fn without_filtering(stage: &str) -> String {
     if is_select(stage) {
         return ".".to_owned();
     }
-    let end = stage.find(|c| !is_word(c) && c != '.').unwrap_or(stage.len());
+    let end = stage.find(|c| !is_identifier_char(c) && c != '.').unwrap_or(stage.len());
     let (target, rest) = stage.split_at(end);
     let operator = rest.trim_start().trim_start_matches(['|', '+', '-', '*', '/', '%']);
     if target.len() > 1 && target.starts_with('.') && operator.starts_with('=') && !operator.starts_with("==")
@@ -130,19 +142,19 @@ fn unfiltered(stage: &str) -> String {
 }
 
 /// Finds the fields that an expression reads: `.a.b`, `."a"`, `.["a"]`, `has("a")` and `{a}`.
-fn paths(text: &str) -> Vec<FieldPath> {
+fn find_read_paths(text: &str) -> Vec<FieldPath> {
     let mut found = Vec::new();
-    for (at, _) in text.match_indices(is_word) {
-        let (before, rest) = text.split_at(at);
-        if before.ends_with(is_word) || rest.starts_with(|c: char| c.is_ascii_digit()) {
+    for (index, _) in text.match_indices(is_identifier_char) {
+        let (before, rest) = text.split_at(index);
+        if before.ends_with(is_identifier_char) || rest.starts_with(|c: char| c.is_ascii_digit()) {
             continue;
         }
-        let end = rest.find(|c| !is_word(c) && c != '.').unwrap_or(rest.len());
+        let end = rest.find(|c| !is_identifier_char(c) && c != '.').unwrap_or(rest.len());
         let (path, after) = (rest[..end].trim_end_matches('.'), rest[end..].trim_start());
         let dot = [".", ".\"", ".[\""].iter().find_map(|opening| before.strip_suffix(opening));
         let is_assigned = !path.contains('.') && after.starts_with('=') && !after.starts_with("==");
         let is_read = dot
-            .is_some_and(|start| !start.ends_with(|c| is_word(c) || matches!(c, ']' | ')' | '?')))
+            .is_some_and(|start| !start.ends_with(|c| is_identifier_char(c) || matches!(c, ']' | ')' | '?')))
             || before.ends_with("has(\"")
             || before.trim_end().ends_with(['{', ',']) && after.starts_with([',', '}']);
         let is_entry = matches!(path, "key" | "value") && text.contains("_entries");
@@ -161,13 +173,14 @@ mod tests {
 
     fn partial(expression: &str, row: &str, unknown: &[&str]) -> (String, Vec<String>) {
         let row = Row::parse(row.as_bytes()).unwrap();
-        let (known, dependent) = Expression::parse(expression).unwrap().partial(&row, unknown).unwrap();
-        (known.json(), dependent)
+        let (independent, dependent) =
+            JqExpression::parse(expression).unwrap().apply_partial(&row, unknown).unwrap();
+        (independent.json(), dependent)
     }
 
     #[test]
-    fn the_fields_that_are_read_are_found() {
-        let read = |text: &str| paths(text).iter().map(ToString::to_string).collect::<Vec<_>>();
+    fn finds_the_fields_that_an_expression_reads() {
+        let read = |text: &str| find_read_paths(text).iter().map(ToString::to_string).collect::<Vec<_>>();
         assert_eq!(read(r#"select(.op != "after") | .after.id"#), ["op", "after.id"]);
         assert_eq!(read(r#"{a, b: .["c"], d} | .e = 1.5 | has("f")"#), ["a", "c", "d", "f"]);
         assert!(read("with_entries(select(.value))").is_empty());
@@ -176,10 +189,10 @@ mod tests {
     #[test]
     fn only_the_outermost_pipes_end_a_stage() {
         assert_eq!(
-            stages(r#"select(.a | not) | .b |= "\(1 | .)|" | if .end then . | . else . end"#),
+            split_stages(r#"select(.a | not) | .b |= "\(1 | .)|" | if .end then . | . else . end"#),
             ["select(.a | not)", r#".b |= "\(1 | .)|""#, "if .end then . | . else . end"]
         );
-        assert_eq!(stages("def f: . | .; f | f").len(), 1);
+        assert_eq!(split_stages("def f: . | .; f | f").len(), 1);
     }
 
     #[test]
@@ -197,7 +210,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_makes_the_scanner_panic(text in r#"([.|"\\(){}\[\], =é1]|if|end|select){0,24}"#) {
-            let _ = (paths(&text), stages(&text).into_iter().map(unfiltered).count());
+            let _ = (find_read_paths(&text), split_stages(&text).into_iter().map(without_filtering).count());
         }
     }
 }

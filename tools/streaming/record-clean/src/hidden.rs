@@ -1,24 +1,24 @@
-//! Keeps the values that rules hide out of messages and rejected change records.
+//! Keeps masked, hashed and dropped values out of error messages and rejected change records.
 
 use std::collections::BTreeSet;
 
 use pipeline::clean::{FieldPath, Rule};
 
-use crate::cast::shown;
-use crate::clean::Step;
-use crate::row::{Row, text};
+use crate::cast::abbreviate;
+use crate::row::{Row, unquote};
+use crate::step::Step;
 
 /// The fields whose values are masked, hashed or dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Hidden {
-    /// By their names at any step.
+pub(crate) struct HiddenFields {
+    /// The paths of these fields, under every name that they have at any step.
     paths: BTreeSet<FieldPath>,
     /// Whether a mask or hash is among the rules.
     pub(crate) has_masks: bool,
 }
 
-impl Hidden {
-    /// Follows the hidden fields back through the rules that moved their values.
+impl HiddenFields {
+    /// Traces the hidden fields backwards through the rules that moved their values.
     pub(crate) fn trace<'a>(steps: impl DoubleEndedIterator<Item = &'a Step>) -> Self {
         let mut hidden = Self::default();
         for step in steps.rev() {
@@ -42,7 +42,7 @@ impl Hidden {
         hidden
     }
 
-    /// Whether a field is hidden, lies in a hidden one, or has one in it.
+    /// Whether a field is hidden, is nested in a hidden field, or contains one.
     pub(crate) fn contains(&self, path: &FieldPath) -> bool {
         self.paths.iter().any(|hidden| hidden.is_within(path) || path.is_within(hidden))
     }
@@ -51,17 +51,17 @@ impl Hidden {
         self.paths.iter().cloned().collect()
     }
 
-    /// Returns the rules that remove the hidden values from a record as it came.
-    pub(crate) fn redaction(&self) -> Vec<Rule> {
+    /// Returns the rules that remove the hidden values from an uncleaned record.
+    pub(crate) fn redaction_rules(&self) -> Vec<Rule> {
         if self.paths.is_empty() { Vec::new() } else { vec![Rule::Drop(self.paths())] }
     }
 }
 
-/// Removes a field's value from an error that begins with it.
-pub(crate) fn without_value(error: String, row: &Row, path: &FieldPath) -> String {
+/// Replaces a field's value at the start of an error message with "the value".
+pub(crate) fn redact_error(error: String, row: &Row, path: &FieldPath) -> String {
     let Ok(Some(json)) = row.get(path) else { return error };
-    let plain = text(json).unwrap_or_default();
-    let quoted = [format!("`{}` ", shown(&plain)), format!("{} ", shown(json))];
+    let unquoted = unquote(json).unwrap_or_default();
+    let quoted = [format!("`{}` ", abbreviate(&unquoted)), format!("{} ", abbreviate(json))];
     let rest = quoted.iter().find_map(|value| error.strip_prefix(value));
     rest.map(|rest| format!("the value {rest}")).unwrap_or(error)
 }

@@ -96,20 +96,24 @@
 //! A row is at most 16 MiB long, and has at most 4096 fields, with unique names. `dedupe` forgets its keys at
 //! the end of the run; in `db-extract --into`, each batch is a run.
 
+// `runner::Runner` parses each input line into a `row::Row` and passes it to `cleaner::Cleaner`, which
+// applies one `step::Step` per rule. For a change record, `change` unwraps the envelope and `change_rules`
+// applies each step to the rows inside. The runner holds back output while a `mask_guard::MaskGuard` has not
+// yet seen its field.
 mod cast;
 mod change;
 mod change_rules;
-mod clean;
 mod cleaner;
+mod dedupe;
 mod expression;
-mod guard;
 mod hidden;
-mod nested;
-mod repeats;
+mod key_and_headers;
+mod mask_guard;
+mod nested_json;
 mod row;
-mod run;
+mod runner;
 mod schema;
-mod seen;
+mod step;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -123,9 +127,9 @@ use pipeline::SecretRef;
 use pipeline::clean::{Hash, Rule};
 use ring::hmac;
 
-use crate::clean::Wrong;
 use crate::cleaner::Cleaner;
-use crate::run::{Counts, Run};
+use crate::runner::{Counts, Runner};
+use crate::step::Violation;
 
 #[derive(Debug, Parser)]
 struct Args {
@@ -152,7 +156,7 @@ struct Args {
     reject: Option<PathBuf>,
     /// Exit with status 1 if more rows are rejected: a number, or a share such as 1%
     #[arg(long, value_name = "N", requires = "reject")]
-    max_reject: Option<Limit>,
+    max_reject: Option<RejectLimit>,
     /// Current time for `purge` [default: now]
     #[arg(long, visible_alias = "at", value_name = "TIME")]
     now: Option<Timestamp>,
@@ -160,35 +164,35 @@ struct Args {
     metrics: MetricsArgs,
 }
 
-/// How many rows may be rejected.
+/// The value of `--max-reject`: a number of rows, or a percentage of the input.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Limit {
+enum RejectLimit {
     Rows(u64),
     Percent(f64),
 }
 
-impl FromStr for Limit {
+impl FromStr for RejectLimit {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is neither a number of rows nor a share such as 0.5%");
+        let syntax_error = || format!("`{text}` is neither a number of rows nor a share such as 0.5%");
         match text.strip_suffix('%') {
             Some(share) => match share.parse() {
                 Ok(share) if (0.0..=100.0).contains(&share) => Ok(Self::Percent(share)),
-                _ => Err(wrong()),
+                _ => Err(syntax_error()),
             },
-            None => text.parse().map(Self::Rows).map_err(|_| wrong()),
+            None => text.parse().map(Self::Rows).map_err(|_| syntax_error()),
         }
     }
 }
 
-impl Limit {
-    fn holds(self, counts: &Counts) -> bool {
+impl RejectLimit {
+    fn allows(self, counts: &Counts) -> bool {
         match self {
-            Self::Rows(most) => counts.rejected <= most,
-            // Exact far beyond any number of rows that fits into a day.
+            Self::Rows(max) => counts.rejected <= max,
+            // The counts convert to `f64` exactly up to 2^53 rows.
             #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
-            Self::Percent(most) => counts.rejected as f64 * 100.0 <= most * counts.rows as f64,
+            Self::Percent(max) => counts.rejected as f64 * 100.0 <= max * counts.rows as f64,
         }
     }
 }
@@ -198,23 +202,23 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let rules = rules(args)?;
+    let rules = load_rules(args)?;
     if rules.iter().any(|rule| matches!(rule, Rule::Jq(_))) {
-        // An expression may recurse deeper than the stack of a main thread.
-        return jq::with_large_stack(|| clean(args, rules, out)).unavailable("starting")?;
+        // A jq expression may recurse deeper than the main thread's stack allows.
+        return jq::with_large_stack(|| clean_input(args, rules, out)).unavailable("starting")?;
     }
-    clean(args, rules, out)
+    clean_input(args, rules, out)
 }
 
-fn clean(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
+fn clean_input(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let now = Offset::UTC.to_datetime(args.now.unwrap_or_else(Timestamp::now));
-    let named = pipeline::clean::expected_fields(&rules);
-    let cleaner = Cleaner::new(rules, now, |hash| key(args, hash))?;
+    let expected_fields = pipeline::clean::expected_fields(&rules);
+    let cleaner = Cleaner::new(rules, now, |hash| load_hash_key(args, hash))?;
     let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
-    let mut run = Run::new(&args.rows, cleaner, named, rejects, out)?;
-    let done = run.all(&args.rows);
-    let counts = run.counts;
-    if run.cleaner.overflowed() {
+    let mut runner = Runner::new(&args.rows, cleaner, expected_fields, rejects, out)?;
+    let result = runner.clean_all(&args.rows);
+    let counts = runner.counts;
+    if runner.cleaner.has_dedupe_overflowed() {
         cli::warn("dedupe: more keys than `last` allows within the time: the oldest were dropped");
     }
     if counts.out == counts.rows {
@@ -222,19 +226,19 @@ fn clean(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     } else {
         cli::info(counts.to_string());
     }
-    metrics(&args.metrics, &counts)?;
-    done?;
-    let Some(limit) = args.max_reject.filter(|limit| !limit.holds(&counts)) else { return Ok(Answer::Yes) };
-    let most = match limit {
-        Limit::Rows(most) => most.to_string(),
-        Limit::Percent(most) => format!("{most}%"),
+    write_metrics(&args.metrics, &counts)?;
+    result?;
+    let Some(limit) = args.max_reject.filter(|limit| !limit.allows(&counts)) else { return Ok(Answer::Yes) };
+    let max = match limit {
+        RejectLimit::Rows(max) => max.to_string(),
+        RejectLimit::Percent(max) => format!("{max}%"),
     };
-    cli::warn(format!("{} of {} rows were rejected, more than {most}", counts.rejected, counts.rows));
+    cli::warn(format!("{} of {} rows were rejected, more than {max}", counts.rejected, counts.rows));
     Ok(Answer::No)
 }
 
-/// The document's rules, then those of the command line, then what the rows must look like.
-fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
+/// Returns the rules of the pipeline document, then those of `--rule`, then the JSON Schema checks.
+fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
     let mut rules = Vec::new();
     let mut schema = None;
     if let (Some(document), Some(step)) = (&args.pipeline, &args.step) {
@@ -249,40 +253,40 @@ fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
         schema = pipeline.topics.get(&source.to).and_then(|topic| topic.schema.clone());
     }
     for text in &args.rules {
-        let more = pipeline::clean::parse(text);
+        let parsed = pipeline::clean::parse(text);
         rules.extend(
-            more.map_err(|problems| Error::invalid_all(format!("reading --rule '{text}'"), problems))?,
+            parsed.map_err(|problems| Error::invalid_all(format!("reading --rule '{text}'"), problems))?,
         );
     }
     rules.extend(schema.into_iter().chain(args.json_schema.clone()).map(Rule::Schema));
     Ok(rules)
 }
 
-/// A key nobody guesses.
-const KEY_BYTES: usize = 16;
+/// The minimum length of an HMAC key, so that it cannot be guessed.
+const MIN_KEY_BYTES: usize = 16;
 
-/// The key of a hash.
-fn key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
+/// Reads the HMAC key of a `hash` rule.
+fn load_hash_key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
     let file = args.key_file.as_ref().map(|path| SecretRef::File(path.display().to_string()));
     let Some(secret) = hash.key.clone().or(file) else {
         return Err(Error::invalid("reading rules", "hashing needs a key").hint("--key-file FILE"));
     };
-    let doing = format!("reading the key {secret}");
+    let context = format!("reading the key {secret}");
     let mut bytes = match &secret {
-        SecretRef::File(path) => files::read(path.as_ref(), 1 << 20).context(&doing)?,
-        SecretRef::Env(name) => std::env::var(name).invalid(&doing)?.into_bytes(),
+        SecretRef::File(path) => files::read(path.as_ref(), 1 << 20).context(&context)?,
+        SecretRef::Env(name) => std::env::var(name).invalid(&context)?.into_bytes(),
     };
     while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
         bytes.pop();
     }
-    if bytes.len() < KEY_BYTES {
-        return Err(Error::invalid(doing, format!("shorter than {KEY_BYTES} bytes"))
+    if bytes.len() < MIN_KEY_BYTES {
+        return Err(Error::invalid(context, format!("shorter than {MIN_KEY_BYTES} bytes"))
             .hint("create one with openssl rand -base64 32"));
     }
     Ok(hmac::Key::new(hmac::HMAC_SHA256, &bytes))
 }
 
-fn metrics(metrics: &MetricsArgs, counts: &Counts) -> cli::Result<()> {
+fn write_metrics(metrics: &MetricsArgs, counts: &Counts) -> cli::Result<()> {
     #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
     let number = |count: u64| count as f64;
     metrics.write(&[
@@ -302,13 +306,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_is_a_number_or_a_share() {
+    fn parses_a_reject_limit_as_count_or_percentage() {
         let counts = Counts { rows: 200, out: 198, filtered: 0, rejected: 2 };
-        for (limit, holds) in [("2", true), ("1", false), ("1%", true), ("0.99%", false), ("100%", true)] {
-            assert_eq!(limit.parse::<Limit>().unwrap().holds(&counts), holds, "{limit}");
+        for (limit, is_allowed) in [("2", true), ("1", false), ("1%", true), ("0.99%", false), ("100%", true)]
+        {
+            assert_eq!(limit.parse::<RejectLimit>().unwrap().allows(&counts), is_allowed, "{limit}");
         }
-        for bad in ["", "%", "-1", "101%", "1.5", "NaN%"] {
-            assert!(bad.parse::<Limit>().is_err(), "{bad}");
+        for invalid in ["", "%", "-1", "101%", "1.5", "NaN%"] {
+            assert!(invalid.parse::<RejectLimit>().is_err(), "{invalid}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A row: fields in the order they came, values as they were written.
+//! A JSON row that preserves the order of its fields and the exact text of their values.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -10,32 +10,32 @@ use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::Wrong;
-use crate::nested::{self, Blocked};
+use crate::Violation;
+use crate::nested_json::{self, TraversalError};
 
-/// More fields than any table has.
-const FIELDS: usize = 4096;
+/// The maximum number of fields in a row, which is more than any table has.
+const MAX_FIELDS: usize = 4096;
 
-/// So many names are compared one by one; more are looked up.
-const FEW: usize = 32;
+/// The number of fields up to which duplicate names are found by a linear scan instead of a hash set.
+const LINEAR_SCAN_FIELDS: usize = 32;
 
-/// A row. No value is touched that no rule names: not a digit is lost.
+/// A JSON object. Values stay unparsed unless a rule names them, so numbers never lose digits.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Row<'a> {
     pub(crate) fields: Vec<Field<'a>>,
 }
 
-/// A field at the top of a row.
+/// A top-level field of a row.
 #[derive(Clone, Debug)]
 pub(crate) struct Field<'a> {
     pub(crate) name: Cow<'a, str>,
-    /// Its value as JSON.
+    /// The value, as JSON text.
     pub(crate) json: Cow<'a, str>,
 }
 
-/// What a value is.
+/// The type of a JSON value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum JsonKind {
     Null,
     Bool,
     Number,
@@ -43,9 +43,9 @@ pub(crate) enum Kind {
     Nested,
 }
 
-impl Kind {
-    /// With its article.
-    pub(crate) fn name(self) -> &'static str {
+impl JsonKind {
+    /// Describes the type for an error message, such as "a number".
+    pub(crate) fn description(self) -> &'static str {
         match self {
             Self::Null => "null",
             Self::Bool => "a boolean",
@@ -57,13 +57,13 @@ impl Kind {
 }
 
 impl<'a> Row<'a> {
-    /// Reads a line: one JSON object, no field twice.
-    pub(crate) fn parse(line: &'a [u8]) -> Result<Self, Wrong> {
+    /// Parses a line as one JSON object with unique field names.
+    pub(crate) fn parse(line: &'a [u8]) -> Result<Self, Violation> {
         let row: Self = serde_json::from_slice(line).map_err(|error| {
-            // There is one line: its number would mislead.
+            // The input is a single line, so the parser's "line 1" would mislead.
             let text = error.to_string();
             let text = text.replacen(" at line 1 column ", " at byte ", 1);
-            Wrong::row(if line.trim_ascii_start().starts_with(b"{") {
+            Violation::in_row(if line.trim_ascii_start().starts_with(b"{") {
                 text
             } else {
                 format!("not a JSON object: {text}")
@@ -72,119 +72,126 @@ impl<'a> Row<'a> {
         Ok(row)
     }
 
-    /// The value there, as JSON.
-    pub(crate) fn get(&self, path: &FieldPath) -> Result<Option<&str>, Wrong> {
-        let Some(field) = self.named(path.first()) else { return Ok(None) };
+    /// Returns the value at `path` as JSON text.
+    pub(crate) fn get(&self, path: &FieldPath) -> Result<Option<&str>, Violation> {
+        let Some(field) = self.find_field(path.first()) else { return Ok(None) };
         if path.rest().is_empty() {
             return Ok(Some(&field.json));
         }
-        let at = nested::find(&field.json, path.rest()).map_err(|blocked| blocked_at(path, blocked))?;
-        Ok(at.map(|at| &field.json[at]))
+        let range =
+            nested_json::find(&field.json, path.rest()).map_err(|error| traversal_violation(path, error))?;
+        Ok(range.map(|range| &field.json[range]))
     }
 
-    /// The value there, unless it is null.
-    pub(crate) fn valued(&self, path: &FieldPath) -> Result<Option<&str>, Wrong> {
-        Ok(self.get(path)?.filter(|json| kind(json) != Kind::Null))
+    /// Returns the value at `path`, unless it is missing or null.
+    pub(crate) fn get_non_null(&self, path: &FieldPath) -> Result<Option<&str>, Violation> {
+        Ok(self.get(path)?.filter(|json| json_kind(json) != JsonKind::Null))
     }
 
-    /// Changes a value that is there and not null: to what `change` makes of it, if it
-    /// makes something else.
-    pub(crate) fn change(
+    /// Replaces the value at `path` with the result of `change`, if that is `Some`. Missing and null values
+    /// are skipped.
+    pub(crate) fn update(
         &mut self,
         path: &FieldPath,
         change: impl FnOnce(&str) -> Result<Option<String>, String>,
-    ) -> Result<(), Wrong> {
-        let wrong = |error| Wrong::field(path, error);
+    ) -> Result<(), Violation> {
+        let field_error = |error| Violation::in_field(path, error);
         let Some(field) = self.fields.iter_mut().find(|field| field.name == path.first()) else {
             return Ok(());
         };
         if path.rest().is_empty() {
-            if kind(&field.json) != Kind::Null
-                && let Some(json) = change(&field.json).map_err(wrong)?
+            if json_kind(&field.json) != JsonKind::Null
+                && let Some(json) = change(&field.json).map_err(field_error)?
             {
                 field.json = Cow::Owned(json);
             }
             return Ok(());
         }
-        let at = nested::find(&field.json, path.rest()).map_err(|blocked| blocked_at(path, blocked))?;
-        let Some(at) = at.filter(|at| kind(&field.json[at.clone()]) != Kind::Null) else { return Ok(()) };
-        if let Some(json) = change(&field.json[at.clone()]).map_err(wrong)? {
-            field.json.to_mut().replace_range(at, &json);
+        let range =
+            nested_json::find(&field.json, path.rest()).map_err(|error| traversal_violation(path, error))?;
+        let Some(range) = range.filter(|range| json_kind(&field.json[range.clone()]) != JsonKind::Null)
+        else {
+            return Ok(());
+        };
+        if let Some(json) = change(&field.json[range.clone()]).map_err(field_error)? {
+            field.json.to_mut().replace_range(range, &json);
         }
         Ok(())
     }
 
-    /// Sets a field, in its place if it is there and at the end if not.
-    pub(crate) fn set(&mut self, path: &FieldPath, json: Cow<'a, str>) -> Result<(), Wrong> {
-        let below = path.rest();
+    /// Sets the value at `path`. An existing field keeps its position, and a new one is appended.
+    pub(crate) fn set(&mut self, path: &FieldPath, json: Cow<'a, str>) -> Result<(), Violation> {
+        let subpath = path.rest();
         match self.fields.iter_mut().find(|field| field.name == path.first()) {
-            Some(field) if below.is_empty() => field.json = json,
+            Some(field) if subpath.is_empty() => field.json = json,
             Some(field) => {
-                let whole = nested::set(&field.json, below, &json);
-                field.json = Cow::Owned(whole.map_err(|blocked| blocked_at(path, blocked))?);
+                let updated = nested_json::set(&field.json, subpath, &json);
+                field.json = Cow::Owned(updated.map_err(|error| traversal_violation(path, error))?);
             }
             None => {
-                let json = if below.is_empty() { json } else { Cow::Owned(nested::made(below, &json)) };
+                let json =
+                    if subpath.is_empty() { json } else { Cow::Owned(nested_json::nest(subpath, &json)) };
                 self.fields.push(Field { name: Cow::Owned(path.first().to_owned()), json });
             }
         }
         Ok(())
     }
 
-    /// Takes a field out.
-    pub(crate) fn take(&mut self, path: &FieldPath) -> Result<Option<Cow<'a, str>>, Wrong> {
+    /// Removes the value at `path` and returns it.
+    pub(crate) fn take(&mut self, path: &FieldPath) -> Result<Option<Cow<'a, str>>, Violation> {
         let Some(n) = self.fields.iter().position(|field| field.name == path.first()) else {
             return Ok(None);
         };
         if path.rest().is_empty() {
             return Ok(Some(self.fields.remove(n).json));
         }
-        let taken = self.get(path)?.map(|json| Cow::Owned(json.to_owned()));
+        let removed = self.get(path)?.map(|json| Cow::Owned(json.to_owned()));
         let field = &mut self.fields[n];
-        let left = nested::without(&field.json, path.rest()).map_err(|blocked| blocked_at(path, blocked))?;
-        if let Some(left) = left {
-            field.json = Cow::Owned(left);
+        let remaining = nested_json::remove(&field.json, path.rest())
+            .map_err(|error| traversal_violation(path, error))?;
+        if let Some(remaining) = remaining {
+            field.json = Cow::Owned(remaining);
         }
-        Ok(taken)
+        Ok(removed)
     }
 
-    /// Keeps these fields alone; an object of which nothing is kept goes too.
+    /// Keeps only the fields at `paths`. An object in which nothing is kept is removed too.
     pub(crate) fn keep(&mut self, paths: &[FieldPath]) {
         self.fields.retain_mut(|field| {
-            let mut below = paths.iter().filter(|path| path.first() == field.name).peekable();
-            if below.peek().is_none_or(|path| path.rest().is_empty()) {
-                return below.peek().is_some();
+            let mut matching = paths.iter().filter(|path| path.first() == field.name).peekable();
+            if matching.peek().is_none_or(|path| path.rest().is_empty()) {
+                return matching.peek().is_some();
             }
-            let below: Vec<_> = below.map(FieldPath::rest).collect();
-            let left = nested::only(&field.json, &below);
-            left.map(|left| field.json = Cow::Owned(left)).is_some()
+            let subpaths: Vec<_> = matching.map(FieldPath::rest).collect();
+            let remaining = nested_json::retain(&field.json, &subpaths);
+            remaining.map(|remaining| field.json = Cow::Owned(remaining)).is_some()
         });
     }
 
     #[inline]
-    fn named(&self, name: &str) -> Option<&Field<'a>> {
+    fn find_field(&self, name: &str) -> Option<&Field<'a>> {
         self.fields.iter().find(|field| field.name == name)
     }
 
-    /// Returns a field at the top, as JSON.
+    /// Returns the value of a top-level field as JSON text.
     pub(crate) fn field(&self, name: &str) -> Option<&str> {
-        self.named(name).map(|field| &*field.json)
+        self.find_field(name).map(|field| &*field.json)
     }
 
-    /// Sets a field at the top.
-    pub(crate) fn put(&mut self, name: &str, json: String) {
+    /// Sets a top-level field.
+    pub(crate) fn set_field(&mut self, name: &str, json: String) {
         match self.fields.iter_mut().find(|field| field.name == name) {
             Some(field) => field.json = json.into(),
             None => self.fields.push(Field { name: name.to_owned().into(), json: json.into() }),
         }
     }
 
-    /// Removes a field at the top.
+    /// Removes a top-level field.
     pub(crate) fn remove(&mut self, name: &str) {
         self.fields.retain(|field| field.name != name);
     }
 
-    /// Whether it is a message, as kafka-relay prints it.
+    /// Whether the row is a Kafka message, as kafka-relay prints it.
     pub(crate) fn is_message(&self) -> bool {
         self.field("record") == Some("\"message\"")
             && ["value", "value_text", "value_b64"].iter().any(|name| self.field(name).is_some())
@@ -198,16 +205,16 @@ impl<'a> Row<'a> {
         String::from_utf8(line).unwrap_or_default()
     }
 
-    /// The same with nothing borrowed.
-    pub(crate) fn owned(self) -> Row<'static> {
-        let own = |field: Field| Field {
+    /// Converts the row into one that borrows nothing.
+    pub(crate) fn into_owned(self) -> Row<'static> {
+        let to_owned_field = |field: Field| Field {
             name: Cow::Owned(field.name.into_owned()),
             json: Cow::Owned(field.json.into_owned()),
         };
-        Row { fields: self.fields.into_iter().map(own).collect() }
+        Row { fields: self.fields.into_iter().map(to_owned_field).collect() }
     }
 
-    /// As one line of JSON.
+    /// Appends the row as one line of JSON, with a line feed.
     pub(crate) fn write(&self, line: &mut Vec<u8>) {
         line.push(b'{');
         for (n, field) in self.fields.iter().enumerate() {
@@ -215,8 +222,8 @@ impl<'a> Row<'a> {
                 line.push(b',');
             }
             match &field.name {
-                // It stood in quotes and without an escape: so it does again.
-                Cow::Borrowed(name) => plain(name, line),
+                // A borrowed name had no escapes in the input, so it needs none in the output.
+                Cow::Borrowed(name) => write_unescaped(name, line),
                 Cow::Owned(name) => quote(name, line),
             }
             line.push(b':');
@@ -226,28 +233,29 @@ impl<'a> Row<'a> {
     }
 }
 
-fn blocked_at(path: &FieldPath, blocked: Blocked) -> Wrong {
-    Wrong::field(path, blocked.why())
+fn traversal_violation(path: &FieldPath, error: TraversalError) -> Violation {
+    Violation::in_field(path, error.message())
 }
 
-/// What a value written as JSON is.
-pub(crate) fn kind(json: &str) -> Kind {
+/// Returns the type of a JSON value, from its first byte.
+pub(crate) fn json_kind(json: &str) -> JsonKind {
     match json.as_bytes().first() {
-        Some(b'"') => Kind::Text,
-        Some(b'{' | b'[') => Kind::Nested,
-        Some(b't' | b'f') => Kind::Bool,
-        Some(b'n') => Kind::Null,
-        _ => Kind::Number,
+        Some(b'"') => JsonKind::Text,
+        Some(b'{' | b'[') => JsonKind::Nested,
+        Some(b't' | b'f') => JsonKind::Bool,
+        Some(b'n') => JsonKind::Null,
+        _ => JsonKind::Number,
     }
 }
 
-/// The same, or why not.
-pub(crate) fn sound(json: &str) -> Result<Cow<'_, str>, String> {
-    text(json).ok_or_else(|| "an invalid escape in its text".to_owned())
+/// Like [`unquote`], but returns an error message for an invalid escape.
+pub(crate) fn try_unquote(json: &str) -> Result<Cow<'_, str>, String> {
+    unquote(json).ok_or_else(|| "an invalid escape in its text".to_owned())
 }
 
-/// The text of a value; none if its escapes make no sense.
-pub(crate) fn text(json: &str) -> Option<Cow<'_, str>> {
+/// Returns the contents of a JSON string, or any other JSON value unchanged. Returns `None` for an invalid
+/// escape.
+pub(crate) fn unquote(json: &str) -> Option<Cow<'_, str>> {
     match json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
         Some(inner) if !inner.contains('\\') => Some(Cow::Borrowed(inner)),
         Some(_) => serde_json::from_str(json).ok().map(Cow::Owned),
@@ -255,17 +263,17 @@ pub(crate) fn text(json: &str) -> Option<Cow<'_, str>> {
     }
 }
 
-/// Text as JSON.
+/// Encodes text as a JSON string.
 pub(crate) fn quoted(text: &str) -> String {
     let mut json = Vec::with_capacity(text.len() + 2);
     quote(text, &mut json);
     String::from_utf8(json).unwrap_or_default()
 }
 
-fn plain(text: &str, into: &mut Vec<u8>) {
-    into.push(b'"');
-    into.extend_from_slice(text.as_bytes());
-    into.push(b'"');
+fn write_unescaped(text: &str, out: &mut Vec<u8>) {
+    out.push(b'"');
+    out.extend_from_slice(text.as_bytes());
+    out.push(b'"');
 }
 
 #[derive(Deserialize)]
@@ -273,8 +281,8 @@ struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Row<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Fields;
-        impl<'de> Visitor<'de> for Fields {
+        struct RowVisitor;
+        impl<'de> Visitor<'de> for RowVisitor {
             type Value = Row<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
@@ -285,26 +293,26 @@ impl<'de: 'a, 'a> Deserialize<'de> for Row<'a> {
                 let mut row = Row { fields: Vec::with_capacity(16) };
                 let mut names = HashSet::new();
                 while let Some((Name(name), value)) = map.next_entry::<Name, &RawValue>()? {
-                    let is_there = if row.fields.len() < FEW {
-                        row.named(&name).is_some()
+                    let is_duplicate = if row.fields.len() < LINEAR_SCAN_FIELDS {
+                        row.find_field(&name).is_some()
                     } else {
                         if names.is_empty() {
                             names.extend(row.fields.iter().map(|field| field.name.clone()));
                         }
                         !names.insert(name.clone())
                     };
-                    if is_there {
+                    if is_duplicate {
                         return Err(A::Error::custom(format!("the field `{name}` occurs twice")));
                     }
-                    if row.fields.len() == FIELDS {
-                        return Err(A::Error::custom(format!("more than {FIELDS} fields")));
+                    if row.fields.len() == MAX_FIELDS {
+                        return Err(A::Error::custom(format!("more than {MAX_FIELDS} fields")));
                     }
                     row.fields.push(Field { name, json: Cow::Borrowed(value.get()) });
                 }
                 Ok(row)
             }
         }
-        deserializer.deserialize_map(Fields)
+        deserializer.deserialize_map(RowVisitor)
     }
 }
 
@@ -314,9 +322,9 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::Value;
 
-    /// What may be JSON, nearly.
-    fn nearly() -> impl Strategy<Value = String> {
-        let part = prop::sample::select(vec![
+    /// Generates JSON objects, and random sequences of JSON tokens.
+    fn json_like_text() -> impl Strategy<Value = String> {
+        let token = prop::sample::select(vec![
             "{",
             "}",
             "[",
@@ -339,55 +347,55 @@ mod tests {
         ]);
         let value = prop::sample::select(vec!["1", "1.50", "\"x\\n\"", "[1, {}]", "null", "{\"a\":1}"]);
         let fields = prop::collection::vec(("[a-e\"\\\\é]{1,3}", value), 0..5);
-        let whole = fields.prop_map(|fields| {
+        let object = fields.prop_map(|fields| {
             let fields = fields.iter().map(|(name, value)| format!("{}: {value}", quoted(name)));
             format!("{{{}}}", fields.collect::<Vec<_>>().join(" ,"))
         });
-        prop_oneof![whole, prop::collection::vec(part, 0..12).prop_map(|parts| parts.concat())]
+        prop_oneof![object, prop::collection::vec(token, 0..12).prop_map(|parts| parts.concat())]
     }
 
     proptest! {
         #[test]
-        fn a_row_is_what_serde_json_calls_an_object_and_says_the_same_when_written(line in nearly()) {
-            let whole = serde_json::from_str::<serde_json::Map<String, Value>>(&line);
+        fn parses_and_writes_objects_like_serde_json(line in json_like_text()) {
+            let expected = serde_json::from_str::<serde_json::Map<String, Value>>(&line);
             match Row::parse(line.as_bytes()) {
                 Ok(row) => {
                     let mut out = Vec::new();
                     row.write(&mut out);
-                    prop_assert_eq!(serde_json::from_slice::<serde_json::Map<String, Value>>(&out).ok(), whole.ok());
+                    prop_assert_eq!(serde_json::from_slice::<serde_json::Map<String, Value>>(&out).ok(), expected.ok());
                     for field in &row.fields {
                         let value: Value = serde_json::from_str(&field.json).unwrap();
-                        prop_assert_eq!(kind(&field.json) == Kind::Text, value.is_string());
-                        let plain = text(&field.json).filter(|_| value.is_string());
-                        prop_assert_eq!(value.as_str(), plain.as_deref());
+                        prop_assert_eq!(json_kind(&field.json) == JsonKind::Text, value.is_string());
+                        let unquoted = unquote(&field.json).filter(|_| value.is_string());
+                        prop_assert_eq!(value.as_str(), unquoted.as_deref());
                     }
                 }
-                Err(wrong) => prop_assert!(whole.is_err() || wrong.error.contains("twice"), "{}", wrong.error),
+                Err(violation) => prop_assert!(expected.is_err() || violation.error.contains("twice"), "{}", violation.error),
             }
         }
 
         #[test]
-        fn no_bytes_make_it_panic(line: Vec<u8>) {
+        fn never_panics_on_arbitrary_bytes(line: Vec<u8>) {
             let _ = Row::parse(&line);
         }
     }
 
-    fn again(line: &str) -> String {
+    fn round_trip(line: &str) -> String {
         let mut out = Vec::new();
         Row::parse(line.as_bytes()).unwrap().write(&mut out);
         String::from_utf8(out).unwrap()
     }
 
     #[test]
-    fn values_nobody_touches_stay_byte_for_byte() {
+    fn preserves_untouched_values_byte_for_byte() {
         let line =
             r#"{"big":123456789012345678901234567890.10,"e":1E5,"text":"a\u0041\/","n":{"x": [1, 2]}}"#;
-        assert_eq!(again(line), format!("{line}\n"));
+        assert_eq!(round_trip(line), format!("{line}\n"));
     }
 
     #[test]
-    fn what_is_no_row_is_refused() {
-        for (line, why) in [
+    fn rejects_invalid_rows() {
+        for (line, expected) in [
             ("[1]", "not a JSON object"),
             ("1", "not a JSON object"),
             ("null", "not a JSON object"),
@@ -399,15 +407,15 @@ mod tests {
             ("{\"a\":1} {}", "at byte"),
             ("{\"a\":\"\x01\"}", "at byte"),
         ] {
-            let wrong = Row::parse(line.as_bytes()).unwrap_err();
-            assert!(wrong.error.contains(why), "{line}: {}", wrong.error);
+            let violation = Row::parse(line.as_bytes()).unwrap_err();
+            assert!(violation.error.contains(expected), "{line}: {}", violation.error);
         }
         assert!(Row::parse(b"{\"a\":\"\xff\"}").is_err());
     }
 
     #[test]
-    fn a_hostile_row_takes_no_quadratic_time() {
-        let fields: Vec<_> = (0..=FIELDS).map(|n| format!("\"{n}\":0")).collect();
+    fn rejects_a_row_with_too_many_fields() {
+        let fields: Vec<_> = (0..=MAX_FIELDS).map(|n| format!("\"{n}\":0")).collect();
         let line = format!("{{{}}}", fields.join(","));
         assert!(Row::parse(line.as_bytes()).unwrap_err().error.contains("more than 4096"));
     }

@@ -1,6 +1,7 @@
+//! Tests of the rules on change records, Kafka messages and tombstones.
 use serde_json::{Value, json};
 
-use crate::clean::tests::{cleaner, one, run};
+use crate::step::tests::{apply_rules, clean_line, cleaner};
 
 const IBAN: &str = "DE02120300000000202051";
 const MASKED: &str = "********************51";
@@ -25,10 +26,10 @@ fn delete(row: &Value) -> Value {
     native("d", row, &Value::Null)
 }
 
-/// Returns the cleaned records; a filtered or rejected one is a text.
+/// Returns the cleaned records. A filtered or rejected record becomes a string with the outcome.
 fn clean_all(rules: &str, records: &[Value]) -> Vec<Value> {
     let mut cleaner = cleaner(rules);
-    let results = records.iter().map(|record| run(&mut cleaner, &record.to_string()));
+    let results = records.iter().map(|record| clean_line(&mut cleaner, &record.to_string()));
     results.map(|result| serde_json::from_str(&result).unwrap_or(Value::String(result))).collect()
 }
 
@@ -38,8 +39,8 @@ fn clean(rules: &str, record: &Value) -> Value {
 
 fn is_unmatched(rules: &str, records: &[Value]) -> bool {
     let mut cleaner = cleaner(rules);
-    records.iter().for_each(|record| drop(run(&mut cleaner, &record.to_string())));
-    cleaner.unmatched().is_some()
+    records.iter().for_each(|record| drop(clean_line(&mut cleaner, &record.to_string())));
+    cleaner.unmatched_mask().is_some()
 }
 
 #[test]
@@ -126,7 +127,7 @@ fn dedupe_removes_only_repeated_inserts() {
         insert(&b),
     ];
     let results = clean_all("dedupe: {key: [id], last: 9}", &records);
-    let filtered: Vec<_> = (0..results.len()).filter(|at| results[*at] == "filtered").collect();
+    let filtered: Vec<_> = (0..results.len()).filter(|index| results[*index] == "filtered").collect();
     assert_eq!(filtered, [3, 6]);
 }
 
@@ -203,7 +204,7 @@ fn rules_that_name_the_envelope_apply_to_it() {
 }
 
 #[test]
-fn a_column_wins_over_a_field_of_the_envelope() {
+fn a_column_takes_precedence_over_an_envelope_field() {
     let record = |source: &str| debezium("c", &Value::Null, &json!({"source": source, "op": source}));
     assert_eq!(clean("upper: [source, op]", &record("web")), record("WEB"));
 }
@@ -234,15 +235,15 @@ fn a_mask_is_unmatched_if_rows_that_are_written_lack_its_field() {
 
 #[test]
 fn a_value_that_a_mask_cannot_reach_is_rejected() {
-    assert_eq!(one("mask: {iban: 2}", r#"{"IBAN":"1"}"#), "mask: iban: this row spells it IBAN");
+    assert_eq!(apply_rules("mask: {iban: 2}", r#"{"IBAN":"1"}"#), "mask: iban: this row spells it IBAN");
     for row in [r#"{"a":[{"iban":"1"}]}"#, r#"{"a":"{\"iban\":\"1\"}"}"#] {
         assert_eq!(
-            one("mask: {a.iban: 2}", row),
+            apply_rules("mask: {a.iban: 2}", row),
             "mask: a.iban: a is a list or a text, and rules cannot reach into it"
         );
     }
-    let of_mongodb = debezium("c", &Value::Null, &json!(r#"{"iban":"1"}"#));
-    assert!(clean("mask: {iban: 2}", &of_mongodb).as_str().unwrap().contains("not a JSON object"));
+    let mongodb_change = debezium("c", &Value::Null, &json!(r#"{"iban":"1"}"#));
+    assert!(clean("mask: {iban: 2}", &mongodb_change).as_str().unwrap().contains("not a JSON object"));
 }
 
 #[test]

@@ -8,19 +8,19 @@ use ndjson::{FieldNameChecker, Line, LineReader};
 use process::StopSignal;
 use records::Reject;
 
-use crate::clean::{Verdict, Wrong};
 use crate::cleaner::Cleaner;
-use crate::guard::has_more_than_a_key;
+use crate::mask_guard::has_more_than_a_key;
 use crate::row::Row;
+use crate::step::{Verdict, Violation};
 
-/// The longest row.
-const LINE_BYTES: usize = 16 << 20;
+/// The maximum length of an input line.
+const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// How much output is held back, and how long more input is awaited, for a mask to match.
+/// Limits on how much output is held back, and for how long, while a mask has not matched yet.
 const MAX_HELD_BYTES: usize = 64 << 20;
 const HOLD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The closing counts: rows in are those out, filtered and rejected.
+/// The row counts of a run. `rows` is the sum of the other three.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) rows: u64,
@@ -36,89 +36,90 @@ impl std::fmt::Display for Counts {
     }
 }
 
-/// Output that waits until the fields of the rules are known to exist.
+/// Output that is held back until the fields of the rules are known to exist.
 #[derive(Default)]
-struct Held {
+struct HeldOutput {
     rows: Vec<u8>,
     rejects: Vec<Reject>,
-    /// The size of the input that it was made of.
+    /// The size of the input that produced this output.
     input_bytes: usize,
-    /// When a mask was first found unmatched.
-    since: Option<Instant>,
+    /// The time at which a mask was first found unmatched.
+    unmatched_since: Option<Instant>,
 }
 
-/// One run: from an input to standard output.
-pub(crate) struct Run<'a> {
-    doing: String,
+/// Cleans the rows of one input and writes them to standard output.
+pub(crate) struct Runner<'a> {
+    context: String,
     pub(crate) cleaner: Cleaner,
     rejects: Option<RejectWriter>,
-    /// Covers the rows that have left; held ones are not counted.
+    /// The counts without the rows that are held back.
     pub(crate) counts: Counts,
     counts_with_held: Counts,
     out: &'a mut Out,
-    held: Held,
+    held: HeldOutput,
     redactor: Cleaner,
-    named: FieldNameChecker,
-    /// The first rows, until their fields are compared with `named`.
+    expected_fields: FieldNameChecker,
+    /// The first rows, buffered until their fields are compared with `expected_fields`.
     first_rows: Option<Vec<u8>>,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Runner<'a> {
     pub(crate) fn new(
         input: &Input,
         cleaner: Cleaner,
-        named: FieldNameChecker,
+        expected_fields: FieldNameChecker,
         rejects: Option<RejectWriter>,
         out: &'a mut Out,
     ) -> cli::Result<Self> {
         Ok(Self {
-            doing: format!("reading {input}"),
+            context: format!("reading {input}"),
             redactor: cleaner.redactor()?,
             cleaner,
             rejects,
             counts: Counts::default(),
             counts_with_held: Counts::default(),
             out,
-            held: Held::default(),
-            named,
+            held: HeldOutput::default(),
+            expected_fields,
             first_rows: Some(Vec::new()),
         })
     }
 
-    /// Cleans every row. All that was read is written before more is awaited, unless a mask is unmatched.
+    /// Cleans every row. All rows read so far are written before waiting for more input, unless a mask is
+    /// unmatched.
     ///
     /// # Errors
     /// Fails if a mask matches nothing, at the first bad row without `--reject`, on a signal, or if reading
     /// or writing fails.
-    pub(crate) fn all(&mut self, input: &Input) -> cli::Result<()> {
-        let read = self.read(input);
-        // The rows before a failure are written, if they may be.
-        self.release()?;
+    pub(crate) fn clean_all(&mut self, input: &Input) -> cli::Result<()> {
+        let result = self.read_lines(input);
+        // The rows before a failure are still written, unless a mask is unmatched.
+        self.release_held()?;
         if let Err(unmatched) = self.require_matches() {
-            if let Some(error) = read.err().filter(|error| error.to_string() != unmatched.to_string()) {
+            if let Some(error) = result.err().filter(|error| error.to_string() != unmatched.to_string()) {
                 cli::warn(error.to_string());
             }
             return Err(unmatched);
         }
-        read?;
-        cli::warn_missing_fields(&self.named);
+        result?;
+        cli::warn_missing_fields(&self.expected_fields);
         Ok(())
     }
 
-    fn read(&mut self, input: &Input) -> cli::Result<()> {
+    fn read_lines(&mut self, input: &Input) -> cli::Result<()> {
         let stop = Arc::new(StopSignal::on_signals().unavailable("catching signals")?);
-        let mut lines = LineReader::new(input.rows(&stop)?, LINE_BYTES);
+        let mut lines = LineReader::new(input.rows(&stop)?, MAX_LINE_BYTES);
         loop {
             while let Some(line) = lines.next_line() {
-                self.one(&line)?;
+                self.process_line(&line)?;
             }
-            self.release()?;
+            self.release_held()?;
             if self.out.is_closed() {
                 return Ok(());
             }
-            if let Some(since) = self.held.since {
-                let left = HOLD_TIMEOUT.saturating_sub(since.elapsed());
-                if self.held.input_bytes > MAX_HELD_BYTES || !lines.input().is_ready_within(left) {
+            if let Some(since) = self.held.unmatched_since {
+                let remaining = HOLD_TIMEOUT.saturating_sub(since.elapsed());
+                if self.held.input_bytes > MAX_HELD_BYTES || !lines.input().is_ready_within(remaining) {
                     return self.require_matches();
                 }
             }
@@ -126,33 +127,35 @@ impl<'a> Run<'a> {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(_) if stop.is_requested() => {
-                    let why = "interrupted by a signal; all rows read so far are printed";
-                    return Err(Error::unavailable(&self.doing, why));
+                    let reason = "interrupted by a signal; all rows read so far are printed";
+                    return Err(Error::unavailable(&self.context, reason));
                 }
-                Err(error) => return Err(error).context(&self.doing),
+                Err(error) => return Err(error).context(&self.context),
             }
         }
-        lines.unterminated_line().map_or(Ok(()), |line| self.one(&line))
+        lines.unterminated_line().map_or(Ok(()), |line| self.process_line(&line))
     }
 
     fn require_matches(&self) -> cli::Result<()> {
-        self.cleaner.unmatched().map_or(Ok(()), |(rule, guard)| Err(guard.error(&self.doing, rule)))
+        self.cleaner
+            .unmatched_mask()
+            .map_or(Ok(()), |(rule, guard)| Err(guard.unmatched_error(&self.context, rule)))
     }
 
     /// Writes the held output, unless a field is misspelt or a mask has not matched yet.
-    fn release(&mut self) -> cli::Result<()> {
+    fn release_held(&mut self) -> cli::Result<()> {
         if let Some(rows) = self.first_rows.as_ref().filter(|rows| !rows.is_empty()) {
             // A failed comparison is repeated with the same result, so the rows are never released.
-            let mut named = self.named.clone();
-            named.check_lines(rows, true).context(&self.doing)?;
-            (self.named, self.first_rows) = (named, None);
+            let mut expected_fields = self.expected_fields.clone();
+            expected_fields.check_lines(rows, true).context(&self.context)?;
+            (self.expected_fields, self.first_rows) = (expected_fields, None);
         }
-        if self.cleaner.unmatched().is_some() {
-            self.held.since.get_or_insert_with(Instant::now);
+        if self.cleaner.unmatched_mask().is_some() {
+            self.held.unmatched_since.get_or_insert_with(Instant::now);
             return Ok(());
         }
         self.counts = self.counts_with_held;
-        (self.held.input_bytes, self.held.since) = (0, None);
+        (self.held.input_bytes, self.held.unmatched_since) = (0, None);
         let written = self.out.write(&self.held.rows);
         self.held.rows.clear();
         if let Some(rejects) = &mut self.rejects {
@@ -162,35 +165,35 @@ impl<'a> Run<'a> {
         written.and_then(|()| self.out.flush())
     }
 
-    fn one(&mut self, line: &Line) -> cli::Result<()> {
+    fn process_line(&mut self, line: &Line) -> cli::Result<()> {
         if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
         self.counts_with_held.rows += 1;
         self.held.input_bytes += line.bytes.len();
         let verdict = if line.is_too_long() {
-            Err(Wrong::row("longer than 16 MiB"))
+            Err(Violation::in_row("longer than 16 MiB"))
         } else {
             Row::parse(line.bytes).and_then(|mut row| {
                 let verdict = self.cleaner.clean(&mut row)?;
-                if verdict == Verdict::Out {
+                if verdict == Verdict::Passed {
                     row.write(&mut self.held.rows);
                 }
                 Ok(verdict)
             })
         };
-        self.note_fields(line.bytes);
+        self.observe_fields(line.bytes);
         match verdict {
-            Ok(Verdict::Out) => self.counts_with_held.out += 1,
+            Ok(Verdict::Passed) => self.counts_with_held.out += 1,
             Ok(Verdict::Filtered) => self.counts_with_held.filtered += 1,
-            Err(wrong) => return self.reject(line, wrong),
+            Err(violation) => return self.reject(line, violation),
         }
         Ok(())
     }
 
-    /// Notes the fields of a row, or of the row in a change.
-    fn note_fields(&mut self, line: &[u8]) {
-        let Some(first_rows) = &mut self.first_rows else { return self.named.observe_row(line) };
+    /// Records which fields a row has, or the row inside a change record, to detect misspelt field names.
+    fn observe_fields(&mut self, line: &[u8]) {
+        let Some(first_rows) = &mut self.first_rows else { return self.expected_fields.observe_row(line) };
         let mut add = |row: &[u8]| {
             first_rows.extend_from_slice(row);
             first_rows.push(b'\n');
@@ -212,46 +215,51 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn reject(&mut self, line: &Line, mut wrong: Wrong) -> cli::Result<()> {
+    fn reject(&mut self, line: &Line, mut violation: Violation) -> cli::Result<()> {
         self.counts_with_held.rejected += 1;
-        if self.cleaner.hidden.has_masks && wrong.error.starts_with("not a JSON object") {
-            // The parser quotes what it found instead.
-            "not a JSON object".clone_into(&mut wrong.error);
+        if self.cleaner.hidden.has_masks && violation.error.starts_with("not a JSON object") {
+            // The parser's message quotes the input, which may be a value that should be masked.
+            "not a JSON object".clone_into(&mut violation.error);
         }
         if self.rejects.is_none() {
-            let rule = wrong.rule.map(|rule| format!(" ({rule})")).unwrap_or_default();
-            let field = wrong.field.as_ref().map(|field| format!("{field}: ")).unwrap_or_default();
-            let doing = format!("{} line {}", self.doing, line.number);
-            return Err(Error::invalid(doing, format!("{field}{}{rule}", wrong.error))
+            let rule = violation.rule.map(|rule| format!(" ({rule})")).unwrap_or_default();
+            let field = violation.field.as_ref().map(|field| format!("{field}: ")).unwrap_or_default();
+            let context = format!("{} line {}", self.context, line.number);
+            return Err(Error::invalid(context, format!("{field}{}{rule}", violation.error))
                 .hint("--reject FILE keeps such rows and continues"));
         }
         let row = self.rejected_row(line);
-        let reject =
-            Reject { field: wrong.field, rule: wrong.rule.map(str::to_owned), error: wrong.error, ..row };
+        let reject = Reject {
+            field: violation.field,
+            rule: violation.rule.map(str::to_owned),
+            error: violation.error,
+            ..row
+        };
         self.held.rejects.push(reject);
         Ok(())
     }
 
-    /// Returns a plain row as it came, and a change without the hidden columns.
+    /// Builds the reject record: with a plain row unchanged, or with a change record without its hidden
+    /// columns.
     fn rejected_row(&mut self, line: &Line) -> Reject {
-        let whole = Reject::new(line.number, line.bytes, line.length_bytes);
+        let unredacted = Reject::new(line.number, line.bytes, line.length_bytes);
         if !self.cleaner.hidden.has_masks {
-            return whole;
+            return unredacted;
         }
         let redacted = match Row::parse(line.bytes) {
-            Ok(row) if !row.is_message() && message::change::read(line.bytes).is_none() => return whole,
-            Err(_) if !may_be_change(line.bytes) => return whole,
+            Ok(row) if !row.is_message() && message::change::read(line.bytes).is_none() => return unredacted,
+            Err(_) if !may_be_change(line.bytes) => return unredacted,
             Ok(mut row) if self.cleaner.prepare_redaction(&row) => {
                 self.redactor.clean(&mut row).ok().map(|_| row.json())
             }
             _ => None,
         };
         let row = redacted.and_then(|json| serde_json::value::RawValue::from_string(json).ok());
-        Reject { row, row_text: None, row_b64: None, ..whole }
+        Reject { row, row_text: None, row_b64: None, ..unredacted }
     }
 }
 
-/// Whether a broken line, or its beginning, has a field of a change record.
+/// Whether an invalid or truncated line contains a field name of a change record.
 fn may_be_change(line: &[u8]) -> bool {
     let text = String::from_utf8_lossy(line);
     ["\"before", "\"after", "\"row_change"].iter().any(|name| text.contains(name))

@@ -1,0 +1,184 @@
+//! Detects a `mask` or `hash` rule whose field the rows do not have, so that a misspelt name leaks no data.
+
+use ndjson::FieldNameChecker;
+use pipeline::clean::FieldPath;
+
+use crate::Violation;
+use crate::row::{Field, JsonKind, Row, json_kind};
+
+/// The extent to which a row shows which columns its table has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ColumnEvidence {
+    /// The row has all columns.
+    Complete,
+    /// The row may have only the key columns.
+    Partial,
+    /// A missing field proves nothing, as in the `before` of an update.
+    None,
+}
+
+/// Tracks whether the field of one `mask` or `hash` step occurs in the input.
+#[derive(Debug)]
+pub(crate) struct MaskGuard {
+    path: FieldPath,
+    /// The fields that any rule hides.
+    hidden: Vec<FieldPath>,
+    /// The field itself, and the fields from which earlier rules derive it.
+    origins: Vec<FieldPath>,
+    has_matched: bool,
+    /// Set if the current row lacks the field. This counts as a miss unless the row is filtered or rejected.
+    is_missing_in_row: bool,
+    has_missed: bool,
+    suggested_name: Option<String>,
+}
+
+impl MaskGuard {
+    pub(crate) fn new(path: FieldPath, hidden: Vec<FieldPath>, origins: Vec<FieldPath>) -> Self {
+        Self {
+            path,
+            hidden,
+            origins,
+            has_matched: false,
+            is_missing_in_row: false,
+            has_missed: false,
+            suggested_name: None,
+        }
+    }
+
+    /// Looks for the field in a row.
+    ///
+    /// # Errors
+    /// Fails if the row has the value where the rule cannot reach it.
+    pub(crate) fn inspect(&mut self, row: &Row, evidence: ColumnEvidence) -> Result<(), Violation> {
+        if row.get(&self.path)?.is_some() {
+            self.has_matched = true;
+            return Ok(());
+        }
+        let path = self.path.clone();
+        let names: Vec<_> = path.names().collect();
+        let is_absent = self.is_absent(row, &names).inspect_err(|_| self.has_missed = true);
+        if !is_absent.map_err(|reason| Violation::in_field(&self.path, reason))? || self.has_matched {
+            return Ok(());
+        }
+        if self.suggested_name.is_none() && !self.has_missed && evidence != ColumnEvidence::None {
+            self.suggested_name = find_similar_field(row, &self.path);
+        }
+        self.is_missing_in_row |= match evidence {
+            ColumnEvidence::Complete => true,
+            ColumnEvidence::Partial => self.suggested_name.is_some() || has_more_than_a_key(row),
+            ColumnEvidence::None => false,
+        };
+        Ok(())
+    }
+
+    /// Whether the field at `names` is absent. Returns `false` if its parent is null, since there is nothing
+    /// to hide.
+    fn is_absent(&mut self, row: &Row, names: &[&str]) -> Result<bool, String> {
+        let Some((name, below)) = names.split_first() else { return Ok(false) };
+        let Some(json) = row.field(name) else {
+            if row.is_message() {
+                self.suggested_name = Some(format!("value.{}", self.path));
+                return Err("the value of this message is not a change record".to_owned());
+            }
+            let is_hidden =
+                |other: &str| self.hidden.iter().any(|path| path.names().any(|name| name == other));
+            let is_variant = |field: &&Field| {
+                normalize_name(&field.name).eq(normalize_name(name)) && !is_hidden(&field.name)
+            };
+            return match row.fields.iter().find(is_variant).filter(|_| !self.path.is_rare()) {
+                Some(field) => {
+                    self.suggested_name = Some(field.name.to_string());
+                    Err(format!("this row spells it {}", field.name))
+                }
+                None => Ok(true),
+            };
+        };
+        match json_kind(json) {
+            JsonKind::Null => Ok(false),
+            JsonKind::Nested if json.starts_with('{') => {
+                self.is_absent(&Row::parse(json.as_bytes()).map_err(|violation| violation.error)?, below)
+            }
+            _ if below.last().is_some_and(|last| has_member(json, last)) => {
+                Err(format!("{name} is a list or a text, and rules cannot reach into it"))
+            }
+            _ => Ok(json != "[]"),
+        }
+    }
+
+    /// Looks for the field in a rejected change record, which may not have reached this rule.
+    pub(crate) fn inspect_rejected(&mut self, record: &Row, after: &Row) {
+        let has_origin = |row: &Row| self.origins.iter().any(|path| row.field(path.first()).is_some());
+        self.has_missed |= !has_origin(record) && !has_origin(after);
+    }
+
+    /// Finishes a row. A missing field counts only if the row was written to the output.
+    pub(crate) fn finish_row(&mut self, is_written: bool) {
+        self.has_missed |= std::mem::take(&mut self.is_missing_in_row) && is_written;
+    }
+
+    /// Whether some rows lacked the field and no row had it.
+    pub(crate) fn is_unmatched(&self) -> bool {
+        self.has_missed && !self.has_matched && !self.path.is_rare()
+    }
+
+    pub(crate) fn unmatched_error(&self, context: &str, rule: &str) -> cli::Error {
+        let path = &self.path;
+        let guess =
+            self.suggested_name.as_ref().map(|name| format!("did you mean {name}? ")).unwrap_or_default();
+        cli::Error::invalid(context, format!("{rule}: the rows have no field {path}"))
+            .hint(format!("{guess}if {path} is just rare, use {}", path.pointer()))
+    }
+}
+
+/// Whether a JSON value, or a string that contains JSON, has a member of this name at any depth.
+fn has_member(json: &str, name: &str) -> bool {
+    json.contains(&format!("\"{name}\"")) || json.contains(&format!("\"{name}\\\""))
+}
+
+/// Lowercases a name and removes its separators.
+fn normalize_name(name: &str) -> impl Iterator<Item = char> {
+    name.chars().filter(|c| !matches!(c, '_' | '-' | ' ')).flat_map(char::to_lowercase)
+}
+
+/// Finds a field that the rule may have meant: a near miss of the name, or `card_number` for `card`.
+fn find_similar_field(row: &Row, path: &FieldPath) -> Option<String> {
+    let mut expected = FieldNameChecker::new();
+    expected.add_field("", &path.to_string()).ok()?;
+    if let Err(misspelling) = expected.check_lines(row.json().as_bytes(), true) {
+        return Some(misspelling.suggestion);
+    }
+    let target: String = normalize_name(path.first()).collect();
+    let overlaps = |field: &&Field| {
+        let name: String = normalize_name(&field.name).collect();
+        let is_long = name.len().min(target.len()) >= 4;
+        is_long && name != target && (name.contains(&target) || target.contains(&name))
+    };
+    row.fields.iter().filter(|field| !may_be_key(field)).find(overlaps).map(|field| field.name.to_string())
+}
+
+fn is_uuid(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+}
+
+/// Whether a field may belong to a key-only row: it looks like an ID, or holds null, 0 or an empty string,
+/// with which Debezium fills the other columns.
+fn may_be_key(field: &Field) -> bool {
+    let name = field.name.to_lowercase();
+    name.ends_with("id")
+        || name.ends_with("key")
+        || matches!(&*field.json, "null" | "\"\"" | "false" | "0.0")
+        || field.json.parse::<i32>().is_ok()
+        || is_uuid(field.json.trim_matches('"'))
+}
+
+/// Guesses whether `before` holds the complete row, which a change record does not state. Besides its
+/// numbers, a key may have one string or time, unless that looks like an email address or a card or phone
+/// number.
+pub(crate) fn has_more_than_a_key(row: &Row) -> bool {
+    let is_personal = |json: &str| {
+        let has_many_digits = json.bytes().filter(u8::is_ascii_digit).count() >= 9;
+        json.contains('@') || json.starts_with('"') && has_many_digits && !json.contains(':')
+    };
+    let others: Vec<_> = row.fields.iter().filter(|field| !may_be_key(field)).collect();
+    others.len() > 1 || row.fields.len() > 1 && others.iter().any(|field| is_personal(&field.json))
+}
