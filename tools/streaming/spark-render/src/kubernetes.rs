@@ -1,29 +1,31 @@
-//! The job on Kubernetes, without an operator: a pod with the driver, which starts its executors itself.
+//! Renders the Kubernetes manifest of a job. It needs no operator: the driver pod starts its executors
+//! itself.
 
 use pipeline::SecretRef;
 
-use crate::render::{Place, job, packages};
+use crate::render::{SubmitOptions, job, packages};
 use crate::step::Step;
 
-/// A name of an object, as Kubernetes takes it: what is too long ends in what tells it from others.
+/// Returns the name of the job's Kubernetes objects. A long name is truncated, and gets a hash to keep it
+/// unique.
 pub(crate) fn object_name(step: &Step) -> String {
     let name = step.name.replace('.', "-");
     if name.len() <= 50 {
         return name;
     }
-    let sum = files::sha256_hex(name.as_bytes());
-    format!("{}-{}", name[..40].trim_end_matches('-'), &sum[..8])
+    let hash = files::sha256_hex(name.as_bytes());
+    format!("{}-{}", name[..40].trim_end_matches('-'), &hash[..8])
 }
 
-/// What spark-submit is given.
-fn args(step: &Step, place: &Place) -> String {
+/// Renders the arguments of spark-submit as YAML list items.
+fn submit_args(step: &Step, options: &SubmitOptions) -> String {
     let name = object_name(step);
     let conf = [
         "spark.kubernetes.namespace=$(NAMESPACE)".to_owned(),
         "spark.kubernetes.driver.pod.name=$(POD)".to_owned(),
-        format!("spark.kubernetes.container.image={}", place.image),
+        format!("spark.kubernetes.container.image={}", options.image),
         format!("spark.kubernetes.executor.label.app.kubernetes.io/name={name}-executor"),
-        format!("spark.executor.instances={}", place.executors),
+        format!("spark.executor.instances={}", options.executors),
         format!("spark.driver.host={name}.$(NAMESPACE).svc"),
         "spark.driver.bindAddress=0.0.0.0".to_owned(),
         "spark.driver.port=7078".to_owned(),
@@ -31,28 +33,32 @@ fn args(step: &Step, place: &Place) -> String {
         "spark.jars.ivy=/tmp/ivy".to_owned(),
         "spark.sql.session.timeZone=UTC".to_owned(),
     ];
-    let mut words = vec!["--master".to_owned(), "k8s://https://kubernetes.default.svc".to_owned()];
-    words.extend(["--deploy-mode", "client", "--name"].map(str::to_owned));
-    words.extend([name.clone(), "--packages".to_owned(), packages(place)]);
-    words.extend(conf.into_iter().flat_map(|setting| ["--conf".to_owned(), setting]));
-    // `$(NAME)` of the document stays what it is.
-    let plain = |word: &str| word.replace("$(", "$$(");
-    words.extend(["/opt/bareplane/job.py".to_owned(), "--checkpoint".to_owned(), plain(place.checkpoint)]);
-    if place.once {
-        words.push("--once".to_owned());
+    let mut args = vec!["--master".to_owned(), "k8s://https://kubernetes.default.svc".to_owned()];
+    args.extend(["--deploy-mode", "client", "--name"].map(str::to_owned));
+    args.extend([name.clone(), "--packages".to_owned(), packages(options)]);
+    args.extend(conf.into_iter().flat_map(|setting| ["--conf".to_owned(), setting]));
+    // Escape `$(`, so that Kubernetes does not expand `$(NAME)` in a user's value.
+    let escape = |arg: &str| arg.replace("$(", "$$(");
+    args.extend(["/opt/bareplane/job.py".to_owned(), "--checkpoint".to_owned(), escape(options.checkpoint)]);
+    if options.once {
+        args.push("--once".to_owned());
     }
-    words.iter().map(|word| format!("            - {}\n", quoting::yaml_string(word))).collect()
+    args.iter().map(|arg| format!("            - {}\n", quoting::yaml_string(arg))).collect()
 }
 
-/// How the driver comes to its secret settings: variables, mounts, volumes.
-fn secrets(step: &Step) -> [String; 3] {
+/// Renders the `env`, `volumeMounts` and `volumes` entries that give the driver its Kafka security settings.
+fn secret_entries(step: &Step) -> [String; 3] {
     let name = object_name(step);
     match &step.security {
         None => Default::default(),
         Some(SecretRef::Env(variable)) => {
             let variable = quoting::yaml_string(variable);
-            let from = format!("{{secretKeyRef: {{name: {name}, key: {variable}}}}}");
-            [format!("            - {{name: {variable}, valueFrom: {from}}}\n"), String::new(), String::new()]
+            let value_from = format!("{{secretKeyRef: {{name: {name}, key: {variable}}}}}");
+            [
+                format!("            - {{name: {variable}, valueFrom: {value_from}}}\n"),
+                String::new(),
+                String::new(),
+            ]
         }
         Some(SecretRef::File(path)) => {
             let path = quoting::yaml_string(path);
@@ -68,20 +74,20 @@ fn secrets(step: &Step) -> [String; 3] {
     }
 }
 
-/// The manifest. Secrets are named in it, never held.
-pub(crate) fn manifest(step: &Step, place: &Place) -> String {
+/// Renders the manifest. It refers to secrets by name, and never contains them.
+pub(crate) fn manifest(step: &Step, options: &SubmitOptions) -> String {
     let name = object_name(step);
-    let text = quoting::yaml_string;
+    let quote = quoting::yaml_string;
     let labels = format!("{{app.kubernetes.io/name: {name}, app.kubernetes.io/managed-by: bareplane}}");
     let job: String = job(step)
         .lines()
         .map(|line| if line.is_empty() { "\n".into() } else { format!("    {line}\n") })
         .collect();
-    let args = args(step, place);
-    let (kind, version, shape) = if place.once {
+    let args = submit_args(step, options);
+    let (kind, version, workload_spec) = if options.once {
         ("Job", "batch/v1", "  backoffLimit: 3\n".to_owned())
     } else {
-        // Two drivers would write one checkpoint.
+        // Use `Recreate`, because two drivers must not write the same checkpoint.
         let selector = format!("{{matchLabels: {{app.kubernetes.io/name: {name}}}}}");
         (
             "Deployment",
@@ -89,12 +95,12 @@ pub(crate) fn manifest(step: &Step, place: &Place) -> String {
             format!("  replicas: 1\n  strategy: {{type: Recreate}}\n  selector: {selector}\n"),
         )
     };
-    let restart = if place.once { "OnFailure" } else { "Always" };
-    let [env, mounts, volumes] = secrets(step);
-    let image = text(place.image);
-    let about = &step.name;
+    let restart = if options.once { "OnFailure" } else { "Always" };
+    let [env, mounts, volumes] = secret_entries(step);
+    let image = quote(options.image);
+    let step_name = &step.name;
     format!(
-        "# {about} as a {kind}, without an operator: its pod is the driver, which starts executors through the API.
+        "# {step_name} as a {kind}, without an operator: its pod is the driver, which starts executors through the API.
 # Rendered by spark-render: change the document, not this file.
 apiVersion: v1
 kind: ServiceAccount
@@ -132,7 +138,7 @@ apiVersion: {version}
 kind: {kind}
 metadata: {{name: {name}, labels: {labels}}}
 spec:
-{shape}  template:
+{workload_spec}  template:
     metadata: {{labels: {labels}}}
     spec:
       serviceAccountName: {name}

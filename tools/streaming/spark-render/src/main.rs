@@ -74,6 +74,9 @@
 //! 0 rendered, or the results are equal; 1 the results differ; 2 invalid document, no such step, or a step
 //! that Spark cannot run; 3 a file could not be written, or Spark failed.
 
+// `Step` validates a window step and builds the job's configuration. `render` and `kubernetes` turn it into
+// the job, the submit script and the manifest. `check` compares the job's results with those of stream-agg's
+// engine.
 mod check;
 mod kubernetes;
 mod render;
@@ -87,7 +90,7 @@ use cli::{Answer, Context, Input, Out};
 use files::Attributes;
 use records::FileRecord;
 
-use crate::render::Place;
+use crate::render::SubmitOptions;
 use crate::step::Step;
 
 #[derive(Parser)]
@@ -100,7 +103,7 @@ struct Args {
     step: String,
     /// File to print
     #[arg(long, value_name = "KIND", default_value = "job")]
-    file: Kind,
+    file: FileKind,
     /// Write all files to DIR
     #[arg(long, value_name = "DIR", conflicts_with_all = ["file", "json"])]
     out: Option<PathBuf>,
@@ -109,12 +112,12 @@ struct Args {
     json: bool,
     /// Rule for late rows
     #[arg(long, value_name = "RULE", default_value = "row")]
-    late: Judge,
+    late: LateRule,
     /// Unit of numeric times, counted since 1970
     #[arg(long, value_name = "UNIT")]
-    time_unit: Option<Unit>,
+    time_unit: Option<TimeUnit>,
     /// Version of Spark
-    #[arg(long, value_name = "VERSION", default_value = "4.2.0", value_parser = version)]
+    #[arg(long, value_name = "VERSION", default_value = "4.2.0", value_parser = parse_spark_version)]
     spark: String,
     /// Where the job stores its checkpoint [default: below /var/lib/bareplane]
     #[arg(long, value_name = "URL")]
@@ -140,7 +143,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Kind {
+enum FileKind {
     /// The Python file of the job.
     Job,
     /// A shell script that submits the job.
@@ -149,17 +152,17 @@ enum Kind {
     Kubernetes,
 }
 
-/// Which rows are late.
+/// The rule that decides which rows are late.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Judge {
+enum LateRule {
     /// By earlier rows of the same partition, as in stream-agg.
     Row,
     /// By earlier batches, as in Spark.
     Batch,
 }
 
-impl Judge {
-    fn word(self) -> &'static str {
+impl LateRule {
+    fn as_str(self) -> &'static str {
         match self {
             Self::Row => "row",
             Self::Batch => "batch",
@@ -167,9 +170,9 @@ impl Judge {
     }
 }
 
-/// What a number that is a time counts.
+/// The unit of a numeric timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Unit {
+enum TimeUnit {
     /// Seconds.
     S,
     /// Milliseconds.
@@ -178,8 +181,8 @@ enum Unit {
     Us,
 }
 
-impl Unit {
-    fn word(self) -> &'static str {
+impl TimeUnit {
+    fn as_str(self) -> &'static str {
         match self {
             Self::S => "s",
             Self::Ms => "ms",
@@ -187,8 +190,8 @@ impl Unit {
         }
     }
 
-    /// How many microseconds one is.
-    fn us(self) -> i128 {
+    /// Returns the number of microseconds in one unit.
+    fn micros(self) -> i128 {
         match self {
             Self::S => 1_000_000,
             Self::Ms => 1000,
@@ -197,12 +200,12 @@ impl Unit {
     }
 }
 
-fn version(text: &str) -> Result<String, String> {
+fn parse_spark_version(text: &str) -> Result<String, String> {
     let parts: Vec<_> = text.split('.').collect();
-    let number =
+    let is_number =
         |part: &&str| (1..=4).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit());
-    let is_one = parts.len() == 3 && parts.iter().all(number) && parts[0] == "4";
-    if is_one { Ok(text.to_owned()) } else { Err(format!("`{text}` is not a version such as 4.2.0")) }
+    let is_valid = parts.len() == 3 && parts.iter().all(is_number) && parts[0] == "4";
+    if is_valid { Ok(text.to_owned()) } else { Err(format!("`{text}` is not a version such as 4.2.0")) }
 }
 
 fn main() -> ExitCode {
@@ -211,51 +214,52 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = args.pipeline.parse_document(pipeline::parse)?;
-    for pipeline::Warning { path, message: why, hint, steps } in document.warnings() {
+    for pipeline::Warning { path, message: reason, hint, steps } in document.warnings() {
         if steps.contains(&args.step) {
-            cli::warn_with_hint(format!("{path}: {why}"), hint);
+            cli::warn_with_hint(format!("{path}: {reason}"), hint);
         }
     }
     let step =
         Step::new(&document, &args.step, args.late, args.time_unit, &format!("reading {}", args.pipeline))?;
     if let Some(sample) = &args.check_run {
-        let ours = check::ours(&step, args.time_unit, sample)?;
-        let sparks = check::sparks(&step, &render::job(&step), &args.python, sample, *args.timeout)?;
-        let told = check::differences(&step, &ours, &sparks);
-        told.iter().try_for_each(|difference| out.emit(difference))?;
-        return Ok(Answer::from(told.is_empty()));
+        let native = check::run_native(&step, args.time_unit, sample)?;
+        let spark = check::run_spark(&step, &render::job(&step), &args.python, sample, *args.timeout)?;
+        let differences = check::differences(&step, &native, &spark);
+        differences.iter().try_for_each(|difference| out.emit(difference))?;
+        return Ok(Answer::from(differences.is_empty()));
     }
-    let own = format!("file:/var/lib/bareplane/{}", step.name);
-    let image = format!("apache/spark:{}-python3", args.spark);
-    let place = Place {
-        spark: &args.spark,
-        checkpoint: args.checkpoint.as_deref().unwrap_or(&own),
-        image: args.image.as_deref().unwrap_or(&image),
+    let default_checkpoint = format!("file:/var/lib/bareplane/{}", step.name);
+    let default_image = format!("apache/spark:{}-python3", args.spark);
+    let options = SubmitOptions {
+        spark_version: &args.spark,
+        checkpoint: args.checkpoint.as_deref().unwrap_or(&default_checkpoint),
+        image: args.image.as_deref().unwrap_or(&default_image),
         executors: args.executors,
         once: args.once,
     };
-    let file = |kind: Kind| match kind {
-        Kind::Job => ("py", "0755", render::job(&step)),
-        Kind::Submit => ("sh", "0755", render::submit(&step, &place)),
-        Kind::Kubernetes => ("yaml", "0644", kubernetes::manifest(&step, &place)),
+    let render_file = |kind: FileKind| match kind {
+        FileKind::Job => ("py", "0755", render::job(&step)),
+        FileKind::Submit => ("sh", "0755", render::submit_script(&step, &options)),
+        FileKind::Kubernetes => ("yaml", "0644", kubernetes::manifest(&step, &options)),
     };
     if args.out.is_none() && !args.json {
-        out.write(file(args.file).2.as_bytes())?;
+        out.write(render_file(args.file).2.as_bytes())?;
         return Ok(Answer::Yes);
     }
-    for (ending, mode, content) in [Kind::Job, Kind::Submit, Kind::Kubernetes].map(file) {
-        let name = format!("{}.{ending}", step.name);
-        let Some(folder) = &args.out else {
+    for (extension, mode, content) in [FileKind::Job, FileKind::Submit, FileKind::Kubernetes].map(render_file)
+    {
+        let name = format!("{}.{extension}", step.name);
+        let Some(dir) = &args.out else {
             let sha256 = files::sha256_hex(content.as_bytes());
             let path = format!("/etc/bareplane/spark/{name}");
             out.emit(&FileRecord { node: None, path, mode: mode.to_owned(), sha256, content })?;
             continue;
         };
-        let path = folder.join(name);
-        let doing = format!("writing {}", path.display());
-        std::fs::create_dir_all(folder).context(&doing)?;
+        let path = dir.join(name);
+        let context = format!("writing {}", path.display());
+        std::fs::create_dir_all(dir).context(&context)?;
         let mode = u32::from_str_radix(mode, 8).unwrap_or(0o644);
-        files::replace(&path, content.as_bytes(), &Attributes::mode(mode)).context(doing)?;
+        files::replace(&path, content.as_bytes(), &Attributes::mode(mode)).context(context)?;
     }
     Ok(Answer::Yes)
 }

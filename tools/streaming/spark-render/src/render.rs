@@ -1,46 +1,46 @@
-//! The files of a job: the job itself, how it is submitted, and where it runs.
+//! Renders the Python file of a job, and the shell script that submits it.
 
 use crate::step::Step;
 
-/// The job, beneath its one variable.
-const JOB: &str = include_str!("../templates/job.py");
+/// The Python code of the job, which follows the rendered `STEP` variable.
+const JOB_TEMPLATE: &str = include_str!("../templates/job.py");
 
-/// What only whoever starts it knows.
-pub(crate) struct Place<'a> {
+/// The deployment settings of a job, which come from the command line.
+pub(crate) struct SubmitOptions<'a> {
     /// The version of Spark.
-    pub(crate) spark: &'a str,
-    /// A folder all executors can write to.
+    pub(crate) spark_version: &'a str,
+    /// The checkpoint location, which all executors must be able to write to.
     pub(crate) checkpoint: &'a str,
-    /// The image of driver and executors.
+    /// The container image of the driver and the executors.
     pub(crate) image: &'a str,
-    /// How many executors.
+    /// The number of executors.
     pub(crate) executors: u32,
-    /// Whether it ends where the topics end.
+    /// Whether the job exits at the end of its input topics.
     pub(crate) once: bool,
 }
 
-/// The Python file of the job.
+/// Renders the Python file of the job.
 pub(crate) fn job(step: &Step) -> String {
     let name = &step.name;
-    let value = quoting::python_literal(&step.value, 0);
+    let value = quoting::python_literal(&step.config, 0);
     format!(
         "#!/usr/bin/env python3\n\"\"\"Windows of event time: {name}, as stream-agg(1) computes them.\n\n\
          Rendered by spark-render: change the document, not this file. What the document says stands in\n\
          STEP alone; below it all jobs are the same.\n\"\"\"\n\n\
-         STEP = {value}\n\n{JOB}"
+         STEP = {value}\n\n{JOB_TEMPLATE}"
     )
 }
 
-pub(crate) fn packages(place: &Place) -> String {
-    format!("org.apache.spark:spark-sql-kafka-0-10_2.13:{}", place.spark)
+pub(crate) fn packages(options: &SubmitOptions) -> String {
+    format!("org.apache.spark:spark-sql-kafka-0-10_2.13:{}", options.spark_version)
 }
 
-/// The shell file that submits it; what it is given goes to the job.
-pub(crate) fn submit(step: &Step, place: &Place) -> String {
+/// Renders the shell script that submits the job, and passes its own arguments on to it.
+pub(crate) fn submit_script(step: &Step, options: &SubmitOptions) -> String {
     let name = &step.name;
     let (packages, checkpoint) =
-        (quoting::shell_word(&packages(place)), quoting::shell_word(place.checkpoint));
-    let once = if place.once { " --once" } else { "" };
+        (quoting::shell_word(&packages(options)), quoting::shell_word(options.checkpoint));
+    let once = if options.once { " --once" } else { "" };
     format!(
         "#!/bin/sh\n# Starts {name}; rendered by spark-render. Arguments go to the job; SPARK_SUBMIT is spark-submit.\n\
          exec \"${{SPARK_SUBMIT:-spark-submit}}\" --name {name} --packages {packages} \\\n  \

@@ -1,4 +1,4 @@
-//! A step of the document as the job has it.
+//! Validates a window step, and converts it into the configuration of a Spark job.
 
 use std::collections::BTreeSet;
 
@@ -6,115 +6,115 @@ use cli::{Context, Error};
 use pipeline::{Aggregate, Emit, Function, Pipeline, Shape, Windows};
 use serde_json::{Value, json};
 
-use crate::{Judge, Unit};
+use crate::{LateRule, TimeUnit};
 
-/// What the job is about.
+/// A window step that the Spark job can run.
 pub(crate) struct Step {
-    /// `PIPELINE.STEP`.
+    /// The job's name, `PIPELINE.STEP`.
     pub(crate) name: String,
-    /// As the document has it.
+    /// The step as the document defines it.
     pub(crate) windows: Windows,
-    /// The names of keys in the output.
+    /// The names of the key fields in the output.
     pub(crate) keys: Vec<String>,
-    /// Where the client's secret settings are found, if there are any.
+    /// The source of the Kafka client's security settings, if there are any.
     pub(crate) security: Option<pipeline::SecretRef>,
-    /// What the job reads: its one variable.
-    pub(crate) value: Value,
+    /// The job's configuration, rendered as its `STEP` variable.
+    pub(crate) config: Value,
 }
 
-/// Names every row has of its own.
-const OWN: [&str; 4] = ["window_start", "window_end", "rev", "final"];
+/// The fields that every output row has, besides keys and aggregates.
+const RESERVED_FIELDS: [&str; 4] = ["window_start", "window_end", "rev", "final"];
 
 impl Step {
     pub(crate) fn new(
         document: &Pipeline,
         step: &str,
-        judge: Judge,
-        unit: Option<Unit>,
-        doing: &str,
+        late_rule: LateRule,
+        unit: Option<TimeUnit>,
+        context: &str,
     ) -> cli::Result<Self> {
-        let Some(found) = document.windows.iter().find(|found| found.name == step) else {
-            let names: Vec<_> = document.windows.iter().map(|found| found.name.as_str()).collect();
-            let error = Error::invalid(doing, format!("no window step named {step}"));
+        let Some(windows) = document.windows.iter().find(|windows| windows.name == step) else {
+            let names: Vec<_> = document.windows.iter().map(|windows| windows.name.as_str()).collect();
+            let error = Error::invalid(context, format!("no window step named {step}"));
             return Err(error.hint(format!("there are: {}", names.join(", "))));
         };
         let mut conflicts = document.change_conflicts().into_iter();
-        if let Some(conflict) = conflicts.find(|conflict| conflict.steps.contains(&found.name)) {
-            return Err(Error::invalid(doing, conflict.message).hint(conflict.hint));
+        if let Some(conflict) = conflicts.find(|conflict| conflict.steps.contains(&windows.name)) {
+            return Err(Error::invalid(context, conflict.message).hint(conflict.hint));
         }
-        let keys = found.by.iter().map(|path| Ok((last_name(path, doing)?, path.clone())));
+        let keys = windows.by.iter().map(|path| Ok((last_segment(path, context)?, path.clone())));
         let keys = keys.collect::<cli::Result<Vec<_>>>()?;
-        let wrong = unable(found, &keys);
-        if !wrong.is_empty() {
-            return Err(Error::invalid_all(doing, wrong));
+        let errors = validate(windows, &keys);
+        if !errors.is_empty() {
+            return Err(Error::invalid_all(context, errors));
         }
-        let value = value(document, found, &keys, judge, unit, doing)?;
+        let config = job_config(document, windows, &keys, late_rule, unit, context)?;
         Ok(Self {
-            name: format!("{}.{}", document.name, found.name),
-            windows: found.clone(),
+            name: format!("{}.{}", document.name, windows.name),
+            windows: windows.clone(),
             keys: keys.into_iter().map(|(name, _)| name).collect(),
             security: document.kafka.as_ref().and_then(|kafka| kafka.security.clone()),
-            value,
+            config,
         })
     }
 }
 
-/// What the job cannot do.
-fn unable(windows: &Windows, keys: &[(String, String)]) -> Vec<String> {
+/// Returns an error message for each feature of the step that the Spark job does not support.
+fn validate(windows: &Windows, keys: &[(String, String)]) -> Vec<String> {
     let name = &windows.name;
-    let mut wrong = Vec::new();
+    let mut errors = Vec::new();
     if windows.join.is_some() {
-        wrong.push(format!("{name}.join: the Spark job cannot join topics; use engine: native"));
+        errors.push(format!("{name}.join: the Spark job cannot join topics; use engine: native"));
     }
     if windows.dedupe.is_some() {
-        wrong.push(format!("{name}.dedupe: the Spark job cannot remove duplicates; use engine: native"));
+        errors.push(format!("{name}.dedupe: the Spark job cannot remove duplicates; use engine: native"));
     }
     if windows.emit != Emit::Final && windows.time.lateness.ms > 0 {
-        wrong.push(format!("{name}.emit: the Spark job only sends final windows"));
+        errors.push(format!("{name}.emit: the Spark job only sends final windows"));
     }
     let names = keys.iter().map(|(name, _)| name).chain(windows.aggregates.keys());
-    let mut seen: BTreeSet<&str> = OWN.into();
+    let mut used_names: BTreeSet<&str> = RESERVED_FIELDS.into();
     for field in names {
-        if !seen.insert(field) {
-            wrong.push(format!("{name}: two output fields are named {field}"));
+        if !used_names.insert(field) {
+            errors.push(format!("{name}: two output fields are named {field}"));
         }
     }
-    wrong
+    errors
 }
 
-fn value(
+fn job_config(
     document: &Pipeline,
     windows: &Windows,
     keys: &[(String, String)],
-    judge: Judge,
-    unit: Option<Unit>,
-    doing: &str,
+    late_rule: LateRule,
+    unit: Option<TimeUnit>,
+    context: &str,
 ) -> cli::Result<Value> {
-    let path = |field: &str| ndjson::path_segments(field).invalid(doing);
+    let path = |field: &str| ndjson::path_segments(field).invalid(context);
     let mut inputs: Vec<(&str, bool)> = Vec::new();
-    let mut input = |field, number| {
-        inputs.iter().position(|known| *known == (field, number)).unwrap_or_else(|| {
-            inputs.push((field, number));
+    let mut input_index = |field, is_number| {
+        inputs.iter().position(|existing| *existing == (field, is_number)).unwrap_or_else(|| {
+            inputs.push((field, is_number));
             inputs.len() - 1
         })
     };
     let mut aggregates = Vec::new();
     for (name, aggregate) in &windows.aggregates {
-        let (function, at, per_mille) = match aggregate {
+        let (function, index, per_mille) = match aggregate {
             Aggregate::Count => ("count", None, None),
             Aggregate::Quantile { field, per_mille } => {
-                ("quantile", Some(input(field, true)), Some(per_mille))
+                ("quantile", Some(input_index(field, true)), Some(per_mille))
             }
             Aggregate::Field(function, field) => {
-                let (word, number) = word(*function);
-                (word, Some(input(field, number)), None)
+                let (function_name, is_number) = function_info(*function);
+                (function_name, Some(input_index(field, is_number)), None)
             }
         };
-        aggregates.push(json!({"name": name, "function": function, "input": at, "per_mille": per_mille}));
+        aggregates.push(json!({"name": name, "function": function, "input": index, "per_mille": per_mille}));
     }
     let inputs = inputs
         .iter()
-        .map(|(field, number)| Ok(json!({"field": field, "path": path(field)?, "number": number})))
+        .map(|(field, is_number)| Ok(json!({"field": field, "path": path(field)?, "number": is_number})))
         .collect::<cli::Result<Vec<_>>>()?;
     let keys = keys
         .iter()
@@ -131,29 +131,29 @@ fn value(
     };
     let days = match windows.window {
         Shape::Day { timezone } => Some(json!({"count": 1, "first": 0, "zone": timezone})),
-        Shape::Week { timezone, begins } => {
-            Some(json!({"count": 7, "first": begins.days_from_epoch(), "zone": timezone}))
+        Shape::Week { timezone, begins: first_day } => {
+            Some(json!({"count": 7, "first": first_day.days_from_epoch(), "zone": timezone}))
         }
         _ => None,
     };
-    let us = |span: pipeline::Span| span.ms.saturating_mul(1000);
+    let to_micros = |span: pipeline::Span| span.ms.saturating_mul(1000);
     let kafka = document.kafka.as_ref();
-    let mut value = json!({
+    let mut config = json!({
         "pipeline": document.name,
         "name": windows.name,
         "topics": topics,
         "to": windows.to,
         "late": windows.time.late,
         "sample": false,
-        "judge": judge.word(),
+        "judge": late_rule.as_str(),
         "time": {"field": windows.time.field, "path": path(&windows.time.field)?},
-        "unit": unit.map(Unit::word),
-        "bound_us": us(windows.time.watermark),
-        "lateness_us": us(windows.time.lateness),
+        "unit": unit.map(TimeUnit::as_str),
+        "bound_us": to_micros(windows.time.watermark),
+        "lateness_us": to_micros(windows.time.lateness),
         "idle_ms": windows.time.idle.map(|span| span.ms),
-        "size_us": size.map(us),
-        "every_us": every.map(us),
-        "gap_us": gap.map(us),
+        "size_us": size.map(to_micros),
+        "every_us": every.map(to_micros),
+        "gap_us": gap.map(to_micros),
         "keys": keys,
         "inputs": inputs,
         "aggregates": aggregates,
@@ -161,15 +161,15 @@ fn value(
         "security": kafka.and_then(|kafka| kafka.security.as_ref()).map(ToString::to_string),
         "config": kafka.map(|kafka| &kafka.config),
     });
-    // Jobs without them keep their bytes.
-    if let (Some(days), Some(value)) = (days, value.as_object_mut()) {
-        value.insert("days".to_owned(), days);
+    // `days` is added only if it is set, so that other jobs render byte for byte as before.
+    if let (Some(days), Some(config)) = (days, config.as_object_mut()) {
+        config.insert("days".to_owned(), days);
     }
-    Ok(value)
+    Ok(config)
 }
 
-/// A function's name, and whether it is about numbers.
-fn word(function: Function) -> (&'static str, bool) {
+/// Returns a function's name in the job, and whether it needs numeric input.
+fn function_info(function: Function) -> (&'static str, bool) {
     match function {
         Function::Sum => ("sum", true),
         Function::Min => ("min", true),
@@ -181,7 +181,7 @@ fn word(function: Function) -> (&'static str, bool) {
     }
 }
 
-/// `country` of `meta.country` and of `/meta/country`.
-fn last_name(path: &str, doing: &str) -> cli::Result<String> {
-    Ok(ndjson::path_segments(path).invalid(doing)?.pop().unwrap_or_else(|| path.to_owned()))
+/// Returns the last segment of a field path: `country` for `meta.country` and for `/meta/country`.
+fn last_segment(path: &str, context: &str) -> cli::Result<String> {
+    Ok(ndjson::path_segments(path).invalid(context)?.pop().unwrap_or_else(|| path.to_owned()))
 }
