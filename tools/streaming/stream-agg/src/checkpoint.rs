@@ -1,4 +1,4 @@
-//! Where a run was: the input read, the outputs written, the windows open.
+//! Reads and writes checkpoints: the input position, the output lengths and the open windows.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -8,94 +8,94 @@ use cli::{BatchId, BatchState, Context, Error};
 use serde::{Deserialize, Serialize};
 
 use crate::run::Counts;
-use crate::spill::Spilled;
+use crate::spill::SpillIndex;
 
-/// What is kept beside the engine's state.
+/// The JSON header of a checkpoint, stored before the engine's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Place {
-    /// What the run was asked for.
+pub(crate) struct Header {
+    /// The fingerprint of the options that the run was started with.
     pub(crate) fingerprint: String,
-    /// How much of the input was read.
+    /// The number of input bytes read.
     pub(crate) offset_bytes: u64,
     pub(crate) lines: u64,
-    /// The SHA-256 of what stands before that, up to 4096 bytes of it.
+    /// The SHA-256 of the last 4096 (or fewer) bytes before `offset_bytes`.
     pub(crate) before_sha256: String,
-    /// How much of each output was written.
+    /// The length of the output file. The next two fields are those of the late and reject files.
     pub(crate) out_bytes: u64,
     pub(crate) late_bytes: u64,
     pub(crate) reject_bytes: u64,
     pub(crate) counts: Counts,
-    /// Whether every window was closed at the input's end.
+    /// Whether all windows were closed at the end of the input.
     pub(crate) done: bool,
-    /// What is in the file beside the checkpoint.
+    /// The index of the spill file next to the checkpoint.
     #[serde(default)]
-    pub(crate) spilled: Spilled,
+    pub(crate) spilled: SpillIndex,
 }
 
-/// The file, held against other runs.
+/// The checkpoint file, locked against concurrent runs.
 #[derive(Debug)]
 pub(crate) enum Checkpoint {
-    /// Of an input that can be read again from any place.
+    /// The checkpoint of a seekable input.
     File { path: PathBuf, _lock: files::Lock },
-    /// Of batches, each an input of its own.
+    /// The checkpoint of `--into` batches, each of which is a separate input.
     Batches(BatchState),
 }
 
-/// A place and the engine's state.
-pub(crate) type Saved = (Place, Vec<u8>);
+/// A checkpoint's header and the serialized engine state.
+pub(crate) type SavedState = (Header, Vec<u8>);
 
-const LIMIT_BYTES: u64 = 8 << 30;
+const MAX_CHECKPOINT_BYTES: u64 = 8 << 30;
 
 impl Checkpoint {
-    /// Takes hold of it; with what was kept there, if anything was.
-    pub(crate) fn open(path: &Path, batch: Option<&BatchId>) -> cli::Result<(Self, Option<Saved>)> {
-        let doing = format!("reading {}", path.display());
-        let (this, sealed) = if let Some(batch) = batch {
-            let (behind, sealed) = BatchState::open(path, batch)?;
-            (Self::Batches(behind), sealed)
+    /// Locks the checkpoint, and returns its content if it exists.
+    pub(crate) fn open(path: &Path, batch: Option<&BatchId>) -> cli::Result<(Self, Option<SavedState>)> {
+        let context = format!("reading {}", path.display());
+        let (checkpoint, sealed) = if let Some(batch) = batch {
+            let (store, sealed) = BatchState::open(path, batch)?;
+            (Self::Batches(store), sealed)
         } else {
-            let lock = files::Lock::acquire(&beside(path, ".lock")).context("locking the checkpoint")?;
-            let there = path.try_exists().context(&doing)?;
-            let sealed = there.then(|| files::read(path, LIMIT_BYTES)).transpose();
+            let lock = files::Lock::acquire(&with_suffix(path, ".lock")).context("locking the checkpoint")?;
+            let exists = path.try_exists().context(&context)?;
+            let sealed = exists.then(|| files::read(path, MAX_CHECKPOINT_BYTES)).transpose();
             (Self::File { path: path.to_owned(), _lock: lock }, sealed.context("reading the checkpoint")?)
         };
-        let Some(sealed) = sealed else { return Ok((this, None)) };
-        let bytes = event_windows::open_checkpoint(&sealed).context(&doing)?;
-        let corrupt = || Error::invalid(&doing, "not a checkpoint of stream-agg");
+        let Some(sealed) = sealed else { return Ok((checkpoint, None)) };
+        let bytes = event_windows::open_checkpoint(&sealed).context(&context)?;
+        let corrupt = || Error::invalid(&context, "not a checkpoint of stream-agg");
         let (length, rest) = bytes.split_first_chunk::<8>().ok_or_else(corrupt)?;
         let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| corrupt())?;
-        let (place, state) = rest.split_at_checked(length).ok_or_else(corrupt)?;
-        let place = serde_json::from_slice(place).invalid(&doing)?;
-        Ok((this, Some((place, state.to_vec()))))
+        let (header, state) = rest.split_at_checked(length).ok_or_else(corrupt)?;
+        let header = serde_json::from_slice(header).invalid(&context)?;
+        Ok((checkpoint, Some((header, state.to_vec()))))
     }
 
-    pub(crate) fn write(&self, place: &Place, state: &[u8]) -> cli::Result<()> {
-        let doing = "writing the checkpoint";
-        let place = serde_json::to_vec(place).invalid(doing)?;
-        let bytes = [&(place.len() as u64).to_le_bytes(), &place[..], state].concat();
+    pub(crate) fn write(&self, header: &Header, state: &[u8]) -> cli::Result<()> {
+        let context = "writing the checkpoint";
+        let header = serde_json::to_vec(header).invalid(context)?;
+        let bytes = [&(header.len() as u64).to_le_bytes(), &header[..], state].concat();
         let sealed = event_windows::seal_checkpoint(&bytes);
         match self {
             Self::File { path, .. } => {
-                files::replace(path, &sealed, &files::Attributes::mode(0o600)).context(doing)
+                files::replace(path, &sealed, &files::Attributes::mode(0o600)).context(context)
             }
-            Self::Batches(behind) => behind.save(&sealed),
+            Self::Batches(store) => store.save(&sealed),
         }
     }
 }
 
-/// The file windows are spilled into.
-pub(crate) fn spool(path: &Path) -> PathBuf {
-    beside(path, ".spool")
+/// Returns the path of the spill file that belongs to a checkpoint.
+pub(crate) fn spill_path(path: &Path) -> PathBuf {
+    with_suffix(path, ".spool")
 }
 
-fn beside(path: &Path, ending: &str) -> PathBuf {
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut path = path.as_os_str().to_owned();
-    path.push(ending);
+    path.push(suffix);
     path.into()
 }
 
-/// The SHA-256 of what stands before `offset`, up to 4096 bytes of it.
-pub(crate) fn before(file: &File, offset: u64) -> std::io::Result<String> {
+/// Returns the SHA-256 of the last 4096 (or fewer) bytes before `offset`.
+pub(crate) fn sha256_before(file: &File, offset: u64) -> std::io::Result<String> {
     let length = offset.min(4096);
     let mut bytes = vec![0; usize::try_from(length).unwrap_or_default()];
     file.read_exact_at(&mut bytes, offset - length)?;

@@ -133,20 +133,24 @@
 //! Windows are in memory. `--max-state` limits this, and moves the rest to a temporary file, or with a
 //! checkpoint to FILE.spool. It works only without Kafka topics, and for windows that are printed once.
 
+// `Job` holds the validated options. `parse` turns lines into events, and `Stage` deduplicates and joins them
+// and feeds the window engine. With files or pipes, `run` drives this, with a `WorkerPool` for parsing and
+// with `checkpoint` and `spill` for state. With Kafka topics, `kafka_run` drives it: it sends partial
+// aggregates through the `GROUP.parts` topic to a `Merger`, which emits the results.
 mod checkpoint;
-mod crew;
-mod ends;
-mod flow;
+mod fingerprint;
 mod job;
-mod places;
-mod read;
+mod kafka_run;
+mod merge;
+mod parse;
+mod partitions;
 mod run;
 mod sender;
 mod spill;
 mod stage;
 mod time;
 mod topics;
-mod words;
+mod worker_pool;
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -164,7 +168,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 struct Args {
     /// Type of window: `tumbling:1m`, `hop:10m,1m`, `session:15m`, `day:ZONE` or `week:ZONE`
     #[arg(long, value_name = "WINDOWS", required_unless_present = "pipeline")]
-    window: Option<job::Shape>,
+    window: Option<job::WindowArg>,
     /// Field with the time of a row
     #[arg(long, value_name = "FIELD", required_unless_present = "pipeline")]
     time: Option<String>,
@@ -173,7 +177,7 @@ struct Args {
     time_unit: Option<time::Unit>,
     /// Fields to group by
     #[arg(long = "key", value_name = "[NAME=]FIELD", value_delimiter = ',')]
-    keys: Vec<job::Named<String>>,
+    keys: Vec<job::OutputField<String>>,
     /// Aggregates, such as n=count,sum:amount,p99:amount
     #[arg(
         long = "agg",
@@ -181,7 +185,7 @@ struct Args {
         value_delimiter = ',',
         required_unless_present = "pipeline"
     )]
-    aggregates: Vec<job::Named<pipeline::Aggregate>>,
+    aggregates: Vec<job::OutputField<pipeline::Aggregate>>,
     /// How far behind the newest row a row may be without being late; 0s if the rows are sorted by time
     #[arg(long, value_name = "TIME", required_unless_present = "pipeline")]
     watermark: Option<Span>,
@@ -240,17 +244,17 @@ struct Args {
     #[arg(long, value_name = "N", default_value_t = 0, requires = "envelope", value_parser = clap::value_parser!(i32).range(0..=100_000))]
     partitions: i32,
     /// Number of threads that read lines
-    #[arg(long, value_name = "N", default_value_t = threads())]
+    #[arg(long, value_name = "N", default_value_t = default_threads())]
     threads: NonZeroUsize,
     /// Write to FILE instead of standard output
     #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "kafka"])]
     out: Option<PathBuf>,
     /// Write late rows to this file or topic, unchanged
     #[arg(long, value_name = "FILE|topic:NAME")]
-    late: Option<topics::Aside>,
+    late: Option<topics::SideOutput>,
     /// Write bad rows to this file or topic, with the reason
     #[arg(long, value_name = "FILE|topic:NAME")]
-    reject: Option<topics::Aside>,
+    reject: Option<topics::SideOutput>,
     /// Exit with status 1 if more rows are late
     #[arg(long, value_name = "N")]
     max_late: Option<u64>,
@@ -297,10 +301,11 @@ enum AtEof {
     Keep,
 }
 
-/// One for each processor, as long as the other work can keep up with them.
-fn threads() -> NonZeroUsize {
-    let most = const { NonZeroUsize::new(4).unwrap() };
-    std::thread::available_parallelism().map_or(NonZeroUsize::MIN, |processors| processors.min(most))
+/// Returns the default for `--threads`: one for each processor, but at most four, since the aggregating
+/// thread cannot keep up with more.
+fn default_threads() -> NonZeroUsize {
+    let max_threads = const { NonZeroUsize::new(4).unwrap() };
+    std::thread::available_parallelism().map_or(NonZeroUsize::MIN, |processors| processors.min(max_threads))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -314,20 +319,20 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let job = job::Job::of(args)?;
-    let topics = topics::Topics::of(args)?;
+    let job = job::Job::from_args(args)?;
+    let topics = topics::Topics::from_args(args)?;
     let mut counts = run::Counts::default();
-    let went = match &topics {
-        Some((topics, connection)) => flow::run(&job, topics, connection, &mut counts),
+    let result = match &topics {
+        Some((topics, connection)) => kafka_run::run(&job, topics, connection, &mut counts),
         None => run::run(&job, args, out, &mut counts).map(|()| Answer::Yes),
     };
-    counts.say(args.late.is_some() || topics.is_some_and(|(topics, _)| topics.late.is_some()));
-    let told = args.metrics.write(&counts.metrics());
-    if went.and_then(|answer| told.map(|()| answer))? == Answer::No {
+    counts.log_summary(args.late.is_some() || topics.is_some_and(|(topics, _)| topics.late.is_some()));
+    let metrics_written = args.metrics.write(&counts.metrics());
+    if result.and_then(|answer| metrics_written.map(|()| answer))? == Answer::No {
         return Ok(Answer::No);
     }
-    let over = |count: u64, most: Option<u64>| most.is_some_and(|most| count > most);
-    Ok(Answer::from(!over(counts.late, args.max_late) && !over(counts.rejected, args.max_reject)))
+    let exceeds = |count: u64, limit: Option<u64>| limit.is_some_and(|limit| count > limit);
+    Ok(Answer::from(!exceeds(counts.late, args.max_late) && !exceeds(counts.rejected, args.max_reject)))
 }
 
 #[cfg(test)]
@@ -335,20 +340,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_beside_topics_is_refused_not_passed_over() {
-        let words = "stream-agg --window tumbling:1m --time ts --agg count --watermark 1s --from topic:V --to topic:P --group g";
-        let parsed = |more: &str| Args::try_parse_from(words.split(' ').chain(more.split_whitespace()));
+    fn rejects_files_combined_with_topics() {
+        let command_line = "stream-agg --window tumbling:1m --time ts --agg count --watermark 1s --from topic:V --to topic:P --group g";
+        let parsed =
+            |extra: &str| Args::try_parse_from(command_line.split(' ').chain(extra.split_whitespace()));
         assert!(parsed("").is_ok());
         assert!(parsed("--out rows").is_err() && parsed("rows").is_err());
     }
 
     #[test]
-    fn what_only_topics_have_is_refused_without_them() {
-        let words = "stream-agg --window tumbling:1m --time ts --agg count --watermark 1s";
-        let parsed = |more: &str| Args::try_parse_from(words.split(' ').chain(more.split_whitespace()));
+    fn rejects_kafka_options_without_topics() {
+        let command_line = "stream-agg --window tumbling:1m --time ts --agg count --watermark 1s";
+        let parsed =
+            |extra: &str| Args::try_parse_from(command_line.split(' ').chain(extra.split_whitespace()));
         assert!(parsed("").is_ok());
-        for more in ["--idle 30s", "--until end", "--group g", "--txn-id t"] {
-            assert!(parsed(more).is_err(), "{more}");
+        for extra in ["--idle 30s", "--until end", "--group g", "--txn-id t"] {
+            assert!(parsed(extra).is_err(), "{extra}");
         }
     }
 }

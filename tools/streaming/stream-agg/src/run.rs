@@ -1,4 +1,4 @@
-//! Lines in, windows out, and a place to go on from.
+//! Aggregates lines from a file or pipe, with optional checkpoints.
 
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
@@ -14,16 +14,16 @@ use process::{InterruptibleReader, StopSignal};
 use serde::{Deserialize, Serialize};
 use text_input::InputReader;
 
-use crate::checkpoint::{self, Checkpoint, Place};
-use crate::crew::{Crew, Shift};
+use crate::checkpoint::{self, Checkpoint, Header};
 use crate::job::Job;
-use crate::read::{BETWEEN, Bad, Batch, Found, LINE_BYTES};
-use crate::spill::{Spill, Spilled};
-use crate::stage::{Fate, Stage};
-use crate::topics::Aside;
+use crate::parse::{Batch, KEY_SEPARATOR, MAX_LINE_BYTES, RowError, RowEvent};
+use crate::spill::{Spill, SpillIndex};
+use crate::stage::{Outcome, Stage};
+use crate::topics::SideOutput;
+use crate::worker_pool::{ShutdownGuard, WorkerPool};
 use crate::{Args, AtEof, time};
 
-/// What became of the rows; `read` is the sum of the next four.
+/// The row counts of a run. `read` is the sum of the next four fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Counts {
     pub(crate) read: u64,
@@ -32,9 +32,9 @@ pub(crate) struct Counts {
     #[serde(default)]
     pub(crate) duplicate: u64,
     pub(crate) rejected: u64,
-    /// Rows written.
+    /// The number of result rows written.
     pub(crate) rows: u64,
-    /// Rows of windows that were closed without a source that was idle.
+    /// The number of result rows for windows that were closed without waiting for an idle source.
     #[serde(default)]
     pub(crate) late_rows: u64,
 }
@@ -52,35 +52,35 @@ impl Counts {
         ]
     }
 
-    /// Tells them, aloud if not all rows were aggregated.
-    pub(crate) fn say(&self, late_kept: bool) {
+    /// Logs the counts, as a warning if any row was late or rejected.
+    pub(crate) fn log_summary(&self, stores_late_rows: bool) {
         let Self { read, aggregated, late, duplicate, rejected, late_rows, .. } = self;
         let duplicates = if *duplicate > 0 { format!(" + {duplicate} duplicate") } else { String::new() };
-        let said =
+        let message =
             format!("{read} in = {aggregated} aggregated + {late} late{duplicates} + {rejected} rejected");
         match (late + rejected, late) {
-            (0, _) => cli::verbose(said),
-            (_, 1..) if !late_kept => {
-                cli::warn_with_hint(said, "late rows were dropped; keep them with --late FILE");
+            (0, _) => cli::verbose(message),
+            (_, 1..) if !stores_late_rows => {
+                cli::warn_with_hint(message, "late rows were dropped; keep them with --late FILE");
             }
-            _ => cli::warn(said),
+            _ => cli::warn(message),
         }
-        let said = format!("{late_rows} more rows came from a partition that windows had not waited for");
+        let message = format!("{late_rows} more rows came from a partition that windows had not waited for");
         match late_rows {
             0 => {}
-            _ if late_kept => cli::warn(said),
-            _ => cli::warn_with_hint(said, "they were dropped; keep them with --late topic:NAME"),
+            _ if stores_late_rows => cli::warn(message),
+            _ => cli::warn_with_hint(message, "they were dropped; keep them with --late topic:NAME"),
         }
     }
 }
 
-/// Reads all there is; `counts` is what became of it, with what earlier runs read.
+/// Aggregates the whole input. Sets `counts` to the totals, including those of the runs that it resumes.
 pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) -> cli::Result<()> {
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(args.brokers.deadline()))
         .context("catching signals")?;
     let batch = if args.input == Input::Stdin { Given::current()? } else { None };
-    check(args, batch.is_some())?;
+    validate_checkpoint_args(args, batch.is_some())?;
     let (checkpoint, saved) = match &args.checkpoint {
         Some(path) => {
             let (checkpoint, saved) = Checkpoint::open(path, batch.as_ref())?;
@@ -89,75 +89,76 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         None => (None, None),
     };
     let stop = Arc::new(stop);
-    let doing = format!("reading {}", args.input);
-    let input = args.input.open().context(&doing)?;
-    if checkpoint.is_some() && batch.is_none() && !input.metadata().context(&doing)?.is_file() {
-        return Err(Error::invalid(doing, "a pipe cannot be read again")
+    let context = format!("reading {}", args.input);
+    let input = args.input.open().context(&context)?;
+    if checkpoint.is_some() && batch.is_none() && !input.metadata().context(&context)?.is_file() {
+        return Err(Error::invalid(context, "a pipe cannot be read again")
             .hint("--checkpoint needs a file: stream-agg … < FILE"));
     }
-    let (mut place, stage) = match saved {
+    let (mut header, stage) = match saved {
         None => {
             let engine = Engine::new(job.plan.clone()).invalid("reading arguments")?;
-            (Place { fingerprint: job.fingerprint.clone(), ..Place::default() }, Stage::new(job, engine))
+            (Header { fingerprint: job.fingerprint.clone(), ..Header::default() }, Stage::new(job, engine))
         }
-        Some((place, state)) => {
-            let doing = "continuing from the checkpoint";
-            if place.fingerprint != job.fingerprint {
-                return Err(Error::invalid(doing, "this checkpoint was written with other options")
+        Some((header, state)) => {
+            let context = "continuing from the checkpoint";
+            if header.fingerprint != job.fingerprint {
+                return Err(Error::invalid(context, "this checkpoint was written with other options")
                     .hint("remove it to start over"));
             }
-            (place, Stage::restore(job, &state).invalid(doing)?)
+            (header, Stage::restore(job, &state).invalid(context)?)
         }
     };
-    *counts = place.counts;
+    *counts = header.counts;
     if batch.is_some() {
-        // Each is an input of its own.
-        (place.offset_bytes, place.lines) = (0, 0);
-    } else if checkpoint.is_some() && resume(&input, &place, &doing)? {
+        // Each batch is a separate input.
+        (header.offset_bytes, header.lines) = (0, 0);
+    } else if checkpoint.is_some() && resume(&input, &header, &context)? {
         return Ok(());
     }
-    let kept = |path: Option<&PathBuf>, bytes| path.map(|path| ResumableFile::open(path, bytes)).transpose();
-    let mut run = Run {
+    let open_output =
+        |path: Option<&PathBuf>, bytes| path.map(|path| ResumableFile::open(path, bytes)).transpose();
+    let mut run = Aggregator {
         job,
         stage,
-        spill: spilling(args, job, batch.is_some(), place.spilled)?,
+        spill: open_spill(args, job, batch.is_some(), header.spilled)?,
         out,
-        file: kept(args.out.as_ref(), place.out_bytes)?,
-        late: kept(Aside::file(args.late.as_ref()), place.late_bytes)?,
-        reject: kept(Aside::file(args.reject.as_ref()), place.reject_bytes)?,
-        input: input.try_clone().context(&doing)?,
+        file: open_output(args.out.as_ref(), header.out_bytes)?,
+        late: open_output(SideOutput::file(args.late.as_ref()), header.late_bytes)?,
+        reject: open_output(SideOutput::file(args.reject.as_ref()), header.reject_bytes)?,
+        input: input.try_clone().context(&context)?,
         stop: Arc::clone(&stop),
-        doing,
-        counts: place.counts,
+        context,
+        counts: header.counts,
         rows: String::new(),
-        at: (place.offset_bytes, place.lines),
+        position: (header.offset_bytes, header.lines),
         in_batch: batch.is_some(),
     };
     let input = InterruptibleReader::new(input, &stop);
-    // What is read again after a crash is found by its place.
+    // With a checkpoint, the input must be addressable by byte offset to be read again after a crash.
     let input = match checkpoint {
-        Some(_) => InputReader::resumable_records(input, place.offset_bytes),
+        Some(_) => InputReader::resumable_records(input, header.offset_bytes),
         None => InputReader::records(input),
     };
-    let lines = LineReader::resume_at(input, LINE_BYTES, place.offset_bytes, place.lines);
-    // A run that is taken up has seen the first rows.
-    let lines = if place.lines == 0 { lines.with_name_checker(job.named.clone()) } else { lines };
-    let crew = Crew::new();
-    let read = |task| read(job, task);
-    let went = thread::scope(|scope| {
-        let _shift = Shift(&crew);
-        (1..args.threads.get()).for_each(|_| drop(scope.spawn(|| crew.work(&read))));
-        run.through(lines, args, checkpoint.as_ref(), &crew, &read)
+    let lines = LineReader::resume_at(input, MAX_LINE_BYTES, header.offset_bytes, header.lines);
+    // A resumed run has already checked the first rows for the expected fields.
+    let lines = if header.lines == 0 { lines.with_name_checker(job.expected_fields.clone()) } else { lines };
+    let pool = WorkerPool::new();
+    let parse = |task| parse_task(job, task);
+    let result = thread::scope(|scope| {
+        let _guard = ShutdownGuard(&pool);
+        (1..args.threads.get()).for_each(|_| drop(scope.spawn(|| pool.run_worker(&parse))));
+        run.process_all(lines, args, checkpoint.as_ref(), &pool, &parse)
     });
-    // Rows made before a failure go out before its message.
+    // Write the rows produced before a failure ahead of its error message.
     let flushed = run.flush();
     *counts = run.counts;
-    went.and(flushed)
+    result.and(flushed)
 }
 
-/// Whether windows would survive.
-fn check(args: &Args, in_batch: bool) -> cli::Result<()> {
-    let why = match (&args.checkpoint, in_batch) {
+/// Rejects options with which open windows or written rows could not be recovered.
+fn validate_checkpoint_args(args: &Args, in_batch: bool) -> cli::Result<()> {
+    let reason = match (&args.checkpoint, in_batch) {
         (Some(_), false) if args.out.is_none() => {
             "--checkpoint needs --out: printed lines cannot be taken back"
         }
@@ -169,46 +170,46 @@ fn check(args: &Args, in_batch: bool) -> cli::Result<()> {
     } else {
         "--out FILE"
     };
-    Err(Error::invalid("reading arguments", why).hint(hint))
+    Err(Error::invalid("reading arguments", reason).hint(hint))
 }
 
-/// Room on a disk for what does not fit, with what is there already.
-fn spilling(args: &Args, job: &Job, in_batch: bool, spilled: Spilled) -> cli::Result<Option<Spill>> {
-    let Some(most) = args.max_state else {
+/// Opens the spill file if `--max-state` is set, with the windows that the checkpoint has spilled.
+fn open_spill(args: &Args, job: &Job, in_batch: bool, spilled: SpillIndex) -> cli::Result<Option<Spill>> {
+    let Some(max_state) = args.max_state else {
         if spilled.is_empty() {
             return Ok(None);
         }
-        let why = "it has windows spilled to disk";
-        return Err(
-            Error::invalid("continuing from the checkpoint", why).hint("use the same --max-state as before")
-        );
+        let reason = "it has windows spilled to disk";
+        return Err(Error::invalid("continuing from the checkpoint", reason)
+            .hint("use the same --max-state as before"));
     };
-    let most_bytes = usize::try_from(most.bytes).unwrap_or(usize::MAX);
+    let max_bytes = usize::try_from(max_state.bytes).unwrap_or(usize::MAX);
     if let Some(path) = &args.checkpoint {
-        let mut spill = Spill::kept(&checkpoint::spool(path), spilled, most_bytes, &job.plan)?;
+        let mut spill = Spill::open(&checkpoint::spill_path(path), spilled, max_bytes, &job.plan)?;
         if in_batch {
-            spill.give_back_rest()?;
+            spill.deallocate_unreferenced()?;
         }
         return Ok(Some(spill));
     }
     let dir = args.spool.clone().unwrap_or_else(std::env::temp_dir);
-    Spill::new(&dir, most_bytes, &job.plan).map(Some)
+    Spill::new(&dir, max_bytes, &job.plan).map(Some)
 }
 
-/// Lines and the events in them.
+/// A block of lines, and the events parsed from it.
 #[derive(Default)]
-struct Task {
+struct ParseTask {
     block: LineBlock,
     batch: Batch,
 }
 
-/// Reads the lines of a block; anybody can.
-fn read(job: &Job, mut task: Task) -> Task {
-    job.reading.block(&task.block, &mut task.batch);
+/// Parses the lines of a block. Runs on any thread of the pool.
+fn parse_task(job: &Job, mut task: ParseTask) -> ParseTask {
+    job.parser.parse_block(&task.block, &mut task.batch);
     task
 }
 
-struct Run<'a> {
+/// Passes parsed events through the stage, and writes results and checkpoints.
+struct Aggregator<'a> {
     job: &'a Job,
     stage: Stage<'a>,
     spill: Option<Spill>,
@@ -216,208 +217,217 @@ struct Run<'a> {
     file: Option<ResumableFile>,
     late: Option<ResumableFile>,
     reject: Option<ResumableFile>,
-    /// What is read, for a look at what was.
+    /// A second handle of the input, to hash the bytes before a checkpoint's offset.
     input: File,
     stop: Arc<StopSignal>,
-    doing: String,
+    context: String,
     counts: Counts,
-    /// Rows that are not written yet.
+    /// The buffered output rows.
     rows: String,
-    /// What was taken of the input: bytes and lines.
-    at: (u64, u64),
-    /// Whether the input is a batch: then the state is kept at its end alone.
+    /// The bytes and lines of input that have been processed.
+    position: (u64, u64),
+    /// Whether the input is an `--into` batch. The checkpoint is then written only at its end.
     in_batch: bool,
 }
 
-impl Run<'_> {
-    fn through(
+impl Aggregator<'_> {
+    fn process_all(
         &mut self,
         mut lines: LineReader<InputReader<InterruptibleReader<File>>>,
         args: &Args,
         checkpoint: Option<&Checkpoint>,
-        crew: &Crew<Task, Task>,
-        read: &impl Fn(Task) -> Task,
+        pool: &WorkerPool<ParseTask, ParseTask>,
+        parse: &impl Fn(ParseTask) -> ParseTask,
     ) -> cli::Result<()> {
-        let every = Duration::from(args.checkpoint_every);
-        let ahead = 2 * args.threads.get() as u64;
-        let mut kept_at = Instant::now();
-        let mut rooms = Vec::new();
-        let mut more = true;
+        let checkpoint_interval = Duration::from(args.checkpoint_every);
+        let max_in_flight = 2 * args.threads.get() as u64;
+        let mut last_checkpoint_at = Instant::now();
+        let mut spare_tasks = Vec::new();
+        let mut has_more = true;
         loop {
             if self.stop.is_requested() {
                 if let Some(checkpoint) = checkpoint.filter(|_| !self.in_batch) {
-                    self.keep(checkpoint, false)?;
+                    self.write_checkpoint(checkpoint, false)?;
                 }
-                return Err(Error::unavailable(&self.doing, self.stop.reason()));
+                return Err(Error::unavailable(&self.context, self.stop.reason()));
             }
-            if let Some(checkpoint) = checkpoint.filter(|_| !self.in_batch && kept_at.elapsed() >= every) {
-                self.keep(checkpoint, false)?;
-                kept_at = Instant::now();
+            if let Some(checkpoint) =
+                checkpoint.filter(|_| !self.in_batch && last_checkpoint_at.elapsed() >= checkpoint_interval)
+            {
+                self.write_checkpoint(checkpoint, false)?;
+                last_checkpoint_at = Instant::now();
             }
             if self.out.is_closed() {
                 return Ok(());
             }
-            if let Some(task) = crew.ready() {
-                self.block(&task)?;
-                rooms.push(task);
+            if let Some(task) = pool.try_collect() {
+                self.process_block(&task)?;
+                spare_tasks.push(task);
                 continue;
             }
-            let flying = crew.in_flight();
-            // What was read goes out before anybody waits for more.
-            if !more || flying >= ahead || (flying > 0 && !lines.input().is_ready()) {
-                if flying == 0 {
+            let in_flight = pool.in_flight();
+            // Finish the pending blocks before blocking on more input.
+            if !has_more || in_flight >= max_in_flight || (in_flight > 0 && !lines.input().is_ready()) {
+                if in_flight == 0 {
                     break;
                 }
-                crew.help(read);
+                pool.run_one_or_wait(parse);
                 continue;
             }
-            if flying == 0 && !lines.input().is_ready() {
+            if in_flight == 0 && !lines.input().is_ready() {
                 self.flush()?;
             }
-            more = match lines.fill() {
-                Ok(more) => more,
-                // Told above.
+            has_more = match lines.fill() {
+                Ok(has_more) => has_more,
+                // The start of the loop reports the interruption.
                 Err(_) if self.stop.is_requested() => continue,
-                Err(error) => return Err(error).context(&self.doing),
+                Err(error) => return Err(error).context(&self.context),
             };
-            let Task { block, batch } = rooms.pop().unwrap_or_default();
+            let ParseTask { block, batch } = spare_tasks.pop().unwrap_or_default();
             if let Some(block) = lines.next_block(block) {
-                crew.give(Task { block, batch });
+                pool.submit(ParseTask { block, batch });
                 continue;
             }
-            // A line has no end yet; one that is too long is let go of as it is read.
-            while crew.in_flight() > 0 {
-                match crew.ready() {
-                    Some(task) => self.block(&task)?,
-                    None => crew.help(read),
+            // The current line is incomplete. Read line by line, so that an overlong line is discarded while
+            // it is read.
+            while pool.in_flight() > 0 {
+                match pool.try_collect() {
+                    Some(task) => self.process_block(&task)?,
+                    None => pool.run_one_or_wait(parse),
                 }
             }
             while let Some(line) = lines.next_line() {
-                self.alone(&line)?;
-                self.at = (lines.offset(), lines.line_count());
+                self.process_line(&line)?;
+                self.position = (lines.offset(), lines.line_count());
             }
         }
         cli::warn_missing_fields(lines.name_checker());
-        self.stage.tell_of_ahead();
-        let flushes = args.at_eof != Some(AtEof::Keep) && (!self.in_batch || args.at_eof.is_some());
-        if (flushes || self.in_batch)
+        self.stage.warn_of_future_rows();
+        let should_flush = args.at_eof != Some(AtEof::Keep) && (!self.in_batch || args.at_eof.is_some());
+        if (should_flush || self.in_batch)
             && let Some(line) = lines.unterminated_line()
         {
-            self.alone(&line)?;
-            self.at = (lines.offset(), lines.line_count());
+            self.process_line(&line)?;
+            self.position = (lines.offset(), lines.line_count());
         }
-        if flushes {
+        if should_flush {
             if let Some(spill) = &mut self.spill {
-                spill.relieve(&mut self.stage.engine, true)?;
+                spill.spill_if_needed(&mut self.stage.engine, true)?;
             }
             let (rows, job, written) = (&mut self.rows, self.job, &mut self.counts.rows);
             let spill = &mut self.spill;
             self.stage.engine.finish(&mut |row| {
-                if !spill.as_mut().is_some_and(|spill| spill.takes(row)) {
+                if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
                     write_row(row, job, rows, written);
                 }
             });
-            self.unspill(i64::MAX)?;
+            self.emit_spilled(i64::MAX)?;
         }
         self.flush()?;
         match checkpoint {
-            Some(checkpoint) => self.keep(checkpoint, flushes),
+            Some(checkpoint) => self.write_checkpoint(checkpoint, should_flush),
             None => Ok(()),
         }
     }
 
-    /// A line that is in no block.
-    fn alone(&mut self, line: &Line) -> cli::Result<()> {
+    /// Parses and processes a single line outside a block.
+    fn process_line(&mut self, line: &Line) -> cli::Result<()> {
         self.require_plain(line)?;
         let mut batch = Batch::default();
-        match self.job.reading.line(line, &mut self.job.reading.room(), &mut batch) {
-            Some(found) => self.event(&batch, found.as_ref(), line),
+        match self.job.parser.parse_line(line, &mut self.job.parser.new_scratch(), &mut batch) {
+            Some(event) => self.process_event(&batch, event.as_ref(), line),
             None => Ok(()),
         }
     }
 
-    fn block(&mut self, task: &Task) -> cli::Result<()> {
-        let Task { block, batch } = task;
+    fn process_block(&mut self, task: &ParseTask) -> cli::Result<()> {
+        let ParseTask { block, batch } = task;
         // Only the first row is checked, for speed. A change record among plain rows is noticed when
         // it is rejected.
         batch.events.first().map_or(Ok(()), |event| self.require_plain(&event.line(block)))?;
         for event in &batch.events {
-            self.event(batch, event.found.as_ref().map_err(|bad| &**bad), &event.line(block))?;
+            self.process_event(batch, event.result.as_ref().map_err(|error| &**error), &event.line(block))?;
         }
-        self.at = block.end_position(batch.lines as u64);
-        self.stage.tidy();
+        self.position = block.end_position(batch.line_count as u64);
+        self.stage.expire();
         match &mut self.spill {
-            Some(spill) => spill.relieve(&mut self.stage.engine, false),
+            Some(spill) => spill.spill_if_needed(&mut self.stage.engine, false),
             None => Ok(()),
         }
     }
 
-    /// Brings out what was spilled of windows that are over.
-    fn unspill(&mut self, watermark_us: i64) -> cli::Result<()> {
+    /// Emits the spilled windows that the watermark has closed.
+    fn emit_spilled(&mut self, watermark_us: i64) -> cli::Result<()> {
         let Some(mut spill) = self.spill.take() else { return Ok(()) };
-        let (job, mut failed) = (self.job, Ok(()));
-        let went = spill.close(&job.plan, watermark_us, &mut |row| {
+        let (job, mut written) = (self.job, Ok(()));
+        let merged = spill.close_windows(&job.plan, watermark_us, &mut |row| {
             write_row(row, job, &mut self.rows, &mut self.counts.rows);
-            if self.rows.len() > 64 << 10 && failed.is_ok() {
-                failed = self.write();
+            if self.rows.len() > 64 << 10 && written.is_ok() {
+                written = self.write();
             }
         });
         self.spill = Some(spill);
-        went.and(failed)
+        merged.and(written)
     }
 
     #[inline]
-    fn event(&mut self, batch: &Batch, found: Result<&Found, &Bad>, line: &Line) -> cli::Result<()> {
+    fn process_event(
+        &mut self,
+        batch: &Batch,
+        event: Result<&RowEvent, &RowError>,
+        line: &Line,
+    ) -> cli::Result<()> {
         self.counts.read += 1;
         let (rows, job, written) = (&mut self.rows, self.job, &mut self.counts.rows);
         let spill = &mut self.spill;
         let mut sink = |row: &Row| {
-            if !spill.as_mut().is_some_and(|spill| spill.takes(row)) {
+            if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
                 write_row(row, job, rows, written);
             }
         };
-        let fate = found.map(|found| {
-            let at = self.stage.partition_of(batch, found);
-            self.stage.take(at, batch, found, line.bytes, &mut sink)
+        let outcome = event.map(|event| {
+            let partition_index = self.stage.event_partition_index(batch, event);
+            self.stage.process(partition_index, batch, event, line.bytes, &mut sink)
         });
-        match fate {
-            Ok(Ok(Fate::Counted)) => self.counts.aggregated += 1,
-            Ok(Ok(Fate::Duplicate)) => self.counts.duplicate += 1,
-            Ok(Ok(Fate::Late)) => {
+        match outcome {
+            Ok(Ok(Outcome::Counted)) => self.counts.aggregated += 1,
+            Ok(Ok(Outcome::Duplicate)) => self.counts.duplicate += 1,
+            Ok(Ok(Outcome::Late)) => {
                 self.counts.late += 1;
                 if let Some(late) = &mut self.late {
                     late.write(line.bytes)?;
                     late.write(b"\n")?;
                 }
             }
-            Ok(Err(bad)) => self.rejected(line, &bad)?,
-            Err(bad) => self.rejected(line, bad)?,
+            Ok(Err(error)) => self.reject_line(line, &error)?,
+            Err(error) => self.reject_line(line, error)?,
         }
         let watermark_us = self.stage.engine.watermark_us().unwrap_or(i64::MIN);
-        if self.spill.as_ref().is_some_and(|spill| spill.is_due(watermark_us)) {
-            self.unspill(watermark_us)?;
+        if self.spill.as_ref().is_some_and(|spill| spill.has_closed_window(watermark_us)) {
+            self.emit_spilled(watermark_us)?;
         }
         if self.rows.len() > 64 << 10 { self.write() } else { Ok(()) }
     }
 
     fn require_plain(&self, line: &Line) -> cli::Result<()> {
-        self.job.require_plain(line.bytes, || format!("{} line {}", self.doing, line.number))
+        self.job.require_plain(line.bytes, || format!("{} line {}", self.context, line.number))
     }
 
     #[cold]
-    fn rejected(&mut self, line: &Line, bad: &Bad) -> cli::Result<()> {
+    fn reject_line(&mut self, line: &Line, error: &RowError) -> cli::Result<()> {
         self.require_plain(line)?;
         self.counts.rejected += 1;
         let Some(reject) = &mut self.reject else {
-            let doing = format!("{} line {}", self.doing, line.number);
-            return Err(Error::invalid(doing, bad).hint("--reject FILE keeps bad rows and continues"));
+            let context = format!("{} line {}", self.context, line.number);
+            return Err(Error::invalid(context, error).hint("--reject FILE keeps bad rows and continues"));
         };
-        let mut json = serde_json::to_vec(&crate::read::reject(line, bad)).invalid("writing a record")?;
+        let mut json =
+            serde_json::to_vec(&crate::parse::reject_record(line, error)).invalid("writing a record")?;
         json.push(b'\n');
         reject.write(&json)
     }
 
-    /// Hands rows to whoever reads them.
+    /// Writes the buffered rows to the output.
     fn write(&mut self) -> cli::Result<()> {
         match &mut self.file {
             Some(file) => file.write(self.rows.as_bytes())?,
@@ -435,21 +445,22 @@ impl Run<'_> {
         self.out.flush()
     }
 
-    /// Outputs first, then the checkpoint that knows of them.
-    fn keep(&mut self, checkpoint: &Checkpoint, done: bool) -> cli::Result<()> {
+    /// Syncs the outputs, and then writes the checkpoint that records their lengths.
+    fn write_checkpoint(&mut self, checkpoint: &Checkpoint, done: bool) -> cli::Result<()> {
         self.write()?;
         let sync = |file: &mut Option<ResumableFile>| file.as_mut().map_or(Ok(0), ResumableFile::sync);
         let (out_bytes, late_bytes, reject_bytes) =
             (sync(&mut self.file)?, sync(&mut self.late)?, sync(&mut self.reject)?);
-        let (offset_bytes, lines) = self.at;
+        let (offset_bytes, lines) = self.position;
         let engine = &mut self.stage.engine;
-        let spilled = self.spill.as_mut().map(|spill| spill.keep(engine)).transpose()?.unwrap_or_default();
+        let spilled =
+            self.spill.as_mut().map(|spill| spill.checkpoint(engine)).transpose()?.unwrap_or_default();
         let before_sha256 = if self.in_batch {
             String::new()
         } else {
-            checkpoint::before(&self.input, offset_bytes).context(&self.doing)?
+            checkpoint::sha256_before(&self.input, offset_bytes).context(&self.context)?
         };
-        let place = Place {
+        let header = Header {
             fingerprint: self.job.fingerprint.clone(),
             offset_bytes,
             lines,
@@ -461,25 +472,25 @@ impl Run<'_> {
             done,
             spilled,
         };
-        checkpoint.write(&place, &self.stage.save())?;
-        // The state before a batch needs its part of the file until the next one comes.
-        self.spill.as_mut().filter(|_| !self.in_batch).map_or(Ok(()), Spill::give_back)
+        checkpoint.write(&header, &self.stage.save())?;
+        // The state from before a batch needs its ranges of the spill file until the next batch arrives.
+        self.spill.as_mut().filter(|_| !self.in_batch).map_or(Ok(()), Spill::deallocate_obsolete)
     }
 }
 
-/// What makes a row of a topic the same as another of it: a later one is its revision.
-pub(crate) fn row_key(row: &Row, job: &Job, key: &mut String) {
+/// Appends a result's message key: its window start and key fields. Revisions of a result share this key.
+pub(crate) fn write_row_key(row: &Row, job: &Job, key: &mut String) {
     key.push_str("{\"window_start\":\"");
     time::write_rfc3339(row.start_us, key);
     key.push('"');
-    let parts = row.key.split(|byte| *byte == BETWEEN);
+    let parts = row.key.split(|byte| *byte == KEY_SEPARATOR);
     for (name, value) in job.keys.iter().zip(parts) {
-        put(key, name, &String::from_utf8_lossy(value));
+        write_field(key, name, &String::from_utf8_lossy(value));
     }
     key.push('}');
 }
 
-/// One row of output.
+/// Appends a result row as a line of JSON, and increments `written`.
 pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, written: &mut u64) {
     *written += 1;
     rows.push_str("{\"window_start\":\"");
@@ -487,41 +498,43 @@ pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, written: &mut u
     rows.push_str("\",\"window_end\":\"");
     time::write_rfc3339(row.end_us, rows);
     rows.push('"');
-    let parts = row.key.split(|byte| *byte == BETWEEN);
+    let parts = row.key.split(|byte| *byte == KEY_SEPARATOR);
     for (name, value) in job.keys.iter().zip(parts) {
-        put(rows, name, &String::from_utf8_lossy(value));
+        write_field(rows, name, &String::from_utf8_lossy(value));
     }
     for (name, value) in job.aggregates.iter().zip(row.values()) {
-        put(rows, name, &value);
+        write_field(rows, name, &value);
     }
-    put(rows, "\"rev\"", &row.revision.to_string());
-    put(rows, "\"final\"", if row.is_final { "true" } else { "false" });
+    write_field(rows, "\"rev\"", &row.revision.to_string());
+    write_field(rows, "\"final\"", if row.is_final { "true" } else { "false" });
     rows.push_str("}\n");
 }
 
-fn put(rows: &mut String, name: &str, value: &str) {
+fn write_field(rows: &mut String, name: &str, value: &str) {
     rows.push(',');
     rows.push_str(name);
     rows.push(':');
     rows.push_str(value);
 }
 
-/// Goes to where the checkpoint was; true if nothing is left to do.
-fn resume(mut input: &File, place: &Place, doing: &str) -> cli::Result<bool> {
-    let begin_anew = "remove the checkpoint to start over";
-    let length = input.metadata().context(doing)?.len();
-    let offset = place.offset_bytes;
+/// Checks that the input matches the checkpoint, and seeks to its offset. Returns true if the run is already
+/// complete.
+fn resume(mut input: &File, header: &Header, context: &str) -> cli::Result<bool> {
+    let restart_hint = "remove the checkpoint to start over";
+    let length = input.metadata().context(context)?.len();
+    let offset = header.offset_bytes;
     if length < offset
-        || (offset > 0 && checkpoint::before(input, offset).context(doing)? != place.before_sha256)
+        || (offset > 0 && checkpoint::sha256_before(input, offset).context(context)? != header.before_sha256)
     {
-        return Err(Error::invalid(doing, "not the input that the checkpoint belongs to").hint(begin_anew));
-    }
-    if place.done && length > offset {
-        let why = "new rows came after its windows were closed";
         return Err(
-            Error::invalid(doing, why).hint(format!("{begin_anew}; --at-eof keep leaves windows open"))
+            Error::invalid(context, "not the input that the checkpoint belongs to").hint(restart_hint)
         );
     }
-    input.seek(SeekFrom::Start(offset)).context(doing)?;
-    Ok(place.done)
+    if header.done && length > offset {
+        let reason = "new rows came after its windows were closed";
+        return Err(Error::invalid(context, reason)
+            .hint(format!("{restart_hint}; --at-eof keep leaves windows open")));
+    }
+    input.seek(SeekFrom::Start(offset)).context(context)?;
+    Ok(header.done)
 }

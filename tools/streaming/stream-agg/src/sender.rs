@@ -1,36 +1,37 @@
-//! What is written to topics, in transactions.
+//! Writes results, parts and rejected rows to Kafka in transactions.
 
 use cli::{Context, Error};
 use event_windows::Row;
 use kafka::{Connection, Message, OutgoingMessage, Partitioner, Producer};
 
 use crate::job::Job;
-use crate::read::LINE_BYTES;
-use crate::run::{row_key, write_row};
+use crate::parse::MAX_LINE_BYTES;
+use crate::run::{write_row, write_row_key};
 use crate::topics::Topics;
 
-/// The largest message we write: a snapshot's piece, or a row.
-const MESSAGE_BYTES: usize = 4 << 20;
+/// The maximum size of a produced message: a snapshot chunk or a row.
+const MAX_MESSAGE_BYTES: usize = 4 << 20;
 
-/// What is written, in transactions.
+/// A transactional producer that defers errors until [`Sender::check`].
 pub(crate) struct Sender<'a> {
     pub(crate) producer: Producer,
     job: &'a Job,
     topics: &'a Topics,
-    pub(crate) failed: Option<kafka::Error>,
+    pub(crate) first_error: Option<kafka::Error>,
     row: String,
     key: String,
     pub(crate) rows: u64,
     pub(crate) late_rows: u64,
 }
 
-/// What Kafka said to a writer, which may be no failure, or anything else.
+/// An error while processing topics. Kafka errors are kept apart because some, such as a rebalance, are
+/// recoverable.
 pub(crate) enum Failure {
     Kafka(kafka::Error),
     Other(Error),
 }
 
-pub(crate) type Went<T> = Result<T, Failure>;
+pub(crate) type ProcessResult<T> = Result<T, Failure>;
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -38,23 +39,23 @@ impl From<Error> for Failure {
     }
 }
 
-/// A writer, after which earlier ones with the same id can write no more.
-pub(crate) fn writer(connection: &Connection, topics: &Topics) -> cli::Result<Producer> {
+/// Opens a transactional producer, which fences earlier producers with the same ID.
+pub(crate) fn open_producer(connection: &Connection, topics: &Topics) -> cli::Result<Producer> {
     let id = &topics.transactional_id;
-    let producer = Producer::open(connection, Partitioner::Murmur2, Some(id), MESSAGE_BYTES)
+    let producer = Producer::open(connection, Partitioner::Murmur2, Some(id), MAX_MESSAGE_BYTES)
         .context("opening a writer")?;
     producer.init_transactions().context(format!("starting the transaction id {id}"))?;
     Ok(producer)
 }
 
 impl<'a> Sender<'a> {
-    /// Opens a writer; earlier ones with the same id can write no more.
+    /// Opens the producer, which fences earlier producers with the same ID.
     pub(crate) fn open(connection: &Connection, job: &'a Job, topics: &'a Topics) -> cli::Result<Self> {
         Ok(Self {
-            producer: writer(connection, topics)?,
+            producer: open_producer(connection, topics)?,
             job,
             topics,
-            failed: None,
+            first_error: None,
             row: String::new(),
             key: String::new(),
             rows: 0,
@@ -62,52 +63,52 @@ impl<'a> Sender<'a> {
         })
     }
 
-    /// Writes a message; what goes wrong is told by [`Sender::check`].
+    /// Sends a message. [`Sender::check`] reports any error.
     pub(crate) fn send(&mut self, topic: &str, partition: Option<i32>, key: Option<&[u8]>, value: &[u8]) {
         let message =
             OutgoingMessage { topic, partition, key, value: Some(value), time_ms: None, headers: &[] };
-        self.put(&message);
+        self.send_message(&message);
     }
 
-    pub(crate) fn put(&mut self, message: &OutgoingMessage) {
-        if self.failed.is_none() {
+    pub(crate) fn send_message(&mut self, message: &OutgoingMessage) {
+        if self.first_error.is_none() {
             let sent = self.producer.begin().and_then(|()| self.producer.send(message));
-            self.failed = sent.err();
+            self.first_error = sent.err();
         }
     }
 
-    pub(crate) fn check(&mut self) -> Went<()> {
-        self.failed.take().map_or(Ok(()), |error| Err(Failure::Kafka(error)))
+    pub(crate) fn check(&mut self) -> ProcessResult<()> {
+        self.first_error.take().map_or(Ok(()), |error| Err(Failure::Kafka(error)))
     }
 
-    /// A row of the output; one that is late goes to the topic of late rows.
-    pub(crate) fn row(&mut self, row: &Row, late: bool) {
+    /// Sends a result row to the output topic or, if `is_late`, to the topic of late rows.
+    pub(crate) fn send_row(&mut self, row: &Row, is_late: bool) {
         let (mut text, mut key) = (std::mem::take(&mut self.row), std::mem::take(&mut self.key));
         text.clear();
         key.clear();
-        let written = if late { &mut self.late_rows } else { &mut self.rows };
+        let written = if is_late { &mut self.late_rows } else { &mut self.rows };
         write_row(row, self.job, &mut text, written);
-        row_key(row, self.job, &mut key);
-        let topic = if late { self.topics.late.as_deref() } else { Some(&*self.topics.to) };
+        write_row_key(row, self.job, &mut key);
+        let topic = if is_late { self.topics.late.as_deref() } else { Some(&*self.topics.to) };
         if let Some(topic) = topic {
             self.send(topic, None, Some(key.as_bytes()), text.trim_end().as_bytes());
         }
         (self.row, self.key) = (text, key);
     }
 
-    /// A message as it came, with more headers; of a value that is too long its beginning.
-    pub(crate) fn copy(
+    /// Sends a copy of a message with extra headers. An oversized value is truncated.
+    pub(crate) fn send_copy(
         &mut self,
         topic: &str,
         message: &Message,
-        more: &[(&[u8], Option<&[u8]>)],
-    ) -> Went<()> {
-        let headers: Vec<_> = message.headers().chain(more.iter().copied()).collect();
-        self.put(&OutgoingMessage {
+        extra_headers: &[(&[u8], Option<&[u8]>)],
+    ) -> ProcessResult<()> {
+        let headers: Vec<_> = message.headers().chain(extra_headers.iter().copied()).collect();
+        self.send_message(&OutgoingMessage {
             topic,
             partition: None,
             key: message.key(),
-            value: message.value().map(kept),
+            value: message.value().map(truncate_oversized),
             time_ms: message.time_ms(),
             headers: &headers,
         });
@@ -115,9 +116,10 @@ impl<'a> Sender<'a> {
     }
 }
 
-/// What the topic of bad rows has of a value, as a file has it of a line: brokers may take no more there.
-fn kept(value: &[u8]) -> &[u8] {
-    if value.len() > LINE_BYTES { &value[..1024] } else { value }
+/// Truncates an oversized value to 1 KiB, as in a reject file, because the reject topic may not accept the
+/// full size.
+fn truncate_oversized(value: &[u8]) -> &[u8] {
+    if value.len() > MAX_LINE_BYTES { &value[..1024] } else { value }
 }
 
 #[cfg(test)]
@@ -125,8 +127,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_value_that_is_too_long_its_first_kilobyte_is_kept() {
-        let value = vec![b'x'; LINE_BYTES + 1];
-        assert_eq!((kept(&value).len(), kept(&value[1..]).len()), (1024, LINE_BYTES));
+    fn truncates_an_oversized_value_to_one_kilobyte() {
+        let value = vec![b'x'; MAX_LINE_BYTES + 1];
+        assert_eq!(
+            (truncate_oversized(&value).len(), truncate_oversized(&value[1..]).len()),
+            (1024, MAX_LINE_BYTES)
+        );
     }
 }

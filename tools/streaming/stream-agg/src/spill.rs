@@ -1,8 +1,8 @@
-//! Windows that are larger than the memory they may take.
+//! Spills windows to disk when they exceed the memory limit.
 //!
-//! When the engine holds too much, all of it goes into a file: a run, ordered by window and key.
-//! When a window closes, the engine's rows of it and those of all runs are merged. The file is only
-//! added to; what no checkpoint needs any more is given back to the disk.
+//! When the engine holds too much, its whole state is appended to a file as a run sorted by window and key.
+//! When a window closes, the engine's rows for it are merged with those of all runs. The file is append-only;
+//! ranges that no checkpoint needs are deallocated.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -17,69 +17,90 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint;
 
-const DOING: &str = "spilling windows";
+const CONTEXT: &str = "spilling windows";
 
-/// What was spilled.
+/// The spill file, with an index of the windows in it.
 pub(crate) struct Spill {
     file: File,
-    end: u64,
-    most_bytes: usize,
-    /// Until when a window is open, after its start.
-    open_us: i64,
-    /// Where parts of a window stand: by its start, from the oldest run on.
+    end_offset: u64,
+    max_bytes: usize,
+    /// The time for which a window stays open after its start.
+    lifetime_us: i64,
+    /// The byte ranges of each window's parts, by window start, oldest run first.
     windows: BTreeMap<i64, Vec<(u64, u64)>>,
-    /// Rows the engine brought out of windows of which there is more here.
-    rows: BTreeMap<i64, Vec<Vec<u8>>>,
-    /// What was read and is not given back yet.
-    gone: Vec<(u64, u64)>,
-    /// Whether a checkpoint may need what is gone.
-    is_kept: bool,
+    /// The parts that the engine has emitted for windows that also have spilled parts.
+    pending_parts: BTreeMap<i64, Vec<Vec<u8>>>,
+    /// The byte ranges that have been merged but not yet deallocated.
+    obsolete_ranges: Vec<(u64, u64)>,
+    /// Whether a checkpoint may still need the obsolete ranges.
+    is_checkpointed: bool,
 }
 
-/// What a checkpoint knows of the file.
+/// The index of the spill file, as stored in a checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Spilled {
+pub(crate) struct SpillIndex {
     end: u64,
     windows: BTreeMap<i64, Vec<(u64, u64)>>,
-    /// The SHA-256 of its last bytes, up to 4096 of them.
+    /// The SHA-256 of the file's last 4096 (or fewer) bytes.
     end_sha256: String,
 }
 
-impl Spilled {
+impl SpillIndex {
     pub(crate) fn is_empty(&self) -> bool {
         self.windows.is_empty()
     }
 }
 
 impl Spill {
-    /// Nothing yet; the file is below `dir`, and gone with the process.
-    pub(crate) fn new(dir: &Path, most_bytes: usize, plan: &Plan) -> cli::Result<Self> {
-        let open_us = Self::open_us(plan)?;
+    /// Creates an empty spill file in `dir`, which is deleted when the process exits.
+    pub(crate) fn new(dir: &Path, max_bytes: usize, plan: &Plan) -> cli::Result<Self> {
+        let lifetime_us = Self::window_lifetime_us(plan)?;
         let file = tempfile::tempfile_in(dir).context(format!("making a file in {}", dir.display()))?;
-        let (windows, rows, gone) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        Ok(Self { file, end: 0, most_bytes, open_us, windows, rows, gone, is_kept: false })
+        let (windows, pending_parts, obsolete_ranges) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        Ok(Self {
+            file,
+            end_offset: 0,
+            max_bytes,
+            lifetime_us,
+            windows,
+            pending_parts,
+            obsolete_ranges,
+            is_checkpointed: false,
+        })
     }
 
-    /// What a checkpoint knows of, in that file.
-    pub(crate) fn kept(path: &Path, spilled: Spilled, most_bytes: usize, plan: &Plan) -> cli::Result<Self> {
-        let open_us = Self::open_us(plan)?;
-        let doing = format!("reading {}", path.display());
+    /// Opens the spill file of a checkpoint, and truncates it to the indexed length.
+    pub(crate) fn open(path: &Path, index: SpillIndex, max_bytes: usize, plan: &Plan) -> cli::Result<Self> {
+        let lifetime_us = Self::window_lifetime_us(plan)?;
+        let context = format!("reading {}", path.display());
         let mut options = OpenOptions::new();
         options.create(true).read(true).write(true).truncate(false).mode(0o600);
-        let file = options.open(path).context(&doing)?;
-        let Spilled { end, windows, end_sha256 } = spilled;
-        let there = file.metadata().context(&doing)?.len();
-        if there < end || (end > 0 && checkpoint::before(&file, end).context(&doing)? != end_sha256) {
-            return Err(Error::invalid(doing, "not the file that the checkpoint belongs to")
+        let file = options.open(path).context(&context)?;
+        let SpillIndex { end, windows, end_sha256 } = index;
+        let file_bytes = file.metadata().context(&context)?.len();
+        if file_bytes < end
+            || (end > 0 && checkpoint::sha256_before(&file, end).context(&context)? != end_sha256)
+        {
+            return Err(Error::invalid(context, "not the file that the checkpoint belongs to")
                 .hint("remove the checkpoint to start over"));
         }
-        file.set_len(end).context(&doing)?;
-        let (rows, gone) = (BTreeMap::new(), Vec::new());
-        Ok(Self { file, end, most_bytes, open_us, windows, rows, gone, is_kept: true })
+        file.set_len(end).context(&context)?;
+        let (pending_parts, obsolete_ranges) = (BTreeMap::new(), Vec::new());
+        Ok(Self {
+            file,
+            end_offset: end,
+            max_bytes,
+            lifetime_us,
+            windows,
+            pending_parts,
+            obsolete_ranges,
+            is_checkpointed: true,
+        })
     }
 
-    /// How long a window is open, if it comes out once.
-    fn open_us(plan: &Plan) -> cli::Result<i64> {
+    /// Returns the time for which a window stays open. Fails for sessions and revised windows, which cannot
+    /// be spilled.
+    fn window_lifetime_us(plan: &Plan) -> cli::Result<i64> {
         let size_us = match plan.windows {
             event_windows::Windows::Session { .. } => {
                 return Err(Error::invalid("reading arguments", "sessions cannot be spilled")
@@ -94,55 +115,55 @@ impl Spill {
         Ok(size_us.saturating_add(plan.lateness_us))
     }
 
-    /// Whether a row of the engine is only a part of what there is; if so it is taken.
+    /// Holds a row back for merging if its window has spilled parts, and returns whether it did.
     #[inline]
-    pub(crate) fn takes(&mut self, row: &Row) -> bool {
+    pub(crate) fn hold_if_spilled(&mut self, row: &Row) -> bool {
         let is_part = self.windows.contains_key(&row.start_us);
         if is_part {
-            self.rows.entry(row.start_us).or_default().push(row.to_partial());
+            self.pending_parts.entry(row.start_us).or_default().push(row.to_partial());
         }
         is_part
     }
 
-    /// Makes room if the engine holds too much, and, `at_last`, once more if there is something
-    /// to be merged with: then nothing is twice in memory.
-    pub(crate) fn relieve(&mut self, engine: &mut Engine, at_last: bool) -> cli::Result<()> {
-        let most_bytes = if at_last && !self.windows.is_empty() { 0 } else { self.most_bytes };
-        self.leave(engine, most_bytes)
+    /// Spills the engine's state if it exceeds the limit. At the end of the input, spills all of it if there
+    /// are runs to merge with, so that no window is in memory twice.
+    pub(crate) fn spill_if_needed(&mut self, engine: &mut Engine, is_at_eof: bool) -> cli::Result<()> {
+        let max_bytes = if is_at_eof && !self.windows.is_empty() { 0 } else { self.max_bytes };
+        self.spill_above(engine, max_bytes)
     }
 
-    /// Leaves the engine with no more than that.
-    fn leave(&mut self, engine: &mut Engine, most_bytes: usize) -> cli::Result<()> {
-        if engine.memory_bytes() <= most_bytes {
+    /// Spills the engine's whole state if it is larger than `max_bytes`.
+    fn spill_above(&mut self, engine: &mut Engine, max_bytes: usize) -> cli::Result<()> {
+        if engine.memory_bytes() <= max_bytes {
             return Ok(());
         }
-        self.file.seek(SeekFrom::Start(self.end)).context(DOING)?;
-        let mut to = BufWriter::with_capacity(1 << 20, &self.file);
-        let (windows, end) = (&mut self.windows, &mut self.end);
-        let mut went = Ok(());
-        let mut run: Option<i64> = None;
+        self.file.seek(SeekFrom::Start(self.end_offset)).context(CONTEXT)?;
+        let mut writer = BufWriter::with_capacity(1 << 20, &self.file);
+        let (windows, end) = (&mut self.windows, &mut self.end_offset);
+        let mut result = Ok(());
+        let mut current_window: Option<i64> = None;
         engine.drain_partials(&mut |_, part| {
-            if went.is_err() {
+            if result.is_err() {
                 return;
             }
             let start_us = event_windows::partial_start_and_key(&part).map_or(0, |(start_us, _)| start_us);
             let length = u32::try_from(part.len()).unwrap_or(u32::MAX);
-            went = to.write_all(&length.to_le_bytes()).and_then(|()| to.write_all(&part));
+            result = writer.write_all(&length.to_le_bytes()).and_then(|()| writer.write_all(&part));
             let ranges = windows.entry(start_us).or_default();
-            if run != Some(start_us) {
+            if current_window != Some(start_us) {
                 ranges.push((*end, *end));
-                run = Some(start_us);
+                current_window = Some(start_us);
             }
             *end += 4 + part.len() as u64;
-            if let Some((_, to)) = ranges.last_mut() {
-                *to = *end;
+            if let Some((_, range_end)) = ranges.last_mut() {
+                *range_end = *end;
             }
         });
-        went.and_then(|()| to.flush()).context(DOING)
+        result.and_then(|()| writer.flush()).context(CONTEXT)
     }
 
-    /// Brings out the windows the watermark has passed; all of them at the input's end.
-    pub(crate) fn close(
+    /// Merges and emits the windows that the watermark has passed.
+    pub(crate) fn close_windows(
         &mut self,
         plan: &Plan,
         watermark_us: i64,
@@ -150,79 +171,79 @@ impl Spill {
     ) -> cli::Result<()> {
         while let Some(first) = self.windows.first_entry() {
             let start_us = *first.key();
-            if start_us.saturating_add(self.open_us) > watermark_us {
+            if start_us.saturating_add(self.lifetime_us) > watermark_us {
                 return Ok(());
             }
             let ranges = first.remove();
-            let rows = self.rows.remove(&start_us).unwrap_or_default();
-            let runs = ranges.iter().map(|&(from, to)| Run::stored(&self.file, from, to));
-            merge(runs.chain([Run::held(rows)]).collect(), plan, sink)?;
-            self.gone.extend(ranges);
-            if !self.is_kept {
-                self.give_back()?;
+            let rows = self.pending_parts.remove(&start_us).unwrap_or_default();
+            let runs = ranges.iter().map(|&(from, to)| SortedRun::from_file(&self.file, from, to));
+            merge(runs.chain([SortedRun::from_memory(rows)]).collect(), plan, sink)?;
+            self.obsolete_ranges.extend(ranges);
+            if !self.is_checkpointed {
+                self.deallocate_obsolete()?;
             }
         }
         Ok(())
     }
 
-    /// Hands the file to the disk, for a checkpoint, which holds what the engine still has: little
+    /// Syncs the file and returns its index for a checkpoint. First spills until the engine's state is small
     /// enough to be copied a few times.
-    pub(crate) fn keep(&mut self, engine: &mut Engine) -> cli::Result<Spilled> {
-        self.leave(engine, self.most_bytes / 4)?;
+    pub(crate) fn checkpoint(&mut self, engine: &mut Engine) -> cli::Result<SpillIndex> {
+        self.spill_above(engine, self.max_bytes / 4)?;
         if self.windows.is_empty() {
-            return Ok(Spilled::default());
+            return Ok(SpillIndex::default());
         }
-        self.file.sync_data().context(DOING)?;
-        let end_sha256 = checkpoint::before(&self.file, self.end).context(DOING)?;
-        Ok(Spilled { end: self.end, windows: self.windows.clone(), end_sha256 })
+        self.file.sync_data().context(CONTEXT)?;
+        let end_sha256 = checkpoint::sha256_before(&self.file, self.end_offset).context(CONTEXT)?;
+        Ok(SpillIndex { end: self.end_offset, windows: self.windows.clone(), end_sha256 })
     }
 
-    /// Gives back all that the checkpoint this begins with does not know.
-    pub(crate) fn give_back_rest(&mut self) -> cli::Result<()> {
-        let mut known: Vec<_> = self.windows.values().flatten().copied().collect();
-        known.sort_unstable();
-        let mut at = 0;
-        for (from, to) in known {
-            self.gone.extend((at < from).then_some((at, from)));
-            at = to;
+    /// Deallocates the ranges that the restored checkpoint does not refer to.
+    pub(crate) fn deallocate_unreferenced(&mut self) -> cli::Result<()> {
+        let mut referenced: Vec<_> = self.windows.values().flatten().copied().collect();
+        referenced.sort_unstable();
+        let mut offset = 0;
+        for (from, to) in referenced {
+            self.obsolete_ranges.extend((offset < from).then_some((offset, from)));
+            offset = to;
         }
-        self.give_back()
+        self.deallocate_obsolete()
     }
 
-    /// Gives back to the disk what was read: no checkpoint needs it now.
-    pub(crate) fn give_back(&mut self) -> cli::Result<()> {
-        if self.windows.is_empty() && self.end > 0 {
-            self.file.set_len(0).context(DOING)?;
-            (self.end, self.gone) = (0, Vec::new());
+    /// Deallocates the obsolete ranges, once no checkpoint needs them.
+    pub(crate) fn deallocate_obsolete(&mut self) -> cli::Result<()> {
+        if self.windows.is_empty() && self.end_offset > 0 {
+            self.file.set_len(0).context(CONTEXT)?;
+            (self.end_offset, self.obsolete_ranges) = (0, Vec::new());
         }
         let hole = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
-        for (from, to) in self.gone.drain(..) {
-            // A disk that cannot do this keeps it until all windows are closed.
+        for (from, to) in self.obsolete_ranges.drain(..) {
+            // If the file system cannot punch holes, the space is freed when all windows are closed.
             if let (Ok(from), Ok(length)) = (i64::try_from(from), i64::try_from(to - from)) {
-                let _cannot = fallocate(&self.file, hole, from, length);
+                let _best_effort = fallocate(&self.file, hole, from, length);
             }
         }
         Ok(())
     }
 
-    /// Whether something is spilled of windows the watermark has passed.
+    /// Whether the watermark has passed a spilled window.
     #[inline]
-    pub(crate) fn is_due(&self, watermark_us: i64) -> bool {
+    pub(crate) fn has_closed_window(&self, watermark_us: i64) -> bool {
         self.windows
             .first_key_value()
-            .is_some_and(|(start, _)| start.saturating_add(self.open_us) <= watermark_us)
+            .is_some_and(|(start, _)| start.saturating_add(self.lifetime_us) <= watermark_us)
     }
 }
 
-/// Parts in the order of their keys.
-struct Run<'a> {
-    from: Box<dyn Iterator<Item = std::io::Result<Vec<u8>>> + 'a>,
-    next: Option<Vec<u8>>,
+/// A sequence of parts sorted by key.
+struct SortedRun<'a> {
+    parts: Box<dyn Iterator<Item = std::io::Result<Vec<u8>>> + 'a>,
+    head: Option<Vec<u8>>,
 }
 
-impl<'a> Run<'a> {
-    fn stored(file: &'a File, from: u64, to: u64) -> Self {
-        let mut bytes = BufReader::with_capacity(256 << 10, Range { file, at: from, to });
+impl<'a> SortedRun<'a> {
+    fn from_file(file: &'a File, from: u64, end: u64) -> Self {
+        let mut bytes = BufReader::with_capacity(256 << 10, RangeReader { file, position: from, end });
         let mut length = [0; 4];
         let parts = std::iter::from_fn(move || match bytes.read_exact(&mut length) {
             Ok(()) => {
@@ -232,56 +253,56 @@ impl<'a> Run<'a> {
             Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => None,
             Err(error) => Some(Err(error)),
         });
-        Self { from: Box::new(parts), next: None }
+        Self { parts: Box::new(parts), head: None }
     }
 
-    fn held(parts: Vec<Vec<u8>>) -> Self {
-        Self { from: Box::new(parts.into_iter().map(Ok)), next: None }
+    fn from_memory(parts: Vec<Vec<u8>>) -> Self {
+        Self { parts: Box::new(parts.into_iter().map(Ok)), head: None }
     }
 
     fn advance(&mut self) -> cli::Result<()> {
-        self.next = self.from.next().transpose().context(DOING)?;
+        self.head = self.parts.next().transpose().context(CONTEXT)?;
         Ok(())
     }
 
     fn key(&self) -> Option<&[u8]> {
-        self.next
+        self.head
             .as_ref()
             .and_then(|part| event_windows::partial_start_and_key(part).ok())
             .map(|(_, key)| key)
     }
 }
 
-/// A piece of a file.
-struct Range<'a> {
+/// A reader for a byte range of a file.
+struct RangeReader<'a> {
     file: &'a File,
-    at: u64,
-    to: u64,
+    position: u64,
+    end: u64,
 }
 
-impl Read for Range<'_> {
-    fn read(&mut self, into: &mut [u8]) -> std::io::Result<usize> {
-        let left = usize::try_from(self.to - self.at).unwrap_or(usize::MAX);
-        let most = into.len().min(left);
-        let read = self.file.read_at(&mut into[..most], self.at)?;
-        self.at += read as u64;
+impl Read for RangeReader<'_> {
+    fn read(&mut self, buf: &mut [u8]) -> std::io::Result<usize> {
+        let remaining = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
+        let length = buf.len().min(remaining);
+        let read = self.file.read_at(&mut buf[..length], self.position)?;
+        self.position += read as u64;
         Ok(read)
     }
 }
 
-/// One row for each key, from all runs, the oldest first.
-fn merge(mut runs: Vec<Run>, plan: &Plan, sink: &mut impl FnMut(&Row)) -> cli::Result<()> {
-    runs.iter_mut().try_for_each(Run::advance)?;
+/// Merges sorted runs into one row for each key, combining parts from the oldest run first.
+fn merge(mut runs: Vec<SortedRun>, plan: &Plan, sink: &mut impl FnMut(&Row)) -> cli::Result<()> {
+    runs.iter_mut().try_for_each(SortedRun::advance)?;
     let mut parts = Vec::new();
-    while let Some(least) = runs.iter().filter_map(Run::key).min().map(<[u8]>::to_vec) {
+    while let Some(min_key) = runs.iter().filter_map(SortedRun::key).min().map(<[u8]>::to_vec) {
         parts.clear();
         for run in &mut runs {
-            if run.key() == Some(&least) {
-                parts.extend(run.next.take());
+            if run.key() == Some(&min_key) {
+                parts.extend(run.head.take());
                 run.advance()?;
             }
         }
-        event_windows::merge_partials(plan, &parts, sink).invalid(DOING)?;
+        event_windows::merge_partials(plan, &parts, sink).invalid(CONTEXT)?;
     }
     Ok(())
 }
@@ -293,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_windows_hold_is_for_its_owner_alone_like_the_checkpoint() {
+    fn spill_file_is_accessible_only_to_its_owner() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("cp.spool");
         let windows = event_windows::Windows::Tumbling { size_us: 1 };
@@ -304,7 +325,7 @@ mod tests {
             emit: event_windows::Emit::Final,
             aggregates: Vec::new(),
         };
-        assert!(Spill::kept(&path, Spilled::default(), 0, &plan).is_ok());
+        assert!(Spill::open(&path, SpillIndex::default(), 0, &plan).is_ok());
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     }
 }

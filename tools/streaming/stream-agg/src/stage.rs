@@ -1,4 +1,4 @@
-//! What happens to an event before it comes to the engine.
+//! Deduplicates and joins events, and passes them to the window engine.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -7,56 +7,57 @@ use event_windows::{Deduplicator, Engine, Input, IntervalJoin, RestoreError, Row
 use values::time::MICROS_PER_DAY;
 
 use crate::job::Job;
-use crate::read::{BETWEEN, Bad, Batch, Found};
+use crate::parse::{Batch, KEY_SEPARATOR, RowError, RowEvent};
 
-/// The engine, with what remembers rows in front of it.
+/// The window engine, with the dedupe and join state in front of it.
 pub(crate) struct Stage<'a> {
     job: &'a Job,
     pub(crate) engine: Engine,
-    seen: Option<Deduplicator>,
+    dedupe: Option<Deduplicator>,
     join: Option<IntervalJoin>,
     partitions: Vec<Partition>,
-    /// Rows before it are not remembered.
-    forgotten_us: i64,
-    /// No clock is right that says it is later: what comes from there counts, and closes no window.
+    /// The event time before which rows have expired from the dedupe and join state.
+    expired_before_us: i64,
+    /// The latest plausible event time. Later rows are counted, but do not advance the watermark.
     horizon_us: i64,
-    /// How many rows came from there, and the time of the first.
-    pub(crate) ahead: Option<(u64, i64)>,
-    /// Room for pairs.
+    /// The number of rows beyond the horizon, and the time of the first.
+    pub(crate) future_rows: Option<(u64, i64)>,
+    /// A reusable buffer for joined pairs.
     pairs: Batch,
     values: Vec<Input<'static>>,
 }
 
-/// A partition of a topic: its place is its number in the engine.
+/// A topic partition. Its index in `Stage::partitions` is its source number in the engine.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Partition {
     pub(crate) topic: String,
     pub(crate) number: i32,
 }
 
-/// What became of an event.
+/// The result of processing an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum Outcome {
     Counted,
-    /// All its windows are closed.
+    /// All of the event's windows are closed.
     Late,
-    /// Another of the same identity was there.
+    /// An event with the same dedupe key came earlier.
     Duplicate,
 }
 
-/// A day after now: the time of a zone to the east may have been written without it.
+/// Returns the time one day from now. The margin allows for local times of eastern zones written without an
+/// offset.
 fn horizon_us() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_micros()).unwrap_or(i64::MAX).saturating_add(MICROS_PER_DAY)
 }
 
-/// Whether a key has no value somewhere: as in SQL, null is equal to nothing.
-fn lacks_a_part(key: &[u8]) -> bool {
-    key.split(|byte| *byte == BETWEEN).any(|part| part == b"null")
+/// Whether any field of a key is null. As in SQL, null equals nothing.
+fn has_null_field(key: &[u8]) -> bool {
+    key.split(|byte| *byte == KEY_SEPARATOR).any(|part| part == b"null")
 }
 
-/// The same room with nothing in it: collecting in place keeps the allocation.
-fn emptied<'b>(mut values: Vec<Input>) -> Vec<Input<'b>> {
+/// Empties the vector and changes its lifetime. Collecting in place keeps the allocation.
+fn recycle<'b>(mut values: Vec<Input>) -> Vec<Input<'b>> {
     values.clear();
     values.into_iter().map(|_| Input::Nothing).collect()
 }
@@ -66,25 +67,25 @@ impl<'a> Stage<'a> {
         Self {
             job,
             engine,
-            seen: job.within_us.map(Deduplicator::new),
-            join: job.join_us.map(IntervalJoin::new),
+            dedupe: job.dedupe_within_us.map(Deduplicator::new),
+            join: job.join_within_us.map(IntervalJoin::new),
             partitions: Vec::new(),
-            forgotten_us: i64::MIN,
+            expired_before_us: i64::MIN,
             horizon_us: horizon_us(),
-            ahead: None,
+            future_rows: None,
             pairs: Batch::default(),
             values: Vec::new(),
         }
     }
 
-    /// The number of a partition; one that was not known is expected from now on, with all others
-    /// of its topic and of the one that is joined, if it was said how many there are.
-    pub(crate) fn partition(&mut self, topic: &str, number: i32) -> usize {
-        let is_it = |known: &Partition| known.number == number && known.topic == topic;
-        if let Some(at) = self.partitions.iter().position(is_it) {
-            return at;
+    /// Returns a partition's index. Registers an unknown partition with the engine, together with all other
+    /// partitions of its topic and of the joined topic if their number is known.
+    pub(crate) fn partition_index(&mut self, topic: &str, number: i32) -> usize {
+        let is_match = |partition: &Partition| partition.number == number && partition.topic == topic;
+        if let Some(index) = self.partitions.iter().position(is_match) {
+            return index;
         }
-        let topics = self.job.reading.joined.iter().map(|name| &**name).chain([topic]);
+        let topics = self.job.parser.joined_topic.iter().map(|name| &**name).chain([topic]);
         let all = topics.flat_map(|topic| (0..self.job.partitions).map(move |number| (topic, number)));
         for (topic, number) in all.chain([(topic, number)]) {
             let new = Partition { topic: topic.to_owned(), number };
@@ -93,91 +94,92 @@ impl<'a> Stage<'a> {
                 self.partitions.push(new);
             }
         }
-        self.partitions.iter().position(is_it).unwrap_or_default()
+        self.partitions.iter().position(is_match).unwrap_or_default()
     }
 
-    /// The partition of a row that was read.
+    /// Returns the partition index of an event.
     #[inline]
-    pub(crate) fn partition_of(&mut self, batch: &Batch, found: &Found) -> usize {
-        match self.job.reading.envelope {
-            Some(_) => self.partition(batch.topic(found), found.partition),
+    pub(crate) fn event_partition_index(&mut self, batch: &Batch, event: &RowEvent) -> usize {
+        match self.job.parser.envelope {
+            Some(_) => self.partition_index(batch.topic(event), event.partition),
             None => 0,
         }
     }
 
-    /// Takes the event that was found in `line`, of that partition.
+    /// Processes the event parsed from `line`, which came from the partition with this index.
     #[inline]
-    pub(crate) fn take(
+    pub(crate) fn process(
         &mut self,
-        at: usize,
+        partition_index: usize,
         batch: &Batch,
-        found: &Found,
+        event: &RowEvent,
         line: &[u8],
         sink: &mut impl FnMut(&Row),
-    ) -> Result<Fate, Bad> {
-        let time_us = found.time_us;
-        let seen_us = if time_us > self.horizon_us { self.bounded(time_us) } else { time_us };
-        // Where nothing is remembered the engine itself says so.
-        if self.remembers() && self.is_late(at, time_us) {
-            return Ok(Fate::Late);
+    ) -> Result<Outcome, RowError> {
+        let time_us = event.time_us;
+        let progress_us = if time_us > self.horizon_us { self.check_future_time(time_us) } else { time_us };
+        // Without dedupe or join, the engine itself detects late rows.
+        if self.retains_rows() && self.is_late(partition_index, time_us) {
+            return Ok(Outcome::Late);
         }
-        if let Some(seen) = self.seen.as_mut().filter(|_| found.side == Side::Left)
-            && !lacks_a_part(batch.identity(found))
-            && !seen.insert(batch.identity(found), time_us)
+        if let Some(dedupe) = self.dedupe.as_mut().filter(|_| event.side == Side::Left)
+            && !has_null_field(batch.dedupe_key(event))
+            && !dedupe.insert(batch.dedupe_key(event), time_us)
         {
-            self.engine.observe_time(at, seen_us, sink);
-            return Ok(Fate::Duplicate);
+            self.engine.observe_time(partition_index, progress_us, sink);
+            return Ok(Outcome::Duplicate);
         }
         if let Some(join) = &mut self.join {
-            if lacks_a_part(batch.key(found)) {
-                self.engine.observe_time(at, seen_us, sink);
-                return Ok(Fate::Counted);
+            if has_null_field(batch.key(event)) {
+                self.engine.observe_time(partition_index, progress_us, sink);
+                return Ok(Outcome::Counted);
             }
             let (job, engine, pairs) = (self.job, &mut self.engine, &mut self.pairs);
-            let mut wrong = None;
-            join.push(found.side, time_us, batch.key(found), line, &mut |later_us, left, right| {
+            let mut pair_error = None;
+            join.push(event.side, time_us, batch.key(event), line, &mut |later_us, left, right| {
                 pairs.clear();
-                match job.reading.pair([left, right], pairs) {
+                match job.parser.parse_pair([left, right], pairs) {
                     Ok(pair) => {
                         let mut values = Vec::new();
-                        pairs.values(&pair, job.reading.inputs.len(), &mut values);
-                        engine.add(at, later_us, pairs.key(&pair), &values, sink);
+                        pairs.values(&pair, job.parser.inputs.len(), &mut values);
+                        engine.add(partition_index, later_us, pairs.key(&pair), &values, sink);
                     }
-                    Err(bad) => wrong = Some(bad),
+                    Err(error) => pair_error = Some(error),
                 }
             });
-            engine.observe_time(at, seen_us, sink);
-            if let Some(bad) = wrong {
-                return Err(bad);
+            engine.observe_time(partition_index, progress_us, sink);
+            if let Some(error) = pair_error {
+                return Err(error);
             }
         } else {
-            let mut values = emptied(std::mem::take(&mut self.values));
-            batch.values(found, self.job.reading.inputs.len(), &mut values);
-            let fate = self.engine.add(at, time_us, batch.key(found), &values, sink);
-            self.values = emptied(values);
-            if fate == event_windows::EventOutcome::Late {
-                return Ok(Fate::Late);
+            let mut values = recycle(std::mem::take(&mut self.values));
+            batch.values(event, self.job.parser.inputs.len(), &mut values);
+            let outcome = self.engine.add(partition_index, time_us, batch.key(event), &values, sink);
+            self.values = recycle(values);
+            if outcome == event_windows::EventOutcome::Late {
+                return Ok(Outcome::Late);
             }
-            self.engine.observe_time(at, seen_us, sink);
+            self.engine.observe_time(partition_index, progress_us, sink);
         }
-        Ok(Fate::Counted)
+        Ok(Outcome::Counted)
     }
 
-    /// What such a row says of how far its partition is: nothing.
+    /// Returns the time by which a row beyond the horizon advances its partition: `i64::MIN`, unless the
+    /// refreshed horizon covers the row.
     #[cold]
-    fn bounded(&mut self, time_us: i64) -> i64 {
+    fn check_future_time(&mut self, time_us: i64) -> i64 {
         self.horizon_us = horizon_us();
         if time_us <= self.horizon_us {
             return time_us;
         }
-        let (count, first_us) = self.ahead.unwrap_or((0, time_us));
-        self.ahead = Some((count + 1, first_us));
+        let (count, first_us) = self.future_rows.unwrap_or((0, time_us));
+        self.future_rows = Some((count + 1, first_us));
         i64::MIN
     }
 
-    /// Tells of rows that came from the future, since the last time.
-    pub(crate) fn tell_of_ahead(&mut self) {
-        let Some((count, first_us)) = self.ahead.take() else { return };
+    /// Warns about the rows beyond the horizon since the last call.
+    pub(crate) fn warn_of_future_rows(&mut self) {
+        let Some((count, first_us)) = self.future_rows.take() else { return };
         let mut first = String::new();
         crate::time::write_rfc3339(first_us, &mut first);
         cli::warn_with_hint(
@@ -186,81 +188,82 @@ impl<'a> Stage<'a> {
         );
     }
 
-    /// A row that is joined is late when it is older than the watermark itself: its window is
-    /// not known yet.
+    /// Whether a row is late. A row of a join has no window yet, so it is compared with the watermark itself.
     #[inline]
-    fn is_late(&self, at: usize, time_us: i64) -> bool {
+    fn is_late(&self, partition_index: usize, time_us: i64) -> bool {
         match self.join {
             Some(_) => {
-                time_us.saturating_add(self.job.plan.lateness_us) < self.engine.effective_watermark_us(at)
+                time_us.saturating_add(self.job.plan.lateness_us)
+                    < self.engine.effective_watermark_us(partition_index)
             }
-            None => self.engine.is_late(at, time_us),
+            None => self.engine.is_late(partition_index, time_us),
         }
     }
 
-    /// Whether earlier rows matter beside the engine's.
-    pub(crate) fn remembers(&self) -> bool {
-        self.seen.is_some() || self.join.is_some()
+    /// Whether the stage keeps earlier rows for dedupe or a join.
+    pub(crate) fn retains_rows(&self) -> bool {
+        self.dedupe.is_some() || self.join.is_some()
     }
 
-    /// Until when all rows are forgotten.
-    pub(crate) fn forgotten_us(&self) -> i64 {
-        self.forgotten_us
+    /// Returns the event time before which all rows have expired.
+    pub(crate) fn expired_before_us(&self) -> i64 {
+        self.expired_before_us
     }
 
-    /// Forgets what no row can meet any more.
-    pub(crate) fn tidy(&mut self) {
-        if !self.remembers() {
+    /// Expires the dedupe and join entries that no future row can match.
+    pub(crate) fn expire(&mut self) {
+        if !self.retains_rows() {
             return;
         }
-        let over = |side: Option<Side>| {
-            let of_side = |partition: &Partition| side.is_none_or(|side| side == self.side(partition));
-            let partitions = self.partitions.iter().enumerate().filter(|(_, partition)| of_side(partition));
-            let alone = self.partitions.is_empty().then(|| self.engine.effective_watermark_us(0));
-            let over = partitions
-                .map(|(at, _)| self.engine.effective_watermark_us(at))
+        let cutoff_us = |side: Option<Side>| {
+            let is_on_side = |partition: &Partition| side.is_none_or(|side| side == self.side(partition));
+            let partitions =
+                self.partitions.iter().enumerate().filter(|(_, partition)| is_on_side(partition));
+            let unpartitioned = self.partitions.is_empty().then(|| self.engine.effective_watermark_us(0));
+            let watermark_us = partitions
+                .map(|(index, _)| self.engine.effective_watermark_us(index))
                 .min()
-                .or(alone)
+                .or(unpartitioned)
                 .unwrap_or(i64::MIN);
-            over.saturating_sub(self.job.plan.lateness_us)
+            watermark_us.saturating_sub(self.job.plan.lateness_us)
         };
-        let (all, left, right) = (over(None), over(Some(Side::Left)), over(Some(Side::Right)));
-        let mut forgotten_us = i64::MAX;
-        if let Some(seen) = &mut self.seen {
+        let (all, left, right) = (cutoff_us(None), cutoff_us(Some(Side::Left)), cutoff_us(Some(Side::Right)));
+        let mut expired_before_us = i64::MAX;
+        if let Some(dedupe) = &mut self.dedupe {
             let reach = match self.job.plan.windows {
                 Windows::Session { .. } => 0,
                 windows => windows.max_length_us(),
             };
-            seen.evict_before(all.saturating_sub(reach));
-            // Memory is let go of in pieces.
-            let within_us = self.job.within_us.unwrap_or_default();
-            forgotten_us = all.saturating_sub(reach).saturating_sub(within_us.saturating_mul(2));
+            dedupe.evict_before(all.saturating_sub(reach));
+            // The dedupe state expires in whole time buckets, so allow for twice its interval.
+            let within_us = self.job.dedupe_within_us.unwrap_or_default();
+            expired_before_us = all.saturating_sub(reach).saturating_sub(within_us.saturating_mul(2));
         }
         if let Some(join) = &mut self.join {
             join.evict_before(Side::Left, right);
             join.evict_before(Side::Right, left);
-            let within_us = self.job.join_us.unwrap_or_default();
-            forgotten_us = forgotten_us.min(left.min(right).saturating_sub(within_us));
+            let within_us = self.job.join_within_us.unwrap_or_default();
+            expired_before_us = expired_before_us.min(left.min(right).saturating_sub(within_us));
         }
-        self.forgotten_us = forgotten_us;
+        self.expired_before_us = expired_before_us;
     }
 
     fn side(&self, partition: &Partition) -> Side {
-        if self.job.reading.joined.as_ref() == Some(&partition.topic) { Side::Right } else { Side::Left }
+        if self.job.parser.joined_topic.as_ref() == Some(&partition.topic) { Side::Right } else { Side::Left }
     }
 
-    /// All of it, for [`Stage::restore`].
+    /// Serializes the whole state for [`Stage::restore`].
     pub(crate) fn save(&self) -> Vec<u8> {
         let parts = [
             self.engine.save(),
-            self.seen.as_ref().map(Deduplicator::save).unwrap_or_default(),
+            self.dedupe.as_ref().map(Deduplicator::save).unwrap_or_default(),
             self.join.as_ref().map(IntervalJoin::save).unwrap_or_default(),
             serde_json::to_vec(&self.partitions).unwrap_or_default(),
         ];
         parts.iter().flat_map(|part| [&(part.len() as u64).to_le_bytes(), &part[..]].concat()).collect()
     }
 
-    /// The stage that was saved.
+    /// Restores a stage from the output of [`Stage::save`].
     pub(crate) fn restore(job: &'a Job, saved: &[u8]) -> Result<Self, RestoreError> {
         let mut rest = saved;
         let mut part = || {
@@ -270,10 +273,11 @@ impl<'a> Stage<'a> {
             rest = after;
             Ok::<_, RestoreError>(part)
         };
-        let (engine, seen, join, partitions) = (part()?, part()?, part()?, part()?);
+        let (engine, dedupe, join, partitions) = (part()?, part()?, part()?, part()?);
         let mut stage = Self::new(job, Engine::restore(job.plan.clone(), engine)?);
-        stage.seen = job.within_us.map(|within| Deduplicator::restore(within, seen)).transpose()?;
-        stage.join = job.join_us.map(|within| IntervalJoin::restore(within, join)).transpose()?;
+        stage.dedupe =
+            job.dedupe_within_us.map(|within| Deduplicator::restore(within, dedupe)).transpose()?;
+        stage.join = job.join_within_us.map(|within| IntervalJoin::restore(within, join)).transpose()?;
         stage.partitions = serde_json::from_slice(partitions).map_err(|_| RestoreError::Corrupt)?;
         Ok(stage)
     }

@@ -1,9 +1,9 @@
-//! Times of rows, and of windows.
+//! Parses and validates event times.
 
 use values::time::MICROS_PER_DAY;
 pub(crate) use values::time::{TimestampParser, write_rfc3339};
 
-/// What a number that is a time counts, since 1970.
+/// The unit of a numeric timestamp, counted from the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Unit {
     /// Seconds.
@@ -14,11 +14,11 @@ pub(crate) enum Unit {
     Us,
 }
 
-/// 2200-01-01, in microseconds since 1970.
+/// The exclusive upper bound of event times: 2200-01-01, in microseconds since the Unix epoch.
 const END_US: i64 = 84_006 * MICROS_PER_DAY;
 
-/// A time as a number, in microseconds; a part of one is dropped.
-pub(crate) fn of_number(text: &str, unit: Unit) -> Option<i64> {
+/// Parses a numeric timestamp into microseconds, dropping any fraction of a microsecond.
+pub(crate) fn parse_number(text: &str, unit: Unit) -> Option<i64> {
     let factor = match unit {
         Unit::S => 1_000_000,
         Unit::Ms => 1000,
@@ -28,8 +28,8 @@ pub(crate) fn of_number(text: &str, unit: Unit) -> Option<i64> {
     number.mul_truncated(factor).and_then(|us| i64::try_from(us).ok())
 }
 
-/// Whether a time is one rows may have.
-pub(crate) fn is_sane(time_us: i64) -> bool {
+/// Whether a time is within the years 1970 to 2199.
+pub(crate) fn is_in_range(time_us: i64) -> bool {
     (0..END_US).contains(&time_us)
 }
 
@@ -37,27 +37,27 @@ pub(crate) fn is_sane(time_us: i64) -> bool {
 mod tests {
     use super::*;
 
-    fn written(time_us: i64) -> String {
+    fn formatted(time_us: i64) -> String {
         let mut text = String::new();
         write_rfc3339(time_us, &mut text);
         text
     }
 
     #[test]
-    fn numbers_count_what_they_are_said_to() {
-        assert_eq!(of_number("1.5", Unit::S), Some(1_500_000));
+    fn parses_numbers_in_the_given_unit() {
+        assert_eq!(parse_number("1.5", Unit::S), Some(1_500_000));
         assert_eq!(
-            of_number("1767225600123", Unit::Ms).map(written).as_deref(),
+            parse_number("1767225600123", Unit::Ms).map(formatted).as_deref(),
             Some("2026-01-01T00:00:00.123Z")
         );
-        assert_eq!(of_number("7", Unit::Us), Some(7));
-        assert_eq!(of_number("1e23", Unit::S), None);
+        assert_eq!(parse_number("7", Unit::Us), Some(7));
+        assert_eq!(parse_number("1e23", Unit::S), None);
     }
 
     #[test]
-    fn the_years_rows_may_be_of_end_in_2200() {
-        let sane = |text: &str| values::time::parse_micros(text).is_some_and(is_sane);
-        assert!(sane("1970-01-01T00:00:00Z") && sane("2199-12-31T23:59:59.999999Z"));
-        assert!(!sane("1969-12-31T23:59:59Z") && !sane("2200-01-01T00:00:00Z"));
+    fn accepts_times_from_1970_to_2199() {
+        let is_valid = |text: &str| values::time::parse_micros(text).is_some_and(is_in_range);
+        assert!(is_valid("1970-01-01T00:00:00Z") && is_valid("2199-12-31T23:59:59.999999Z"));
+        assert!(!is_valid("1969-12-31T23:59:59Z") && !is_valid("2200-01-01T00:00:00Z"));
     }
 }

@@ -1,4 +1,4 @@
-//! Topics, from arguments or a step of the pipeline document.
+//! Builds the Kafka settings from the arguments or from a step of the pipeline document.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -9,7 +9,7 @@ use kafka::Connection;
 
 use crate::{Args, AtEof};
 
-/// What is read and written, and as who.
+/// The topics, consumer group and transaction settings of a run on Kafka.
 pub(crate) struct Topics {
     pub(crate) from: Vec<String>,
     pub(crate) to: String,
@@ -17,47 +17,47 @@ pub(crate) struct Topics {
     pub(crate) reject: Rejects,
     pub(crate) group: String,
     pub(crate) transactional_id: String,
-    /// Whether that is known after a crash.
-    pub(crate) is_named: bool,
+    /// Whether the user has set the transactional ID, so that it stays the same after a restart.
+    pub(crate) has_stable_id: bool,
     pub(crate) commit_every: Duration,
-    /// How many messages go into a transaction at most.
+    /// The maximum number of messages in a transaction.
     pub(crate) commit_rows: u64,
     pub(crate) idle: Option<Duration>,
-    /// When the whole run has to be over.
+    /// The deadline of the whole run.
     pub(crate) deadline: Option<Instant>,
-    /// Whether it ends where the topics end now.
+    /// Whether the run stops at the current end offsets.
     pub(crate) until_end: bool,
-    /// Whether windows close there.
+    /// Whether all windows are closed at those offsets.
     pub(crate) flush: bool,
 }
 
-/// Where bad rows go.
+/// The destination of rejected rows.
 pub(crate) enum Rejects {
-    /// Nowhere: they end the run.
-    Nowhere,
-    /// Those of all topics to this one.
+    /// No destination: a bad row ends the run.
+    None,
+    /// One topic for the rejected rows of all inputs.
     Topic(String),
-    /// Those of a topic to the one called NAME.reject.
-    Beside,
+    /// The topic `NAME.reject` for each input topic `NAME`.
+    PerInput,
 }
 
 impl Rejects {
-    pub(crate) fn of(&self, topic: &str) -> Option<String> {
+    pub(crate) fn topic_for(&self, topic: &str) -> Option<String> {
         match self {
-            Self::Nowhere => None,
+            Self::None => None,
             Self::Topic(name) => Some(name.clone()),
-            Self::Beside => Some(format!("{topic}.reject")),
+            Self::PerInput => Some(format!("{topic}.reject")),
         }
     }
 }
 
-/// A topic, as an argument: topic:NAME.
+/// A `topic:NAME` argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Topic(pub(crate) String);
 
-/// Where rows are put aside.
+/// The value of `--late` or `--reject`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Aside {
+pub(crate) enum SideOutput {
     File(PathBuf),
     Topic(String),
 }
@@ -73,7 +73,7 @@ impl FromStr for Topic {
     }
 }
 
-impl FromStr for Aside {
+impl FromStr for SideOutput {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -84,9 +84,9 @@ impl FromStr for Aside {
     }
 }
 
-impl Aside {
-    pub(crate) fn file(aside: Option<&Self>) -> Option<&PathBuf> {
-        match aside {
+impl SideOutput {
+    pub(crate) fn file(output: Option<&Self>) -> Option<&PathBuf> {
+        match output {
             Some(Self::File(path)) => Some(path),
             _ => None,
         }
@@ -94,20 +94,21 @@ impl Aside {
 }
 
 impl Topics {
-    /// The topics that are asked for, with the brokers; `None` if files are.
-    pub(crate) fn of(args: &Args) -> cli::Result<Option<(Self, Connection)>> {
-        let wrong = |why: &str| Error::invalid("reading arguments", why);
+    /// Returns the Kafka settings and the connection, or `None` if the run uses files.
+    pub(crate) fn from_args(args: &Args) -> cli::Result<Option<(Self, Connection)>> {
+        let invalid = |reason: &str| Error::invalid("reading arguments", reason);
         let document = match (&args.pipeline, args.kafka) {
             (Some(file), true) => Some(file.parse_document(pipeline::parse)?),
             _ => None,
         };
         let step = document.iter().flat_map(|document| &document.windows);
         let step = step.into_iter().find(|step| Some(&step.name) == args.step.as_ref());
-        let named = |aside: &Option<Aside>| match aside {
-            Some(Aside::Topic(name)) => Ok(Some(name.clone())),
-            Some(Aside::File(path)) => {
-                Err(wrong(&format!("{} is a file; topics can only be combined with topics", path.display())))
-            }
+        let topic_name = |output: &Option<SideOutput>| match output {
+            Some(SideOutput::Topic(name)) => Ok(Some(name.clone())),
+            Some(SideOutput::File(path)) => Err(invalid(&format!(
+                "{} is a file; topics can only be combined with topics",
+                path.display()
+            ))),
             None => Ok(None),
         };
         let (from, to) = match step {
@@ -118,18 +119,18 @@ impl Topics {
             ),
         };
         let Some(to) = to.filter(|_: &String| !Vec::is_empty(&from)) else {
-            let asides = [&args.late, &args.reject];
-            if asides.iter().any(|aside| matches!(aside, Some(Aside::Topic(_)))) {
-                return Err(wrong("a topic for rejected rows needs --from and --to"));
+            let side_outputs = [&args.late, &args.reject];
+            if side_outputs.iter().any(|output| matches!(output, Some(SideOutput::Topic(_)))) {
+                return Err(invalid("a topic for rejected rows needs --from and --to"));
             }
             return Ok(None);
         };
-        let late = named(&args.late)?.or_else(|| step.and_then(|step| step.time.late.clone()));
-        let of_step =
+        let late = topic_name(&args.late)?.or_else(|| step.and_then(|step| step.time.late.clone()));
+        let step_group =
             document.as_ref().zip(step).map(|(document, step)| format!("{}.{}", document.name, step.name));
-        let group = args.group.clone().or(of_step).ok_or_else(|| wrong("--from needs a --group"))?;
-        // Nobody else has this one; who wants to be known after a crash gives one.
-        let own = || {
+        let group = args.group.clone().or(step_group).ok_or_else(|| invalid("--from needs a --group"))?;
+        // The default ID is unique to this process. An ID that survives a restart needs `--txn-id`.
+        let unique_id = || {
             format!(
                 "{group}.{}.{}",
                 std::process::id(),
@@ -144,13 +145,13 @@ impl Topics {
             connection.set_default("transaction.timeout.ms", "15000").context("reading arguments")?;
         let topics = Self {
             late,
-            reject: match named(&args.reject)? {
+            reject: match topic_name(&args.reject)? {
                 Some(name) => Rejects::Topic(name),
-                None if args.kafka => Rejects::Beside,
-                None => Rejects::Nowhere,
+                None if args.kafka => Rejects::PerInput,
+                None => Rejects::None,
             },
-            is_named: args.transactional_id.is_some(),
-            transactional_id: args.transactional_id.clone().unwrap_or_else(own),
+            has_stable_id: args.transactional_id.is_some(),
+            transactional_id: args.transactional_id.clone().unwrap_or_else(unique_id),
             commit_every: *args.commit_every,
             commit_rows: args.commit_rows,
             idle: args

@@ -1,0 +1,492 @@
+//! Aggregates from Kafka topics to a topic, exactly once. The members of a consumer group share the work.
+
+mod assign;
+mod completion;
+mod source;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cli::{Answer, Context, Error};
+use event_windows::Row;
+use kafka::{Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, Message, TopicPartition};
+use process::StopSignal;
+
+use self::source::{Source, now_ms};
+use crate::fingerprint;
+use crate::job::Job;
+use crate::merge::{Merger, PartsMessage};
+use crate::parse::{Batch, MAX_LINE_BYTES, RowError, Scratch};
+use crate::partitions;
+use crate::run::Counts;
+use crate::sender::{self, Failure, ProcessResult, Sender};
+use crate::stage::{Outcome, Stage};
+use crate::topics::Topics;
+
+/// Input partitions that share a stage: a single partition or, for a join, those with the same number.
+struct Task<'a> {
+    stage: Stage<'a>,
+    sources: Vec<Source>,
+}
+
+/// One member of the consumer group, with its assigned partitions and its open transaction.
+struct Processor<'a> {
+    job: &'a Job,
+    topics: &'a Topics,
+    connection: &'a Connection,
+    cluster: Cluster,
+    sender: Sender<'a>,
+    fingerprint: String,
+    parts_topic: String,
+    parts_partition_count: i32,
+    /// The end offsets of the input partitions at the start of the run.
+    initial_end_offsets: BTreeMap<TopicPartition, i64>,
+    /// The input partitions of the whole group, ordered by partition number.
+    input_partitions: Vec<TopicPartition>,
+    tasks: Vec<Task<'a>>,
+    /// The origin of the last message, with its task and source indexes. The next message often has the same
+    /// origin.
+    last_origin: Option<((usize, i32), (usize, usize))>,
+    mergers: BTreeMap<i32, Merger>,
+    /// The partitions of the parts topic that have had no message since their last end-of-partition event.
+    parts_at_eof: BTreeSet<i32>,
+    /// Whether some partitions are assigned neither to this member nor to any other.
+    is_assignment_incomplete: bool,
+    counts: Counts,
+    /// The counts at the last commit. Messages after it may be read again.
+    committed_counts: Counts,
+    batch: Batch,
+    scratch: Scratch,
+    /// The fields that rows are expected to have.
+    expected_fields: ndjson::FieldNameChecker,
+    uncommitted_messages: u64,
+    last_commit_at: Instant,
+    /// The time of the last request for the other members' offsets.
+    last_group_check_at: Instant,
+    /// The start time of the run; `None` once the warning about silent partitions has been logged.
+    started_at: Option<Instant>,
+}
+
+/// The maximum number of messages polled between two checks of the timers.
+const MAX_POLL_MESSAGES: u32 = 1000;
+
+/// The time after which a run without `--until` warns about silent partitions.
+const SILENCE_WARNING_DELAY: Duration = Duration::from_mins(1);
+
+/// Aggregates until a signal arrives or `--until` is reached. Sets `counts` to the committed counts.
+pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &mut Counts) -> cli::Result {
+    let stop = StopSignal::on_signals()
+        .and_then(|stop| stop.with_deadline(topics.deadline))
+        .context("catching signals")?;
+    let stop = Arc::new(stop);
+    let cancel = Arc::clone(&stop);
+    let connection = &connection.clone().with_stop_check(move || cancel.is_requested());
+    let cluster = connection.cluster().context("asking the brokers")?;
+    let input_partitions = partitions::list_inputs(&cluster, job, topics)?;
+    let parts_topic = format!("{}.parts", topics.group);
+    let parts_partition_count =
+        partitions::ensure_parts_topic(connection, &cluster, &parts_topic, &input_partitions)?;
+    let mut names: Vec<_> = topics.from.iter().chain(&job.parser.joined_topic).map(|name| &**name).collect();
+    let rejects = names.iter().filter_map(|name| topics.reject.topic_for(name));
+    for name in [topics.to.clone()].into_iter().chain(topics.late.clone()).chain(rejects) {
+        cluster.wait_for_topic(&name).context(format!("looking for topic {name}"))?;
+    }
+    let initial_end_offsets = cluster.end_offsets(&input_partitions).context("asking the brokers")?;
+    let sender = Sender::open(connection, job, topics)?;
+    names.push(&parts_topic);
+    // Static membership: a member that restarts with the same ID gets its partitions back at once.
+    let instance = topics.has_stable_id.then_some(&*topics.transactional_id);
+    let join = || {
+        Consumer::subscribed(connection, &topics.group, instance, Isolation::Committed, &names)
+            .context("joining the group")
+    };
+    let mut consumer = join()?;
+    let mut processor = Processor {
+        job,
+        topics,
+        connection,
+        cluster,
+        sender,
+        fingerprint: fingerprint::group_fingerprint(job, &input_partitions),
+        parts_topic: parts_topic.clone(),
+        parts_partition_count,
+        initial_end_offsets,
+        input_partitions,
+        tasks: Vec::new(),
+        last_origin: None,
+        mergers: BTreeMap::new(),
+        parts_at_eof: BTreeSet::new(),
+        is_assignment_incomplete: false,
+        counts: Counts::default(),
+        committed_counts: Counts::default(),
+        batch: Batch::default(),
+        scratch: job.parser.new_scratch(),
+        expected_fields: job.expected_fields.clone(),
+        uncommitted_messages: 0,
+        last_commit_at: Instant::now(),
+        last_group_check_at: Instant::now(),
+        started_at: Some(Instant::now()),
+    };
+    let result = processor.run_loop(&mut consumer, join, &stop);
+    *counts = processor.committed_counts;
+    cli::warn_missing_fields(&processor.expected_fields);
+    if topics.until_end && matches!(result, Ok(Answer::Yes)) {
+        processor.wait_until_visible()?;
+    }
+    if result.is_err() {
+        // Abort the open transaction. If the broker is unreachable, it aborts the transaction itself.
+        let _ = processor.sender.producer.abort();
+    }
+    result
+}
+
+impl Processor<'_> {
+    fn run_loop(
+        &mut self,
+        consumer: &mut Consumer,
+        join: impl Fn() -> cli::Result<Consumer>,
+        stop: &StopSignal,
+    ) -> cli::Result<Answer> {
+        loop {
+            let result = match self.poll_and_commit(consumer, stop) {
+                // The partitions were reassigned, and their new owners redo the uncommitted work.
+                Err(Failure::Kafka(kafka::Error::Rebalanced)) => self.abort().map(|()| None),
+                result => result,
+            };
+            match result {
+                Ok(None) => {}
+                Ok(Some(answer)) => return Ok(answer),
+                Err(Failure::Kafka(kafka::Error::Fenced)) if !self.is_replaced(consumer)? => {
+                    cli::warn(format!("reading: {}", kafka::REJOIN_MESSAGE));
+                    self.discard_uncommitted();
+                    *consumer = join()?;
+                }
+                Err(Failure::Kafka(kafka::Error::Fenced)) => {
+                    cli::warn_with_hint(
+                        format!("fenced: another process writes as {}", self.topics.transactional_id),
+                        "each process needs its own --txn-id; a retry would stop the other process",
+                    );
+                    return Ok(Answer::No);
+                }
+                Err(Failure::Kafka(kafka::Error::CoordinatorLost)) => self.restart_producer(consumer)?,
+                Err(Failure::Kafka(error)) => return Err(error).context("writing"),
+                Err(Failure::Other(error)) => return Err(error),
+            }
+        }
+    }
+
+    fn poll_and_commit(&mut self, consumer: &Consumer, stop: &StopSignal) -> ProcessResult<Option<Answer>> {
+        let mut timeout = Duration::from_millis(20);
+        // Process buffered messages without checking the timers.
+        for _ in 0..MAX_POLL_MESSAGES {
+            let event = match consumer.poll(std::mem::take(&mut timeout)) {
+                Err(kafka::Error::Fenced) => return Err(Failure::Kafka(kafka::Error::Fenced)),
+                event => event.context("reading")?,
+            };
+            let Event::Message(message) = event else {
+                self.handle_event(consumer, event)?;
+                break;
+            };
+            self.handle_message(&message)?;
+            if self.uncommitted_messages >= self.topics.commit_rows {
+                break;
+            }
+        }
+        for source in self.tasks.iter_mut().flat_map(|task| &mut task.sources) {
+            if std::mem::take(&mut source.has_new_messages) {
+                source.last_message_ms = now_ms();
+            }
+        }
+        if stop.is_requested() {
+            self.commit(consumer)?;
+            if self.topics.until_end || stop.is_timed_out() {
+                return Err(Error::unavailable("reading", stop.reason()).into());
+            }
+            return Ok(Some(Answer::Yes));
+        }
+        let is_commit_due = self.uncommitted_messages >= self.topics.commit_rows
+            || self.last_commit_at.elapsed() >= self.topics.commit_every;
+        let has_reached_end = self.has_reached_end();
+        if is_commit_due || has_reached_end {
+            let blocking = if has_reached_end
+                || self.started_at.is_some_and(|started_at| started_at.elapsed() > SILENCE_WARNING_DELAY)
+            {
+                self.blocking_partitions()
+            } else {
+                Vec::new()
+            };
+            self.commit(consumer)?;
+            self.warn_of_blocking(&blocking);
+        }
+        Ok((has_reached_end && self.is_done() && self.are_others_done(consumer)?).then_some(Answer::Yes))
+    }
+
+    /// Handles end-of-partition and rebalance events.
+    fn handle_event(&mut self, consumer: &Consumer, event: Event) -> ProcessResult<()> {
+        match event {
+            Event::PartitionEof(partition, offset) => self.handle_eof(&partition, offset),
+            Event::Assigned(partitions) => self.assign(consumer, &partitions)?,
+            Event::Revoked(_) => {
+                if !consumer.is_assignment_lost() {
+                    self.commit(consumer)?;
+                }
+                self.abort()?;
+                consumer.unassign().context("releasing partitions")?;
+            }
+            Event::Message(_) | Event::Idle => {}
+        }
+        Ok(())
+    }
+
+    fn find_source(&self, topic: &str, partition: i32) -> Option<(usize, usize)> {
+        self.tasks.iter().enumerate().find_map(|(task_index, task)| {
+            let is_match = |source: &Source| source.id.partition == partition && source.id.topic == topic;
+            task.sources.iter().position(is_match).map(|source_index| (task_index, source_index))
+        })
+    }
+
+    /// Handles a message of an input topic or of the parts topic.
+    fn handle_message(&mut self, message: &Message) -> ProcessResult<()> {
+        let origin = message.partition_handle();
+        let cached = self.last_origin.filter(|(last, _)| *last == origin).map(|(_, indexes)| indexes);
+        let Some((task_index, source_index)) =
+            cached.or_else(|| self.find_source(message.topic(), message.partition()))
+        else {
+            return if message.topic() == self.parts_topic {
+                self.handle_parts_message(message)
+            } else {
+                Ok(())
+            };
+        };
+        self.last_origin = Some((origin, (task_index, source_index)));
+        let Task { stage, sources } = &mut self.tasks[task_index];
+        let source = &mut sources[source_index];
+        let value = message.value().unwrap_or_default();
+        self.job.require_plain(value, || format!("reading {} {}", source.id, message.offset()))?;
+        source.next_offset = message.offset() + 1;
+        source.is_at_eof = false;
+        source.has_new_messages = true;
+        self.uncommitted_messages += 1;
+        let is_joined = self.job.parser.joined_topic.as_ref() == Some(&source.id.topic);
+        if !is_joined {
+            self.expected_fields.observe_row(value);
+        }
+        let outcome = process_value(
+            self.job,
+            stage,
+            source.stage_index,
+            is_joined,
+            value,
+            &mut self.scratch,
+            &mut self.batch,
+            &mut |_| {},
+        );
+        self.counts.read += 1;
+        match outcome {
+            Ok(Outcome::Counted) => self.counts.aggregated += 1,
+            Ok(Outcome::Duplicate) => self.counts.duplicate += 1,
+            Ok(Outcome::Late) => {
+                self.counts.late += 1;
+                if let Some(topic) = &self.topics.late {
+                    self.sender.send_copy(topic, message, &[])?;
+                }
+            }
+            Err(invalid) => {
+                self.counts.rejected += 1;
+                let Some(topic) = &self.topics.reject.topic_for(message.topic()) else {
+                    let context = format!("reading {} {}", source.id, message.offset());
+                    let error = Error::invalid(context, invalid);
+                    return Err(error.hint("--reject topic:NAME keeps bad rows and continues").into());
+                };
+                let offset = message.offset().to_string();
+                let partition = message.partition().to_string();
+                let (field, reason) = match &invalid {
+                    RowError::Field { field, reason } => (Some(field.as_str()), reason.clone()),
+                    other => (None, other.to_string()),
+                };
+                let mut headers: Vec<(&[u8], Option<&[u8]>)> = vec![
+                    (b"error", Some(reason.as_bytes())),
+                    (b"topic", Some(message.topic().as_bytes())),
+                    (b"partition", Some(partition.as_bytes())),
+                    (b"offset", Some(offset.as_bytes())),
+                ];
+                headers.extend(field.map(|field| (&b"field"[..], Some(field.as_bytes()))));
+                self.sender.send_copy(topic, message, &headers)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles a message of the parts topic.
+    fn handle_parts_message(&mut self, message: &Message) -> ProcessResult<()> {
+        let Some(merger) = self.mergers.get_mut(&message.partition()) else { return Ok(()) };
+        self.parts_at_eof.remove(&message.partition());
+        self.uncommitted_messages += 1;
+        let partition = TopicPartition::new(&self.parts_topic, message.partition());
+        let bytes = message.value().unwrap_or_default();
+        let sender = std::cell::RefCell::new(&mut self.sender);
+        merger.process(
+            &partition,
+            message.offset(),
+            bytes,
+            &mut |row| sender.borrow_mut().send_row(row, false),
+            &mut |row| sender.borrow_mut().send_row(row, true),
+        )?;
+        self.sender.check()
+    }
+
+    fn handle_eof(&mut self, partition: &TopicPartition, offset: i64) {
+        if partition.topic == self.parts_topic {
+            if let Some(merger) = self.mergers.get_mut(&partition.partition) {
+                self.parts_at_eof.insert(partition.partition);
+                merger.next_offset = merger.next_offset.max(offset);
+            }
+        } else if let Some((task_index, source_index)) =
+            self.find_source(&partition.topic, partition.partition)
+        {
+            let source = &mut self.tasks[task_index].sources[source_index];
+            source.is_at_eof = true;
+            source.next_offset = source.next_offset.max(offset);
+        }
+    }
+
+    /// Aborts the open transaction and discards its work.
+    fn abort(&mut self) -> ProcessResult<()> {
+        self.discard_uncommitted();
+        self.sender.producer.abort().map_err(Failure::Kafka)
+    }
+
+    /// Discards all uncommitted state and all assigned partitions.
+    fn discard_uncommitted(&mut self) {
+        (self.tasks, self.mergers, self.parts_at_eof) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
+        self.last_origin = None;
+        (self.counts, self.sender.rows, self.sender.late_rows) = (self.committed_counts, 0, 0);
+        self.sender.first_error = None;
+    }
+
+    /// Aborts the open transaction, and checks whether a later process has taken over the transactional ID.
+    fn is_replaced(&mut self, consumer: &Consumer) -> cli::Result<bool> {
+        let partition = TopicPartition::new(&self.parts_topic, 0);
+        match consumer.group_metadata().and_then(|group| self.sender.producer.is_replaced(&partition, group))
+        {
+            Err(kafka::Error::CoordinatorLost) => {
+                self.sender.producer = sender::open_producer(self.connection, self.topics)?;
+                Ok(false)
+            }
+            result => result.context("writing"),
+        }
+    }
+
+    /// Recovers from a stuck transaction: a new producer aborts it, and its messages are read again.
+    fn restart_producer(&mut self, consumer: &Consumer) -> cli::Result<()> {
+        cli::verbose("committing: no group coordinator within the time limit: starting again");
+        let sources = self.tasks.iter().flat_map(|task| &task.sources).map(|source| source.id.clone());
+        let parts = self.mergers.keys().map(|number| TopicPartition::new(&self.parts_topic, *number));
+        let assigned: Vec<_> = sources.chain(parts).collect();
+        self.sender.producer = sender::open_producer(self.connection, self.topics)?;
+        self.discard_uncommitted();
+        self.assign(consumer, &assigned)
+    }
+
+    /// Commits the accumulated parts, the watermarks and the offsets in one transaction.
+    fn commit(&mut self, consumer: &Consumer) -> ProcessResult<()> {
+        self.expected_fields.check_sample().context("reading")?;
+        self.last_commit_at = Instant::now();
+        self.uncommitted_messages = 0;
+        let mut offsets = BTreeMap::new();
+        let flush = self.topics.flush;
+        let everything_read = self.are_inputs_read();
+        // Send all parts before any watermark, so that no window closes before the parts read with that
+        // watermark arrive.
+        let (sender, parts) = (&mut self.sender, &self.parts_topic);
+        for Task { stage, .. } in &mut self.tasks {
+            stage.expire();
+            stage.warn_of_future_rows();
+            stage.engine.drain_partials(&mut |key, part| {
+                sender.send(parts, None, Some(key), &PartsMessage::Part(&part).encode());
+            });
+        }
+        for Task { stage, sources } in &mut self.tasks {
+            for source in sources {
+                let latest_us = stage.engine.latest_us(source.stage_index);
+                if flush && everything_read {
+                    source.is_finished = true;
+                }
+                let status = source.status_messages(latest_us, self.topics.idle);
+                if status != source.last_status {
+                    for message in &status {
+                        for partition in 0..self.parts_partition_count {
+                            self.sender.send(&self.parts_topic, Some(partition), None, &message.encode());
+                        }
+                    }
+                } else if source.next_offset == source.committed_offset {
+                    continue;
+                }
+                source.last_status = status;
+                source.committed_offset = source.next_offset;
+                let source_metadata = source.checkpoint_metadata(&self.fingerprint, latest_us, stage);
+                let metadata = serde_json::to_string(&source_metadata).unwrap_or_default();
+                offsets.insert(source.id.clone(), CommittedOffset { offset: source.next_offset, metadata });
+            }
+        }
+        let mut delete_before = BTreeMap::new();
+        for (number, merger) in &mut self.mergers {
+            let partition = TopicPartition::new(&self.parts_topic, *number);
+            if let Some(saved) = merger.snapshot_if_due() {
+                for chunk in PartsMessage::snapshot_chunks(merger.metadata.replay_from, &saved) {
+                    self.sender.send(&self.parts_topic, Some(*number), None, &chunk.encode());
+                }
+                delete_before.insert(partition.clone(), merger.metadata.replay_from);
+            }
+            if merger.next_offset != merger.committed_offset {
+                merger.committed_offset = merger.next_offset;
+                let metadata = serde_json::to_string(&merger.metadata).unwrap_or_default();
+                offsets.insert(partition, CommittedOffset { offset: merger.next_offset, metadata });
+            }
+        }
+        self.sender.check()?;
+        self.counts.rows += std::mem::take(&mut self.sender.rows);
+        self.counts.late_rows += std::mem::take(&mut self.sender.late_rows);
+        if offsets.is_empty() && !self.sender.producer.in_transaction() {
+            return Ok(());
+        }
+        self.sender.producer.begin().map_err(Failure::Kafka)?;
+        let group = consumer.group_metadata().map_err(Failure::Kafka)?;
+        self.sender.producer.send_offsets_with_metadata(&offsets, group).map_err(Failure::Kafka)?;
+        self.sender.producer.commit().map_err(Failure::Kafka)?;
+        self.committed_counts = self.counts;
+        if !delete_before.is_empty() {
+            // The messages before a snapshot are never replayed. They remain if deleting is not permitted.
+            let deleted = self.connection.admin().and_then(|admin| admin.delete_records(&delete_before));
+            if let Err(error) = deleted {
+                cli::verbose(format!("finished parts remain in {}: {error}", self.parts_topic));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Parses a message's value and passes the event to a stage.
+#[expect(clippy::too_many_arguments, reason = "buffers reused across the loop")]
+fn process_value(
+    job: &Job,
+    stage: &mut Stage,
+    partition_index: usize,
+    is_joined: bool,
+    value: &[u8],
+    scratch: &mut Scratch,
+    batch: &mut Batch,
+    sink: &mut impl FnMut(&Row),
+) -> Result<Outcome, RowError> {
+    if value.len() > MAX_LINE_BYTES {
+        return Err(RowError::TooLong);
+    }
+    batch.clear();
+    let event = if is_joined {
+        job.parser.parse_joined_row(value, scratch, batch)
+    } else {
+        job.parser.parse_row(value, scratch, batch)
+    };
+    stage.process(partition_index, batch, &event?, value, sink)
+}

@@ -1,0 +1,228 @@
+//! Resumes the partitions that the group assigns, from their committed offsets and metadata.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
+
+use cli::{Context, Error};
+use event_windows::Engine;
+use kafka::{CommittedOffset, Consumer, TopicPartition};
+use serde::Deserialize;
+
+use super::source::{Source, SourceMetadata, now_ms};
+use super::{Processor, Task, process_value};
+use crate::merge::{self, Merger, MergerMetadata};
+use crate::stage::Stage;
+
+/// The newest format version of offset metadata that this release reads.
+const VERSION: u64 = 1;
+
+impl Processor<'_> {
+    /// Restores the state of newly assigned partitions, and starts reading them.
+    pub(super) fn assign(&mut self, consumer: &Consumer, partitions: &[TopicPartition]) -> cli::Result<()> {
+        let context = "resuming partitions";
+        let committed = consumer.committed(partitions).context(context)?;
+        let start_offsets = self.cluster.start_offsets(partitions).context(context)?;
+        if partitions
+            .iter()
+            .any(|partition| partition.topic != self.parts_topic && !committed.contains_key(partition))
+        {
+            self.require_new_group(consumer)?;
+        }
+        // A run with `--until end` may finish before `--idle` elapses, so it needs the end offsets to
+        // recognize silent partitions.
+        let end_offsets = if self.topics.until_end && self.topics.idle.is_some() {
+            self.connection
+                .cluster_uncommitted()
+                .and_then(|cluster| cluster.end_offsets(partitions))
+                .context(context)?
+        } else {
+            BTreeMap::new()
+        };
+        let mut positions = BTreeMap::new();
+        self.last_origin = None;
+        for partition in partitions {
+            let start_offset = start_offsets.get(partition).copied().unwrap_or_default();
+            let stored = committed.get(partition);
+            let next = stored.map_or(start_offset, |stored| stored.offset);
+            if next < start_offset {
+                let reason =
+                    format!("messages {next} to {} were deleted before they were read", start_offset - 1);
+                return Err(Error::invalid(format!("reading {partition}"), reason).hint(
+                    "make the topic's retention.ms longer than the longest pause; another --group starts over",
+                ));
+            }
+            positions.insert(partition.clone(), next);
+            if partition.topic == self.parts_topic {
+                let metadata = self.parse_metadata(partition, stored)?.unwrap_or(MergerMetadata {
+                    plan: self.fingerprint.clone(),
+                    replay_from: start_offset,
+                    snapshot: false,
+                });
+                let (plan, sources) = (&self.job.plan, self.input_partitions.len());
+                let merger = Merger::recover(plan, sources, metadata, next, self.connection, partition)?;
+                self.mergers.insert(partition.partition, merger);
+            } else {
+                let mut metadata: SourceMetadata =
+                    self.parse_metadata(partition, stored)?.unwrap_or_default();
+                // Deleted messages cannot be replayed.
+                metadata.replay_from = metadata.replay_from.max(start_offset);
+                // A partition with unread or uncommitted messages is not silent.
+                if end_offsets.get(partition) != Some(&next) {
+                    metadata.last_message_ms = 0;
+                }
+                self.open_source(partition, next, stored.is_some(), &metadata)?;
+            }
+        }
+        // A sole member should get all partitions. If it does not, the group has not discovered one of the
+        // topics yet.
+        let is_partial = partitions.len()
+            < self.input_partitions.len() + usize::try_from(self.parts_partition_count).unwrap_or_default();
+        self.is_assignment_incomplete = is_partial && self.topics.until_end && {
+            let group = self.cluster.group(&self.topics.group).context(context)?;
+            group.members <= 1
+        };
+        consumer.assign(&positions).context(context)?;
+        self.last_commit_at = Instant::now();
+        Ok(())
+    }
+
+    /// Fails if the group has lost its offsets. A group without offsets is either new, or was inactive until
+    /// Kafka deleted them. Messages in the parts topic indicate the latter, and starting over would write all
+    /// windows twice.
+    fn require_new_group(&self, consumer: &Consumer) -> cli::Result<()> {
+        let context = format!("resuming group {}", self.topics.group);
+        if !consumer.committed(&self.input_partitions).context(&context)?.is_empty() {
+            return Ok(());
+        }
+        let parts: Vec<_> = (0..self.parts_partition_count)
+            .map(|number| TopicPartition::new(&self.parts_topic, number))
+            .collect();
+        let (start_offsets, end_offsets) = (
+            self.cluster.start_offsets(&parts).context(&context)?,
+            self.cluster.end_offsets(&parts).context(&context)?,
+        );
+        let mut has_worked = start_offsets.values().any(|start| *start > 0);
+        for partition in &parts {
+            let end = end_offsets.get(partition).copied().unwrap_or_default();
+            if end > 0 && !has_worked {
+                // The consumer skips messages of transactions that were never committed.
+                merge::replay(self.connection, partition, 0, end, &mut |_, _| {
+                    has_worked = true;
+                    Ok(true)
+                })?;
+            }
+        }
+        if !has_worked {
+            return Ok(());
+        }
+        let reason = "the group is not new, but its offsets are gone: it paused too long (offsets.retention.minutes), or the topics were deleted and created again";
+        Err(Error::invalid(context, reason)
+            .hint("another --group starts over, and writes again all windows that are still in the topics"))
+    }
+
+    /// Parses the metadata committed with an offset, and checks its version and fingerprint.
+    fn parse_metadata<T: for<'b> Deserialize<'b> + Fingerprinted>(
+        &self,
+        partition: &TopicPartition,
+        committed: Option<&CommittedOffset>,
+    ) -> cli::Result<Option<T>> {
+        let Some(committed) = committed else { return Ok(None) };
+        let context = format!("resuming {partition}");
+        let mismatch = || {
+            let reason = "the group has used other windows before, or topics with fewer partitions";
+            Error::invalid(&context, reason).hint("another --group starts over")
+        };
+        if let Some(version) = files::unsupported_version(committed.metadata.as_bytes(), VERSION) {
+            let reason = format!(
+                "the group uses a newer release (version {version}; this one supports up to {VERSION})"
+            );
+            return Err(Error::invalid(&context, reason).hint("use the newer release"));
+        }
+        let metadata: T = serde_json::from_str(&committed.metadata).map_err(|_| mismatch())?;
+        if metadata.fingerprint() == self.fingerprint { Ok(Some(metadata)) } else { Err(mismatch()) }
+    }
+
+    /// Adds an input partition to a new task or, for a join, to the task with the same partition number.
+    fn open_source(
+        &mut self,
+        partition: &TopicPartition,
+        next_offset: i64,
+        has_committed_offset: bool,
+        metadata: &SourceMetadata,
+    ) -> cli::Result<()> {
+        let Some(number) = self.input_partitions.iter().position(|input| input == partition) else {
+            return Err(Error::invalid(format!("reading {partition}"), "the topic has more partitions now")
+                .hint("another --group starts over with all of them; joined topics need the same number"));
+        };
+        if metadata.is_finished
+            && self.initial_end_offsets.get(partition).is_some_and(|end| next_offset < *end)
+        {
+            let reason = "new rows came after its windows were closed";
+            return Err(Error::invalid(format!("reading {partition}"), reason)
+                .hint("another --group starts over; without --at-eof flush, windows stay open"));
+        }
+        let is_join = self.job.parser.joined_topic.is_some();
+        let existing_task =
+            self.tasks.iter().position(|task| is_join && task.sources[0].id.partition == partition.partition);
+        let task_index = if let Some(task_index) = existing_task {
+            task_index
+        } else {
+            let engine = Engine::pre_aggregator(self.job.plan.clone()).invalid("reading arguments")?;
+            self.tasks.push(Task { stage: Stage::new(self.job, engine), sources: Vec::new() });
+            self.tasks.len() - 1
+        };
+        let Task { stage, sources } = &mut self.tasks[task_index];
+        let partition_index = stage.partition_index(&partition.topic, partition.partition);
+        let advance_time = |stage: &mut Stage, latest: Option<i64>| {
+            if let Some(latest_us) = latest {
+                stage.engine.observe_time(partition_index, latest_us, &mut |_| {});
+            }
+        };
+        let mut source = Source {
+            id: partition.clone(),
+            global_index: number,
+            stage_index: partition_index,
+            next_offset,
+            committed_offset: if has_committed_offset { next_offset } else { -1 },
+            is_at_eof: false,
+            last_message_ms: if metadata.last_message_ms > 0 { metadata.last_message_ms } else { now_ms() },
+            has_new_messages: false,
+            last_status: Vec::new(),
+            is_finished: metadata.is_finished,
+            history: VecDeque::new(),
+        };
+        if stage.retains_rows() {
+            advance_time(stage, metadata.replay_latest_us);
+            source.history.push_back((metadata.replay_from, metadata.replay_latest_us, i64::MAX));
+            let is_joined = self.job.parser.joined_topic.as_ref() == Some(&partition.topic);
+            let (job, scratch, batch) = (self.job, &mut self.scratch, &mut self.batch);
+            merge::replay(self.connection, partition, metadata.replay_from, next_offset, &mut |_, value| {
+                // Replay only to rebuild the dedupe and join state: the results were committed earlier.
+                let _ =
+                    process_value(job, stage, partition_index, is_joined, value, scratch, batch, &mut |_| {});
+                Ok(false)
+            })?;
+            stage.engine.drain_partials(&mut |_, _| {});
+        }
+        advance_time(stage, metadata.latest_us);
+        sources.push(source);
+        Ok(())
+    }
+}
+
+/// Offset metadata that carries the fingerprint of the group's options.
+trait Fingerprinted {
+    fn fingerprint(&self) -> &str;
+}
+
+impl Fingerprinted for SourceMetadata {
+    fn fingerprint(&self) -> &str {
+        &self.plan
+    }
+}
+
+impl Fingerprinted for MergerMetadata {
+    fn fingerprint(&self) -> &str {
+        &self.plan
+    }
+}

@@ -1,0 +1,182 @@
+//! The read position of an input partition, and the metadata committed with its offset.
+
+use std::collections::VecDeque;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use kafka::TopicPartition;
+use serde::{Deserialize, Serialize};
+
+use crate::merge::PartsMessage;
+use crate::stage::Stage;
+
+/// The metadata committed with the offset of an input partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SourceMetadata {
+    /// The fingerprint of the group's options and partitions.
+    pub(super) plan: String,
+    /// The latest event time, in microseconds since the Unix epoch; null before the first row.
+    pub(super) latest_us: Option<i64>,
+    /// The offset from which rows are replayed to rebuild the dedupe and join state. The next field is the
+    /// latest event time before it.
+    #[serde(rename = "back")]
+    pub(super) replay_from: i64,
+    #[serde(rename = "back_latest_us")]
+    pub(super) replay_latest_us: Option<i64>,
+    /// Whether the input ended at this offset and its windows were closed.
+    #[serde(rename = "over")]
+    pub(super) is_finished: bool,
+    /// The time of the last message, in milliseconds since the Unix epoch; 0 if unknown.
+    #[serde(default)]
+    #[serde(rename = "heard_ms")]
+    pub(super) last_message_ms: u64,
+}
+
+/// An input partition that is assigned to this member.
+pub(super) struct Source {
+    pub(super) id: TopicPartition,
+    /// The index among all input partitions, which is the same for every member.
+    pub(super) global_index: usize,
+    /// The index within the task's stage.
+    pub(super) stage_index: usize,
+    pub(super) next_offset: i64,
+    pub(super) committed_offset: i64,
+    /// Whether no message has arrived since the last end-of-partition event.
+    pub(super) is_at_eof: bool,
+    /// The time of the last message, in milliseconds since the Unix epoch.
+    pub(super) last_message_ms: u64,
+    /// Whether a message has arrived since `last_message_ms` was updated.
+    pub(super) has_new_messages: bool,
+    /// The status messages last sent to the mergers.
+    pub(super) last_status: Vec<PartsMessage<'static>>,
+    pub(super) is_finished: bool,
+    /// One entry for each commit: its offset, the latest event time before it, and the latest event time
+    /// before the next commit.
+    pub(super) history: VecDeque<(i64, Option<i64>, i64)>,
+}
+
+impl Source {
+    /// Whether the partition has been read up to `end`. After a broker crash, it may briefly appear to end
+    /// earlier.
+    pub(super) fn is_read(&self, end: Option<&i64>, idle: Option<Duration>) -> bool {
+        // The watermark moves on without a silent partition, so it must be known to have no unread messages.
+        let settled = self.is_at_eof || !self.is_silent(idle);
+        self.is_finished || settled && end.is_none_or(|end| self.next_offset >= *end)
+    }
+
+    /// Whether no message has arrived for `idle`, including the time of earlier runs.
+    pub(super) fn is_silent(&self, idle: Option<Duration>) -> bool {
+        idle.is_some_and(|idle| u128::from(now_ms().saturating_sub(self.last_message_ms)) >= idle.as_millis())
+    }
+
+    /// Returns the status messages for the mergers. An idle source also reports its latest event time,
+    /// because it may have received messages and gone silent between two commits.
+    pub(super) fn status_messages(
+        &self,
+        latest_us: Option<i64>,
+        idle: Option<Duration>,
+    ) -> Vec<PartsMessage<'static>> {
+        if self.is_finished {
+            return vec![PartsMessage::EventTime(self.global_index, i64::MAX)];
+        }
+        let event_time = latest_us.map(|latest_us| PartsMessage::EventTime(self.global_index, latest_us));
+        let idle_notice =
+            (self.is_at_eof && self.is_silent(idle)).then_some(PartsMessage::Idle(self.global_index));
+        event_time.into_iter().chain(idle_notice).collect()
+    }
+
+    /// Records a commit in the history, and returns the metadata to commit with the offset.
+    pub(super) fn checkpoint_metadata(
+        &mut self,
+        fingerprint: &str,
+        latest_us: Option<i64>,
+        stage: &Stage,
+    ) -> SourceMetadata {
+        if !stage.retains_rows() {
+            let replay_from = self.next_offset;
+            return SourceMetadata {
+                plan: fingerprint.to_owned(),
+                latest_us,
+                replay_from,
+                replay_latest_us: latest_us,
+                is_finished: self.is_finished,
+                last_message_ms: self.last_message_ms,
+            };
+        }
+        // Drop the leading segments whose newest row has expired from the dedupe and join state.
+        if let Some(last) = self.history.back_mut() {
+            last.2 = latest_us.unwrap_or(i64::MIN);
+        }
+        self.history.push_back((self.next_offset, latest_us, i64::MAX));
+        let expired_before_us = stage.expired_before_us();
+        while self.history.len() > 1 && self.history[0].2 < expired_before_us {
+            self.history.pop_front();
+        }
+        let (replay_from, replay_latest_us, _) = self.history[0];
+        let (is_finished, last_message_ms) = (self.is_finished, self.last_message_ms);
+        SourceMetadata {
+            plan: fingerprint.to_owned(),
+            latest_us,
+            replay_from,
+            replay_latest_us,
+            is_finished,
+            last_message_ms,
+        }
+    }
+}
+
+pub(super) fn now_ms() -> u64 {
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn source(next_offset: i64) -> Source {
+        Source {
+            id: TopicPartition::new("V", 0),
+            global_index: 0,
+            stage_index: 0,
+            next_offset,
+            committed_offset: next_offset,
+            is_at_eof: true,
+            last_message_ms: now_ms(),
+            has_new_messages: false,
+            last_status: Vec::new(),
+            is_finished: false,
+            history: VecDeque::new(),
+        }
+    }
+
+    #[test]
+    fn partition_that_ends_too_early_is_not_read() {
+        assert!(!source(50).is_read(Some(&100), None));
+        assert!(source(100).is_read(Some(&100), None));
+    }
+
+    #[test]
+    fn partition_silent_before_the_run_is_read_only_at_eof() {
+        let idle = Some(Duration::from_secs(30));
+        let silent = Source { last_message_ms: now_ms() - 60_000, ..source(100) };
+        assert!(silent.is_silent(idle) && silent.is_read(Some(&100), idle));
+        assert!(!source(100).is_silent(idle) && !silent.is_silent(None));
+        assert!(!Source { is_at_eof: false, ..silent }.is_read(Some(&100), idle));
+    }
+
+    #[test]
+    fn idle_source_reports_its_event_time_first() {
+        let idle = Some(Duration::from_secs(30));
+        let silent = Source { last_message_ms: now_ms() - 60_000, ..source(100) };
+        assert_eq!(
+            silent.status_messages(Some(9), idle),
+            [PartsMessage::EventTime(0, 9), PartsMessage::Idle(0)]
+        );
+        assert_eq!(silent.status_messages(None, idle), [PartsMessage::Idle(0)]);
+        assert_eq!(source(100).status_messages(Some(9), idle), [PartsMessage::EventTime(0, 9)]);
+        assert_eq!(
+            Source { is_finished: true, ..silent }.status_messages(Some(9), idle),
+            [PartsMessage::EventTime(0, i64::MAX)]
+        );
+    }
+}

@@ -1,0 +1,586 @@
+//! Parses input lines into events: a time, a key and the input values of the aggregates.
+
+use event_windows::{Decimal, Input, Side};
+use ndjson::{FieldSelector, Line, LineBlock, ShapeCache, Value};
+use records::Reject;
+
+use crate::time::{self, TimestampParser, Unit};
+
+/// The maximum length of a line: 1 MiB.
+pub(crate) const MAX_LINE_BYTES: usize = 1 << 20;
+
+/// The separator between the fields of a key. JSON text cannot contain this control character.
+pub(crate) const KEY_SEPARATOR: u8 = 0x1e;
+
+/// Extracts the time, key and aggregate inputs from JSON rows.
+#[derive(Clone, Debug)]
+pub(crate) struct RowParser {
+    /// The fields to extract from a row and from its join partner.
+    pub(crate) fields: [FieldSelector; 2],
+    /// The time field on each side of a join.
+    pub(crate) time: [FieldRef; 2],
+    pub(crate) unit: Option<Unit>,
+    pub(crate) keys: Vec<FieldRef>,
+    /// The input of each aggregate.
+    pub(crate) inputs: Vec<AggregateInput>,
+    /// The fields that identify duplicates; empty without `--dedupe`.
+    pub(crate) dedupe_key: Vec<FieldRef>,
+    /// The join key fields on each side.
+    pub(crate) join_keys: [Vec<FieldRef>; 2],
+    /// The topic and partition fields, if lines are message envelopes.
+    pub(crate) envelope: Option<[FieldRef; 2]>,
+    /// The topic on the right side of the join.
+    pub(crate) joined_topic: Option<String>,
+}
+
+/// A reference to an extracted field.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FieldRef {
+    /// The row that has the field: 0 for the main row, 1 for its join partner.
+    pub(crate) side: usize,
+    pub(crate) slot: usize,
+    /// The field's path, for error messages.
+    pub(crate) path: String,
+}
+
+/// The source of an aggregate's values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum AggregateInput {
+    /// No field: the aggregate counts rows.
+    Row,
+    /// A numeric field.
+    Number(FieldRef),
+    /// A field of any type.
+    Any(FieldRef),
+    /// The same input as the earlier aggregate with this index.
+    SameAs(usize),
+}
+
+/// The reason why a line is rejected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum RowError {
+    #[error("longer than {MAX_LINE_BYTES} bytes")]
+    TooLong,
+    #[error("{0}")]
+    InvalidJson(#[from] ndjson::ScanError),
+    #[error("{field}: {reason}")]
+    Field { field: String, reason: String },
+}
+
+impl RowError {
+    fn field(field_ref: &FieldRef, reason: impl Into<String>) -> Self {
+        Self::Field { field: field_ref.path.clone(), reason: reason.into() }
+    }
+}
+
+/// The events of many lines, in reusable buffers.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    pub(crate) events: Vec<ParsedLine>,
+    /// The number of lines parsed.
+    pub(crate) line_count: usize,
+    /// The text that the events' spans point into.
+    text: String,
+    values: Vec<StoredValue>,
+    numbers: Vec<Decimal>,
+}
+
+/// A parsed line: its position in the block, and its event or error.
+#[derive(Debug)]
+pub(crate) struct ParsedLine {
+    /// The line's index in its block, its start offset and its length.
+    line: [usize; 3],
+    pub(crate) result: Result<RowEvent, Box<RowError>>,
+}
+
+impl ParsedLine {
+    /// Returns the original line.
+    #[inline]
+    pub(crate) fn line<'a>(&self, block: &'a LineBlock) -> Line<'a> {
+        let [index, start, length] = self.line;
+        block.line(index, start, length)
+    }
+}
+
+/// The time, key and values extracted from a row. The spans point into a [`Batch`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RowEvent {
+    pub(crate) time_us: i64,
+    /// The grouping key or, for a row that takes part in a join, the join key.
+    key: Span,
+    first_value: usize,
+    dedupe_key: Span,
+    topic: Span,
+    pub(crate) partition: i32,
+    pub(crate) side: Side,
+}
+
+type Span = (usize, usize);
+
+/// An aggregate's input value, stored in the batch independently of its line.
+#[derive(Clone, Copy, Debug)]
+enum StoredValue {
+    Missing,
+    Present,
+    /// An index into the batch's numbers.
+    Number(usize),
+    Json(Span),
+}
+
+/// Reusable buffers and caches for parsing lines.
+#[derive(Debug)]
+pub(crate) struct Scratch {
+    values: [Vec<Value<'static>>; 2],
+    clock: TimestampParser,
+    layout: ShapeCache,
+}
+
+impl Batch {
+    pub(crate) fn clear(&mut self) {
+        self.events.clear();
+        self.line_count = 0;
+        self.text.clear();
+        self.values.clear();
+        self.numbers.clear();
+    }
+
+    pub(crate) fn key(&self, event: &RowEvent) -> &[u8] {
+        &self.text.as_bytes()[event.key.0..event.key.1]
+    }
+
+    pub(crate) fn dedupe_key(&self, event: &RowEvent) -> &[u8] {
+        &self.text.as_bytes()[event.dedupe_key.0..event.dedupe_key.1]
+    }
+
+    pub(crate) fn topic(&self, event: &RowEvent) -> &str {
+        &self.text[event.topic.0..event.topic.1]
+    }
+
+    /// Replaces the contents of `values` with the event's input for each aggregate.
+    #[inline]
+    pub(crate) fn values<'a>(&'a self, event: &RowEvent, count: usize, values: &mut Vec<Input<'a>>) {
+        values.clear();
+        values.extend(self.values[event.first_value..event.first_value + count].iter().map(|stored| {
+            match *stored {
+                StoredValue::Missing => Input::Nothing,
+                StoredValue::Present => Input::Present,
+                StoredValue::Number(index) => Input::Number(self.numbers[index]),
+                StoredValue::Json((from, to)) => Input::Json(&self.text[from..to]),
+            }
+        }));
+    }
+
+    /// Appends the result of the next line; `None` stands for a blank line.
+    #[inline]
+    fn push_line(&mut self, start: usize, length: usize, result: Option<Result<RowEvent, RowError>>) {
+        if let Some(result) = result {
+            self.events.push(ParsedLine {
+                line: [self.line_count, start, length],
+                result: result.map_err(Box::new),
+            });
+        }
+        self.line_count += 1;
+    }
+
+    fn span_from(&mut self, from: usize) -> Span {
+        (from, self.text.len())
+    }
+}
+
+impl RowParser {
+    pub(crate) fn new_scratch(&self) -> Scratch {
+        let values = [self.fields[0].empty_slots(), self.fields[1].empty_slots()];
+        Scratch { values, clock: TimestampParser::default(), layout: ShapeCache::default() }
+    }
+
+    /// Parses the lines of a block into `batch`, skipping blank lines.
+    pub(crate) fn parse_block(&self, block: &LineBlock, batch: &mut Batch) {
+        batch.clear();
+        let (mut scratch, mut layout) = (self.new_scratch(), ShapeCache::default());
+        let Some(text) = block.text() else {
+            let mut start = 0;
+            for line in block.lines() {
+                let length = usize::try_from(line.length_bytes).unwrap_or(usize::MAX);
+                let result = self.parse_line(&line, &mut scratch, batch);
+                batch.push_line(start, length, result);
+                start += length + 1;
+            }
+            return;
+        };
+        let (mut start, mut values) = (0, self.fields[0].empty_slots());
+        while start < text.len() {
+            let (length, scanned) =
+                self.fields[0].extract_first_line(&text[start..], &mut layout, &mut values);
+            let line = block.line(batch.line_count, start, length);
+            let result = match scanned {
+                Ok(()) if !line.is_too_long() => {
+                    Some(self.build_event(&values, line.bytes, &mut scratch, batch))
+                }
+                _ => self.parse_line(&line, &mut scratch, batch),
+            };
+            batch.push_line(start, length, result);
+            start += length + 1;
+        }
+    }
+
+    /// Parses a line. Returns `None` if it is blank.
+    pub(crate) fn parse_line(
+        &self,
+        line: &Line,
+        scratch: &mut Scratch,
+        batch: &mut Batch,
+    ) -> Option<Result<RowEvent, RowError>> {
+        if line.is_too_long() {
+            return Some(Err(RowError::TooLong));
+        }
+        (!line.bytes.trim_ascii().is_empty()).then(|| self.parse_row(line.bytes, scratch, batch))
+    }
+
+    pub(crate) fn parse_row(
+        &self,
+        line: &[u8],
+        scratch: &mut Scratch,
+        batch: &mut Batch,
+    ) -> Result<RowEvent, RowError> {
+        let mut values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[0]));
+        // Try the fast path for rows with the same layout as earlier ones. It stops at a line feed, which a
+        // message's value may contain.
+        let is_scanned = std::str::from_utf8(line).is_ok_and(|text| {
+            let (length, result) = self.fields[0].extract_first_line(text, &mut scratch.layout, &mut values);
+            result.is_ok() && length == line.len()
+        });
+        let result = if is_scanned {
+            Ok(())
+        } else {
+            self.fields[0].extract(line, &mut values).map_err(RowError::from)
+        };
+        let result = result.and_then(|()| self.build_event(&values, line, scratch, batch));
+        scratch.values[0] = ndjson::recycle_slots(values);
+        result
+    }
+
+    /// Builds the event of a row from its extracted fields.
+    #[inline]
+    fn build_event(
+        &self,
+        values: &[Value],
+        line: &[u8],
+        scratch: &mut Scratch,
+        batch: &mut Batch,
+    ) -> Result<RowEvent, RowError> {
+        let (topic, partition, side) = self.parse_envelope(values, batch)?;
+        let mut event = match side {
+            Side::Left => self.left_event(values, &mut scratch.clock, batch)?,
+            Side::Right => self.parse_joined_row(line, scratch, batch)?,
+        };
+        (event.topic, event.partition) = (topic, partition);
+        Ok(event)
+    }
+
+    /// Parses a row of the joined topic.
+    pub(crate) fn parse_joined_row(
+        &self,
+        line: &[u8],
+        scratch: &mut Scratch,
+        batch: &mut Batch,
+    ) -> Result<RowEvent, RowError> {
+        let mut values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[1]));
+        let result = self.fields[1].extract(line, &mut values).map_err(RowError::from);
+        let result = result.and_then(|()| self.right_event(&values, &mut scratch.clock, batch));
+        scratch.values[1] = ndjson::recycle_slots(values);
+        result
+    }
+
+    /// Builds the event of a joined pair of rows.
+    pub(crate) fn parse_pair(&self, rows: [&[u8]; 2], batch: &mut Batch) -> Result<RowEvent, RowError> {
+        let mut values = [self.fields[0].empty_slots(), self.fields[1].empty_slots()];
+        for ((fields, row), values) in self.fields.iter().zip(rows).zip(&mut values) {
+            fields.extract(row, values)?;
+        }
+        let values = [&values[0][..], &values[1][..]];
+        let key = store_key(&self.keys, values, batch)?;
+        let first_value = self.store_values(values, batch)?;
+        Ok(RowEvent {
+            time_us: 0,
+            key,
+            first_value,
+            dedupe_key: (0, 0),
+            topic: (0, 0),
+            partition: 0,
+            side: Side::Left,
+        })
+    }
+
+    /// Returns the topic, partition and join side of a message envelope. Plain rows have an empty topic.
+    #[inline]
+    fn parse_envelope(&self, values: &[Value], batch: &mut Batch) -> Result<(Span, i32, Side), RowError> {
+        let Some([topic, partition]) = &self.envelope else { return Ok(((0, 0), 0, Side::Left)) };
+        let number = match values[partition.slot] {
+            Value::Number(number) => number.parse().ok(),
+            _ => None,
+        };
+        let number =
+            number.ok_or_else(|| RowError::field(partition, "expected the number of a partition"))?;
+        let name = values[topic.slot]
+            .text()
+            .ok_or_else(|| RowError::field(topic, "expected the name of a topic"))?;
+        let from = batch.text.len();
+        batch.text.push_str(&name);
+        let side = if self.joined_topic.as_deref() == Some(&*name) { Side::Right } else { Side::Left };
+        Ok((batch.span_from(from), number, side))
+    }
+
+    #[inline]
+    fn left_event(
+        &self,
+        values: &[Value],
+        clock: &mut TimestampParser,
+        batch: &mut Batch,
+    ) -> Result<RowEvent, RowError> {
+        let time_us = self.parse_time(&self.time[0], values, clock)?;
+        let is_join = self.joined_topic.is_some();
+        let sides = [values, &[]];
+        let key = store_key(if is_join { &self.join_keys[0] } else { &self.keys }, sides, batch)?;
+        let dedupe_key = store_key(&self.dedupe_key, sides, batch)?;
+        // A joined row is parsed again for each pair; here its values are only validated.
+        let first_value = self.store_values(sides, batch)?;
+        if is_join {
+            store_key(&self.keys, sides, batch)?;
+        }
+        Ok(RowEvent { time_us, key, first_value, dedupe_key, topic: (0, 0), partition: 0, side: Side::Left })
+    }
+
+    fn right_event(
+        &self,
+        values: &[Value],
+        clock: &mut TimestampParser,
+        batch: &mut Batch,
+    ) -> Result<RowEvent, RowError> {
+        let time_us = self.parse_time(&self.time[1], values, clock)?;
+        let sides = [&[], values];
+        let key = store_key(&self.join_keys[1], sides, batch)?;
+        let first_value = self.store_values(sides, batch)?;
+        store_key(&self.keys, sides, batch)?;
+        Ok(RowEvent {
+            time_us,
+            key,
+            first_value,
+            dedupe_key: (0, 0),
+            topic: (0, 0),
+            partition: 0,
+            side: Side::Right,
+        })
+    }
+
+    #[inline]
+    fn parse_time(
+        &self,
+        field: &FieldRef,
+        values: &[Value],
+        clock: &mut TimestampParser,
+    ) -> Result<i64, RowError> {
+        let time = match (values[field.slot], self.unit) {
+            (Value::Text(text), unit) => match text.as_plain_str() {
+                Some(text) => clock.parse(text),
+                None => clock.parse(&text.decode()),
+            }
+            // A numeric timestamp may also be given as a string.
+            .or_else(|| time::parse_number(&text.decode(), unit?))
+            .ok_or_else(|| RowError::field(field, "not a time of RFC 3339 such as 2026-01-31T12:00:00Z"))?,
+            (Value::Number(text), Some(unit)) => {
+                time::parse_number(text, unit).ok_or_else(|| RowError::field(field, "not a time"))?
+            }
+            (Value::Number(_), None) => {
+                return Err(RowError::field(field, "a number, and --time-unit does not say what it counts"));
+            }
+            (other, _) => {
+                return Err(RowError::field(field, format!("expected a time, found {}", other.type_name())));
+            }
+        };
+        if time::is_in_range(time) {
+            Ok(time)
+        } else {
+            Err(RowError::field(field, "not between 1970 and 2199"))
+        }
+    }
+
+    /// Stores a row's input for each aggregate, and returns the index of the first.
+    #[inline]
+    fn store_values(&self, values: [&[Value]; 2], batch: &mut Batch) -> Result<usize, RowError> {
+        let first = batch.values.len();
+        for input in &self.inputs {
+            let stored = match input {
+                AggregateInput::Row => StoredValue::Present,
+                AggregateInput::SameAs(index) => batch.values[first + index],
+                AggregateInput::Number(field) => match field_value(field, values) {
+                    Value::Missing | Value::Null => StoredValue::Missing,
+                    Value::Number(text) => {
+                        let number = text.parse();
+                        let inexact = |error| {
+                            RowError::field(field, event_windows::ParseDecimalError::to_string(&error))
+                        };
+                        batch.numbers.push(number.map_err(inexact)?);
+                        StoredValue::Number(batch.numbers.len() - 1)
+                    }
+                    // Some producers write numbers as strings to preserve their digits.
+                    Value::Text(text) if text.decode().parse::<Decimal>().is_ok() => {
+                        batch.numbers.extend(text.decode().parse::<Decimal>());
+                        StoredValue::Number(batch.numbers.len() - 1)
+                    }
+                    other => {
+                        let reason = format!("expected a number, found {}", other.type_name());
+                        return Err(RowError::field(field, reason));
+                    }
+                },
+                AggregateInput::Any(field) => {
+                    let from = batch.text.len();
+                    match field_value(field, values) {
+                        Value::Missing | Value::Null => {}
+                        Value::Text(text) => match text.as_plain_str() {
+                            Some(_) => batch.text.push_str(text.quoted()),
+                            None => batch.text.push_str(&canonical(&text)),
+                        },
+                        Value::Number(text) | Value::Array(text) | Value::Object(text) => {
+                            batch.text.push_str(text);
+                        }
+                        Value::Bool(flag) => batch.text.push_str(if flag { "true" } else { "false" }),
+                    }
+                    match batch.span_from(from) {
+                        (from, to) if from == to => StoredValue::Missing,
+                        span => StoredValue::Json(span),
+                    }
+                }
+            };
+            batch.values.push(stored);
+        }
+        Ok(first)
+    }
+}
+
+/// Appends the fields' values to the batch as JSON, separated by [`KEY_SEPARATOR`].
+#[inline]
+fn store_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> Result<Span, RowError> {
+    let from = batch.text.len();
+    // Fast path: most keys are a single string without escapes.
+    if let [field] = fields
+        && let Value::Text(text) = field_value(field, values)
+        && text.as_plain_str().is_some()
+    {
+        batch.text.push_str(text.quoted());
+        return Ok(batch.span_from(from));
+    }
+    for (index, field) in fields.iter().enumerate() {
+        if index > 0 {
+            batch.text.push(char::from(KEY_SEPARATOR));
+        }
+        match field_value(field, values) {
+            Value::Missing | Value::Null => batch.text.push_str("null"),
+            Value::Bool(flag) => batch.text.push_str(if flag { "true" } else { "false" }),
+            Value::Number(text) => batch.text.push_str(&values::number::canonical(text)),
+            Value::Text(text) => match text.as_plain_str() {
+                Some(_) => batch.text.push_str(text.quoted()),
+                None => batch.text.push_str(&canonical(&text)),
+            },
+            other @ (Value::Array(_) | Value::Object(_)) => {
+                return Err(RowError::field(field, format!("{} cannot be a key", other.type_name())));
+            }
+        }
+    }
+    Ok(batch.span_from(from))
+}
+
+/// Returns a field's value, or `Missing` if its side of the join is absent.
+#[inline]
+fn field_value<'a>(field: &FieldRef, values: [&[Value<'a>]; 2]) -> Value<'a> {
+    values[field.side].get(field.slot).copied().unwrap_or_default()
+}
+
+/// Returns a JSON string with only the necessary escapes.
+fn canonical(text: &ndjson::RawString) -> String {
+    serde_json::Value::from(text.decode()).to_string()
+}
+
+/// Builds the `--reject` record: the unchanged row and the reason.
+pub(crate) fn reject_record(line: &Line, error: &RowError) -> Reject {
+    let row = Reject::new(line.number, line.bytes, line.length_bytes);
+    match error {
+        RowError::Field { field, reason } => {
+            Reject { field: Some(field.clone()), rule: Some("type".to_owned()), error: reason.clone(), ..row }
+        }
+        RowError::InvalidJson(cause) => Reject { error: cause.to_string(), ..row },
+        RowError::TooLong => Reject { rule: Some("length".to_owned()), error: error.to_string(), ..row },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn field_ref(fields: &mut FieldSelector, path: &str) -> FieldRef {
+        FieldRef { side: 0, slot: fields.select(path).unwrap(), path: path.to_owned() }
+    }
+
+    fn parser(keys: &[&str], numbers: &[&str], other: &[&str]) -> RowParser {
+        let mut fields = FieldSelector::new();
+        let time = field_ref(&mut fields, "ts");
+        let keys = keys.iter().map(|path| field_ref(&mut fields, path)).collect();
+        let mut inputs: Vec<_> =
+            numbers.iter().map(|path| AggregateInput::Number(field_ref(&mut fields, path))).collect();
+        inputs.extend(other.iter().map(|path| AggregateInput::Any(field_ref(&mut fields, path))));
+        RowParser {
+            fields: [fields, FieldSelector::new()],
+            time: [time.clone(), time],
+            unit: None,
+            keys,
+            inputs,
+            dedupe_key: Vec::new(),
+            join_keys: [Vec::new(), Vec::new()],
+            envelope: None,
+            joined_topic: None,
+        }
+    }
+
+    fn parse(parser: &RowParser, row: &str) -> Result<(Batch, RowEvent), RowError> {
+        let mut batch = Batch::default();
+        let row = format!("{{\"ts\":\"2026-01-01T00:00:00Z\",{}", row.strip_prefix('{').unwrap());
+        parser.parse_row(row.as_bytes(), &mut parser.new_scratch(), &mut batch).map(|event| (batch, event))
+    }
+
+    fn key_in(line: &str) -> Result<String, RowError> {
+        let (batch, event) = parse(&parser(&["a", "b"], &[], &[]), line)?;
+        Ok(String::from_utf8(batch.key(&event).to_vec()).unwrap())
+    }
+
+    #[test]
+    fn key_does_not_depend_on_escapes() {
+        let expected = Ok("\"é/\\n\"\u{1e}null".to_owned());
+        assert_eq!(key_in(r#"{"a":"é/\n"}"#), expected);
+        assert_eq!(key_in(r#"{"a":"\u00e9\/\u000a","b":null}"#), expected);
+    }
+
+    #[test]
+    fn rejects_an_array_or_object_as_key() {
+        assert_eq!(key_in(r#"{"a":[1]}"#).unwrap_err().to_string(), "a: a list cannot be a key");
+        assert_eq!(key_in(r#"{"b":{}}"#).unwrap_err().to_string(), "b: an object cannot be a key");
+    }
+
+    #[test]
+    fn rejects_a_non_number_for_a_numeric_aggregate() {
+        let parser = parser(&[], &["n"], &["any"]);
+        let inputs_of = |line: &str| {
+            parse(&parser, line).map(|(batch, event)| {
+                let mut values = Vec::new();
+                batch.values(&event, 2, &mut values);
+                format!("{values:?}")
+            })
+        };
+        assert_eq!(inputs_of(r#"{"n":null}"#).as_deref(), Ok("[Nothing, Nothing]"));
+        assert_eq!(inputs_of(r#"{"n":null,"any":"\u0041"}"#).as_deref(), Ok(r#"[Nothing, Json("\"A\"")]"#));
+        assert_eq!(inputs_of(r#"{"n":"1.0"}"#), inputs_of(r#"{"n":1}"#), "numbers may be strings");
+        assert_eq!(
+            inputs_of(r#"{"n":"x"}"#).unwrap_err().to_string(),
+            "n: expected a number, found a string"
+        );
+        assert!(inputs_of(r#"{"n":1e99}"#).unwrap_err().to_string().contains("more than 24 digits"));
+    }
+}

@@ -1,0 +1,93 @@
+//! Lists the input partitions, and creates the parts topic.
+
+use std::time::{Duration, Instant};
+
+use cli::{Context, Error};
+use kafka::{Cluster, Connection, NewTopic, TopicPartition};
+
+use crate::job::Job;
+use crate::topics::Topics;
+
+/// Returns the partitions of all input topics, ordered by partition number.
+pub(crate) fn list_inputs(cluster: &Cluster, job: &Job, topics: &Topics) -> cli::Result<Vec<TopicPartition>> {
+    let is_join = job.parser.joined_topic.is_some();
+    let mut inputs = Vec::new();
+    for name in topics.from.iter().chain(&job.parser.joined_topic) {
+        inputs.push(cluster.wait_for_topic(name).context(format!("looking for topic {name}"))?);
+    }
+    let max_count = inputs.iter().map(|topic| topic.partitions.len()).max().unwrap_or_default();
+    if is_join && let Some(smaller) = inputs.iter().find(|topic| topic.partitions.len() != max_count) {
+        let reason = format!(
+            "{} has {} partitions, another topic has {max_count}",
+            smaller.name,
+            smaller.partitions.len()
+        );
+        return Err(
+            Error::invalid("joining topics", reason).hint("joined topics need the same number of partitions")
+        );
+    }
+    let mut partitions = Vec::new();
+    for number in 0..i32::try_from(max_count).unwrap_or(i32::MAX) {
+        let with_partition =
+            inputs.iter().filter(|topic| topic.partitions.iter().any(|partition| partition.id == number));
+        partitions.extend(with_partition.map(|topic| TopicPartition::new(&topic.name, number)));
+    }
+    Ok(partitions)
+}
+
+/// Creates the parts topic if it is missing, and returns its partition count.
+pub(crate) fn ensure_parts_topic(
+    connection: &Connection,
+    cluster: &Cluster,
+    name: &str,
+    inputs: &[TopicPartition],
+) -> cli::Result<i32> {
+    // Metadata about a new topic and its leaders reaches the brokers one after the other.
+    let count = |topic: &kafka::Topic| {
+        let has_leaders = !topic.partitions.is_empty()
+            && topic.partitions.iter().all(|partition| partition.leader.is_some());
+        has_leaders.then(|| i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
+    };
+    let missing = match cluster.topic(name) {
+        Ok(_) => false,
+        Err(kafka::Error::NoSuchTopic(_)) => true,
+        Err(error) => return Err(error).context(format!("looking for topic {name}")),
+    };
+    if missing {
+        create_parts_topic(connection, cluster, name, inputs)?;
+    }
+    let deadline = Instant::now() + connection.request_timeout();
+    loop {
+        let result = cluster.topic(name);
+        match result.as_ref().ok().and_then(count) {
+            Some(count) => return Ok(count),
+            None if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(50)),
+            None => {
+                let error = result.err().unwrap_or(kafka::Error::NoLeader("it has no leader".to_owned()));
+                return Err(error).context(format!("looking for topic {name}"));
+            }
+        }
+    }
+}
+
+fn create_parts_topic(
+    connection: &Connection,
+    cluster: &Cluster,
+    name: &str,
+    inputs: &[TopicPartition],
+) -> cli::Result<()> {
+    let template =
+        cluster.wait_for_topic(&inputs[0].topic).context(format!("looking for topic {}", inputs[0].topic))?;
+    let replicas = template.partitions.first().map_or(1, |partition| partition.replicas.len());
+    let config = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+    let topic = NewTopic {
+        name: name.to_owned(),
+        partitions: u32::try_from(template.partitions.len()).unwrap_or(u32::MAX),
+        replicas: u16::try_from(replicas).unwrap_or(1),
+        config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().collect(),
+    };
+    match connection.admin().context("asking the brokers")?.create(&topic) {
+        Ok(()) | Err(kafka::Error::TopicExists(_)) => Ok(()),
+        Err(error) => Err(error).context(format!("creating topic {name}")),
+    }
+}

@@ -1,0 +1,135 @@
+//! A worker pool that runs tasks in parallel and returns their results in submission order.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+
+/// A queue of numbered tasks, and their results.
+pub(crate) struct WorkerPool<T, R> {
+    state: Mutex<State<T, R>>,
+    changed: Condvar,
+}
+
+struct State<T, R> {
+    queue: VecDeque<(u64, T)>,
+    results: BTreeMap<u64, R>,
+    submitted: u64,
+    collected: u64,
+    is_shut_down: bool,
+}
+
+impl<T, R> WorkerPool<T, R> {
+    pub(crate) fn new() -> Self {
+        let state = State {
+            queue: VecDeque::new(),
+            results: BTreeMap::new(),
+            submitted: 0,
+            collected: 0,
+            is_shut_down: false,
+        };
+        Self { state: Mutex::new(state), changed: Condvar::new() }
+    }
+
+    /// Queues a task.
+    pub(crate) fn submit(&self, task: T) {
+        let mut state = self.state();
+        let number = state.submitted;
+        state.submitted += 1;
+        state.queue.push_back((number, task));
+        self.changed.notify_all();
+    }
+
+    /// Returns the number of submitted tasks whose results have not been collected.
+    pub(crate) fn in_flight(&self) -> u64 {
+        let state = self.state();
+        state.submitted - state.collected
+    }
+
+    /// Returns the next result in submission order, if it is ready.
+    pub(crate) fn try_collect(&self) -> Option<R> {
+        let mut state = self.state();
+        let number = state.collected;
+        let result = state.results.remove(&number)?;
+        state.collected += 1;
+        Some(result)
+    }
+
+    /// Runs one queued task on the calling thread. If none is queued, waits until the next result is ready.
+    pub(crate) fn run_one_or_wait(&self, work: &impl Fn(T) -> R) {
+        let mut state = self.state();
+        if let Some((number, task)) = state.queue.pop_front() {
+            drop(state);
+            self.store_result(number, work(task));
+        } else {
+            let should_wait = |state: &mut State<T, R>| {
+                state.collected < state.submitted
+                    && !state.results.contains_key(&state.collected)
+                    && state.queue.is_empty()
+            };
+            drop(self.changed.wait_while(state, should_wait));
+        }
+    }
+
+    /// Runs tasks on the calling thread until the pool shuts down.
+    pub(crate) fn run_worker(&self, work: &impl Fn(T) -> R) {
+        loop {
+            let state = self.state();
+            let should_wait = |state: &mut State<T, R>| state.queue.is_empty() && !state.is_shut_down;
+            let mut state =
+                self.changed.wait_while(state, should_wait).unwrap_or_else(PoisonError::into_inner);
+            let Some((number, task)) = state.queue.pop_front() else { return };
+            drop(state);
+            self.store_result(number, work(task));
+        }
+    }
+
+    fn store_result(&self, number: u64, result: R) {
+        self.state().results.insert(number, result);
+        self.changed.notify_all();
+    }
+
+    fn state(&self) -> MutexGuard<'_, State<T, R>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Shuts the pool down when dropped, including on an error or a panic.
+pub(crate) struct ShutdownGuard<'a, T, R>(pub(crate) &'a WorkerPool<T, R>);
+
+impl<T, R> Drop for ShutdownGuard<'_, T, R> {
+    fn drop(&mut self) {
+        let mut state = self.0.state();
+        state.is_shut_down = true;
+        state.queue.clear();
+        self.0.changed.notify_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::thread;
+
+    #[test]
+    fn returns_results_in_submission_order() {
+        let pool = WorkerPool::new();
+        // Odd tasks take longer.
+        let work = |number: u64| {
+            (0..number % 2 * 1000).for_each(|_| thread::yield_now());
+            number * 2
+        };
+        let results = thread::scope(|scope| {
+            let _guard = ShutdownGuard(&pool);
+            (0..3).for_each(|_| drop(scope.spawn(|| pool.run_worker(&work))));
+            (0..100).for_each(|number| pool.submit(number));
+            let mut results = Vec::new();
+            while pool.in_flight() > 0 {
+                match pool.try_collect() {
+                    Some(result) => results.push(result),
+                    None => pool.run_one_or_wait(&work),
+                }
+            }
+            results
+        });
+        assert_eq!(results, (0..100).map(|number| number * 2).collect::<Vec<_>>());
+    }
+}
