@@ -1,12 +1,14 @@
-//! What every ledger has in common, whatever the warehouse.
+//! The format version of the ledger table, which is shared by all warehouses.
 
 use cli::Error;
 
-/// The newest form of a line, in its column `version`; ledgers of the first release lack it.
-pub(crate) const VERSION: u64 = 1;
+/// The newest supported value of a ledger row's `version` column. Ledgers of the first release lack that
+/// column.
+pub(crate) const LEDGER_VERSION: u64 = 1;
 
-/// A line of a form that came after us.
-pub(crate) fn newer(version: u64) -> Error {
-    let why = format!("written by a newer release (version {version}; this one supports up to {VERSION})");
-    Error::invalid("reading the ledger", why).hint("use the newer release")
+/// Builds the error for a ledger row that a newer release wrote.
+pub(crate) fn unsupported_version(version: u64) -> Error {
+    let reason =
+        format!("written by a newer release (version {version}; this one supports up to {LEDGER_VERSION})");
+    Error::invalid("reading the ledger", reason).hint("use the newer release")
 }

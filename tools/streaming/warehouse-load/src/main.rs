@@ -88,9 +88,13 @@
 //! or one of `auth`, `no_such_table`, `no_such_column`, `schema_changed`, `load_changed`, `load_errors`; 3
 //! interrupted, or the database is unavailable (`network`, `throttled`, `locked`, `deadline`): try again.
 
-mod job;
+// `config::LoadConfig` merges the arguments with the pipeline document. `postgres` validates rows and sends
+// them with COPY; `redshift` has the cluster copy a lake's files from S3. Both record each load in a ledger
+// table in the same transaction, so that a repeated load is skipped. `lake_source` is their shared access to
+// a lake's commits.
+mod config;
+mod lake_source;
 mod ledger;
-mod of_lake;
 mod postgres;
 mod redshift;
 
@@ -104,24 +108,24 @@ use pipeline::{SecretRef, Span};
 use process::StopSignal;
 use streaming_records::Load;
 
-use crate::job::{Job, Warehouse};
+use crate::config::{LoadConfig, Warehouse};
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb,
+    command: Command,
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum Command {
     /// Check all rows, and show what would change
-    Plan(Asked),
+    Plan(LoadArgs),
     /// Load the rows
-    Apply(Asked),
+    Apply(LoadArgs),
 }
 
 #[derive(clap::Args)]
-struct Asked {
+struct LoadArgs {
     /// URL of the database, such as `postgres://app@db/shop`, or `env:NAME` or `file:PATH` that contains it
     #[arg(long, value_name = "URL", required_unless_present = "pipeline")]
     url: Option<String>,
@@ -160,13 +164,13 @@ struct Asked {
     #[arg(long, value_name = "NAME", requires = "lake")]
     topic: Option<String>,
     /// Name of this load [default: the batch, or the SHA-256 of the rows]
-    #[arg(long, value_name = "ID", value_parser = load_id, conflicts_with = "lake")]
+    #[arg(long, value_name = "ID", value_parser = parse_load_id, conflicts_with = "lake")]
     load_id: Option<String>,
     /// Ledger table, in the schema of the target table
     #[arg(long, value_name = "NAME", default_value = "bareplane_loads")]
     ledger: String,
     #[command(flatten)]
-    aside: cli::RejectArgs,
+    reject_args: cli::RejectArgs,
     /// Time limit
     #[arg(long, value_name = "TIME")]
     timeout: Option<Span>,
@@ -184,9 +188,10 @@ enum Mode {
     Merge,
 }
 
-fn load_id(text: &str) -> Result<String, String> {
-    let fine = (1..=200).contains(&text.len()) && !text.chars().any(char::is_control);
-    fine.then(|| text.to_owned())
+fn parse_load_id(text: &str) -> Result<String, String> {
+    let is_valid = (1..=200).contains(&text.len()) && !text.chars().any(char::is_control);
+    is_valid
+        .then(|| text.to_owned())
         .ok_or_else(|| "a name is 1 to 200 characters, none of them control".to_owned())
 }
 
@@ -195,32 +200,40 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (asked, applies) = match &args.verb {
-        Verb::Plan(asked) => (asked, false),
-        Verb::Apply(asked) => (asked, true),
+    let (load_args, should_apply) = match &args.command {
+        Command::Plan(load_args) => (load_args, false),
+        Command::Apply(load_args) => (load_args, true),
     };
-    let job = Job::of(asked)?;
-    let limit = asked.timeout.map(|limit| Instant::now() + Duration::from(limit));
+    let config = LoadConfig::from_args(load_args)?;
+    let deadline = load_args.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
     let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).context("catching signals")?,
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
     let mut load = Load::default();
-    let went = match &job.warehouse {
-        Warehouse::Postgres { url, password } => {
-            postgres::load(&job, (url, password.as_deref()), asked, applies, &stop, out, &mut load)
+    let result = match &config.warehouse {
+        Warehouse::Postgres { url, password } => postgres::load(
+            &config,
+            (url, password.as_deref()),
+            load_args,
+            should_apply,
+            &stop,
+            out,
+            &mut load,
+        ),
+        Warehouse::Redshift(endpoint) => {
+            redshift::load(&config, endpoint, load_args, should_apply, &stop, out, &mut load)
         }
-        Warehouse::Redshift(place) => redshift::load(&job, place, asked, applies, &stop, out, &mut load),
     };
-    say(&load);
-    let told = asked.metrics.write(&metrics(&load));
-    went.and_then(|answer| told.map(|()| answer))
+    log_counts(&load);
+    let reported = load_args.metrics.write(&metrics(&load));
+    result.and_then(|answer| reported.map(|()| answer))
 }
 
-fn say(load: &Load) {
+fn log_counts(load: &Load) {
     let Load { rows, inserted, updated, unchanged, superseded, rejected, already, .. } = load;
-    let before = if *already { " (before)" } else { "" };
+    let suffix = if *already { " (before)" } else { "" };
     cli::verbose(format!(
-        "{rows} in = {inserted} inserted + {updated} updated + {unchanged} unchanged + {superseded} superseded + {rejected} rejected{before}"
+        "{rows} in = {inserted} inserted + {updated} updated + {unchanged} unchanged + {superseded} superseded + {rejected} rejected{suffix}"
     ));
 }
 

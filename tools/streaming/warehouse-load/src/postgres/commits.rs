@@ -1,4 +1,4 @@
-//! Loads of what a lake has committed.
+//! Loads the commits of a lake into `PostgreSQL`, each as a separate load.
 
 use std::collections::BTreeSet;
 
@@ -8,51 +8,53 @@ use ndjson::Line;
 use sha2::{Digest, Sha256};
 use streaming_records::Load;
 
-use super::loader::{Loader, Name};
-use crate::of_lake::{add, id, require_same, topic_of};
+use super::loader::{LoadIdentity, Loader};
+use crate::lake_source::{add_counts, commit_load_id, require_same_rows, select_topic};
 
-/// Loads every commit of a topic that was not loaded yet, in their order.
+/// Loads, in order, every commit of a topic that is not in the ledger yet.
 pub(crate) fn load(
     mut loader: Loader,
     lake: &Lake,
     url: &str,
     topic: Option<&str>,
-    applies: bool,
+    should_apply: bool,
     out: &mut Out,
-    all: &mut Load,
+    total: &mut Load,
 ) -> cli::Result {
-    let doing = format!("reading the lake {url}");
-    let topic = topic_of(lake, topic, &doing)?;
+    let context = format!("reading the lake {url}");
+    let topic = select_topic(lake, topic, &context)?;
     let mut answer = Answer::Yes;
-    all.already = true;
-    let mut sources = BTreeSet::new();
+    total.already = true;
+    let mut compared_sources = BTreeSet::new();
     for commit in lake.entries() {
-        let commit = commit.context(&doing)?;
+        let commit = commit.context(&context)?;
         if commit.topic != topic {
             continue;
         }
-        let name = Name { source: url.to_owned(), id: Some(id(&commit)) };
-        if let Some(known) = loader.recorded(name.id.as_deref().unwrap_or_default())? {
-            // One commit tells lakes apart. A bucket is not read again while its URL stays.
-            let is_compared =
-                (known.source != url || !url.starts_with("s3://")) && sources.insert(known.source.clone());
-            let sha256 = is_compared.then(|| sha256(lake, &commit)).flatten();
-            require_same(&commit, sha256.as_deref(), &known, &doing)?;
-            add(all, &known);
+        let identity = LoadIdentity { source: url.to_owned(), id: Some(commit_load_id(&commit)) };
+        if let Some(recorded) = loader.read_ledger_entry(identity.id.as_deref().unwrap_or_default())? {
+            // Hashing one commit per source is enough to tell lakes apart. An S3 lake is not read again while
+            // its URL is unchanged.
+            let should_compare = (recorded.source != url || !url.starts_with("s3://"))
+                && compared_sources.insert(recorded.source.clone());
+            let sha256 = should_compare.then(|| commit_sha256(lake, &commit)).flatten();
+            require_same_rows(&commit, sha256.as_deref(), &recorded, &context)?;
+            add_counts(total, &recorded);
             continue;
         }
-        let mut feed = |take: &mut dyn FnMut(&Line) -> cli::Result<()>| rows(lake, &commit, &doing, take);
-        if applies {
-            let (went, load) = loader.apply(&name, &mut feed)?;
-            add(all, &load);
-            if went == Answer::No {
-                return Ok(went);
+        let mut read_rows =
+            |on_line: &mut dyn FnMut(&Line) -> cli::Result<()>| read_commit(lake, &commit, &context, on_line);
+        if should_apply {
+            let (outcome, load) = loader.apply(&identity, &mut read_rows)?;
+            add_counts(total, &load);
+            if outcome == Answer::No {
+                return Ok(outcome);
             }
             out.emit(&load)?;
             out.flush()?;
         } else {
-            let plan = loader.plan(&name, &mut feed)?;
-            add(all, &Load { rows: plan.rows, rejected: plan.rejected, ..Load::default() });
+            let plan = loader.plan(&identity, &mut read_rows)?;
+            add_counts(total, &Load { rows: plan.rows, rejected: plan.rejected, ..Load::default() });
             out.emit(&plan)?;
             answer = Answer::No;
         }
@@ -60,8 +62,8 @@ pub(crate) fn load(
     Ok(answer)
 }
 
-/// Returns the hash under which `rows` loads a commit; `None` if its files have expired.
-fn sha256(lake: &Lake, commit: &Commit) -> Option<String> {
+/// Returns the hash that `read_commit` computes for a commit; `None` if its files have expired.
+fn commit_sha256(lake: &Lake, commit: &Commit) -> Option<String> {
     let mut hash = Sha256::new();
     for file in &commit.files {
         hash.update(lake.read(&commit.topic, file).ok()?.sha256());
@@ -69,25 +71,26 @@ fn sha256(lake: &Lake, commit: &Commit) -> Option<String> {
     Some(data_encoding::HEXLOWER.encode(&hash.finalize()))
 }
 
-/// The rows of a commit's files, counted against what it says of them.
-fn rows(
+/// Passes each row of a commit's files to `on_line`, and checks the row count of each file. Returns the
+/// commit's hash.
+fn read_commit(
     lake: &Lake,
     commit: &Commit,
-    doing: &str,
-    take: &mut dyn FnMut(&Line) -> cli::Result<()>,
+    context: &str,
+    on_line: &mut dyn FnMut(&Line) -> cli::Result<()>,
 ) -> cli::Result<String> {
     let (mut hash, mut line, mut number) = (Sha256::new(), Vec::new(), 0);
     for file in &commit.files {
-        let mut rows = lake.read(&commit.topic, file).context(doing)?;
+        let mut rows = lake.read(&commit.topic, file).context(context)?;
         hash.update(rows.sha256());
-        let before = number;
-        while rows.read_row(&mut line).context(doing)? {
+        let rows_before = number;
+        while rows.read_row(&mut line).context(context)? {
             number += 1;
-            take(&Line { bytes: &line, number, offset: 0, length_bytes: line.len() as u64 })?;
+            on_line(&Line { bytes: &line, number, offset: 0, length_bytes: line.len() as u64 })?;
         }
-        if number - before != file.rows {
-            let why = format!("{} has {} rows, and not {}", file.file, number - before, file.rows);
-            return Err(Error::invalid(doing, why));
+        if number - rows_before != file.rows {
+            let reason = format!("{} has {} rows, and not {}", file.file, number - rows_before, file.rows);
+            return Err(Error::invalid(context, reason));
         }
     }
     Ok(data_encoding::HEXLOWER.encode(&hash.finalize()))

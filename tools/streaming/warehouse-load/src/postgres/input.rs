@@ -1,4 +1,4 @@
-//! The rows of an input, and what it is called by its content.
+//! Reads rows from a file or standard input, and derives a load ID from their SHA-256.
 
 use std::io::Read;
 
@@ -6,58 +6,64 @@ use cli::{Context, Error};
 use ndjson::{Line, LineReader};
 use sha2::{Digest, Sha256};
 
-/// The longest row: 16 MiB.
-const LINE_BYTES: usize = 16 << 20;
+/// The maximum length of an input line.
+const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// A load that goes by its content.
-pub(crate) fn by_content(sha256: &str) -> String {
+/// Returns the ID of a load that is identified by the hash of its content.
+pub(crate) fn content_load_id(sha256: &str) -> String {
     format!("sha256:{sha256}")
 }
 
-/// Rows of an input, one JSON object a line; empty lines are passed over.
-pub(crate) fn lines(
+/// Passes each non-blank line to `on_line`. Returns the SHA-256 of the entire input.
+pub(crate) fn read_lines(
     input: impl Read,
-    doing: &str,
-    take: &mut dyn FnMut(&Line) -> cli::Result<()>,
+    context: &str,
+    on_line: &mut dyn FnMut(&Line) -> cli::Result<()>,
 ) -> cli::Result<String> {
-    let mut lines = LineReader::new(Hashed { input, hash: Sha256::new() }, LINE_BYTES);
+    let mut lines = LineReader::new(HashingReader { input, hash: Sha256::new() }, MAX_LINE_BYTES);
     loop {
         while let Some(line) = lines.next_line() {
             if !line.bytes.trim_ascii().is_empty() {
-                take(&line)?;
+                on_line(&line)?;
             }
         }
-        if !lines.fill().context(doing)? {
+        if !lines.fill().context(context)? {
             break;
         }
     }
     if let Some(line) = lines.unterminated_line()
         && !line.bytes.trim_ascii().is_empty()
     {
-        take(&line)?;
+        on_line(&line)?;
     }
     Ok(data_encoding::HEXLOWER.encode(&lines.input().hash.finalize_reset()))
 }
 
-/// The SHA-256 of what was read, if it is that of before: a load goes by it, and the rows that came
-/// meanwhile would be loaded again.
-pub(crate) fn unchanged(before: Option<&str>, now: String, doing: &str) -> cli::Result<String> {
-    match before {
-        Some(before) if before != now => Err(Error::unavailable(doing, "it changed while it was read")),
-        _ => Ok(now),
+/// Returns `actual`, or fails if it differs from the hash that was computed before the load. That hash is the
+/// load's ID, so rows that were appended since then would be loaded a second time.
+pub(crate) fn require_unchanged(
+    expected: Option<&str>,
+    actual: String,
+    context: &str,
+) -> cli::Result<String> {
+    match expected {
+        Some(expected) if expected != actual => {
+            Err(Error::unavailable(context, "it changed while it was read"))
+        }
+        _ => Ok(actual),
     }
 }
 
-/// Knows what was read.
-struct Hashed<R> {
+/// A reader that hashes all bytes that pass through it.
+struct HashingReader<R> {
     input: R,
     hash: Sha256,
 }
 
-impl<R: Read> Read for Hashed<R> {
-    fn read(&mut self, room: &mut [u8]) -> std::io::Result<usize> {
-        let read = self.input.read(room)?;
-        self.hash.update(&room[..read]);
+impl<R: Read> Read for HashingReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        let read = self.input.read(buffer)?;
+        self.hash.update(&buffer[..read]);
         Ok(read)
     }
 }
@@ -67,20 +73,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn empty_lines_are_no_rows_and_every_byte_is_hashed() {
-        let (mut seen, text) = (Vec::new(), b"{}\n\n{\"a\":1}");
-        let hashed = lines(&text[..], "reading", &mut |line| {
-            seen.push((line.number, line.bytes.to_vec()));
+    fn skips_empty_lines_but_hashes_every_byte() {
+        let (mut received, text) = (Vec::new(), b"{}\n\n{\"a\":1}");
+        let sha256 = read_lines(&text[..], "reading", &mut |line| {
+            received.push((line.number, line.bytes.to_vec()));
             Ok(())
         });
-        assert_eq!(seen, [(1, b"{}".to_vec()), (3, b"{\"a\":1}".to_vec())]);
-        assert_eq!(hashed.unwrap(), files::sha256_hex(text));
+        assert_eq!(received, [(1, b"{}".to_vec()), (3, b"{\"a\":1}".to_vec())]);
+        assert_eq!(sha256.unwrap(), files::sha256_hex(text));
     }
 
     #[test]
-    fn an_input_that_grows_while_it_is_read_is_not_loaded_under_its_old_name() {
-        assert!(unchanged(None, "b".to_owned(), "reading").is_ok());
-        assert!(unchanged(Some("b"), "b".to_owned(), "reading").is_ok());
-        assert_eq!(unchanged(Some("a"), "b".to_owned(), "reading").unwrap_err().status(), 3);
+    fn fails_if_the_input_changes_while_it_is_read() {
+        assert!(require_unchanged(None, "b".to_owned(), "reading").is_ok());
+        assert!(require_unchanged(Some("b"), "b".to_owned(), "reading").is_ok());
+        assert_eq!(require_unchanged(Some("a"), "b".to_owned(), "reading").unwrap_err().status(), 3);
     }
 }

@@ -1,4 +1,4 @@
-//! One load: rows read, checked, copied and noted, in one transaction.
+//! Runs one load in one transaction: copies the rows, merges them, verifies the counts and writes the ledger.
 
 use cli::{Answer, Context, Error, RejectArgs, RejectWriter};
 use database::load::{Session, Target};
@@ -7,110 +7,120 @@ use process::StopSignal;
 use records::RowError;
 use streaming_records::{Load, LoadPlan};
 
-use super::input::by_content;
-use super::loading::{Done, Loading};
-use super::row::NO_NULLS;
-use super::sql::Sql;
-use crate::ledger::{VERSION, newer};
+use super::copier::{CopySummary, RowCopier};
+use super::input::content_load_id;
+use super::row::NOT_NULL_MESSAGE;
+use super::sql::Statements;
+use crate::ledger::{LEDGER_VERSION, unsupported_version};
 
-/// How a load is called, and where its rows come from.
+/// The ID of a load and the source of its rows.
 #[derive(Clone, Debug)]
-pub(crate) struct Name {
+pub(crate) struct LoadIdentity {
     pub(crate) source: String,
-    /// What tells it from others; none if its content does.
+    /// The load ID; `None` if it is derived from the content once that has been read.
     pub(crate) id: Option<String>,
 }
 
-/// What every load of a run is made with.
+/// The connection and settings that all loads of a run share.
 pub(crate) struct Loader<'a> {
     pub(crate) session: Session,
     pub(crate) target: Target,
     pub(crate) key: &'a [String],
     pub(crate) ledger: &'a str,
     pub(crate) rejects: Option<RejectWriter>,
-    pub(crate) aside: &'a RejectArgs,
+    pub(crate) reject_args: &'a RejectArgs,
     pub(crate) stop: &'a StopSignal,
 }
 
-/// The database's own words.
-pub(crate) fn told<T>(doing: &str, result: database::Result<T>) -> cli::Result<T> {
+/// Converts a database error, adding the context and keeping the server's hint.
+pub(crate) fn with_db_context<T>(context: &str, result: database::Result<T>) -> cli::Result<T> {
     let hint = result.as_ref().err().and_then(|error| error.hint.clone());
-    result.context(doing).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
+    result.context(context).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
 }
 
-/// Hands rows out, one after the other, and tells what they were made of: a SHA-256.
-pub(crate) type Feed<'f> = dyn FnMut(&mut dyn FnMut(&Line) -> cli::Result<()>) -> cli::Result<String> + 'f;
+/// A function that passes each row of a source to a callback, and returns the source's SHA-256.
+pub(crate) type ReadRows<'f> =
+    dyn FnMut(&mut dyn FnMut(&Line) -> cli::Result<()>) -> cli::Result<String> + 'f;
 
 impl Loader<'_> {
-    /// Whether the key is one, and the database keeps it unique.
-    pub(crate) fn check(&self) -> cli::Result<()> {
-        let doing = format!("looking at {}", self.name());
+    /// Checks that the key columns exist and have a unique index.
+    pub(crate) fn check_key(&self) -> cli::Result<()> {
+        let context = format!("looking at {}", self.table_name());
         for name in self.key {
             if !self.target.columns.iter().any(|column| column.name == *name) {
-                let there: Vec<_> = self.target.columns.iter().map(|column| &*column.name).collect();
-                return Err(Error::invalid(doing, format!("no_such_column: there is no column `{name}`"))
-                    .hint(format!("there are: {}", there.join(", "))));
+                let available: Vec<_> = self.target.columns.iter().map(|column| &*column.name).collect();
+                return Err(Error::invalid(context, format!("no_such_column: there is no column `{name}`"))
+                    .hint(format!("there are: {}", available.join(", "))));
             }
         }
         if !self.key.is_empty()
-            && told(&doing, self.session.query(&self.sql(Vec::new()).unique()))?.is_empty()
+            && with_db_context(&context, self.session.query(&self.sql(Vec::new()).select_unique_index()))?
+                .is_empty()
         {
             let key = self.key.join(", ");
             return Err(Error::invalid(
-                doing,
+                context,
                 format!("no unique index on ({key}): rows could be duplicated"),
             )
-            .hint(format!("CREATE UNIQUE INDEX ON {} ({key})", self.name())));
+            .hint(format!("CREATE UNIQUE INDEX ON {} ({key})", self.table_name())));
         }
         Ok(())
     }
 
-    pub(crate) fn name(&self) -> String {
+    pub(crate) fn table_name(&self) -> String {
         format!("{}.{}", self.target.schema, self.target.table)
     }
 
-    fn sql(&self, columns: Vec<database::load::Column>) -> Sql {
-        Sql::new(&self.target, self.ledger, columns, self.key)
+    fn sql(&self, columns: Vec<database::load::Column>) -> Statements {
+        Statements::new(&self.target, self.ledger, columns, self.key)
     }
 
     fn ledger_columns(&self) -> cli::Result<Vec<String>> {
-        let there = told("reading the ledger", self.session.query(&self.sql(Vec::new()).ledger_columns()))?;
-        Ok(there.into_iter().filter_map(|mut row| row.pop().flatten()).collect())
+        let rows = with_db_context(
+            "reading the ledger",
+            self.session.query(&self.sql(Vec::new()).select_ledger_columns()),
+        )?;
+        Ok(rows.into_iter().filter_map(|mut row| row.pop().flatten()).collect())
     }
 
-    /// A ledger of an earlier release gains the columns it lacks. Somebody may be at work with it, or
-    /// it is another's to alter: then it stays as it is for now, and their defaults are all it misses.
-    pub(crate) fn grow_ledger(&self) -> cli::Result<()> {
-        let there = self.ledger_columns()?;
-        let Some(grow) = self.sql(Vec::new()).grow_ledger(&there).filter(|_| !there.is_empty()) else {
+    /// Adds the missing columns to a ledger of an earlier release. If the ledger is locked or belongs to
+    /// another user, it is left unchanged. That is safe, because the missing columns would hold only their
+    /// defaults.
+    pub(crate) fn upgrade_ledger(&self) -> cli::Result<()> {
+        let existing = self.ledger_columns()?;
+        let Some(alter) = self.sql(Vec::new()).upgrade_ledger(&existing).filter(|_| !existing.is_empty())
+        else {
             return Ok(());
         };
-        let doing = "upgrading the ledger";
-        self.run(doing, "BEGIN")?;
-        let grown = self.run(doing, "SET LOCAL lock_timeout = '1s'").and_then(|_| self.run(doing, &grow));
-        self.run(doing, if grown.is_ok() { "COMMIT" } else { "ROLLBACK" })?;
+        let context = "upgrading the ledger";
+        self.execute(context, "BEGIN")?;
+        let result = self
+            .execute(context, "SET LOCAL lock_timeout = '1s'")
+            .and_then(|_| self.execute(context, &alter));
+        self.execute(context, if result.is_ok() { "COMMIT" } else { "ROLLBACK" })?;
         Ok(())
     }
 
-    /// The load under that name, if it was made.
-    pub(crate) fn known(&self, source: &str, id: &str) -> cli::Result<Option<Load>> {
-        Ok(self.recorded(id)?.map(|load| Load { source: source.to_owned(), ..load }))
+    /// Looks up a load in the ledger, and returns it with `source` as its source.
+    pub(crate) fn find_load(&self, source: &str, id: &str) -> cli::Result<Option<Load>> {
+        Ok(self.read_ledger_entry(id)?.map(|load| Load { source: source.to_owned(), ..load }))
     }
 
-    /// The same with the source that the ledger has.
-    pub(crate) fn recorded(&self, id: &str) -> cli::Result<Option<Load>> {
-        let doing = "reading the ledger";
+    /// Looks up a load in the ledger, and returns it with the source that was recorded.
+    pub(crate) fn read_ledger_entry(&self, id: &str) -> cli::Result<Option<Load>> {
+        let context = "reading the ledger";
         if self.ledger_columns()?.is_empty() {
             return Ok(None);
         }
-        let found = told(doing, self.session.query(&self.sql(Vec::new()).known(id)))?;
-        let Some(row) = found.first() else { return Ok(None) };
-        let count = |at: usize| row[at].as_ref().and_then(|text| text.parse().ok()).unwrap_or_default();
-        if count(7) > VERSION {
-            return Err(newer(count(7)));
+        let rows =
+            with_db_context(context, self.session.query(&self.sql(Vec::new()).select_ledger_entry(id)))?;
+        let Some(row) = rows.first() else { return Ok(None) };
+        let count = |index: usize| row[index].as_ref().and_then(|text| text.parse().ok()).unwrap_or_default();
+        if count(7) > LEDGER_VERSION {
+            return Err(unsupported_version(count(7)));
         }
         Ok(Some(Load {
-            target: self.name(),
+            target: self.table_name(),
             load_id: id.to_owned(),
             source: row[8].clone().unwrap_or_default(),
             sha256: row[0].clone().unwrap_or_default(),
@@ -125,49 +135,58 @@ impl Loader<'_> {
         }))
     }
 
-    /// Reads all rows and tells what a load of them would be; touches nothing.
-    pub(crate) fn plan(&mut self, name: &Name, feed: &mut Feed) -> cli::Result<LoadPlan> {
-        let mut load = Loading::new(self, name, false);
-        let sha256 = feed(&mut |line| load.take(line))?;
-        let (rows, rejected) = (load.rows, load.rejected);
-        let sql = load.settled().map(|sql| sql.all(load.staged)).unwrap_or_default();
+    /// Reads and validates all rows, and returns the plan of their load. Changes nothing.
+    pub(crate) fn plan(
+        &mut self,
+        identity: &LoadIdentity,
+        read_rows: &mut ReadRows,
+    ) -> cli::Result<LoadPlan> {
+        let mut copier = RowCopier::new(self, identity, false);
+        let sha256 = read_rows(&mut |line| copier.push_line(line))?;
+        let (rows, rejected) = (copier.rows, copier.rejected);
+        let sql = copier.take_statements().map(|sql| sql.plan(copier.is_staged)).unwrap_or_default();
         Ok(LoadPlan {
-            target: self.name(),
-            load_id: name.id.clone().unwrap_or_else(|| by_content(&sha256)),
-            source: name.source.clone(),
+            target: self.table_name(),
+            load_id: identity.id.clone().unwrap_or_else(|| content_load_id(&sha256)),
+            source: identity.source.clone(),
             rows,
             rejected,
             sql,
         })
     }
 
-    /// Makes a load; `No` if it was not to be made after all.
-    pub(crate) fn apply(&mut self, name: &Name, feed: &mut Feed) -> cli::Result<(Answer, Load)> {
-        let doing = format!("loading {} into {}", name.source, self.name());
-        let plain = self.sql(Vec::new());
-        self.run(&doing, "BEGIN")?;
-        self.run(&doing, &plain.alone())?;
-        if let Some(id) = &name.id
-            && let Some(known) = self.known(&name.source, id)?
+    /// Runs a load. Returns `Answer::No` if it was rolled back, because counts differ or too many rows were
+    /// rejected.
+    pub(crate) fn apply(
+        &mut self,
+        identity: &LoadIdentity,
+        read_rows: &mut ReadRows,
+    ) -> cli::Result<(Answer, Load)> {
+        let context = format!("loading {} into {}", identity.source, self.table_name());
+        let ledger_sql = self.sql(Vec::new());
+        self.execute(&context, "BEGIN")?;
+        self.execute(&context, &ledger_sql.lock_table())?;
+        if let Some(id) = &identity.id
+            && let Some(recorded) = self.find_load(&identity.source, id)?
         {
-            self.run(&doing, "ROLLBACK")?;
-            return Ok((Answer::Yes, known));
+            self.execute(&context, "ROLLBACK")?;
+            return Ok((Answer::Yes, recorded));
         }
-        let mut loading = Loading::new(self, name, true);
-        let sha256 = feed(&mut |line| loading.take(line))?;
-        let done = loading.finish()?;
-        let id = name.id.clone().unwrap_or_else(|| by_content(&sha256));
-        let Done { sql, staged, rows, sent, copied, rejected, computed } = done;
-        if name.id.is_none()
-            && let Some(known) = self.known(&name.source, &id)?
+        let mut copier = RowCopier::new(self, identity, true);
+        let sha256 = read_rows(&mut |line| copier.push_line(line))?;
+        let summary = copier.finish()?;
+        let id = identity.id.clone().unwrap_or_else(|| content_load_id(&sha256));
+        let CopySummary { sql, is_staged, rows, sent, copied, rejected, computed } = summary;
+        if identity.id.is_none()
+            && let Some(recorded) = self.find_load(&identity.source, &id)?
         {
-            self.run(&doing, "ROLLBACK")?;
-            return Ok((Answer::Yes, known));
+            self.execute(&context, "ROLLBACK")?;
+            return Ok((Answer::Yes, recorded));
         }
         let mut load = Load {
-            target: self.name(),
+            target: self.table_name(),
             load_id: id,
-            source: name.source.clone(),
+            source: identity.source.clone(),
             sha256,
             rows,
             rejected,
@@ -175,92 +194,97 @@ impl Loader<'_> {
             ..Load::default()
         };
         if let Some(sql) = &sql {
-            self.place(&doing, sql, staged, copied, &mut load)?;
+            self.move_to_target(&context, sql, is_staged, copied, &mut load)?;
         }
         let Load { inserted, updated, unchanged, superseded, .. } = load;
-        let short = load.rejected - rejected;
-        let (rejected, placed) = (load.rejected, inserted + updated + unchanged + superseded + short);
-        if copied != sent || placed != sent {
-            self.run(&doing, "ROLLBACK")?;
+        let incomplete = load.rejected - rejected;
+        let (rejected, accounted) = (load.rejected, inserted + updated + unchanged + superseded + incomplete);
+        if copied != sent || accounted != sent {
+            self.execute(&context, "ROLLBACK")?;
             cli::warn(format!(
-                "{doing}: counts differ: {sent} rows sent, {copied} copied, {placed} in the table; nothing was loaded"
+                "{context}: counts differ: {sent} rows sent, {copied} copied, {accounted} in the table; nothing was loaded"
             ));
             return Ok((Answer::No, load));
         }
-        if let Some(most) = self.aside.exceeded_limit(rejected) {
-            self.run(&doing, "ROLLBACK")?;
+        if let Some(max) = self.reject_args.exceeded_limit(rejected) {
+            self.execute(&context, "ROLLBACK")?;
             cli::warn(format!(
-                "{doing}: {rejected} rows were rejected, more than {most}; nothing was loaded"
+                "{context}: {rejected} rows were rejected, more than {max}; nothing was loaded"
             ));
             return Ok((Answer::No, load));
         }
         self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)?;
         if self.ledger_columns()?.is_empty() {
-            self.run(&doing, &plain.alone_with_ledger())?;
-            self.run(&doing, &plain.make_ledger())?;
+            self.execute(&context, &ledger_sql.lock_ledger())?;
+            self.execute(&context, &ledger_sql.create_ledger())?;
         }
-        self.run(&doing, &plain.note(&load))?;
-        self.run(&doing, "COMMIT")?;
+        self.execute(&context, &ledger_sql.insert_ledger_entry(&load))?;
+        self.execute(&context, "COMMIT")?;
         Ok((Answer::Yes, load))
     }
 
-    /// From the staging table into the other.
-    fn place(
+    /// Moves the staged rows into the target table, by insert or merge, and stores the counts in `load`.
+    fn move_to_target(
         &mut self,
-        doing: &str,
-        sql: &Sql,
-        staged: bool,
+        context: &str,
+        sql: &Statements,
+        is_staged: bool,
         copied: u64,
         load: &mut Load,
     ) -> cli::Result<()> {
         if self.key.is_empty() {
-            load.inserted = if staged { self.run(doing, &sql.append())? } else { copied };
+            load.inserted = if is_staged { self.execute(context, &sql.append())? } else { copied };
             return Ok(());
         }
-        self.run(doing, &Sql::weigh())?;
-        let repeats = sql.repeats().map(|asked| self.counts::<1>(doing, &asked)).transpose()?;
-        if repeats.is_some_and(|[repeats]| repeats > 0) {
-            for fold in sql.fold() {
-                self.run(doing, &fold)?;
+        self.execute(context, &Statements::analyze_staging())?;
+        let duplicates = sql
+            .count_partial_duplicates()
+            .map(|query| self.query_counts::<1>(context, &query))
+            .transpose()?;
+        if duplicates.is_some_and(|[duplicates]| duplicates > 0) {
+            for statement in sql.fill_from_earlier_rows() {
+                self.execute(context, &statement)?;
             }
         }
-        load.superseded = self.run(doing, &sql.supersede())?;
-        if let Some(fill) = sql.fill() {
-            self.run(doing, &fill)?;
+        load.superseded = self.execute(context, &sql.delete_superseded())?;
+        if let Some(fill) = sql.fill_from_target() {
+            self.execute(context, &fill)?;
         }
-        let short = self.put_short_aside(doing, sql)?;
-        load.rejected += short;
-        let staged = copied.saturating_sub(load.superseded + short);
-        let present = sql.present().map(|asked| self.counts::<1>(doing, &asked)).transpose()?;
-        let [mut inserted, mut updated] = self.counts(doing, &sql.merge())?;
-        let [astray] = self.counts(doing, &sql.astray())?;
-        let in_table = staged.saturating_sub(astray);
-        if let Some([present]) = present {
-            let touched = inserted;
-            inserted = in_table.saturating_sub(present).min(touched);
-            updated = touched - inserted;
+        let incomplete = self.reject_incomplete_rows(context, sql)?;
+        load.rejected += incomplete;
+        let staged_rows = copied.saturating_sub(load.superseded + incomplete);
+        let existing =
+            sql.count_existing_keys().map(|query| self.query_counts::<1>(context, &query)).transpose()?;
+        let [mut inserted, mut updated] = self.query_counts(context, &sql.merge())?;
+        let [missing] = self.query_counts(context, &sql.count_missing_keys())?;
+        let in_table = staged_rows.saturating_sub(missing);
+        if let Some([existing]) = existing {
+            let affected = inserted;
+            inserted = in_table.saturating_sub(existing).min(affected);
+            updated = affected - inserted;
         }
         (load.inserted, load.updated) = (inserted, updated);
         load.unchanged = in_table.saturating_sub(inserted + updated);
         Ok(())
     }
 
-    /// New rows that lack what a column cannot do without are bad ones; only the table knew that they
-    /// are new.
-    fn put_short_aside(&mut self, doing: &str, sql: &Sql) -> cli::Result<u64> {
-        let Some(short) = sql.short() else { return Ok(0) };
-        let rows = told(doing, self.session.query(&short))?;
+    /// Rejects the new rows that lack a value for a `NOT NULL` column, and returns their number. Only the
+    /// database can tell which rows are new.
+    fn reject_incomplete_rows(&mut self, context: &str, sql: &Statements) -> cli::Result<u64> {
+        let Some(query) = sql.delete_incomplete_rows() else { return Ok(0) };
+        let rows = with_db_context(context, self.session.query(&query))?;
         for row in &rows {
-            let word = |at: usize| row.get(at).and_then(Option::as_deref).unwrap_or_default();
-            let (line, number): (u64, usize) = (word(0).parse().unwrap_or(0), word(1).parse().unwrap_or(1));
-            let field = sql.columns().get(number.saturating_sub(1)).map_or("", |column| &column.name);
-            if !self.aside.is_enabled() {
-                return Err(Error::invalid(format!("{doing}: line {line}: {field}"), NO_NULLS)
+            let cell = |index: usize| row.get(index).and_then(Option::as_deref).unwrap_or_default();
+            let (line, column_number): (u64, usize) =
+                (cell(0).parse().unwrap_or(0), cell(1).parse().unwrap_or(1));
+            let field = sql.columns().get(column_number.saturating_sub(1)).map_or("", |column| &column.name);
+            if !self.reject_args.is_enabled() {
+                return Err(Error::invalid(format!("{context}: line {line}: {field}"), NOT_NULL_MESSAGE)
                     .hint("--reject FILE keeps such rows and continues"));
             }
-            let bytes = word(2).as_bytes();
+            let bytes = cell(2).as_bytes();
             if let Some(rejects) = &mut self.rejects {
-                rejects.write(&RowError::field(field, "null", NO_NULLS).into_reject(
+                rejects.write(&RowError::field(field, "null", NOT_NULL_MESSAGE).into_reject(
                     line,
                     bytes,
                     bytes.len() as u64,
@@ -270,16 +294,16 @@ impl Loader<'_> {
         Ok(rows.len() as u64)
     }
 
-    /// The numbers of an answer's one row.
-    fn counts<const N: usize>(&self, doing: &str, asked: &str) -> cli::Result<[u64; N]> {
-        let said = told(doing, self.session.query(asked))?;
-        let row = said.first().map(Vec::as_slice).unwrap_or_default();
-        Ok(std::array::from_fn(|at| {
-            row.get(at).and_then(Option::as_ref).and_then(|text| text.parse().ok()).unwrap_or_default()
+    /// Runs a query that returns one row of `N` counts.
+    fn query_counts<const N: usize>(&self, context: &str, query: &str) -> cli::Result<[u64; N]> {
+        let rows = with_db_context(context, self.session.query(query))?;
+        let row = rows.first().map(Vec::as_slice).unwrap_or_default();
+        Ok(std::array::from_fn(|index| {
+            row.get(index).and_then(Option::as_ref).and_then(|text| text.parse().ok()).unwrap_or_default()
         }))
     }
 
-    fn run(&self, doing: &str, statement: &str) -> cli::Result<u64> {
-        told(doing, self.session.execute(statement))
+    fn execute(&self, context: &str, statement: &str) -> cli::Result<u64> {
+        with_db_context(context, self.session.execute(statement))
     }
 }

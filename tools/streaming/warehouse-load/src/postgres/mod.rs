@@ -1,9 +1,9 @@
-//! Loads into `PostgreSQL`: rows are read, checked and copied by us.
+//! Loads rows into `PostgreSQL`. This process reads and validates the rows, and sends them with COPY.
 
 mod commits;
+mod copier;
 mod input;
 mod loader;
-mod loading;
 mod row;
 mod sql;
 
@@ -15,55 +15,56 @@ use database::{Url, WaitPolicy};
 use process::StopSignal;
 use streaming_records::Load;
 
-use self::loader::{Loader, Name, told};
-use crate::Asked;
-use crate::job::{From, Job};
+use self::loader::{LoadIdentity, Loader, with_db_context};
+use crate::LoadArgs;
+use crate::config::{LoadConfig, RowSource};
 
-/// Makes the loads of a job, or tells what they would be; `all` is their sum, as far as it comes.
+/// Runs or plans the configured loads. `total` accumulates their counts, up to a failure.
 pub(crate) fn load(
-    job: &Job,
+    config: &LoadConfig,
     (url, password): (&Url, Option<&str>),
-    asked: &Asked,
-    applies: bool,
+    args: &LoadArgs,
+    should_apply: bool,
     stop: &Arc<StopSignal>,
     out: &mut Out,
-    all: &mut Load,
+    total: &mut Load,
 ) -> cli::Result {
-    let doing = format!("reading {} in {url}", job.table);
-    let session = told(&doing, Session::open(url, password, &patience(stop)))?;
-    let target = told(&doing, session.describe_table(&job.table))?;
+    let context = format!("reading {} in {url}", config.table);
+    let session = with_db_context(&context, Session::open(url, password, &wait_policy(stop)))?;
+    let target = with_db_context(&context, session.describe_table(&config.table))?;
     let loader = Loader {
         session,
         target,
-        key: &job.key,
-        ledger: &asked.ledger,
-        rejects: if applies { asked.aside.open()? } else { None },
-        aside: &asked.aside,
+        key: &config.key,
+        ledger: &args.ledger,
+        rejects: if should_apply { args.reject_args.open()? } else { None },
+        reject_args: &args.reject_args,
         stop,
     };
-    loader.check()?;
-    if applies {
-        loader.grow_ledger()?;
+    loader.check_key()?;
+    if should_apply {
+        loader.upgrade_ledger()?;
     }
-    match &job.from {
-        From::Input(input) => {
-            // A source that runs us gives a batch again, whole, until we answer well.
+    match &config.source {
+        RowSource::Input(input) => {
+            // A parent command such as `db-extract --into` resends the entire batch until this command
+            // succeeds.
             let batch = if *input == Input::Stdin { BatchId::current()? } else { None };
-            let is_batch = batch.is_some() && asked.load_id.is_none();
-            let id = asked.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
-            let (answer, load) = of_input(loader, input, id, is_batch, applies, stop, out)?;
-            *all = load;
+            let is_batch = batch.is_some() && args.load_id.is_none();
+            let id = args.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
+            let (answer, load) = load_input(loader, input, id, is_batch, should_apply, stop, out)?;
+            *total = load;
             Ok(answer)
         }
-        From::Lake { url, topic } => {
-            let lake = crate::of_lake::open(url, &asked.aws, stop)?;
-            commits::load(loader, &lake, url, topic.as_deref(), applies, out, all)
+        RowSource::Lake { url, topic } => {
+            let lake = crate::lake_source::open(url, &args.aws, stop)?;
+            commits::load(loader, &lake, url, topic.as_deref(), should_apply, out, total)
         }
     }
 }
 
-/// The database is waited for until a signal comes or time is up.
-fn patience(stop: &Arc<StopSignal>) -> WaitPolicy {
+/// Returns a policy that waits for the database until a signal arrives or the deadline passes.
+fn wait_policy(stop: &Arc<StopSignal>) -> WaitPolicy {
     let stop = Arc::clone(stop);
     WaitPolicy::until(move || match stop.is_requested() {
         true if stop.is_timed_out() => Some("deadline"),
@@ -72,60 +73,61 @@ fn patience(stop: &Arc<StopSignal>) -> WaitPolicy {
     })
 }
 
-/// A load of one input.
-fn of_input(
+/// Runs or plans the load of one file or of standard input.
+fn load_input(
     mut loader: Loader,
     input: &Input,
     id: Option<String>,
     is_batch: bool,
-    applies: bool,
+    should_apply: bool,
     stop: &Arc<StopSignal>,
     out: &mut Out,
 ) -> cli::Result<(Answer, Load)> {
-    let mut name = Name { source: input.to_string(), id };
-    let doing = format!("reading {input}");
-    // What can be read twice has its name before it is copied.
-    let hashed = || match input {
+    let mut identity = LoadIdentity { source: input.to_string(), id };
+    let context = format!("reading {input}");
+    // A regular file can be read twice, so its load ID is computed before the COPY.
+    let hash_file = || match input {
         Input::File(path) if path.is_file() => {
-            files::sha256_hex_reader(input.rows(stop)?).context(&doing).map(Some)
+            files::sha256_hex_reader(input.rows(stop)?).context(&context).map(Some)
         }
         _ => Ok(None),
     };
-    let before = if name.id.is_none() { hashed()? } else { None };
-    name.id = name.id.or_else(|| before.as_deref().map(input::by_content));
-    let known = match &name.id {
-        Some(id) => loader.known(&name.source, id)?,
+    let initial_sha256 = if identity.id.is_none() { hash_file()? } else { None };
+    identity.id = identity.id.or_else(|| initial_sha256.as_deref().map(input::content_load_id));
+    let recorded = match &identity.id {
+        Some(id) => loader.find_load(&identity.source, id)?,
         None => None,
     };
-    let (answer, load) = if let Some(load) = known {
-        let sha256 = match hashed()? {
-            // The commands before this one may turn a repeated batch into other rows.
-            None if !is_batch => Some(files::sha256_hex_reader(input.rows(stop)?).context(&doing)?),
+    let (answer, load) = if let Some(load) = recorded {
+        let sha256 = match hash_file()? {
+            // A repeated batch is not compared: upstream commands may turn it into different rows.
+            None if !is_batch => Some(files::sha256_hex_reader(input.rows(stop)?).context(&context)?),
             sha256 => sha256,
         };
-        if let Some(ours) = sha256.filter(|ours| *ours != load.sha256) {
-            let why = format!("load_changed: {} was loaded before with other rows", load.load_id);
-            return Err(Error::invalid(doing, why).hint(format!("then {}, now {ours}", load.sha256)));
+        if let Some(actual) = sha256.filter(|actual| *actual != load.sha256) {
+            let reason = format!("load_changed: {} was loaded before with other rows", load.load_id);
+            return Err(Error::invalid(context, reason).hint(format!("then {}, now {actual}", load.sha256)));
         }
         (Answer::Yes, load)
     } else {
-        let mut feed = |take: &mut dyn FnMut(&ndjson::Line) -> cli::Result<()>| {
-            let now = input::lines(input.rows(stop)?, &doing, take)?;
-            input::unchanged(before.as_deref(), now, &doing)
+        let mut read_rows = |on_line: &mut dyn FnMut(&ndjson::Line) -> cli::Result<()>| {
+            let actual = input::read_lines(input.rows(stop)?, &context, on_line)?;
+            input::require_unchanged(initial_sha256.as_deref(), actual, &context)
         };
-        if !applies {
-            let plan = loader.plan(&name, &mut feed)?;
+        if !should_apply {
+            let plan = loader.plan(&identity, &mut read_rows)?;
             out.emit(&plan)?;
             let load = Load { rows: plan.rows, rejected: plan.rejected, ..Load::default() };
             return Ok((Answer::No, load));
         }
-        loader.apply(&name, &mut feed)?
+        loader.apply(&identity, &mut read_rows)?
     };
-    if applies && answer == Answer::Yes {
-        // Who gave the load a name asks for it again on purpose; equal rows may be new ones.
-        if load.already && load.rows > 0 && load.load_id == input::by_content(&load.sha256) {
+    if should_apply && answer == Answer::Yes {
+        // Repeating an explicit load ID is deliberate. Rows that merely have the same hash may be new, so
+        // warn.
+        if load.already && load.rows > 0 && load.load_id == input::content_load_id(&load.sha256) {
             cli::warn_with_hint(
-                format!("{doing}: nothing was loaded: these {} rows were loaded before", load.rows),
+                format!("{context}: nothing was loaded: these {} rows were loaded before", load.rows),
                 "if they are new rows that happen to be equal, give this load its own name: --load-id NAME",
             );
         }

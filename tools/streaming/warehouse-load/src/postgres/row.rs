@@ -1,4 +1,4 @@
-//! Rows as COPY reads them.
+//! Validates JSON rows against a table's columns, and encodes them in the text format of COPY.
 
 use std::borrow::Cow;
 
@@ -8,120 +8,126 @@ use ndjson::Value;
 use records::RowError;
 use values::{number, time};
 
-/// Puts rows into the columns of a table.
+/// Encodes JSON rows for the columns of one table.
 #[derive(Debug)]
-pub(crate) struct Rows {
+pub(crate) struct RowEncoder {
     columns: Vec<Column>,
-    /// Fields that are passed over: the database computes them.
+    /// The generated columns, whose fields are skipped.
     computed: Vec<String>,
-    passed: Vec<bool>,
+    /// Whether any row had a field for each of the `computed` columns.
+    computed_seen: Vec<bool>,
     is_key: Vec<bool>,
-    /// Whether a field that is missing keeps what the table has.
-    merges: bool,
-    /// The columns the last row had no field for, and whether one of them holds no nulls.
-    lacks: Vec<usize>,
-    lacks_needed: bool,
-    /// Which columns any row lacked, and which any had.
-    pub(super) lacked: Vec<bool>,
-    pub(super) had: Vec<bool>,
-    /// Where the fields of the last row went: most rows are like the one before.
-    places: Vec<usize>,
-    found: Vec<Value<'static>>,
+    /// True in a merge, where a missing field keeps the value in the table.
+    is_merge: bool,
+    /// The indices of the columns that the last row had no field for.
+    missing_columns: Vec<usize>,
+    /// Whether one of `missing_columns` is `NOT NULL`.
+    is_missing_required: bool,
+    /// For each column, whether any row lacked it, and whether any row had it.
+    pub(super) ever_missing: Vec<bool>,
+    pub(super) ever_present: Vec<bool>,
+    /// The column index of each field of the last row. This saves a search, since most rows have the same
+    /// field order.
+    field_columns: Vec<usize>,
+    values: Vec<Value<'static>>,
 }
 
-/// Copied text has this as null.
+/// The representation of null in the text format of COPY.
 const NULL: &[u8] = b"\\N";
 
-impl Rows {
+impl RowEncoder {
     pub(crate) fn new(columns: Vec<Column>, computed: Vec<String>, key: &[String]) -> Self {
         let is_key = columns.iter().map(|column| key.contains(&column.name)).collect();
-        let none = vec![false; columns.len()];
+        let all_false = vec![false; columns.len()];
         Self {
             columns,
-            passed: vec![false; computed.len()],
+            computed_seen: vec![false; computed.len()],
             computed,
             is_key,
-            merges: !key.is_empty(),
-            lacks: Vec::new(),
-            lacks_needed: false,
-            lacked: none.clone(),
-            had: none,
-            places: Vec::new(),
-            found: Vec::new(),
+            is_merge: !key.is_empty(),
+            missing_columns: Vec::new(),
+            is_missing_required: false,
+            ever_missing: all_false.clone(),
+            ever_present: all_false,
+            field_columns: Vec::new(),
+            values: Vec::new(),
         }
     }
 
-    /// Writes a row without its end; what was written of a bad one means nothing.
+    /// Appends a row without a line terminator. After an error, the caller must discard the partial output.
     pub(crate) fn write(&mut self, line: &[u8], out: &mut Vec<u8>) -> Result<(), RowError> {
-        let mut found = ndjson::recycle_slots(std::mem::take(&mut self.found));
-        found.clear();
-        found.resize(self.columns.len(), Value::Missing);
-        let wrote = self.fields(line, &mut found).and_then(|()| self.columns(&found, out));
-        self.found = ndjson::recycle_slots(found);
-        wrote
+        let mut values = ndjson::recycle_slots(std::mem::take(&mut self.values));
+        values.clear();
+        values.resize(self.columns.len(), Value::Missing);
+        let result = self.collect_values(line, &mut values).and_then(|()| self.write_values(&values, out));
+        self.values = ndjson::recycle_slots(values);
+        result
     }
 
-    /// Writes the numbers of the columns the last row lacked, from 1: a list, or null.
-    pub(crate) fn write_lacks(&self, out: &mut Vec<u8>) {
-        if self.lacks.is_empty() {
+    /// Writes the 1-based numbers of the columns that the last row lacked, as an array, or null if it lacked
+    /// none.
+    pub(crate) fn write_missing_columns(&self, out: &mut Vec<u8>) {
+        if self.missing_columns.is_empty() {
             return out.extend_from_slice(NULL);
         }
-        let numbers: Vec<_> = self.lacks.iter().map(|at| (at + 1).to_string()).collect();
+        let numbers: Vec<_> = self.missing_columns.iter().map(|index| (index + 1).to_string()).collect();
         out.extend_from_slice(format!("{{{}}}", numbers.join(",")).as_bytes());
     }
 
-    /// Writes the row itself if it may have to be put aside for what it lacks, else null.
-    pub(crate) fn write_row(&self, line: &[u8], out: &mut Vec<u8>) {
-        let from = out.len();
-        let text = std::str::from_utf8(line).ok().filter(|_| self.lacks_needed);
+    /// Writes the original row if it lacks a `NOT NULL` column and so may be rejected later. Otherwise writes
+    /// null.
+    pub(crate) fn write_original(&self, line: &[u8], out: &mut Vec<u8>) {
+        let start = out.len();
+        let text = std::str::from_utf8(line).ok().filter(|_| self.is_missing_required);
         if text.is_none_or(|text| escape(text, out).is_err()) {
-            out.truncate(from);
+            out.truncate(start);
             out.extend_from_slice(NULL);
         }
     }
 
-    /// The fields that were passed over.
-    pub(crate) fn passed_over(&self) -> Vec<String> {
+    /// Returns the generated columns for which the input had fields.
+    pub(crate) fn skipped_fields(&self) -> Vec<String> {
         self.computed
             .iter()
-            .zip(&self.passed)
-            .filter(|(_, passed)| **passed)
+            .zip(&self.computed_seen)
+            .filter(|(_, is_seen)| **is_seen)
             .map(|(name, _)| name.clone())
             .collect()
     }
 
-    /// Fields of the database's own come after the columns that are loaded.
-    fn name(&self, place: usize) -> Option<&str> {
-        let column = self.columns.get(place).map(|column| &column.name);
-        column.or_else(|| self.computed.get(place - self.columns.len())).map(String::as_str)
+    /// Returns the name of a column by index. Generated columns are numbered after the loaded ones.
+    fn column_name(&self, column_index: usize) -> Option<&str> {
+        let column = self.columns.get(column_index).map(|column| &column.name);
+        column.or_else(|| self.computed.get(column_index - self.columns.len())).map(String::as_str)
     }
 
-    fn fields<'a>(&mut self, line: &'a [u8], found: &mut [Value<'a>]) -> Result<(), RowError> {
-        let (mut at, mut unknown) = (0, None);
-        let went = ndjson::for_each_field(line, |name, value| {
+    fn collect_values<'a>(&mut self, line: &'a [u8], values: &mut [Value<'a>]) -> Result<(), RowError> {
+        let (mut index, mut unknown) = (0, None);
+        let parsed = ndjson::for_each_field(line, |name, value| {
             let name = match name.as_plain_str() {
                 Some(name) => Cow::Borrowed(name),
                 None => name.decode(),
             };
-            let place = match self.places.get(at) {
-                Some(place) if self.name(*place) == Some(&*name) => Some(*place),
-                _ => (0..self.columns.len() + self.computed.len()).find(|at| self.name(*at) == Some(&*name)),
+            let column_index = match self.field_columns.get(index) {
+                Some(column_index) if self.column_name(*column_index) == Some(&*name) => Some(*column_index),
+                _ => (0..self.columns.len() + self.computed.len())
+                    .find(|index| self.column_name(*index) == Some(&*name)),
             };
-            if let Some(place) = place {
-                if self.places.len() <= at {
-                    self.places.resize(at + 1, 0);
+            if let Some(column_index) = column_index {
+                if self.field_columns.len() <= index {
+                    self.field_columns.resize(index + 1, 0);
                 }
-                self.places[at] = place;
-                match found.get_mut(place) {
-                    Some(found) => *found = value,
-                    None => self.passed[place - self.columns.len()] = true,
+                self.field_columns[index] = column_index;
+                match values.get_mut(column_index) {
+                    Some(slot) => *slot = value,
+                    None => self.computed_seen[column_index - self.columns.len()] = true,
                 }
             } else if unknown.is_none() {
                 unknown = Some(name.into_owned());
             }
-            at += 1;
+            index += 1;
         });
-        went.map_err(|broken| RowError::whole_row(broken.to_string()))?;
+        parsed.map_err(|error| RowError::whole_row(error.to_string()))?;
         match unknown {
             None => Ok(()),
             Some(field) => {
@@ -130,46 +136,49 @@ impl Rows {
         }
     }
 
-    fn columns(&mut self, found: &[Value], out: &mut Vec<u8>) -> Result<(), RowError> {
-        self.lacks.clear();
-        self.lacks_needed = false;
-        for (at, (column, value)) in self.columns.iter().zip(found).enumerate() {
-            if at > 0 {
+    fn write_values(&mut self, values: &[Value], out: &mut Vec<u8>) -> Result<(), RowError> {
+        self.missing_columns.clear();
+        self.is_missing_required = false;
+        for (index, (column, value)) in self.columns.iter().zip(values).enumerate() {
+            if index > 0 {
                 out.push(b'\t');
             }
-            let bad = |rule, why: String| RowError::field(&column.name, rule, why);
+            let field_error = |rule, reason: String| RowError::field(&column.name, rule, reason);
             if matches!(value, Value::Missing | Value::Null) {
-                if self.is_key[at] {
-                    return Err(bad("key", "the key is null".to_owned()));
+                if self.is_key[index] {
+                    return Err(field_error("key", "the key is null".to_owned()));
                 }
-                // What was not sent is not null: the table may have it.
-                if self.merges && matches!(value, Value::Missing) {
-                    self.lacks.push(at);
-                    self.lacks_needed |= column.not_null;
+                // In a merge, a missing field is not null: the table may have a value for it.
+                if self.is_merge && matches!(value, Value::Missing) {
+                    self.missing_columns.push(index);
+                    self.is_missing_required |= column.not_null;
                 } else if column.not_null {
-                    return Err(bad("null", NO_NULLS.to_owned()));
+                    return Err(field_error("null", NOT_NULL_MESSAGE.to_owned()));
                 }
                 out.extend_from_slice(NULL);
                 continue;
             }
-            write(column, *value, out).map_err(|why| bad("type", why))?;
+            write_value(column, *value, out).map_err(|reason| field_error("type", reason))?;
         }
-        if self.merges {
-            self.had.iter_mut().zip(found).for_each(|(had, value)| *had |= !matches!(value, Value::Missing));
-            self.lacks.iter().for_each(|at| self.lacked[*at] = true);
+        if self.is_merge {
+            self.ever_present
+                .iter_mut()
+                .zip(values)
+                .for_each(|(is_present, value)| *is_present |= !matches!(value, Value::Missing));
+            self.missing_columns.iter().for_each(|index| self.ever_missing[*index] = true);
         }
         Ok(())
     }
 }
 
-/// What is said of a null where none can be.
-pub(super) const NO_NULLS: &str = "the column does not allow nulls";
+/// The error message for a null in a `NOT NULL` column.
+pub(super) const NOT_NULL_MESSAGE: &str = "the column does not allow nulls";
 
-/// A value that is not null, or a list of them.
-fn write(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
+/// Writes a non-null value, or an array of values.
+fn write_value(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
     match value {
-        Value::Array(items) if column.is_array => list(column, items, out),
-        // As the database writes lists: how they are to be read is its business.
+        Value::Array(items) if column.is_array => write_array(column, items, out),
+        // A string in `PostgreSQL`'s array syntax is passed through for the server to parse.
         Value::Text(text) if column.is_array && text.decode().starts_with(['{', '[']) => {
             match column.value_type {
                 ValueType::Text(_)
@@ -178,31 +187,31 @@ fn write(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String>
                 | ValueType::Uuid
                 | ValueType::Date
                 | ValueType::Other => escape(&text.decode(), out),
-                _ => Err(wrong(column, "a string")),
+                _ => Err(type_mismatch(column, "a string")),
             }
         }
-        value if column.is_array => Err(wrong(column, value.type_name())),
-        value => one(column, value, out),
+        value if column.is_array => Err(type_mismatch(column, value.type_name())),
+        value => write_scalar(column, value, out),
     }
 }
 
-/// `{1,NULL,"a b"}`: lists in it are its other dimensions.
-fn list(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), String> {
-    let items = ndjson::array_items(items).map_err(|broken| broken.to_string())?;
+/// Writes an array literal such as `{1,NULL,"a b"}`. Nested arrays become further dimensions.
+fn write_array(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), String> {
+    let items = ndjson::array_items(items).map_err(|error| error.to_string())?;
     out.push(b'{');
     let mut item = Vec::new();
-    for (at, value) in items.into_iter().enumerate() {
-        if at > 0 {
+    for (index, value) in items.into_iter().enumerate() {
+        if index > 0 {
             out.push(b',');
         }
         match value {
             Value::Missing | Value::Null => out.extend_from_slice(b"NULL"),
-            Value::Array(items) if column.value_type != ValueType::Json => list(column, items, out)?,
+            Value::Array(items) if column.value_type != ValueType::Json => write_array(column, items, out)?,
             value => {
                 item.clear();
-                one(column, value, &mut item)?;
+                write_scalar(column, value, &mut item)?;
                 out.push(b'"');
-                quote(&item, out);
+                escape_array_element(&item, out);
                 out.push(b'"');
             }
         }
@@ -211,9 +220,9 @@ fn list(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), String> {
     Ok(())
 }
 
-/// What COPY reads, between the quotes of a list: these have escapes of their own.
-fn quote(copied: &[u8], out: &mut Vec<u8>) {
-    let mut bytes = copied.iter();
+/// Escapes COPY text a second time, for use inside a quoted array element.
+fn escape_array_element(copy_text: &[u8], out: &mut Vec<u8>) {
+    let mut bytes = copy_text.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => out.extend_from_slice(b"\\\\\""),
@@ -226,23 +235,25 @@ fn quote(copied: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// A value that is not null.
-fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
+/// Validates and writes a non-null value that is not an array.
+#[expect(clippy::too_many_lines, reason = "one match arm for each column type")]
+fn write_scalar(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
     match (column.value_type, value) {
-        (ValueType::Bool, Value::Bool(yes)) => out.push(if yes { b't' } else { b'f' }),
+        (ValueType::Bool, Value::Bool(flag)) => out.push(if flag { b't' } else { b'f' }),
         (ValueType::Bool, Value::Number(text)) => match values::parse_boolean(text) {
-            Some(yes) => out.push(if yes { b't' } else { b'f' }),
-            None => return Err(wrong(column, "a number")),
+            Some(flag) => out.push(if flag { b't' } else { b'f' }),
+            None => return Err(type_mismatch(column, "a number")),
         },
-        (ValueType::Int(bytes), Value::Number(text)) => return int(text, bytes, out),
-        // What is of a kind of its own the database alone can judge.
+        (ValueType::Int(bytes), Value::Number(text)) => return write_int(text, bytes, out),
+        // Only the server can validate the values of other types.
         (ValueType::Other, Value::Number(text)) => out.extend_from_slice(text.as_bytes()),
-        (ValueType::Real(bytes), Value::Number(text)) => return real(column, text, bytes, out),
+        (ValueType::Real(bytes), Value::Number(text)) => return write_float(column, text, bytes, out),
         (ValueType::Money(digits, point), Value::Number(text)) => {
-            return money(column, text, digits, point, out);
+            return write_money(column, text, digits, point, out);
         }
-        (ValueType::Decimal(digits), Value::Number(text)) => return decimal(text, digits, out),
-        // Numbers JSON has no form for, and numbers that were kept as text for their digits.
+        (ValueType::Decimal(digits), Value::Number(text)) => return write_decimal(text, digits, out),
+        // A numeric column also accepts strings: for NaN and infinity, and for numbers that are quoted to
+        // keep their digits.
         (
             ValueType::Int(_) | ValueType::Real(_) | ValueType::Decimal(_) | ValueType::Money(..),
             Value::Text(text),
@@ -254,50 +265,59 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
                     Ok(())
                 }
                 (ValueType::Money(digits, point), amount) if !is_number(amount) => {
-                    // As a server writes it: $1,234.50.
-                    let part = amount.rsplit_once(point).map_or("", |(_, part)| part);
-                    let part = part.bytes().filter(u8::is_ascii_digit).count();
-                    if part > usize::from(digits) { Err(rounded(column)) } else { escape(amount, out) }
+                    // An amount in the server's format, such as $1,234.50.
+                    let fraction = amount.rsplit_once(point).map_or("", |(_, fraction)| fraction);
+                    let fraction_digits = fraction.bytes().filter(u8::is_ascii_digit).count();
+                    if fraction_digits > usize::from(digits) {
+                        Err(precision_loss(column))
+                    } else {
+                        escape(amount, out)
+                    }
                 }
-                (_, digits) if !is_number(digits) => Err(wrong(column, "a string")),
-                (ValueType::Int(bytes), _) => int(&text, bytes, out),
-                (ValueType::Decimal(digits), _) => decimal(&text, digits, out),
-                (ValueType::Money(digits, point), _) => money(column, &text, digits, point, out),
-                (ValueType::Real(bytes), _) => real(column, &text, bytes, out),
-                _ => Err(wrong(column, "a string")),
+                (_, digits) if !is_number(digits) => Err(type_mismatch(column, "a string")),
+                (ValueType::Int(bytes), _) => write_int(&text, bytes, out),
+                (ValueType::Decimal(digits), _) => write_decimal(&text, digits, out),
+                (ValueType::Money(digits, point), _) => write_money(column, &text, digits, point, out),
+                (ValueType::Real(bytes), _) => write_float(column, &text, bytes, out),
+                _ => Err(type_mismatch(column, "a string")),
             };
         }
-        (ValueType::Text(most), Value::Text(text)) => {
+        (ValueType::Text(max_chars), Value::Text(text)) => {
             let text = text.decode();
-            // PostgreSQL cuts blanks off the end without a word. Only in `character(n)` do they mean nothing.
+            // The server silently truncates trailing spaces, but they are insignificant only in
+            // `character(n)`.
             let counted =
                 if column.sql_type.starts_with("character(") { text.trim_end_matches(' ') } else { &*text };
-            if let Some(most) = most
-                && text.len() > most as usize
-                && counted.chars().count() > most as usize
+            if let Some(max_chars) = max_chars
+                && text.len() > max_chars as usize
+                && counted.chars().count() > max_chars as usize
             {
                 return Err(format!("longer than {}", column.sql_type));
             }
             return escape(&text, out);
         }
-        (ValueType::Json, value) if column.sql_type != "json" && has_zero(value) => {
+        (ValueType::Json, value) if column.sql_type != "json" && has_nul_escape(value) => {
             return Err("has a zero byte, which jsonb cannot store".to_owned());
         }
-        (ValueType::Json, value) => return json(value, out),
-        (ValueType::Name(most), Value::Text(text)) => {
+        (ValueType::Json, value) => return write_json(value, out),
+        (ValueType::Name(max_bytes), Value::Text(text)) => {
             let text = text.decode();
-            return if text.len() > usize::from(most) { Err(rounded(column)) } else { escape(&text, out) };
+            return if text.len() > usize::from(max_bytes) {
+                Err(precision_loss(column))
+            } else {
+                escape(&text, out)
+            };
         }
         (ValueType::TimestampTz(digits) | ValueType::Timestamp(digits), Value::Text(text)) => {
-            return instant(column, &text.decode(), digits, out);
+            return write_timestamp(column, &text.decode(), digits, out);
         }
         (ValueType::Time { digits, has_zone }, Value::Text(text)) => {
-            return clock(column, &text.decode(), digits, has_zone, out);
+            return write_time_of_day(column, &text.decode(), digits, has_zone, out);
         }
         (ValueType::Interval(digits), Value::Text(text)) => {
             let text = text.decode();
             if time::fraction_digits(&text) > usize::from(digits) {
-                return Err(rounded(column));
+                return Err(precision_loss(column));
             }
             return escape(&text, out);
         }
@@ -323,57 +343,69 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
             out.extend_from_slice(text.as_bytes());
         }
         (ValueType::Other, Value::Text(text)) => return escape(&text.decode(), out),
-        (_, value) => return Err(wrong(column, value.type_name())),
+        (_, value) => return Err(type_mismatch(column, value.type_name())),
     }
     Ok(())
 }
 
-fn wrong(column: &Column, kind: &str) -> String {
+fn type_mismatch(column: &Column, kind: &str) -> String {
     format!("the column has {}, this is {kind}", column.sql_type)
 }
 
-/// What the database would do without a word.
-fn rounded(column: &Column) -> String {
+/// Returns the error message for a value that the server would silently round or truncate.
+fn precision_loss(column: &Column) -> String {
     format!("more digits or characters than {} can store", column.sql_type)
 }
 
-/// Whether a text is a number as JSON writes it.
+/// Whether `text` is a number in JSON syntax.
 fn is_number(text: &str) -> bool {
     text.starts_with(|first: char| first == '-' || first.is_ascii_digit())
         && serde_json::from_str::<serde_json::Number>(text).is_ok()
 }
 
-fn int(text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
-    let whole = number::parse_integer(text).filter(|whole| match bytes {
-        2 => i16::try_from(*whole).is_ok(),
-        4 => i32::try_from(*whole).is_ok(),
-        _ => i64::try_from(*whole).is_ok(),
+fn write_int(text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
+    let integer = number::parse_integer(text).filter(|integer| match bytes {
+        2 => i16::try_from(*integer).is_ok(),
+        4 => i32::try_from(*integer).is_ok(),
+        _ => i64::try_from(*integer).is_ok(),
     });
-    let whole = whole.ok_or_else(|| format!("not a whole number of {} bits", u32::from(bytes) * 8))?;
-    out.extend_from_slice(whole.to_string().as_bytes());
+    let integer = integer.ok_or_else(|| format!("not a whole number of {} bits", u32::from(bytes) * 8))?;
+    out.extend_from_slice(integer.to_string().as_bytes());
     Ok(())
 }
 
-/// A number that is the same in a column of binary ones.
-fn real(column: &Column, text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
+/// Writes a number if a binary floating-point column stores it without loss.
+fn write_float(column: &Column, text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
     if !number::fits_float(text, bytes == 4) {
-        return Err(rounded(column));
+        return Err(precision_loss(column));
     }
     out.extend_from_slice(text.as_bytes());
     Ok(())
 }
 
-/// An amount, written as the server writes it.
-fn money(column: &Column, text: &str, digits: u8, point: char, out: &mut Vec<u8>) -> Result<(), String> {
+/// Writes an amount of money with the server's decimal separator.
+fn write_money(
+    column: &Column,
+    text: &str,
+    digits: u8,
+    point: char,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
     let amount = number::Decimal::parse(text).and_then(|amount| amount.with_scale(digits.into()));
-    let amount = amount.ok_or_else(|| rounded(column))?.to_string();
+    let amount = amount.ok_or_else(|| precision_loss(column))?.to_string();
     out.extend_from_slice(amount.replace('.', &point.to_string()).as_bytes());
     Ok(())
 }
 
-/// A time of a day. Of one with its day, or of a zone the column does not know, the database would
-/// pass that over.
-fn clock(column: &Column, text: &str, digits: u8, zoned: bool, out: &mut Vec<u8>) -> Result<(), String> {
+/// Writes a time of day. Rejects a date part, or a time zone that the column lacks, because the server would
+/// ignore them.
+fn write_time_of_day(
+    column: &Column,
+    text: &str,
+    digits: u8,
+    has_zone: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
     let end = text.find(['+', '-', 'Z', 'z']).unwrap_or(text.len());
     let (time, zone) = text.split_at(end);
     let is_time =
@@ -381,19 +413,19 @@ fn clock(column: &Column, text: &str, digits: u8, zoned: bool, out: &mut Vec<u8>
     if !is_time {
         return Err("not a time of the day such as 08:59:59".to_owned());
     }
-    if !zone.is_empty() && !zoned {
+    if !zone.is_empty() && !has_zone {
         return Err("the column has no time zone, but this value has one".to_owned());
     }
     if time::fraction_digits(text) > usize::from(digits) {
-        return Err(rounded(column));
+        return Err(precision_loss(column));
     }
     escape(text, out)
 }
 
-/// A number the database would not round.
-fn decimal(text: &str, digits: Option<(u16, i16)>, out: &mut Vec<u8>) -> Result<(), String> {
+/// Writes a number if it fits the column's precision and scale without rounding.
+fn write_decimal(text: &str, digits: Option<(u16, i16)>, out: &mut Vec<u8>) -> Result<(), String> {
     if let Some((precision, scale)) = digits
-        && !fits(text, i64::from(precision), i64::from(scale))
+        && !fits_numeric(text, i64::from(precision), i64::from(scale))
     {
         return Err(format!("does not fit into numeric({precision},{scale})"));
     }
@@ -401,32 +433,32 @@ fn decimal(text: &str, digits: Option<(u16, i16)>, out: &mut Vec<u8>) -> Result<
     Ok(())
 }
 
-fn fits(text: &str, precision: i64, scale: i64) -> bool {
+fn fits_numeric(text: &str, precision: i64, scale: i64) -> bool {
     let (number, exponent) = match text.split_once(['e', 'E']) {
         Some((number, exponent)) => (number, exponent.parse().unwrap_or(i64::MAX / 2)),
         None => (text, 0),
     };
-    let (whole, part) = number.trim_start_matches('-').split_once('.').unwrap_or((number, ""));
-    let whole = whole.trim_start_matches(['-', '0']);
+    let (integer, fraction) = number.trim_start_matches('-').split_once('.').unwrap_or((number, ""));
+    let integer = integer.trim_start_matches(['-', '0']);
     let length = |digits: &str| i64::try_from(digits.len()).unwrap_or(i64::MAX / 2);
-    let part = part.trim_end_matches('0');
-    if whole.is_empty() && part.is_empty() {
+    let fraction = fraction.trim_end_matches('0');
+    if integer.is_empty() && fraction.is_empty() {
         return true;
     }
-    // Digits before the point, and after it, once the exponent has moved it.
-    let (before, after) = if part.is_empty() {
-        (length(whole), length(whole.trim_end_matches('0')) - length(whole))
-    } else if whole.is_empty() {
-        (length(part.trim_start_matches('0')) - length(part), length(part))
+    // Count the significant digits before and after the point, then shift them by the exponent.
+    let (before, after) = if fraction.is_empty() {
+        (length(integer), length(integer.trim_end_matches('0')) - length(integer))
+    } else if integer.is_empty() {
+        (length(fraction.trim_start_matches('0')) - length(fraction), length(fraction))
     } else {
-        (length(whole), length(part))
+        (length(integer), length(fraction))
     };
     before.saturating_add(exponent) <= precision - scale && after.saturating_sub(exponent) <= scale
 }
 
-/// A time, if no digit of it is lost; for a column that knows no zones it must not say another than UTC,
-/// which the database would pass over.
-fn instant(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -> Result<(), String> {
+/// Writes a timestamp if no fractional digit is lost. A column without a time zone accepts only UTC, because
+/// the server would ignore the offset.
+fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -> Result<(), String> {
     if matches!(text, "infinity" | "-infinity") {
         out.extend_from_slice(text.as_bytes());
         return Ok(());
@@ -435,39 +467,41 @@ fn instant(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -> Result
         return Err("finer than a microsecond".to_owned());
     }
     if digits < 6 && time::fraction_digits(text) > usize::from(digits) {
-        return Err(rounded(column));
+        return Err(precision_loss(column));
     }
     let micros =
         time::parse_micros(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())?;
     if matches!(column.value_type, ValueType::Timestamp(_)) && !time::is_utc(text) {
         return Err("the column has no time zone, and this value is not UTC".to_owned());
     }
-    let mut written = String::new();
-    time::write_rfc3339(micros, &mut written);
-    out.extend_from_slice(written.as_bytes());
+    let mut formatted = String::new();
+    time::write_rfc3339(micros, &mut formatted);
+    out.extend_from_slice(formatted.as_bytes());
     Ok(())
 }
 
-/// Whether a text of JSON has the escape of a zero byte: a backslash that is not one itself.
-fn has_zero(value: Value) -> bool {
+/// Whether a JSON value contains the escape `\u0000`, with a backslash that is not itself escaped.
+fn has_nul_escape(value: Value) -> bool {
     let text = match value {
         Value::Array(text) | Value::Object(text) => text,
         Value::Text(text) => text.quoted(),
         _ => return false,
     };
-    let is_escape = |at: usize| text[..at].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0;
-    text.match_indices("\\u0000").any(|(at, _)| is_escape(at))
+    let is_escape =
+        |index: usize| text[..index].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0;
+    text.match_indices("\\u0000").any(|(index, _)| is_escape(index))
 }
 
-fn json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
+fn write_json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
     match value {
         Value::Number(text) | Value::Array(text) | Value::Object(text) => escape(text, out),
-        // Who has no type for JSON keeps it as text: an object or a list comes in as what it is.
+        // Sources without a JSON type store JSON as strings, so a string with an object or array is loaded as
+        // that value.
         Value::Text(text) => match text.decode() {
             inner if is_container(&inner) => escape(&inner, out),
             _ => escape(text.quoted(), out),
         },
-        Value::Bool(yes) => escape(if yes { "true" } else { "false" }, out),
+        Value::Bool(flag) => escape(if flag { "true" } else { "false" }, out),
         Value::Missing | Value::Null => {
             out.extend_from_slice(NULL);
             Ok(())
@@ -475,7 +509,7 @@ fn json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
     }
 }
 
-/// Whether a text is an object or a list of JSON.
+/// Whether `text` is a valid JSON object or array.
 fn is_container(text: &str) -> bool {
     match text.trim_start().as_bytes().first() {
         Some(b'{') => ndjson::for_each_field(text.as_bytes(), |_, _| ()).is_ok(),
@@ -484,7 +518,7 @@ fn is_container(text: &str) -> bool {
     }
 }
 
-/// Text in the text format of COPY.
+/// Writes `text` with the escapes of the text format of COPY.
 fn escape(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
     let bytes = text.as_bytes();
     if !bytes.iter().any(|byte| matches!(byte, b'\\' | b'\n' | b'\r' | b'\t' | 0)) {
@@ -508,35 +542,35 @@ fn escape(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn rows(columns: &[(&str, &str, ValueType)]) -> Rows {
-        let column = |(name, sql_type, holds): &(&str, &str, ValueType)| Column {
+    fn encoder(columns: &[(&str, &str, ValueType)]) -> RowEncoder {
+        let column = |(name, sql_type, column_type): &(&str, &str, ValueType)| Column {
             name: (*name).to_owned(),
             sql_type: (*sql_type).to_owned(),
-            value_type: *holds,
+            value_type: *column_type,
             is_array: sql_type.ends_with("[]"),
             not_null: *name == "must",
             has_default: false,
             is_generated: false,
             is_identity: false,
         };
-        Rows::new(columns.iter().map(column).collect(), vec!["sum".to_owned()], &["id".to_owned()])
+        RowEncoder::new(columns.iter().map(column).collect(), vec!["sum".to_owned()], &["id".to_owned()])
     }
 
-    fn written(holds: ValueType, json: &str) -> Result<String, String> {
-        of_type("of the kind", holds, json)
+    fn encode(column_type: ValueType, json: &str) -> Result<String, String> {
+        encode_as("of the kind", column_type, json)
     }
 
-    fn of_type(sql_type: &str, holds: ValueType, json: &str) -> Result<String, String> {
+    fn encode_as(sql_type: &str, column_type: ValueType, json: &str) -> Result<String, String> {
         let mut out = Vec::new();
-        rows(&[("a", sql_type, holds)])
+        encoder(&[("a", sql_type, column_type)])
             .write(format!("{{\"a\":{json}}}").as_bytes(), &mut out)
             .map(|()| String::from_utf8(out).unwrap())
-            .map_err(|bad| bad.message)
+            .map_err(|error| error.message)
     }
 
     #[test]
-    fn values_are_written_as_copy_reads_them() {
-        for (holds, json, want) in [
+    fn encodes_values_in_copy_text_format() {
+        for (column_type, json, expected) in [
             (ValueType::Bool, "true", "t"),
             (ValueType::Bool, "0", "f"),
             (ValueType::Int(8), "7.0", "7"),
@@ -558,14 +592,14 @@ mod tests {
             (ValueType::Text(None), "null", r"\N"),
             (ValueType::Text(None), r#""\\N""#, r"\\N"),
         ] {
-            let got = written(holds, json).unwrap_or_else(|_| "!".to_owned());
-            assert_eq!(got, want, "{json}");
+            let actual = encode(column_type, json).unwrap_or_else(|_| "!".to_owned());
+            assert_eq!(actual, expected, "{json}");
         }
     }
 
     #[test]
-    fn a_list_is_written_as_the_database_reads_it() {
-        for (holds, json, want) in [
+    fn encodes_arrays() {
+        for (column_type, json, expected) in [
             (
                 ValueType::Text(None),
                 r#"["a b","x\"y\\z,}",null,"\n"]"#,
@@ -576,15 +610,15 @@ mod tests {
             (ValueType::Text(None), "[]", "{}"),
             (ValueType::Int(8), "\"{1,2}\"", "{1,2}"),
         ] {
-            assert_eq!(of_type("some[]", holds, json).as_deref(), Ok(want), "{json}");
+            assert_eq!(encode_as("some[]", column_type, json).as_deref(), Ok(expected), "{json}");
         }
-        assert!(of_type("numeric(4,1)[]", ValueType::Decimal(Some((4, 1))), "[1.25]").is_err());
-        assert!(of_type("integer[]", ValueType::Int(4), "7").is_err());
+        assert!(encode_as("numeric(4,1)[]", ValueType::Decimal(Some((4, 1))), "[1.25]").is_err());
+        assert!(encode_as("integer[]", ValueType::Int(4), "7").is_err());
     }
 
     #[test]
-    fn what_the_database_would_round_or_cut_is_refused_whatever_its_type_is_called() {
-        for (holds, fine, lossy) in [
+    fn rejects_values_that_the_server_would_round_or_truncate() {
+        for (column_type, exact, lossy) in [
             (ValueType::Money(2, ','), "12.5", "12.505"),
             (ValueType::Money(2, '.'), "\"$1,234.50\"", "\"$1,234.505\""),
             (ValueType::Money(0, '.'), "7.0", "7.5"),
@@ -605,52 +639,55 @@ mod tests {
             (ValueType::Real(8), "0.1000000000000000055511151231257827", "9007199254740993"),
             (ValueType::Real(8), "0.10000000000000001", "3.14159265358979323846"),
         ] {
-            assert!(written(holds, fine).is_ok(), "{fine}: {:?}", written(holds, fine));
-            assert!(written(holds, lossy).is_err(), "{lossy}");
+            assert!(encode(column_type, exact).is_ok(), "{exact}: {:?}", encode(column_type, exact));
+            assert!(encode(column_type, lossy).is_err(), "{lossy}");
         }
-        assert_eq!(written(ValueType::Money(2, ','), "1e1").as_deref(), Ok("10,00"));
+        assert_eq!(encode(ValueType::Money(2, ','), "1e1").as_deref(), Ok("10,00"));
     }
 
     #[test]
-    fn json_that_was_kept_as_text_is_json_again() {
-        for (json, want) in [
+    fn loads_json_inside_a_string_as_json() {
+        for (json, expected) in [
             (r#""{\"total\": 12.50}""#, r#"{"total": 12.50}"#),
             (r#""[1, 2]""#, "[1, 2]"),
             (r#""{no}""#, r#""{no}""#),
             (r#""7""#, r#""7""#),
         ] {
-            assert_eq!(written(ValueType::Json, json).as_deref(), Ok(want));
+            assert_eq!(encode(ValueType::Json, json).as_deref(), Ok(expected));
         }
     }
 
     #[test]
-    fn a_field_that_a_merge_lacks_is_noted_and_the_databases_own_are_passed_over() {
+    fn tracks_missing_fields_and_skips_generated_columns() {
         let text = ValueType::Text(None);
-        let mut rows = rows(&[("id", "text", text), ("x", "text", text), ("must", "text", text)]);
-        let mut put = |line: &str| {
+        let mut encoder = encoder(&[("id", "text", text), ("x", "text", text), ("must", "text", text)]);
+        let mut encode_row = |line: &str| {
             let mut out = Vec::new();
-            rows.write(line.as_bytes(), &mut out).map_err(|bad| bad.message)?;
+            encoder.write(line.as_bytes(), &mut out).map_err(|error| error.message)?;
             out.push(b' ');
-            rows.write_lacks(&mut out);
-            Ok::<_, String>((String::from_utf8(out).unwrap(), rows.lacks_needed))
+            encoder.write_missing_columns(&mut out);
+            Ok::<_, String>((String::from_utf8(out).unwrap(), encoder.is_missing_required))
         };
-        assert_eq!(put(r#"{"id":"1","sum":7,"x":null,"must":"m"}"#), Ok(("1\t\\N\tm \\N".to_owned(), false)));
-        assert_eq!(put(r#"{"sum":7,"id":"1"}"#), Ok(("1\t\\N\t\\N {2,3}".to_owned(), true)));
-        assert_eq!(put(r#"{"id":"1","must":null}"#), Err(NO_NULLS.to_owned()));
+        assert_eq!(
+            encode_row(r#"{"id":"1","sum":7,"x":null,"must":"m"}"#),
+            Ok(("1\t\\N\tm \\N".to_owned(), false))
+        );
+        assert_eq!(encode_row(r#"{"sum":7,"id":"1"}"#), Ok(("1\t\\N\t\\N {2,3}".to_owned(), true)));
+        assert_eq!(encode_row(r#"{"id":"1","must":null}"#), Err(NOT_NULL_MESSAGE.to_owned()));
     }
 
     #[test]
-    fn blanks_at_the_end_of_a_padded_column_are_not_counted() {
+    fn ignores_trailing_spaces_in_a_padded_column() {
         let mut out = Vec::new();
-        let written = rows(&[("code", "character(2)", ValueType::Text(Some(2)))])
+        let result = encoder(&[("code", "character(2)", ValueType::Text(Some(2)))])
             .write(br#"{"code":"DE  "}"#, &mut out);
-        assert!(written.is_ok());
+        assert!(result.is_ok());
         assert_eq!(out, b"DE  ");
     }
 
     #[test]
-    fn what_does_not_fit_is_told_and_nothing_is_rounded() {
-        for (holds, json, why) in [
+    fn explains_why_a_value_does_not_fit() {
+        for (column_type, json, expected) in [
             (ValueType::Int(2), "32768", "not a whole number of 16 bits"),
             (ValueType::Int(8), "1.5", "not a whole number of 64 bits"),
             (ValueType::Int(8), "\"x\"", "the column has of the kind, this is a string"),
@@ -668,13 +705,13 @@ mod tests {
             (ValueType::Text(None), r#""\u0000""#, "has a zero byte, which the database cannot store"),
             (ValueType::Other, "[1]", "the column has of the kind, this is a list"),
         ] {
-            assert_eq!(written(holds, json).unwrap_err(), why, "{json}");
+            assert_eq!(encode(column_type, json).unwrap_err(), expected, "{json}");
         }
     }
 
     #[test]
-    fn a_number_fits_by_its_value_not_by_how_it_is_written() {
-        for (text, fine) in [
+    fn checks_numeric_precision_by_value_not_by_notation() {
+        for (text, should_fit) in [
             ("0.001e2", true),
             ("12345e-2", true),
             ("12345e-3", false),
@@ -688,29 +725,30 @@ mod tests {
             ("000.5", true),
             ("1e999999999999999999999", false),
         ] {
-            assert_eq!(fits(text, 5, 2), fine, "{text}");
+            assert_eq!(fits_numeric(text, 5, 2), should_fit, "{text}");
         }
     }
 
     #[test]
-    fn fields_may_come_in_any_order_and_one_too_many_is_told() {
-        let mut rows = rows(&[
+    fn accepts_fields_in_any_order_and_reports_unknown_ones() {
+        let mut encoder = encoder(&[
             ("id", "bigint", ValueType::Int(8)),
             ("x", "text", ValueType::Text(None)),
             ("must", "text", ValueType::Text(None)),
         ]);
-        let mut put = |line: &str| {
+        let mut encode_row = |line: &str| {
             let mut out = Vec::new();
-            rows.write(line.as_bytes(), &mut out)
+            encoder
+                .write(line.as_bytes(), &mut out)
                 .map(|()| String::from_utf8(out).unwrap())
-                .map_err(|bad| (bad.field.unwrap_or_default(), bad.rule))
+                .map_err(|error| (error.field.unwrap_or_default(), error.rule))
         };
-        assert_eq!(put(r#"{"id":1,"x":"a","must":"m"}"#).as_deref(), Ok("1\ta\tm"));
-        assert_eq!(put(r#"{"must":"m","id":2}"#).as_deref(), Ok("2\t\\N\tm"));
-        assert_eq!(put(r#"{"\u0069d":3,"must":"m"}"#).as_deref(), Ok("3\t\\N\tm"));
-        assert_eq!(put(r#"{"id":4,"y":1,"must":"m"}"#), Err(("y".to_owned(), Some("column"))));
-        assert_eq!(put(r#"{"must":"m"}"#), Err(("id".to_owned(), Some("key"))));
-        assert_eq!(put(r#"{"id":5,"must":null}"#), Err(("must".to_owned(), Some("null"))));
-        assert_eq!(put(r#"{"id":5"#), Err((String::new(), None)));
+        assert_eq!(encode_row(r#"{"id":1,"x":"a","must":"m"}"#).as_deref(), Ok("1\ta\tm"));
+        assert_eq!(encode_row(r#"{"must":"m","id":2}"#).as_deref(), Ok("2\t\\N\tm"));
+        assert_eq!(encode_row(r#"{"\u0069d":3,"must":"m"}"#).as_deref(), Ok("3\t\\N\tm"));
+        assert_eq!(encode_row(r#"{"id":4,"y":1,"must":"m"}"#), Err(("y".to_owned(), Some("column"))));
+        assert_eq!(encode_row(r#"{"must":"m"}"#), Err(("id".to_owned(), Some("key"))));
+        assert_eq!(encode_row(r#"{"id":5,"must":null}"#), Err(("must".to_owned(), Some("null"))));
+        assert_eq!(encode_row(r#"{"id":5"#), Err((String::new(), None)));
     }
 }

@@ -1,36 +1,36 @@
-//! What a `PostgreSQL` server is asked to do.
+//! Builds the SQL statements of a load into `PostgreSQL`.
 
 use database::load::{Column, Target, ValueType, quote_identifier, quote_literal};
 
-/// The table rows are staged in.
-const STAGING: &str = "pg_temp.\"bareplane_staging\"";
+/// The temporary staging table.
+const STAGING_TABLE: &str = "pg_temp.\"bareplane_staging\"";
 
 /// The statements of a load into a table.
 #[derive(Debug)]
-pub(crate) struct Sql {
-    /// The table, quoted.
+pub(crate) struct Statements {
+    /// The quoted name of the target table.
     target: String,
-    /// What the ledger calls it.
+    /// The unquoted name of the target table, as stored in the ledger.
     name: String,
-    /// The ledger, quoted.
+    /// The quoted name of the ledger table.
     ledger: String,
     columns: Vec<Column>,
-    /// The columns that make two rows the same; none if nobody looks.
+    /// The key columns of a merge; empty for an append.
     key: Vec<String>,
-    /// Which columns some rows of a merge lack, and which all do.
-    lacked: Vec<bool>,
-    absent: Vec<bool>,
+    /// For each column of a merge, whether only some rows lack it, and whether all rows do.
+    sometimes_missing: Vec<bool>,
+    always_missing: Vec<bool>,
     is_partitioned: bool,
-    /// The staging table's columns for the place of a row in its load, the numbers of the columns it
-    /// lacks, and the row itself where it may have to be put aside for that.
-    line: String,
-    lacks: String,
-    row: String,
+    /// The names of the staging table's extra columns: the input line number, the numbers of the columns that
+    /// the row lacks, and the original row in case it is rejected for lacking them.
+    line_column: String,
+    missing_column: String,
+    row_column: String,
 }
 
-impl Sql {
+impl Statements {
     pub(crate) fn new(target: &Target, ledger: &str, columns: Vec<Column>, key: &[String]) -> Self {
-        let free = |name: &str| {
+        let unused_name = |name: &str| {
             let mut name = name.to_owned();
             while target.columns.iter().any(|column| column.name == name) {
                 name.insert(0, '_');
@@ -41,40 +41,44 @@ impl Sql {
             target: format!("{}.{}", quote_identifier(&target.schema), quote_identifier(&target.table)),
             name: format!("{}.{}", target.schema, target.table),
             ledger: format!("{}.{}", quote_identifier(&target.schema), quote_identifier(ledger)),
-            lacked: vec![false; columns.len()],
-            absent: vec![false; columns.len()],
+            sometimes_missing: vec![false; columns.len()],
+            always_missing: vec![false; columns.len()],
             columns,
             key: key.to_vec(),
             is_partitioned: target.is_partitioned,
-            line: free("_line"),
-            lacks: free("_lacks"),
-            row: free("_row"),
+            line_column: unused_name("_line"),
+            missing_column: unused_name("_lacks"),
+            row_column: unused_name("_row"),
         }
     }
 
-    /// All rows of a merge are known: which columns any had, and which any lacked. What nobody sent is
-    /// left to the table.
-    pub(crate) fn settle(&mut self, had: &[bool], lacked: &[bool]) {
-        self.absent = had.iter().map(|had| !had).collect();
-        self.lacked = had.iter().zip(lacked).map(|(had, lacked)| *had && *lacked).collect();
+    /// Records which columns any row of a merge had or lacked. Columns that no row had are not written.
+    pub(crate) fn set_column_presence(&mut self, ever_present: &[bool], ever_missing: &[bool]) {
+        self.always_missing = ever_present.iter().map(|is_present| !is_present).collect();
+        self.sometimes_missing = ever_present
+            .iter()
+            .zip(ever_missing)
+            .map(|(is_present, is_missing)| *is_present && *is_missing)
+            .collect();
     }
 
     pub(crate) fn columns(&self) -> &[Column] {
         &self.columns
     }
 
-    /// Nobody else loads into the table meanwhile.
-    pub(crate) fn alone(&self) -> String {
-        lock(&format!("load {}", self.name))
+    /// Takes the advisory lock that serializes loads into the table.
+    pub(crate) fn lock_table(&self) -> String {
+        advisory_lock(&format!("load {}", self.name))
     }
 
-    /// Nobody else makes the ledger meanwhile: IF NOT EXISTS does not see who is at it.
-    pub(crate) fn alone_with_ledger(&self) -> String {
-        lock(&format!("ledger {}", self.ledger))
+    /// Takes the advisory lock for creating the ledger. `IF NOT EXISTS` alone is not safe against concurrent
+    /// creation.
+    pub(crate) fn lock_ledger(&self) -> String {
+        advisory_lock(&format!("ledger {}", self.ledger))
     }
 
-    /// The names of the ledger's columns; none if there is no ledger.
-    pub(crate) fn ledger_columns(&self) -> String {
+    /// Selects the names of the ledger's columns. The result is empty if there is no ledger.
+    pub(crate) fn select_ledger_columns(&self) -> String {
         format!(
             "SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = pg_catalog.to_regclass({}) \
              AND attnum > 0 AND NOT attisdropped",
@@ -82,21 +86,22 @@ impl Sql {
         )
     }
 
-    pub(crate) fn make_ledger(&self) -> String {
-        let columns = LEDGER.map(|(name, kind)| format!("{name} {kind}")).join(", ");
+    pub(crate) fn create_ledger(&self) -> String {
+        let columns = LEDGER_COLUMNS.map(|(name, definition)| format!("{name} {definition}")).join(", ");
         format!("CREATE TABLE IF NOT EXISTS {} ({columns}, PRIMARY KEY (target, load_id))", self.ledger)
     }
 
     /// Adds the columns that a ledger of an earlier release lacks; `None` if it has them all.
-    pub(crate) fn grow_ledger(&self, there: &[String]) -> Option<String> {
-        let lacking = LEDGER.iter().filter(|(name, _)| !there.iter().any(|there| there == name));
-        let added: Vec<_> =
-            lacking.map(|(name, kind)| format!("ADD COLUMN IF NOT EXISTS {name} {kind}")).collect();
+    pub(crate) fn upgrade_ledger(&self, existing: &[String]) -> Option<String> {
+        let missing = LEDGER_COLUMNS.iter().filter(|(name, _)| !existing.iter().any(|column| column == name));
+        let added: Vec<_> = missing
+            .map(|(name, definition)| format!("ADD COLUMN IF NOT EXISTS {name} {definition}"))
+            .collect();
         (!added.is_empty()).then(|| format!("ALTER TABLE {} {}", self.ledger, added.join(", ")))
     }
 
-    /// What the ledger knows of a load. It may lack the version still.
-    pub(crate) fn known(&self, load_id: &str) -> String {
+    /// Selects a load from the ledger, which may not have the `version` column yet.
+    pub(crate) fn select_ledger_entry(&self, load_id: &str) -> String {
         format!(
             "SELECT sha256, rows, inserted, updated, unchanged, superseded, rejected, \
              pg_catalog.to_jsonb(l) ->> 'version', source FROM {} l WHERE target = {} AND load_id = {}",
@@ -106,194 +111,210 @@ impl Sql {
         )
     }
 
-    /// Names no column that an earlier release lacks: the others have defaults, and two releases may
-    /// load side by side.
-    pub(crate) fn note(&self, load: &streaming_records::Load) -> String {
+    /// Inserts a load into the ledger. Names only the columns that every release has, so that two releases
+    /// can load side by side; the others have defaults.
+    pub(crate) fn insert_ledger_entry(&self, load: &streaming_records::Load) -> String {
         let streaming_records::Load { rows, inserted, updated, unchanged, superseded, rejected, .. } = load;
-        let words = [&self.name, &load.load_id, &load.source, &load.sha256].map(|text| quote_literal(text));
+        let literals =
+            [&self.name, &load.load_id, &load.source, &load.sha256].map(|text| quote_literal(text));
         format!(
             "INSERT INTO {} (target, load_id, source, sha256, rows, inserted, updated, unchanged, superseded, rejected) \
              VALUES ({}, {rows}, {inserted}, {updated}, {unchanged}, {superseded}, {rejected})",
             self.ledger,
-            words.join(", ")
+            literals.join(", ")
         )
     }
 
-    /// A staging table of the columns that are loaded.
-    pub(crate) fn stage(&self) -> String {
-        let own = if self.key.is_empty() {
+    /// Creates the staging table, with the columns that are loaded.
+    pub(crate) fn create_staging(&self) -> String {
+        let extra = if self.key.is_empty() {
             String::new()
         } else {
-            let [line, lacks, row] = self.own();
-            format!(", 0::bigint AS {line}, NULL::smallint[] AS {lacks}, NULL::text AS {row}")
+            let [line, missing, row] = self.extra_columns();
+            format!(", 0::bigint AS {line}, NULL::smallint[] AS {missing}, NULL::text AS {row}")
         };
         format!(
-            "CREATE TEMP TABLE \"bareplane_staging\" ON COMMIT DROP AS SELECT {}{own} FROM {} WITH NO DATA",
-            self.list(""),
+            "CREATE TEMP TABLE \"bareplane_staging\" ON COMMIT DROP AS SELECT {}{extra} FROM {} WITH NO DATA",
+            self.column_list(""),
             self.target
         )
     }
 
-    /// Rows, into the staging table or at once into the other.
-    pub(crate) fn copy(&self, staged: bool) -> String {
-        match (staged, self.key.is_empty()) {
-            (false, _) => format!("COPY {} ({}) FROM STDIN", self.target, self.list("")),
-            (true, true) => format!("COPY {STAGING} ({}) FROM STDIN", self.list("")),
+    /// Starts the COPY, into the staging table or directly into the target table.
+    pub(crate) fn copy(&self, is_staged: bool) -> String {
+        match (is_staged, self.key.is_empty()) {
+            (false, _) => format!("COPY {} ({}) FROM STDIN", self.target, self.column_list("")),
+            (true, true) => format!("COPY {STAGING_TABLE} ({}) FROM STDIN", self.column_list("")),
             (true, false) => {
-                format!("COPY {STAGING} ({}, {}) FROM STDIN", self.list(""), self.own().join(", "))
+                format!(
+                    "COPY {STAGING_TABLE} ({}, {}) FROM STDIN",
+                    self.column_list(""),
+                    self.extra_columns().join(", ")
+                )
             }
         }
     }
 
+    /// Inserts the staged rows into the target table.
     pub(crate) fn append(&self) -> String {
-        let list = self.list("");
-        format!("INSERT INTO {} ({list}) {}SELECT {list} FROM {STAGING}", self.target, self.insists())
+        let list = self.column_list("");
+        format!(
+            "INSERT INTO {} ({list}) {}SELECT {list} FROM {STAGING_TABLE}",
+            self.target,
+            self.overriding_clause()
+        )
     }
 
-    /// Numbers the database gives itself are taken from a copy only if it insists.
-    fn insists(&self) -> &'static str {
-        let insists = self.loaded().any(|column| column.is_identity);
-        if insists { "OVERRIDING SYSTEM VALUE " } else { "" }
+    /// Returns the clause that lets an `INSERT` set identity columns, if one is loaded.
+    fn overriding_clause(&self) -> &'static str {
+        let has_identity = self.loaded_columns().any(|column| column.is_identity);
+        if has_identity { "OVERRIDING SYSTEM VALUE " } else { "" }
     }
 
-    /// Whether a row that lacks something is not the only one of its key.
-    pub(crate) fn repeats(&self) -> Option<String> {
-        let ([_, lacks, _], keys) = (self.own(), self.keys());
-        let asked = || {
+    /// Returns 1 if a row that lacks a column shares its key with another staged row, and otherwise 0. `None`
+    /// if no column is missing from only some rows.
+    pub(crate) fn count_partial_duplicates(&self) -> Option<String> {
+        let ([_, missing, _], keys) = (self.extra_columns(), self.key_list());
+        let query = || {
             format!(
-                "SELECT count(*) FROM (SELECT FROM {STAGING} GROUP BY {keys} \
-                 HAVING count(*) > 1 AND bool_or({lacks} IS NOT NULL) LIMIT 1) k"
+                "SELECT count(*) FROM (SELECT FROM {STAGING_TABLE} GROUP BY {keys} \
+                 HAVING count(*) > 1 AND bool_or({missing} IS NOT NULL) LIMIT 1) k"
             )
         };
-        self.lacked.contains(&true).then(asked)
+        self.sometimes_missing.contains(&true).then(query)
     }
 
-    /// What a row lacks, an earlier one of its key in the load may have: the last that has it counts.
-    pub(crate) fn fold(&self) -> Vec<String> {
-        let ([line, lacks, _], keys) = (self.own(), self.keys());
-        let fold = |(name, number): (String, usize)| {
+    /// Fills each missing column of a staged row from the latest earlier row with the same key that has it.
+    pub(crate) fn fill_from_earlier_rows(&self) -> Vec<String> {
+        let ([line, missing, _], keys) = (self.extra_columns(), self.key_list());
+        let fill_column = |(name, number): (String, usize)| {
             format!(
-                "UPDATE {STAGING} s SET {name} = e.{name}, {lacks} = array_remove(s.{lacks}, {number}::smallint) \
-                 FROM (SELECT {keys}, max({line}) AS {line} FROM {STAGING} WHERE {lacks} IS NULL OR {number} <> ALL ({lacks}) \
-                 GROUP BY {keys}) g JOIN {STAGING} e ON e.{line} = g.{line} \
-                 WHERE {} AND {number} = ANY (s.{lacks}) AND s.{line} > g.{line}",
-                self.on("s", "g")
+                "UPDATE {STAGING_TABLE} s SET {name} = e.{name}, {missing} = array_remove(s.{missing}, {number}::smallint) \
+                 FROM (SELECT {keys}, max({line}) AS {line} FROM {STAGING_TABLE} WHERE {missing} IS NULL OR {number} <> ALL ({missing}) \
+                 GROUP BY {keys}) g JOIN {STAGING_TABLE} e ON e.{line} = g.{line} \
+                 WHERE {} AND {number} = ANY (s.{missing}) AND s.{line} > g.{line}",
+                self.join_condition("s", "g")
             )
         };
-        self.lacking().map(fold).collect()
+        self.partly_missing_columns().map(fill_column).collect()
     }
 
-    /// What a row still lacks, the table may have: not sent is not null. Its rows are kept from others
-    /// until the merge is done.
-    pub(crate) fn fill(&self) -> Option<String> {
-        let [_, lacks, _] = self.own();
+    /// Fills the columns that staged rows still lack from the target table, since a missing field is not
+    /// null. Locks those target rows until the transaction ends.
+    pub(crate) fn fill_from_target(&self) -> Option<String> {
+        let [_, missing, _] = self.extra_columns();
         let set: Vec<_> = self
-            .lacking()
+            .partly_missing_columns()
             .map(|(name, number)| {
-                format!("{name} = CASE WHEN {number} = ANY (s.{lacks}) THEN t.{name} ELSE s.{name} END")
+                format!("{name} = CASE WHEN {number} = ANY (s.{missing}) THEN t.{name} ELSE s.{name} END")
             })
             .collect();
-        let names: Vec<_> = self.lacking().map(|(name, _)| format!(", t.{name}")).collect();
+        let names: Vec<_> = self.partly_missing_columns().map(|(name, _)| format!(", t.{name}")).collect();
         let keys: Vec<_> = self.key.iter().map(|name| format!("t.{}", quote_identifier(name))).collect();
-        self.lacks_any().then(|| {
+        self.has_missing_columns().then(|| {
             format!(
-                "UPDATE {STAGING} s SET {}{lacks} = NULL FROM (SELECT {}{} FROM {} t JOIN {STAGING} l ON {} \
-                 WHERE l.{lacks} IS NOT NULL FOR UPDATE OF t) t WHERE s.{lacks} IS NOT NULL AND {}",
+                "UPDATE {STAGING_TABLE} s SET {}{missing} = NULL FROM (SELECT {}{} FROM {} t JOIN {STAGING_TABLE} l ON {} \
+                 WHERE l.{missing} IS NOT NULL FOR UPDATE OF t) t WHERE s.{missing} IS NOT NULL AND {}",
                 set.iter().map(|set| format!("{set}, ")).collect::<String>(),
                 keys.join(", "),
                 names.concat(),
                 self.target,
-                self.on("t", "l"),
-                self.on("s", "t")
+                self.join_condition("t", "l"),
+                self.join_condition("s", "t")
             )
         })
     }
 
-    /// Takes out the new rows that lack what their column cannot do without: line, column and row.
-    pub(crate) fn short(&self) -> Option<String> {
-        let [line, lacks, row] = self.own();
-        let needed = self.columns.iter().enumerate().filter(|(at, column)| {
+    /// Deletes the new staged rows that lack a `NOT NULL` column, and returns the line, column number and
+    /// text of each.
+    pub(crate) fn delete_incomplete_rows(&self) -> Option<String> {
+        let [line, missing, row] = self.extra_columns();
+        let required = self.columns.iter().enumerate().filter(|(index, column)| {
             column.not_null
-                && !(column.has_default && self.absent[*at])
-                && (self.absent[*at] || self.lacked[*at])
+                && !(column.has_default && self.always_missing[*index])
+                && (self.always_missing[*index] || self.sometimes_missing[*index])
         });
-        let numbers: Vec<_> = needed.map(|(at, _)| (at + 1).to_string()).collect();
+        let numbers: Vec<_> = required.map(|(index, _)| (index + 1).to_string()).collect();
         let numbers = numbers.join(", ");
         (!numbers.is_empty()).then(|| {
             format!(
-                "WITH short AS (DELETE FROM {STAGING} WHERE {lacks} && ARRAY[{numbers}]::smallint[] RETURNING *) \
-                 SELECT {line}, (SELECT min(n) FROM unnest({lacks}) n WHERE n IN ({numbers})), {row} FROM short ORDER BY {line}"
+                "WITH short AS (DELETE FROM {STAGING_TABLE} WHERE {missing} && ARRAY[{numbers}]::smallint[] RETURNING *) \
+                 SELECT {line}, (SELECT min(n) FROM unnest({missing}) n WHERE n IN ({numbers})), {row} FROM short ORDER BY {line}"
             )
         })
     }
 
-    /// Whether any row lacks anything.
-    fn lacks_any(&self) -> bool {
-        self.lacked.iter().chain(&self.absent).any(|lacks| *lacks)
+    /// Whether any row lacks any column.
+    fn has_missing_columns(&self) -> bool {
+        self.sometimes_missing.iter().chain(&self.always_missing).any(|is_missing| *is_missing)
     }
 
-    /// The columns some rows lack, with their numbers from 1.
-    fn lacking(&self) -> impl Iterator<Item = (String, usize)> {
-        let columns = self.columns.iter().zip(&self.lacked).enumerate();
+    /// Returns the quoted name and 1-based number of each column that only some rows lack.
+    fn partly_missing_columns(&self) -> impl Iterator<Item = (String, usize)> {
+        let columns = self.columns.iter().zip(&self.sometimes_missing).enumerate();
         columns
-            .filter(|(_, (_, lacked))| **lacked)
-            .map(|(at, (column, _))| (quote_identifier(&column.name), at + 1))
+            .filter(|(_, (_, is_missing))| **is_missing)
+            .map(|(index, (column, _))| (quote_identifier(&column.name), index + 1))
     }
 
-    /// The columns some rows have.
-    fn loaded(&self) -> impl Iterator<Item = &Column> {
-        self.columns.iter().zip(&self.absent).filter(|(_, absent)| !**absent).map(|(column, _)| column)
+    /// Returns the columns that at least one row has.
+    fn loaded_columns(&self) -> impl Iterator<Item = &Column> {
+        self.columns
+            .iter()
+            .zip(&self.always_missing)
+            .filter(|(_, is_absent)| !**is_absent)
+            .map(|(column, _)| column)
     }
 
-    /// The staging table's own columns.
-    fn own(&self) -> [String; 3] {
-        [&self.line, &self.lacks, &self.row].map(|name| quote_identifier(name))
+    /// Returns the quoted names of the staging table's extra columns.
+    fn extra_columns(&self) -> [String; 3] {
+        [&self.line_column, &self.missing_column, &self.row_column].map(|name| quote_identifier(name))
     }
 
-    /// How many staged rows have one of their key in the table: a partitioned one cannot tell, once
-    /// they are merged, which were new.
-    pub(crate) fn present(&self) -> Option<String> {
-        let on = self.on("s", "t");
-        let asked = || {
+    /// Counts the staged rows whose key exists in the target table. Needed only for a partitioned table,
+    /// whose merge cannot report which rows were new.
+    pub(crate) fn count_existing_keys(&self) -> Option<String> {
+        let on = self.join_condition("s", "t");
+        let query = || {
             format!(
-                "SELECT count(*) FROM {STAGING} s WHERE EXISTS (SELECT FROM {} t WHERE {on})",
+                "SELECT count(*) FROM {STAGING_TABLE} s WHERE EXISTS (SELECT FROM {} t WHERE {on})",
                 self.target
             )
         };
-        self.is_partitioned.then(asked)
+        self.is_partitioned.then(query)
     }
 
-    /// The server has never seen the staging table: it is told how large it is.
-    pub(crate) fn weigh() -> String {
-        format!("ANALYZE {STAGING}")
+    /// Updates the statistics of the new staging table, so that the planner knows its size.
+    pub(crate) fn analyze_staging() -> String {
+        format!("ANALYZE {STAGING_TABLE}")
     }
 
-    /// Of rows with one key the last stays. Each is held against that one alone, not against all
-    /// others of its key: they may be many.
-    pub(crate) fn supersede(&self) -> String {
-        let (line, keys) = (quote_identifier(&self.line), self.keys());
+    /// Deletes all staged rows but the last of each key. Each row is compared only with that last row,
+    /// because a key may have many rows.
+    pub(crate) fn delete_superseded(&self) -> String {
+        let (line, keys) = (quote_identifier(&self.line_column), self.key_list());
         format!(
-            "DELETE FROM {STAGING} a USING (SELECT {keys}, max({line}) AS {line} FROM {STAGING} GROUP BY {keys}) b \
+            "DELETE FROM {STAGING_TABLE} a USING (SELECT {keys}, max({line}) AS {line} FROM {STAGING_TABLE} GROUP BY {keys}) b \
              WHERE {} AND a.{line} < b.{line}",
-            self.on("a", "b")
+            self.join_condition("a", "b")
         )
     }
 
-    /// Puts the staged rows into the table; tells how many were new and how many took another's place,
-    /// or, of a partitioned one, how many did either.
+    /// Upserts the staged rows, and returns the numbers of inserted and updated rows. For a partitioned
+    /// table, the first number is their sum.
     pub(crate) fn merge(&self) -> String {
-        // A number the database gave stays.
-        let others =
-            || self.loaded().filter(|column| !self.key.contains(&column.name) && !column.is_identity);
-        let action = if others().next().is_none() {
+        // Key and identity columns are never updated.
+        let updatable =
+            || self.loaded_columns().filter(|column| !self.key.contains(&column.name) && !column.is_identity);
+        let action = if updatable().next().is_none() {
             "DO NOTHING".to_owned()
         } else {
-            let set = others().map(|column| {
+            let set = updatable().map(|column| {
                 let name = quote_identifier(&column.name);
                 format!("{name} = excluded.{name}")
             });
-            let row = |of: &str| {
-                let values = others().map(|column| comparable(of, column)).collect::<Vec<_>>();
+            let row = |alias: &str| {
+                let values = updatable().map(|column| comparable(alias, column)).collect::<Vec<_>>();
                 format!("ROW({})", values.join(", "))
             };
             format!(
@@ -303,29 +324,29 @@ impl Sql {
                 row("excluded")
             )
         };
-        let list: Vec<_> = self.loaded().map(|column| quote_identifier(&column.name)).collect();
-        let (list, keys) = (list.join(", "), self.keys());
-        // Up to PostgreSQL 15 a statement on a partitioned table cannot return xmax.
-        let fresh = if self.is_partitioned { "true" } else { "t.xmax = 0" };
+        let list: Vec<_> = self.loaded_columns().map(|column| quote_identifier(&column.name)).collect();
+        let (list, keys) = (list.join(", "), self.key_list());
+        // Up to version 15, a statement on a partitioned table cannot return `xmax`.
+        let is_inserted = if self.is_partitioned { "true" } else { "t.xmax = 0" };
         format!(
-            "WITH merged AS (INSERT INTO {} AS t ({list}) {}SELECT {list} FROM {STAGING} ORDER BY {keys} ON CONFLICT ({keys}) {action} \
-             RETURNING ({fresh}) AS fresh) SELECT count(*) FILTER (WHERE fresh), count(*) FILTER (WHERE NOT fresh) FROM merged",
+            "WITH merged AS (INSERT INTO {} AS t ({list}) {}SELECT {list} FROM {STAGING_TABLE} ORDER BY {keys} ON CONFLICT ({keys}) {action} \
+             RETURNING ({is_inserted}) AS fresh) SELECT count(*) FILTER (WHERE fresh), count(*) FILTER (WHERE NOT fresh) FROM merged",
             self.target,
-            self.insists(),
+            self.overriding_clause(),
         )
     }
 
-    /// How many staged rows have no row of their key in the table.
-    pub(crate) fn astray(&self) -> String {
+    /// Counts the staged rows whose key is not in the target table.
+    pub(crate) fn count_missing_keys(&self) -> String {
         format!(
-            "SELECT count(*) FROM {STAGING} s WHERE NOT EXISTS (SELECT FROM {} t WHERE {})",
+            "SELECT count(*) FROM {STAGING_TABLE} s WHERE NOT EXISTS (SELECT FROM {} t WHERE {})",
             self.target,
-            self.on("s", "t")
+            self.join_condition("s", "t")
         )
     }
 
-    /// Whether the database itself keeps the key unique.
-    pub(crate) fn unique(&self) -> String {
+    /// Selects a row if the table has a unique index on exactly the key columns.
+    pub(crate) fn select_unique_index(&self) -> String {
         let names = self.key.iter().map(|name| quote_literal(name)).collect::<Vec<_>>().join(", ");
         format!(
             "SELECT 1 FROM pg_catalog.pg_index i WHERE i.indrelid = {}::pg_catalog.regclass AND i.indisunique \
@@ -337,45 +358,50 @@ impl Sql {
         )
     }
 
-    /// What a load asks for, in order.
-    pub(crate) fn all(&self, staged: bool) -> Vec<String> {
-        let mut all = Vec::new();
-        if staged {
-            all.push(self.stage());
+    /// Returns the statements of a load in order, for the plan.
+    pub(crate) fn plan(&self, is_staged: bool) -> Vec<String> {
+        let mut statements = Vec::new();
+        if is_staged {
+            statements.push(self.create_staging());
         }
-        all.push(self.copy(staged));
+        statements.push(self.copy(is_staged));
         if !self.key.is_empty() {
-            all.push(Self::weigh());
-            all.extend(self.fold());
-            all.push(self.supersede());
-            all.extend(self.fill().into_iter().chain(self.short()).chain(self.present()));
-            all.extend([self.merge(), self.astray()]);
-        } else if staged {
-            all.push(self.append());
+            statements.push(Self::analyze_staging());
+            statements.extend(self.fill_from_earlier_rows());
+            statements.push(self.delete_superseded());
+            statements.extend(
+                self.fill_from_target()
+                    .into_iter()
+                    .chain(self.delete_incomplete_rows())
+                    .chain(self.count_existing_keys()),
+            );
+            statements.extend([self.merge(), self.count_missing_keys()]);
+        } else if is_staged {
+            statements.push(self.append());
         }
-        all
+        statements
     }
 
-    fn list(&self, of: &str) -> String {
-        let names = self.columns.iter().map(|column| format!("{of}{}", quote_identifier(&column.name)));
+    fn column_list(&self, prefix: &str) -> String {
+        let names = self.columns.iter().map(|column| format!("{prefix}{}", quote_identifier(&column.name)));
         names.collect::<Vec<_>>().join(", ")
     }
 
-    fn keys(&self) -> String {
+    fn key_list(&self) -> String {
         self.key.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
     }
 
-    fn on(&self, one: &str, other: &str) -> String {
-        let same = |name: &String| {
+    fn join_condition(&self, left: &str, right: &str) -> String {
+        let equality = |name: &String| {
             let name = quote_identifier(name);
-            format!("{one}.{name} = {other}.{name}")
+            format!("{left}.{name} = {right}.{name}")
         };
-        self.key.iter().map(same).collect::<Vec<_>>().join(" AND ")
+        self.key.iter().map(equality).collect::<Vec<_>>().join(" AND ")
     }
 }
 
 /// The ledger's columns. Later releases add theirs at the end, with a default.
-const LEDGER: [(&str, &str); 12] = [
+const LEDGER_COLUMNS: [(&str, &str); 12] = [
     ("target", "text NOT NULL"),
     ("load_id", "text NOT NULL"),
     ("source", "text NOT NULL"),
@@ -390,19 +416,20 @@ const LEDGER: [(&str, &str); 12] = [
     ("version", "integer NOT NULL DEFAULT 1"),
 ];
 
-/// Waits until nobody else has the lock of that name, and keeps it until the transaction ends.
-fn lock(name: &str) -> String {
+/// Waits for the advisory lock with this name, and holds it until the transaction ends.
+fn advisory_lock(name: &str) -> String {
     let name = quote_literal(&format!("bareplane {name}"));
     format!("SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended({name}, 0))")
 }
 
-/// A value that can be compared: not every type has an equality.
-fn comparable(of: &str, column: &Column) -> String {
+/// Returns an expression by which a column can be compared. Types that may lack an equality operator are
+/// cast.
+fn comparable(alias: &str, column: &Column) -> String {
     let name = quote_identifier(&column.name);
     match column.value_type {
-        ValueType::Json => format!("{of}.{name}::jsonb"),
-        ValueType::Other => format!("{of}.{name}::text"),
-        _ => format!("{of}.{name}"),
+        ValueType::Json => format!("{alias}.{name}::jsonb"),
+        ValueType::Other => format!("{alias}.{name}::text"),
+        _ => format!("{alias}.{name}"),
     }
 }
 
@@ -410,11 +437,11 @@ fn comparable(of: &str, column: &Column) -> String {
 mod tests {
     use super::*;
 
-    fn column(name: &str, holds: ValueType) -> Column {
+    fn column(name: &str, column_type: ValueType) -> Column {
         Column {
             name: name.into(),
             sql_type: String::new(),
-            value_type: holds,
+            value_type: column_type,
             is_array: false,
             not_null: false,
             has_default: false,
@@ -423,7 +450,7 @@ mod tests {
         }
     }
 
-    fn sql(names: &[&str], key: &[&str]) -> Sql {
+    fn sql(names: &[&str], key: &[&str]) -> Statements {
         let columns: Vec<_> = names.iter().map(|name| column(name, ValueType::Text(None))).collect();
         let target = Target {
             schema: "s".into(),
@@ -432,52 +459,52 @@ mod tests {
             is_partitioned: false,
         };
         let key: Vec<_> = key.iter().map(|&name| name.to_owned()).collect();
-        Sql::new(&target, "loads", columns, &key)
+        Statements::new(&target, "loads", columns, &key)
     }
 
     #[test]
-    fn a_hostile_name_stays_a_name() {
+    fn quotes_hostile_identifiers_and_literals() {
         let hostile = "a\"); EVIL x; --";
         let sql = sql(&[hostile, "b'"], &[hostile]);
-        for statement in sql.all(true) {
+        for statement in sql.plan(true) {
             let outside: String = statement.split('"').step_by(2).collect();
             assert!(!outside.contains("EVIL"), "{statement}");
         }
-        assert!(sql.known("x' OR '1").contains("load_id = 'x'' OR ''1'"));
+        assert!(sql.select_ledger_entry("x' OR '1").contains("load_id = 'x'' OR ''1'"));
     }
 
     #[test]
-    fn a_ledger_gains_what_it_lacks_and_nothing_else() {
+    fn upgrade_adds_only_the_missing_ledger_columns() {
         let sql = sql(&["a"], &[]);
-        let all: Vec<_> = LEDGER.iter().map(|(name, _)| (*name).to_owned()).collect();
-        assert_eq!(sql.grow_ledger(&all), None);
+        let all_columns: Vec<_> = LEDGER_COLUMNS.iter().map(|(name, _)| (*name).to_owned()).collect();
+        assert_eq!(sql.upgrade_ledger(&all_columns), None);
         assert_eq!(
-            sql.grow_ledger(&all[..11]).as_deref(),
+            sql.upgrade_ledger(&all_columns[..11]).as_deref(),
             Some("ALTER TABLE \"s\".\"loads\" ADD COLUMN IF NOT EXISTS version integer NOT NULL DEFAULT 1")
         );
     }
 
     #[test]
-    fn the_column_of_lines_is_none_of_the_tables() {
-        assert!(sql(&["_line", "__line"], &["_line"]).stage().contains("0::bigint AS \"___line\""));
+    fn the_line_column_avoids_the_names_of_table_columns() {
+        assert!(sql(&["_line", "__line"], &["_line"]).create_staging().contains("0::bigint AS \"___line\""));
     }
 
     #[test]
-    fn a_table_of_keys_alone_is_merged_too() {
+    fn merges_a_table_that_has_only_key_columns() {
         assert!(sql(&["a"], &["a"]).merge().contains("ON CONFLICT (\"a\") DO NOTHING"));
     }
 
     #[test]
-    fn a_row_is_held_against_the_last_of_its_key_alone() {
+    fn compares_each_row_only_with_the_last_of_its_key() {
         assert_eq!(
-            sql(&["a", "b"], &["a"]).supersede(),
+            sql(&["a", "b"], &["a"]).delete_superseded(),
             "DELETE FROM pg_temp.\"bareplane_staging\" a USING (SELECT \"a\", max(\"_line\") AS \"_line\" \
              FROM pg_temp.\"bareplane_staging\" GROUP BY \"a\") b WHERE a.\"a\" = b.\"a\" AND a.\"_line\" < b.\"_line\""
         );
     }
 
     #[test]
-    fn what_has_no_equality_is_compared_as_something_that_has() {
+    fn casts_types_without_equality_for_comparison() {
         assert_eq!(comparable("t", &column("j", ValueType::Json)), "t.\"j\"::jsonb");
         assert_eq!(comparable("t", &column("p", ValueType::Other)), "t.\"p\"::text");
     }

@@ -1,8 +1,7 @@
-//! Redshift's Data API: statements are handed in, asked after, and their rows fetched.
+//! A client of the Redshift Data API: submits statements, polls their status and fetches their results.
 //!
-//! What is handed in together is one transaction. Each request carries a token:
-//! the same request again, because its answer was lost, is the same statement
-//! and runs once.
+//! Statements that are submitted together run in one transaction. Each submission carries an idempotency
+//! token, so a retry after a lost response does not run it twice.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,171 +13,188 @@ use process::StopSignal;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::Place;
+use super::Endpoint;
 
-/// How long a statement that is cancelled is waited for.
-const CANCELLING: Duration = Duration::from_secs(5);
+/// The maximum wait for a cancelled statement to end.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A conversation with the Data API.
+/// A client of the Data API for one database.
 #[derive(Debug)]
-pub(crate) struct Api {
+pub(crate) struct DataApiClient {
     service: Service,
-    /// Where statements run.
-    at: Value,
+    /// The request fields that identify the cluster or workgroup, the database and the credentials.
+    connection_fields: Value,
     backoff: Backoff,
     stop: Arc<StopSignal>,
-    /// What makes the tokens of this run its own.
-    run: String,
-    asked: u64,
+    /// A value unique to this run, from which client tokens are derived.
+    run_id: String,
+    submission_count: u64,
 }
 
-/// How statements ended.
+/// The outcome of a submission.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum End {
-    /// All is done, under this name.
-    Done(String),
-    /// One failed, and nothing of the others stays.
-    Failed(Failure),
+pub(crate) enum StatementOutcome {
+    /// All statements finished. Holds the statement ID.
+    Finished(String),
+    /// A statement failed, and the transaction was rolled back.
+    Failed(StatementFailure),
 }
 
-/// Why a statement failed.
+/// The details of a failed statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Failure {
-    /// Which one it was, from 0; none if the database does not say.
-    pub(crate) at: Option<usize>,
-    /// In the database's words, on one line.
-    pub(crate) why: String,
-    /// Its number in the system's tables; none if it has none.
-    pub(crate) query: Option<i64>,
+pub(crate) struct StatementFailure {
+    /// The index of the failed statement in its batch, if Redshift reports it.
+    pub(crate) statement_index: Option<usize>,
+    /// Redshift's error message, on one line.
+    pub(crate) message: String,
+    /// The query ID in the system tables, if there is one.
+    pub(crate) query_id: Option<i64>,
 }
 
-impl Api {
-    pub(crate) fn new(place: &Place, access: AwsConnection, stop: &Arc<StopSignal>) -> Result<Self, String> {
-        let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
-        let service =
-            Service::new(REDSHIFT_DATA, Options { credentials, region, endpoint, trust, request_timeout })?;
-        let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+impl DataApiClient {
+    pub(crate) fn new(
+        endpoint: &Endpoint,
+        access: AwsConnection,
+        stop: &Arc<StopSignal>,
+    ) -> Result<Self, String> {
+        let AwsConnection {
+            credentials,
+            region,
+            endpoint: api_endpoint,
+            trust,
+            request_timeout,
+            max_attempts,
+        } = access;
+        let service = Service::new(
+            REDSHIFT_DATA,
+            Options { credentials, region, endpoint: api_endpoint, trust, request_timeout },
+        )?;
+        let since_epoch = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         Ok(Self {
             service,
-            at: place.asked(),
+            connection_fields: endpoint.connection_fields(),
             backoff: Backoff::new(stop).with_max_retries(max_attempts),
             stop: Arc::clone(stop),
-            run: format!("{} {}", std::process::id(), since.as_nanos()),
-            asked: 0,
+            run_id: format!("{} {}", std::process::id(), since_epoch.as_nanos()),
+            submission_count: 0,
         })
     }
 
-    /// Runs statements as one transaction, and waits for their end.
-    pub(crate) fn run(&mut self, doing: &str, statements: &[String]) -> cli::Result<End> {
-        self.backoff.check_stop(doing)?;
-        let mut body = self.at.clone();
+    /// Runs statements in one transaction, and waits until they have finished.
+    pub(crate) fn execute(&mut self, context: &str, statements: &[String]) -> cli::Result<StatementOutcome> {
+        self.backoff.check_stop(context)?;
+        let mut body = self.connection_fields.clone();
         let operation = match statements {
-            [one] => {
-                body["Sql"] = json!(one);
+            [statement] => {
+                body["Sql"] = json!(statement);
                 "ExecuteStatement"
             }
-            all => {
-                body["Sqls"] = json!(all);
+            batch => {
+                body["Sqls"] = json!(batch);
                 "BatchExecuteStatement"
             }
         };
-        self.asked += 1;
-        let token = Sha256::digest(format!("{} {}", self.run, self.asked));
+        self.submission_count += 1;
+        let token = Sha256::digest(format!("{} {}", self.run_id, self.submission_count));
         body["ClientToken"] = json!(data_encoding::HEXLOWER.encode(&token));
-        let answer = self.call(doing, operation, &body)?;
-        let id = answer["Id"].as_str().ok_or_else(|| strange(doing))?.to_owned();
-        self.follow(doing, id)
+        let response = self.call(context, operation, &body)?;
+        let id = response["Id"].as_str().ok_or_else(|| unexpected_response(context))?.to_owned();
+        self.wait_for_statement(context, id)
     }
 
-    /// The rows of a question, as text.
-    pub(crate) fn ask(&mut self, doing: &str, question: String) -> cli::Result<Vec<Vec<Option<String>>>> {
-        let id = match self.run(doing, &[question])? {
-            End::Done(id) => id,
-            End::Failed(failure) => return Err(failure.error(doing)),
+    /// Runs a query and returns its rows, with all values as text.
+    pub(crate) fn query(&mut self, context: &str, sql: String) -> cli::Result<Vec<Vec<Option<String>>>> {
+        let id = match self.execute(context, &[sql])? {
+            StatementOutcome::Finished(id) => id,
+            StatementOutcome::Failed(failure) => return Err(failure.to_error(context)),
         };
-        let (mut rows, mut next) = (Vec::new(), None);
+        let (mut rows, mut next_token) = (Vec::new(), None);
         loop {
             let mut body = json!({"Id": id});
-            if let Some(next) = next {
-                body["NextToken"] = next;
+            if let Some(next_token) = next_token {
+                body["NextToken"] = next_token;
             }
-            let mut page = self.call(doing, "GetStatementResult", &body)?;
-            let records = page["Records"].as_array().ok_or_else(|| strange(doing))?;
-            rows.extend(records.iter().map(|row| row.as_array().into_iter().flatten().map(text).collect()));
+            let mut page = self.call(context, "GetStatementResult", &body)?;
+            let records = page["Records"].as_array().ok_or_else(|| unexpected_response(context))?;
+            rows.extend(
+                records.iter().map(|row| row.as_array().into_iter().flatten().map(field_text).collect()),
+            );
             match page["NextToken"].take() {
-                Value::String(token) if !token.is_empty() => next = Some(Value::String(token)),
+                Value::String(token) if !token.is_empty() => next_token = Some(Value::String(token)),
                 _ => return Ok(rows),
             }
         }
     }
 
-    /// Asks after a statement, less and less often, until it has ended.
-    fn follow(&mut self, doing: &str, id: String) -> cli::Result<End> {
-        let mut wait = Duration::from_millis(20);
+    /// Polls a statement at increasing intervals until it has ended.
+    fn wait_for_statement(&mut self, context: &str, id: String) -> cli::Result<StatementOutcome> {
+        let mut poll_interval = Duration::from_millis(20);
         loop {
-            let answer = match self.call(doing, "DescribeStatement", &json!({"Id": id})) {
-                Ok(answer) => answer,
+            let response = match self.call(context, "DescribeStatement", &json!({"Id": id})) {
+                Ok(response) => response,
                 Err(error) => {
                     let _ = self.service.call("CancelStatement", &json!({"Id": id}));
                     return Err(error);
                 }
             };
-            match answer["Status"].as_str() {
-                Some("FINISHED") => return Ok(End::Done(id)),
-                Some("FAILED") => return Ok(End::Failed(Failure::of(&answer))),
-                Some("ABORTED") => {
-                    return Err(Error::unavailable(doing, "interrupted: the statement was cancelled"));
+            match response["Status"].as_str() {
+                Some("FINISHED") => return Ok(StatementOutcome::Finished(id)),
+                Some("FAILED") => {
+                    return Ok(StatementOutcome::Failed(StatementFailure::from_response(&response)));
                 }
-                _ if self.stop.is_requested() => return self.cancel(doing, id),
+                Some("ABORTED") => {
+                    return Err(Error::unavailable(context, "interrupted: the statement was cancelled"));
+                }
+                _ if self.stop.is_requested() => return self.cancel(context, id),
                 _ => {}
             }
-            self.stop.sleep(wait);
-            wait = (wait * 3 / 2).min(Duration::from_secs(2));
+            self.stop.sleep(poll_interval);
+            poll_interval = (poll_interval * 3 / 2).min(Duration::from_secs(2));
         }
     }
 
-    /// The end of the run was asked for: the statement ends, too, unless it is through already.
-    fn cancel(&self, doing: &str, id: String) -> cli::Result<End> {
-        let (since, which) = (Instant::now(), json!({"Id": id}));
-        let _ = self.service.call("CancelStatement", &which);
-        while since.elapsed() < CANCELLING {
+    /// Cancels a statement after a signal or timeout. Returns its outcome if it finished anyway.
+    fn cancel(&self, context: &str, id: String) -> cli::Result<StatementOutcome> {
+        let (started_at, request) = (Instant::now(), json!({"Id": id}));
+        let _ = self.service.call("CancelStatement", &request);
+        while started_at.elapsed() < CANCEL_TIMEOUT {
             std::thread::sleep(Duration::from_millis(100));
-            let answer = self.service.call("DescribeStatement", &which).unwrap_or_default();
-            match answer["Status"].as_str() {
-                Some("FINISHED") => return Ok(End::Done(id)),
-                Some("ABORTED" | "FAILED") => return Err(Error::unavailable(doing, self.stop.reason())),
+            let response = self.service.call("DescribeStatement", &request).unwrap_or_default();
+            match response["Status"].as_str() {
+                Some("FINISHED") => return Ok(StatementOutcome::Finished(id)),
+                Some("ABORTED" | "FAILED") => return Err(Error::unavailable(context, self.stop.reason())),
                 _ => {}
             }
         }
-        Err(Error::unavailable(doing, self.stop.reason())
+        Err(Error::unavailable(context, self.stop.reason())
             .hint("the statement may still be running; the next run checks"))
     }
 
-    /// Calls an operation, as long as another try could help.
-    fn call(&mut self, doing: &str, operation: &str, body: &Value) -> cli::Result<Value> {
+    /// Calls an operation, retrying after transient errors.
+    fn call(&mut self, context: &str, operation: &str, body: &Value) -> cli::Result<Value> {
         loop {
             match self.service.call(operation, body) {
-                Ok(answer) => {
+                Ok(response) => {
                     self.backoff.reset();
-                    return Ok(answer);
+                    return Ok(response);
                 }
-                Err(refusal) => match refusal.retry_reason() {
-                    Some(word) => {
-                        self.backoff.wait(doing, word, &refusal.to_string(), refusal.retry_after)?;
+                Err(error) => match error.retry_reason() {
+                    Some(code) => {
+                        self.backoff.wait(context, code, &error.to_string(), error.retry_after)?;
                     }
-                    None => return Err(Error::invalid(doing, refusal)),
+                    None => return Err(Error::invalid(context, error)),
                 },
             }
         }
     }
 }
 
-fn strange(doing: &str) -> Error {
-    Error::invalid(doing, "unexpected answer")
+fn unexpected_response(context: &str) -> Error {
+    Error::invalid(context, "unexpected answer")
 }
 
-/// A field of a row: `{"longValue": 7}`, `{"isNull": true}`, …
-fn text(field: &Value) -> Option<String> {
+/// Converts a result field, such as `{"longValue": 7}` or `{"isNull": true}`, to text.
+fn field_text(field: &Value) -> Option<String> {
     let (kind, value) = field.as_object()?.iter().next()?;
     match value {
         _ if kind == "isNull" => None,
@@ -187,8 +203,9 @@ fn text(field: &Value) -> Option<String> {
     }
 }
 
-/// What the database says when somebody else was in the way, or it was not well itself.
-const PASSING: [&str; 8] = [
+/// Lowercase fragments of the error messages for conflicts with other sessions and for temporary server
+/// faults.
+const TRANSIENT_ERRORS: [&str; 8] = [
     "serializable isolation violation",
     "conflict with concurrent transaction",
     "deadlock",
@@ -199,31 +216,37 @@ const PASSING: [&str; 8] = [
     "connection",
 ];
 
-impl Failure {
-    fn of(answer: &Value) -> Self {
-        let failed = |part: &&Value| matches!(part["Status"].as_str(), Some("FAILED" | "ABORTED"));
-        let parts = answer["SubStatements"].as_array().map(Vec::as_slice).unwrap_or_default();
-        let at = parts.iter().position(|part| failed(&part));
-        let part = at.map_or(answer, |at| &parts[at]);
-        let said = part["Error"].as_str().or_else(|| answer["Error"].as_str()).unwrap_or_default();
-        let why = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        Self { at, why, query: part["RedshiftQueryId"].as_i64().filter(|id| *id > 0) }
+impl StatementFailure {
+    fn from_response(response: &Value) -> Self {
+        let has_failed =
+            |statement: &&Value| matches!(statement["Status"].as_str(), Some("FAILED" | "ABORTED"));
+        let statements = response["SubStatements"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let statement_index = statements.iter().position(|statement| has_failed(&statement));
+        let statement = statement_index.map_or(response, |index| &statements[index]);
+        let raw_message =
+            statement["Error"].as_str().or_else(|| response["Error"].as_str()).unwrap_or_default();
+        let message = raw_message.split_whitespace().collect::<Vec<_>>().join(" ");
+        Self {
+            statement_index,
+            message,
+            query_id: statement["RedshiftQueryId"].as_i64().filter(|id| *id > 0),
+        }
     }
 
-    /// Whether another try could help.
-    pub(crate) fn passes(&self) -> bool {
-        // Names and values stand in quotes: they may say anything.
-        let why = self.why.split('"').step_by(2).collect::<String>().to_lowercase();
-        PASSING.iter().any(|words| why.contains(words))
+    /// Whether a retry could succeed.
+    pub(crate) fn is_transient(&self) -> bool {
+        // Quoted names and values are ignored, because they may contain any word.
+        let message = self.message.split('"').step_by(2).collect::<String>().to_lowercase();
+        TRANSIENT_ERRORS.iter().any(|fragment| message.contains(fragment))
     }
 
-    /// As an error.
-    pub(crate) fn error(&self, doing: &str) -> Error {
-        let why = self.why.strip_prefix("ERROR: ").unwrap_or(&self.why);
-        if self.passes() {
-            Error::unavailable(doing, format!("locked: {why}"))
+    /// Converts the failure into a retryable or a permanent error.
+    pub(crate) fn to_error(&self, context: &str) -> Error {
+        let message = self.message.strip_prefix("ERROR: ").unwrap_or(&self.message);
+        if self.is_transient() {
+            Error::unavailable(context, format!("locked: {message}"))
         } else {
-            Error::invalid(doing, why)
+            Error::invalid(context, message)
         }
     }
 }
@@ -233,22 +256,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_is_text_whatever_it_holds() {
-        assert_eq!(text(&json!({"longValue": 7})).as_deref(), Some("7"));
-        assert_eq!(text(&json!({"stringValue": "a"})).as_deref(), Some("a"));
-        assert_eq!(text(&json!({"isNull": true})), None);
+    fn converts_result_fields_to_text() {
+        assert_eq!(field_text(&json!({"longValue": 7})).as_deref(), Some("7"));
+        assert_eq!(field_text(&json!({"stringValue": "a"})).as_deref(), Some("a"));
+        assert_eq!(field_text(&json!({"isNull": true})), None);
     }
 
     #[test]
-    fn of_several_statements_the_one_that_failed_is_told() {
-        let answer = json!({"Status": "FAILED", "Error": "Query #2 failed", "SubStatements": [
+    fn reports_the_failed_statement_of_a_batch() {
+        let response = json!({"Status": "FAILED", "Error": "Query #2 failed", "SubStatements": [
             {"Status": "FINISHED"}, {"Status": "FAILED", "Error": "ERROR: no\n  such", "RedshiftQueryId": 9}, {"Status": "ABORTED"}]});
-        let failure = Failure::of(&answer);
-        assert_eq!(failure, Failure { at: Some(1), why: "ERROR: no such".into(), query: Some(9) });
-        assert!(!failure.passes());
+        let failure = StatementFailure::from_response(&response);
+        assert_eq!(
+            failure,
+            StatementFailure {
+                statement_index: Some(1),
+                message: "ERROR: no such".into(),
+                query_id: Some(9)
+            }
+        );
+        assert!(!failure.is_transient());
         let locked = json!({"Status": "FAILED", "Error": "ERROR: 1023 DETAIL: Serializable isolation violation on table"});
-        assert!(Failure::of(&locked).passes());
-        let named = json!({"Status": "FAILED", "Error": "ERROR: column \"connection\" does not exist"});
-        assert!(!Failure::of(&named).passes());
+        assert!(StatementFailure::from_response(&locked).is_transient());
+        let quoted_keyword =
+            json!({"Status": "FAILED", "Error": "ERROR: column \"connection\" does not exist"});
+        assert!(!StatementFailure::from_response(&quoted_keyword).is_transient());
     }
 }

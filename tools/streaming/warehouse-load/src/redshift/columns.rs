@@ -1,102 +1,108 @@
-//! From a lake's columns to those of a table.
+//! Maps the columns of a lake to those of a Redshift table.
 
 use database::load::quote_identifier;
 use lake::{ColumnType, Schema};
 
-/// A column of a table of Redshift, as `svv_columns` has it.
+/// A column of a Redshift table, as described by `svv_columns`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    /// Its type, in lower case: `character varying`.
-    pub(crate) of: String,
-    /// Digits in all and after the point, of `numeric`.
+    /// The data type in lowercase, such as `character varying`.
+    pub(crate) data_type: String,
+    /// The precision and scale of a `numeric` column.
     pub(crate) digits: Option<(u8, u8)>,
     pub(crate) not_null: bool,
     pub(crate) has_default: bool,
 }
 
-/// A column that is loaded.
+/// The way one lake column is staged and loaded into a table column.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Loaded {
-    /// Its name in the table, and in the staging table.
+pub(crate) struct ColumnMapping {
+    /// The column's name in the target table and in the staging table.
     pub(crate) name: String,
-    /// What the staging table holds: what COPY makes of the file's column.
-    pub(crate) staged: String,
-    /// The staged value as the table's column takes it; none if it is the same.
-    pub(crate) converted: Option<String>,
-    /// The staged value after a stay in the table's column, where digits may be lost by it.
-    pub(crate) back: Option<String>,
+    /// The column's type in the staging table, into which COPY reads the Parquet column.
+    pub(crate) staging_type: String,
+    /// An expression that converts the staged value for the target column, if one is needed.
+    pub(crate) conversion: Option<String>,
+    /// An expression that casts the staged value to the target type and back, if that could lose digits.
+    pub(crate) round_trip: Option<String>,
 }
 
-/// The columns of a table that those of a lake go to, in the order of the lake's files: COPY
-/// knows columns of Parquet by their place alone.
-pub(crate) fn fit(schema: &Schema, table: &[Column]) -> Result<Vec<Loaded>, Vec<String>> {
-    let (mut loaded, mut wrong) = (Vec::new(), Vec::new());
+/// Maps each lake column to a table column, or returns all mismatches. Keeps the order of the lake's files,
+/// because COPY matches Parquet columns by position.
+pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<ColumnMapping>, Vec<String>> {
+    let (mut mappings, mut errors) = (Vec::new(), Vec::new());
     for column in schema.columns() {
-        // Redshift folds names unless it is told not to.
-        let exact = table.iter().find(|there| there.name == column.name);
-        let same = |there: &&Column| there.name.to_lowercase() == column.name.to_lowercase();
-        let Some(there) = exact.or_else(|| table.iter().find(same)) else {
-            wrong.push(format!("{}: schema_changed: the table has no such column to load", column.name));
+        // By default, Redshift folds identifiers to lowercase.
+        let exact = table.iter().find(|candidate| candidate.name == column.name);
+        let matches_ignoring_case =
+            |candidate: &&Column| candidate.name.to_lowercase() == column.name.to_lowercase();
+        let Some(target) = exact.or_else(|| table.iter().find(matches_ignoring_case)) else {
+            errors.push(format!("{}: schema_changed: the table has no such column to load", column.name));
             continue;
         };
-        if let Some(one) = one(column.data_type, there) {
-            loaded.push(one);
+        if let Some(mapping) = map_column(column.data_type, target) {
+            mappings.push(mapping);
         } else {
-            let (name, of) = (&column.name, column.data_type);
-            wrong.push(format!("{name}: schema_changed: the column holds {}, the lake {of}", there.of));
+            let (name, lake_type) = (&column.name, column.data_type);
+            errors.push(format!(
+                "{name}: schema_changed: the column holds {}, the lake {lake_type}",
+                target.data_type
+            ));
         }
     }
     let missing = table.iter().filter(|column| column.not_null && !column.has_default);
-    for column in missing.filter(|column| !loaded.iter().any(|one| one.name == column.name)) {
-        if !wrong.iter().any(|why| why.starts_with(&format!("{}:", column.name))) {
-            wrong.push(format!(
+    for column in missing.filter(|column| !mappings.iter().any(|mapping| mapping.name == column.name)) {
+        if !errors.iter().any(|error| error.starts_with(&format!("{}:", column.name))) {
+            errors.push(format!(
                 "{}: the column does not allow nulls, and the lake has no such column",
                 column.name
             ));
         }
     }
-    if wrong.is_empty() { Ok(loaded) } else { Err(wrong) }
+    if errors.is_empty() { Ok(mappings) } else { Err(errors) }
 }
 
-fn one(of: ColumnType, there: &Column) -> Option<Loaded> {
-    let name = quote_identifier(&there.name);
-    let number = matches!(of, ColumnType::Int | ColumnType::Double | ColumnType::Decimal { .. });
-    let staged = match of {
+fn map_column(lake_type: ColumnType, target: &Column) -> Option<ColumnMapping> {
+    let name = quote_identifier(&target.name);
+    let is_number = matches!(lake_type, ColumnType::Int | ColumnType::Double | ColumnType::Decimal { .. });
+    let staging_type = match lake_type {
         ColumnType::Bool => "BOOLEAN".to_owned(),
         ColumnType::Int => "BIGINT".to_owned(),
         ColumnType::Double => "DOUBLE PRECISION".to_owned(),
         ColumnType::Decimal { precision, scale } => format!("DECIMAL({precision},{scale})"),
-        // As long as there is any.
+        // This is the longest `VARCHAR` that Redshift allows.
         ColumnType::Text | ColumnType::Json => "VARCHAR(65535)".to_owned(),
         ColumnType::Timestamp => "TIMESTAMP".to_owned(),
         ColumnType::Date => "DATE".to_owned(),
     };
-    let (mut converted, mut back) = (None, None);
-    match (of, &*there.of) {
+    let (mut conversion, mut round_trip) = (None, None);
+    match (lake_type, &*target.data_type) {
         (ColumnType::Bool, "boolean")
         | (ColumnType::Text | ColumnType::Json, "character varying" | "character" | "text")
         | (ColumnType::Timestamp, "timestamp without time zone")
         | (ColumnType::Date, "date") => {}
-        // COPY knows no zones in Parquet; the lake's times are UTC.
+        // COPY ignores time zones in Parquet; the lake's times are UTC.
         (ColumnType::Timestamp, "timestamp with time zone") => {
-            converted = Some(format!("{name} AT TIME ZONE 'UTC'"));
+            conversion = Some(format!("{name} AT TIME ZONE 'UTC'"));
         }
-        (ColumnType::Json, "super") => converted = Some(format!("JSON_PARSE({name})")),
-        (_, "smallint" | "integer" | "bigint" | "numeric" | "real" | "double precision") if number => {
-            if rounds(of, there) {
-                back = Some(format!("CAST(CAST({name} AS {}) AS {staged})", written(there)));
+        (ColumnType::Json, "super") => conversion = Some(format!("JSON_PARSE({name})")),
+        (_, "smallint" | "integer" | "bigint" | "numeric" | "real" | "double precision") if is_number => {
+            if may_round(lake_type, target) {
+                round_trip = Some(format!("CAST(CAST({name} AS {}) AS {staging_type})", sql_type(target)));
             }
         }
         _ => return None,
     }
-    Some(Loaded { name: there.name.clone(), staged, converted, back })
+    Some(ColumnMapping { name: target.name.clone(), staging_type, conversion, round_trip })
 }
 
-/// Whether a number may lose digits on its way into a column without an error.
-fn rounds(of: ColumnType, there: &Column) -> bool {
-    match (of, &*there.of) {
-        (ColumnType::Decimal { scale, .. }, "numeric") => there.digits.is_none_or(|(_, there)| there < scale),
+/// Whether the target column could silently round a number of the lake's type.
+fn may_round(lake_type: ColumnType, target: &Column) -> bool {
+    match (lake_type, &*target.data_type) {
+        (ColumnType::Decimal { scale, .. }, "numeric") => {
+            target.digits.is_none_or(|(_, target_scale)| target_scale < scale)
+        }
         (
             ColumnType::Int | ColumnType::Decimal { scale: 0, .. },
             "smallint" | "integer" | "bigint" | "numeric",
@@ -106,10 +112,10 @@ fn rounds(of: ColumnType, there: &Column) -> bool {
     }
 }
 
-fn written(column: &Column) -> String {
+fn sql_type(column: &Column) -> String {
     match column.digits {
-        Some((precision, scale)) if column.of == "numeric" => format!("DECIMAL({precision},{scale})"),
-        _ => column.of.to_uppercase(),
+        Some((precision, scale)) if column.data_type == "numeric" => format!("DECIMAL({precision},{scale})"),
+        _ => column.data_type.to_uppercase(),
     }
 }
 
@@ -117,8 +123,8 @@ fn written(column: &Column) -> String {
 mod tests {
     use super::*;
 
-    fn column(name: &str, of: &str) -> Column {
-        Column { name: name.into(), of: of.into(), ..Column::default() }
+    fn column(name: &str, data_type: &str) -> Column {
+        Column { name: name.into(), data_type: data_type.into(), ..Column::default() }
     }
 
     fn schema(text: &str) -> Schema {
@@ -126,13 +132,15 @@ mod tests {
     }
 
     #[test]
-    fn columns_are_found_by_name_in_the_order_of_the_file() {
+    fn maps_columns_by_name_in_file_order() {
         let table = [column("b", "super"), column("a", "timestamp with time zone"), column("c", "integer")];
-        let loaded = fit(&schema(r#"{"A":"timestamp","b":"json"}"#), &table).unwrap();
-        let told: Vec<_> =
-            loaded.iter().map(|one| (&*one.name, &*one.staged, one.converted.as_deref())).collect();
+        let mappings = map_columns(&schema(r#"{"A":"timestamp","b":"json"}"#), &table).unwrap();
+        let actual: Vec<_> = mappings
+            .iter()
+            .map(|mapping| (&*mapping.name, &*mapping.staging_type, mapping.conversion.as_deref()))
+            .collect();
         assert_eq!(
-            told,
+            actual,
             [
                 ("a", "TIMESTAMP", Some("\"a\" AT TIME ZONE 'UTC'")),
                 ("b", "VARCHAR(65535)", Some("JSON_PARSE(\"b\")"))
@@ -141,12 +149,12 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_told_all_at_once() {
+    fn reports_all_mismatches_at_once() {
         let id = Column { not_null: true, ..column("id", "bigint") };
         let table = [id, column("a", "date")];
-        let wrong = fit(&schema(r#"{"a":"string","b":"int"}"#), &table).unwrap_err();
+        let errors = map_columns(&schema(r#"{"a":"string","b":"int"}"#), &table).unwrap_err();
         assert_eq!(
-            wrong,
+            errors,
             [
                 "a: schema_changed: the column holds date, the lake string",
                 "b: schema_changed: the table has no such column to load",
@@ -156,17 +164,22 @@ mod tests {
     }
 
     #[test]
-    fn where_digits_may_be_lost_the_way_back_is_tried() {
-        let back = |of: &str, there: Column| {
-            fit(&schema(&format!(r#"{{"a":"{of}"}}"#)), &[there]).unwrap()[0].back.is_some()
+    fn adds_a_round_trip_check_where_digits_may_be_lost() {
+        let has_round_trip = |lake_type: &str, target: Column| {
+            map_columns(&schema(&format!(r#"{{"a":"{lake_type}"}}"#)), &[target]).unwrap()[0]
+                .round_trip
+                .is_some()
         };
         let numeric = Column { digits: Some((12, 2)), ..column("a", "numeric") };
-        assert!(!back("decimal(38,2)", numeric.clone()), "too many digits are an error of the database");
-        assert!(back("decimal(18,3)", numeric.clone()));
-        assert!(back("double", numeric.clone()));
-        assert!(!back("int", numeric));
-        assert!(back("int", column("a", "double precision")));
-        assert!(back("decimal(18,2)", column("a", "bigint")));
-        assert!(!back("int", column("a", "smallint")));
+        assert!(
+            !has_round_trip("decimal(38,2)", numeric.clone()),
+            "too many digits are an error of the database"
+        );
+        assert!(has_round_trip("decimal(18,3)", numeric.clone()));
+        assert!(has_round_trip("double", numeric.clone()));
+        assert!(!has_round_trip("int", numeric));
+        assert!(has_round_trip("int", column("a", "double precision")));
+        assert!(has_round_trip("decimal(18,2)", column("a", "bigint")));
+        assert!(!has_round_trip("int", column("a", "smallint")));
     }
 }

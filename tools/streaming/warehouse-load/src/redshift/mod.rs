@@ -1,9 +1,9 @@
-//! Loads into Amazon Redshift: its own COPY fetches a lake's files from S3, told which by a
-//! manifest. Each commit of the lake is one transaction, handed in as a whole.
+//! Loads a lake into Amazon Redshift. Redshift's COPY reads the files that a manifest lists directly from S3.
+//! Each commit of the lake is submitted as one transaction.
 
 mod api;
 mod columns;
-mod place;
+mod endpoint;
 mod sql;
 mod table;
 
@@ -16,77 +16,85 @@ use process::StopSignal;
 use serde_json::json;
 use streaming_records::{Load, LoadPlan};
 
-use self::api::{Api, End, Failure};
+use self::api::{DataApiClient, StatementFailure, StatementOutcome};
 use self::columns::Column;
-use self::sql::{Entry, Sql, Step, found};
-use crate::Asked;
-use crate::job::{From, Job};
-use crate::ledger::{VERSION, newer};
-use crate::of_lake::{add, id, open, topic_of};
+use self::sql::{LedgerEntry, Statements, Step, parse_row_count};
+use crate::LoadArgs;
+use crate::config::{LoadConfig, RowSource};
+use crate::lake_source::{add_counts, commit_load_id, open, select_topic};
+use crate::ledger::{LEDGER_VERSION, unsupported_version};
 
-pub(crate) use self::place::Place;
+pub(crate) use self::endpoint::Endpoint;
 
-/// Makes the loads of a job, or tells what they would be; `all` is their sum, as far as it comes.
+/// Runs or plans the configured loads. `total` accumulates their counts, up to a failure.
 pub(crate) fn load(
-    job: &Job,
-    place: &Place,
-    asked: &Asked,
-    applies: bool,
+    config: &LoadConfig,
+    endpoint: &Endpoint,
+    args: &LoadArgs,
+    should_apply: bool,
     stop: &Arc<StopSignal>,
     out: &mut Out,
-    all: &mut Load,
+    total: &mut Load,
 ) -> cli::Result {
-    let wrong = |why: &str| Error::invalid("reading arguments", why);
-    let (url, topic) = match &job.from {
-        From::Lake { url, topic } if url.starts_with("s3://") => (url, topic.as_deref()),
+    let usage_error = |reason: &str| Error::invalid("reading arguments", reason);
+    let (url, topic) = match &config.source {
+        RowSource::Lake { url, topic } if url.starts_with("s3://") => (url, topic.as_deref()),
         _ => {
-            return Err(wrong("Redshift only loads from S3")
+            return Err(usage_error("Redshift only loads from S3")
                 .hint("write rows there with lake-sink; then use --lake s3://BUCKET/PREFIX"));
         }
     };
-    if asked.aside.is_enabled() {
-        return Err(wrong("--reject: a load into Redshift is all or nothing"));
+    if args.reject_args.is_enabled() {
+        return Err(usage_error("--reject: a load into Redshift is all or nothing"));
     }
-    let doing = format!("reading {} in {place}", job.table);
-    let access = asked.aws.connection("REDSHIFT_DATA")?;
-    let mut api = Api::new(place, access, stop).map_err(|why| Error::invalid(&doing, why))?;
-    let (schema, table) = job.table.split_once('.').unwrap_or(("public", &job.table));
-    let mut sql = Sql {
+    let context = format!("reading {} in {endpoint}", config.table);
+    let access = args.aws.connection("REDSHIFT_DATA")?;
+    let mut api =
+        DataApiClient::new(endpoint, access, stop).map_err(|reason| Error::invalid(&context, reason))?;
+    let (schema, table) = config.table.split_once('.').unwrap_or(("public", &config.table));
+    let mut sql = Statements {
         schema: schema.to_owned(),
         table: table.to_owned(),
-        ledger: asked.ledger.clone(),
-        has_versions: true,
-        key: job.key.clone(),
-        version_field: place.version_field.clone(),
-        role: place.role.clone(),
+        ledger: args.ledger.clone(),
+        has_version_column: true,
+        key: config.key.clone(),
+        version_field: endpoint.version_field.clone(),
+        role: endpoint.role.clone(),
     };
-    let (columns, ledger) = table::look(&mut api, &mut sql, &doing)?;
-    if !ledger.is_empty() {
-        // Of an earlier release. If it is another's to alter it stays so, and misses defaults alone.
-        let grow = if applies { sql.grow_ledger(&ledger) } else { Vec::new() };
-        let grown = !grow.is_empty() && matches!(api.run("upgrading the ledger", &grow)?, End::Done(_));
-        sql.has_versions = grown || ledger.iter().any(|name| name == sql::VERSION);
+    let (columns, ledger_columns) = table::describe(&mut api, &mut sql, &context)?;
+    if !ledger_columns.is_empty() {
+        // Upgrade a ledger of an earlier release. If this user may not alter it, it stays usable, because the
+        // missing columns would hold only their defaults.
+        let upgrade = if should_apply { sql.upgrade_ledger(&ledger_columns) } else { Vec::new() };
+        let is_upgraded = !upgrade.is_empty()
+            && matches!(api.execute("upgrading the ledger", &upgrade)?, StatementOutcome::Finished(_));
+        sql.has_version_column = is_upgraded || ledger_columns.iter().any(|name| name == sql::VERSION_COLUMN);
     }
-    let known = if ledger.is_empty() { BTreeMap::new() } else { known(&mut api, &sql, None)? };
-    let lake = open(url, &asked.aws, stop)?;
-    if applies && ledger.is_empty() {
-        let doing = "creating the ledger";
-        if let End::Failed(failure) = api.run(doing, &[sql.make_ledger()])? {
-            return Err(failure.error(doing));
+    let recorded =
+        if ledger_columns.is_empty() { BTreeMap::new() } else { read_ledger(&mut api, &sql, None)? };
+    let lake = open(url, &args.aws, stop)?;
+    if should_apply && ledger_columns.is_empty() {
+        let context = "creating the ledger";
+        if let StatementOutcome::Failed(failure) = api.execute(context, &[sql.create_ledger()])? {
+            return Err(failure.to_error(context));
         }
     }
     let mut loader = Loader { api, sql, columns, lake: &lake, url };
-    loader.all(topic, known, applies, out, all)
+    loader.load_commits(topic, recorded, should_apply, out, total)
 }
 
-/// The loads the ledger has of the table, by name: all, or one.
-fn known(api: &mut Api, sql: &Sql, id: Option<&str>) -> cli::Result<BTreeMap<String, Load>> {
-    let doing = "reading the ledger";
+/// Reads the table's loads from the ledger, by load ID: all of them, or only `id`.
+fn read_ledger(
+    api: &mut DataApiClient,
+    sql: &Statements,
+    id: Option<&str>,
+) -> cli::Result<BTreeMap<String, Load>> {
+    let context = "reading the ledger";
     let load = |row: Vec<Option<String>>| {
-        let text = |at: usize| row.get(at).cloned().flatten().unwrap_or_default();
-        let count = |at: usize| text(at).parse().unwrap_or_default();
+        let text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
+        let count = |index: usize| text(index).parse().unwrap_or_default();
         let load = Load {
-            target: sql.name(),
+            target: sql.table_name(),
             load_id: text(0),
             sha256: text(1),
             already: true,
@@ -98,72 +106,76 @@ fn known(api: &mut Api, sql: &Sql, id: Option<&str>) -> cli::Result<BTreeMap<Str
         };
         (text(0), load)
     };
-    let lines = api.ask(doing, sql.known(id))?;
-    let version = |line: &Vec<Option<String>>| line.get(6)?.as_ref()?.parse::<u64>().ok();
-    if let Some(version) = lines.iter().filter_map(version).find(|version| *version > VERSION) {
-        return Err(newer(version));
+    let rows = api.query(context, sql.select_ledger_entries(id))?;
+    let version = |row: &Vec<Option<String>>| row.get(6)?.as_ref()?.parse::<u64>().ok();
+    if let Some(version) = rows.iter().filter_map(version).find(|version| *version > LEDGER_VERSION) {
+        return Err(unsupported_version(version));
     }
-    Ok(lines.into_iter().map(load).collect())
+    Ok(rows.into_iter().map(load).collect())
 }
 
-/// What every load of a run is made with.
+/// The client and settings that all loads of a run share.
 struct Loader<'a> {
-    api: Api,
-    sql: Sql,
+    api: DataApiClient,
+    sql: Statements,
     columns: Vec<Column>,
     lake: &'a Lake,
     url: &'a str,
 }
 
-/// The folder of the lake where they are.
-const MANIFESTS: &str = "_load";
+/// The lake's directory for COPY manifests.
+const MANIFEST_DIR: &str = "_load";
 
-/// What COPY is told to fetch.
+/// A COPY manifest, which lists the files to load.
 struct Manifest {
-    /// Its name below the lake.
+    /// The manifest's path, relative to the lake.
     name: String,
     content: Vec<u8>,
     sha256: String,
 }
 
 impl Loader<'_> {
-    /// Loads every commit of a topic that was not loaded yet, in their order.
-    fn all(
+    /// Loads, in order, every commit of a topic that is not in the ledger yet.
+    fn load_commits(
         &mut self,
         topic: Option<&str>,
-        mut known: BTreeMap<String, Load>,
-        applies: bool,
+        mut recorded: BTreeMap<String, Load>,
+        should_apply: bool,
         out: &mut Out,
-        all: &mut Load,
+        total: &mut Load,
     ) -> cli::Result {
-        let doing = format!("reading the lake {}", self.url);
-        let topic = topic_of(self.lake, topic, &doing)?;
+        let context = format!("reading the lake {}", self.url);
+        let topic = select_topic(self.lake, topic, &context)?;
         let mut answer = Answer::Yes;
-        all.already = true;
-        // Of runs that were killed; those of loads that are not known yet may still be needed.
-        let left =
-            if applies { self.lake.list_metadata_files(MANIFESTS).context(&doing)? } else { Vec::new() };
+        total.already = true;
+        // Killed runs leave manifests behind. Those of loads that are not in the ledger yet may still be in
+        // use.
+        let leftovers = if should_apply {
+            self.lake.list_metadata_files(MANIFEST_DIR).context(&context)?
+        } else {
+            Vec::new()
+        };
         for commit in self.lake.entries() {
-            let commit = commit.context(&doing)?;
+            let commit = commit.context(&context)?;
             if commit.topic != topic {
                 continue;
             }
-            let id = id(&commit);
-            if let Some(known) = known.remove(&id) {
-                crate::of_lake::require_same(&commit, None, &known, &doing)?;
-                add(all, &known);
-                if !left.is_empty() {
-                    self.tidy(&left, &commit).context(&doing)?;
+            let id = commit_load_id(&commit);
+            if let Some(previous) = recorded.remove(&id) {
+                crate::lake_source::require_same_rows(&commit, None, &previous, &context)?;
+                add_counts(total, &previous);
+                if !leftovers.is_empty() {
+                    self.remove_leftover_manifest(&leftovers, &commit).context(&context)?;
                 }
                 continue;
             }
             let manifest = self.manifest(&commit);
             let statements = self.statements(&commit, &id, &manifest)?;
             let rows = commit.files.iter().map(|file| file.rows).sum();
-            if !applies {
+            if !should_apply {
                 let sql = statements.into_iter().map(|(_, statement)| statement).collect();
-                let (target, source) = (self.sql.name(), self.url.to_owned());
-                add(all, &Load { rows, ..Load::default() });
+                let (target, source) = (self.sql.table_name(), self.url.to_owned());
+                add_counts(total, &Load { rows, ..Load::default() });
                 out.emit(&LoadPlan { target, load_id: id, source, rows, rejected: 0, sql })?;
                 answer = Answer::No;
                 continue;
@@ -171,38 +183,38 @@ impl Loader<'_> {
             let Some(load) = self.apply(&id, rows, &manifest, &statements)? else {
                 return Ok(Answer::No);
             };
-            add(all, &load);
+            add_counts(total, &load);
             out.emit(&load)?;
             out.flush()?;
         }
         Ok(answer)
     }
 
-    /// Removes the manifest of a load that is known, if it is among those that were left.
-    fn tidy(&self, left: &[String], commit: &Commit) -> lake::Result<()> {
+    /// Removes the manifest of a recorded load, if it is among the leftovers.
+    fn remove_leftover_manifest(&self, leftovers: &[String], commit: &Commit) -> lake::Result<()> {
         let name = self.manifest(commit).name;
-        let is_left = left.iter().any(|left| name.ends_with(&format!("/{left}")));
-        if is_left { self.lake.remove_metadata_file(&name) } else { Ok(()) }
+        let is_leftover = leftovers.iter().any(|leftover| name.ends_with(&format!("/{leftover}")));
+        if is_leftover { self.lake.remove_metadata_file(&name) } else { Ok(()) }
     }
 
-    /// The files of a commit, each with the size it has to have.
+    /// Builds the manifest of a commit, with the expected size of each file.
     fn manifest(&self, commit: &Commit) -> Manifest {
         let lake = self.url.trim_end_matches('/');
         let entry = |file: &lake::DataFile| json!({"url": format!("{lake}/{}", file.file), "mandatory": true, "meta": {"content_length": file.bytes}});
         let entries: Vec<_> = commit.files.iter().map(entry).collect();
         let content = json!({"entries": entries}).to_string().into_bytes();
         let sha256 = data_encoding::HEXLOWER.encode(&<sha2::Sha256 as sha2::Digest>::digest(&content));
-        Manifest { name: format!("{MANIFESTS}/{}.manifest", &sha256[..32]), content, sha256 }
+        Manifest { name: format!("{MANIFEST_DIR}/{}.manifest", &sha256[..32]), content, sha256 }
     }
 
     fn statements(&self, commit: &Commit, id: &str, manifest: &Manifest) -> cli::Result<Vec<(Step, String)>> {
-        let doing = format!("loading {id} into {}", self.sql.name());
+        let context = format!("loading {id} into {}", self.sql.table_name());
         let schema = commit.schemas.get(&commit.topic);
-        let schema = schema.ok_or_else(|| Error::invalid(&doing, "the commit has no columns"))?;
-        let columns = columns::fit(schema, &self.columns).map_err(|wrong| {
-            Error::invalid_all(&doing, wrong).hint("ALTER TABLE … ADD COLUMN …, or another table")
+        let schema = schema.ok_or_else(|| Error::invalid(&context, "the commit has no columns"))?;
+        let columns = columns::map_columns(schema, &self.columns).map_err(|errors| {
+            Error::invalid_all(&context, errors).hint("ALTER TABLE … ADD COLUMN …, or another table")
         })?;
-        let entry = Entry {
+        let entry = LedgerEntry {
             id,
             source: self.url,
             sha256: &manifest.sha256,
@@ -212,7 +224,7 @@ impl Loader<'_> {
         Ok(self.sql.load(&entry, &manifest, &columns))
     }
 
-    /// Makes a load; none if the counts do not agree, and nothing was loaded.
+    /// Runs a load. Returns `None` if the row counts differ, in which case nothing was loaded.
     fn apply(
         &mut self,
         id: &str,
@@ -220,64 +232,77 @@ impl Loader<'_> {
         manifest: &Manifest,
         statements: &[(Step, String)],
     ) -> cli::Result<Option<Load>> {
-        let doing = format!("loading {id} into {}", self.sql.name());
-        self.lake.write_metadata_file(&manifest.name, &manifest.content).context(&doing)?;
+        let context = format!("loading {id} into {}", self.sql.table_name());
+        self.lake.write_metadata_file(&manifest.name, &manifest.content).context(&context)?;
         let sql: Vec<_> = statements.iter().map(|(_, statement)| statement.clone()).collect();
-        let already = match self.api.run(&doing, &sql)? {
-            End::Done(_) => false,
-            End::Failed(failure) => {
-                let step =
-                    failure.at.and_then(|at| statements.get(at)).map_or(Step::Other, |(step, _)| *step);
-                // Somebody else has made it since the ledger was read, or a run of ours that was killed.
-                if step != Step::New || failure.passes() {
-                    self.lake.remove_metadata_file(&manifest.name).context(&doing)?;
-                    return self.failed(&doing, step, &failure, rows);
+        let was_loaded = match self.api.execute(&context, &sql)? {
+            StatementOutcome::Finished(_) => false,
+            StatementOutcome::Failed(failure) => {
+                let step = failure
+                    .statement_index
+                    .and_then(|index| statements.get(index))
+                    .map_or(Step::Other, |(step, _)| *step);
+                // A failed `NotLoaded` check means that another run, or a killed one, completed this load
+                // after the ledger was read.
+                if step != Step::NotLoaded || failure.is_transient() {
+                    self.lake.remove_metadata_file(&manifest.name).context(&context)?;
+                    return self.handle_failure(&context, step, &failure, rows);
                 }
                 true
             }
         };
-        self.lake.remove_metadata_file(&manifest.name).context(&doing)?;
-        let found = known(&mut self.api, &self.sql, Some(id))?.remove(id);
-        let load = found.ok_or_else(|| Error::unavailable(&doing, "it is not in the ledger"))?;
-        Ok(Some(Load { already, source: self.url.to_owned(), ..load }))
+        self.lake.remove_metadata_file(&manifest.name).context(&context)?;
+        let recorded = read_ledger(&mut self.api, &self.sql, Some(id))?.remove(id);
+        let load = recorded.ok_or_else(|| Error::unavailable(&context, "it is not in the ledger"))?;
+        Ok(Some(Load { already: was_loaded, source: self.url.to_owned(), ..load }))
     }
 
-    /// What a statement that failed means: none if the counts do not agree.
-    fn failed(&mut self, doing: &str, step: Step, failure: &Failure, rows: u64) -> cli::Result<Option<Load>> {
-        let count = found(&failure.why).map_or_else(|| "other".to_owned(), |count| count.to_string());
-        let invalid = |why: String| Err(Error::invalid(doing, why));
+    /// Converts a failed statement into an error, or into `None` if the row counts differ.
+    fn handle_failure(
+        &mut self,
+        context: &str,
+        step: Step,
+        failure: &StatementFailure,
+        rows: u64,
+    ) -> cli::Result<Option<Load>> {
+        let count =
+            parse_row_count(&failure.message).map_or_else(|| "other".to_owned(), |count| count.to_string());
+        let invalid = |reason: String| Err(Error::invalid(context, reason));
         match step {
-            _ if failure.passes() => Err(failure.error(doing)),
-            Step::Complete | Step::There => {
-                let place =
-                    if step == Step::Complete { "were copied" } else { "of its keys are in the table" };
+            _ if failure.is_transient() => Err(failure.to_error(context)),
+            Step::CopiedCount | Step::MergedCount => {
+                let description =
+                    if step == Step::CopiedCount { "were copied" } else { "of its keys are in the table" };
                 cli::warn(format!(
-                    "{doing}: counts differ: the lake has {rows} rows, {count} {place}; nothing was loaded"
+                    "{context}: counts differ: the lake has {rows} rows, {count} {description}; nothing was loaded"
                 ));
                 Ok(None)
             }
-            Step::Exact => invalid(format!("{count} rows have numbers that the table's columns would round")),
-            Step::Keyed => invalid(format!("the key of {count} rows is null")),
-            Step::Single => {
-                Err(Error::invalid(doing, format!("{count} keys occur twice: which row is newer?"))
+            Step::NoRounding => {
+                invalid(format!("{count} rows have numbers that the table's columns would round"))
+            }
+            Step::NoNullKeys => invalid(format!("the key of {count} rows is null")),
+            Step::UniqueKeys => {
+                Err(Error::invalid(context, format!("{count} keys occur twice: which row is newer?"))
                     .hint("use --version-field COLUMN, since COPY does not keep the order of rows"))
             }
-            Step::Copy => Err(self.copy_failed(doing, failure)),
-            Step::New | Step::Other => Err(failure.error(doing)),
+            Step::Copy => Err(self.copy_error(context, failure)),
+            Step::NotLoaded | Step::Other => Err(failure.to_error(context)),
         }
     }
 
-    /// What the system's table has of rows COPY could not take.
-    fn copy_failed(&mut self, doing: &str, failure: &Failure) -> Error {
-        let mut reasons = vec![format!("load_errors: {}", failure.why)];
-        if let Some(query) = failure.query {
-            let found = self.api.ask("reading SYS_LOAD_ERROR_DETAIL", sql::load_errors(query));
-            reasons.extend(found.unwrap_or_default().into_iter().map(|row| {
-                let text =
-                    |at: usize| row.get(at).and_then(Option::as_deref).unwrap_or_default().trim().to_owned();
+    /// Builds the error for a failed COPY, with the details from `SYS_LOAD_ERROR_DETAIL`.
+    fn copy_error(&mut self, context: &str, failure: &StatementFailure) -> Error {
+        let mut reasons = vec![format!("load_errors: {}", failure.message)];
+        if let Some(query_id) = failure.query_id {
+            let details = self.api.query("reading SYS_LOAD_ERROR_DETAIL", sql::select_load_errors(query_id));
+            reasons.extend(details.unwrap_or_default().into_iter().map(|row| {
+                let text = |index: usize| {
+                    row.get(index).and_then(Option::as_deref).unwrap_or_default().trim().to_owned()
+                };
                 format!("{} line {}: {}: {} ({})", text(0), text(1), text(2), text(4), text(3))
             }));
         }
-        Error::invalid_all(doing, reasons)
+        Error::invalid_all(context, reasons)
     }
 }

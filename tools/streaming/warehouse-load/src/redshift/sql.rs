@@ -1,24 +1,24 @@
-//! What Redshift is asked to do for a load: one transaction.
+//! Builds the SQL statements of a load into Redshift, which run in one transaction.
 //!
-//! Nobody looks on while the statements run, so they judge themselves: a check
-//! is a cast that fails, with what was found in the text, and takes the whole
-//! transaction with it.
+//! The client cannot inspect results between the statements of a batch, so the checks are statements too. A
+//! check is a cast that fails if its condition does not hold. That aborts the transaction, and the error
+//! message contains the count that was found.
 
 use database::load::quote_identifier;
 
-use super::columns::Loaded;
+use super::columns::ColumnMapping;
 
-/// Where COPY puts rows.
-const STAGING: &str = "\"bareplane_staging\"";
+/// The temporary table into which COPY writes.
+const STAGING_TABLE: &str = "\"bareplane_staging\"";
 
-/// Where they are as the table takes them, each key once.
-const ROWS: &str = "\"bareplane_rows\"";
+/// The temporary table of converted rows, with one row per key.
+const CONVERTED_TABLE: &str = "\"bareplane_rows\"";
 
-/// The column for the place of a row among those of its key.
-const PLACE: &str = "\"bareplane_place\"";
+/// The column that ranks a row among the rows with the same key.
+const RANK_COLUMN: &str = "\"bareplane_place\"";
 
 /// The ledger's columns. Later releases add theirs at the end, with a default.
-const LEDGER: [(&str, &str); 12] = [
+const LEDGER_COLUMNS: [(&str, &str); 12] = [
     ("target", "VARCHAR(512) NOT NULL"),
     ("load_id", "VARCHAR(1024) NOT NULL"),
     ("source", "VARCHAR(2048) NOT NULL"),
@@ -30,71 +30,71 @@ const LEDGER: [(&str, &str); 12] = [
     ("superseded", "BIGINT NOT NULL"),
     ("rejected", "BIGINT NOT NULL"),
     ("loaded_at", "TIMESTAMP NOT NULL"),
-    (VERSION, "INTEGER DEFAULT 1 NOT NULL"),
+    (VERSION_COLUMN, "INTEGER DEFAULT 1 NOT NULL"),
 ];
 
-/// The column that says which form a line has; ledgers of the first release lack it.
-pub(crate) const VERSION: &str = "version";
+/// The column with the format version of a ledger row. Ledgers of the first release lack it.
+pub(crate) const VERSION_COLUMN: &str = "version";
 
-/// What a statement is for: what it means if it fails.
+/// The purpose of a statement, which determines how its failure is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// The ledger has the load already.
-    New,
+    /// Checks that the ledger does not have the load yet.
+    NotLoaded,
     Copy,
-    /// COPY brought another number of rows.
-    Complete,
-    /// Numbers would be rounded.
-    Exact,
-    /// A key is null.
-    Keyed,
-    /// Two rows have one key, and nobody said which is newer.
-    Single,
-    /// The table has another number of rows of these keys.
-    There,
+    /// Checks that COPY loaded the expected number of rows.
+    CopiedCount,
+    /// Checks that no number would be rounded.
+    NoRounding,
+    /// Checks that no key is null.
+    NoNullKeys,
+    /// Checks that no two rows have the same key, if there is no version column to choose between them.
+    UniqueKeys,
+    /// Checks that the target table has the expected number of rows with the loaded keys.
+    MergedCount,
     Other,
 }
 
-/// Where rows go.
+/// The statements of a load into a table.
 #[derive(Debug)]
-pub(crate) struct Sql {
+pub(crate) struct Statements {
     pub(crate) schema: String,
     pub(crate) table: String,
     pub(crate) ledger: String,
-    /// Whether the ledger says which form its lines have.
-    pub(crate) has_versions: bool,
-    /// The columns that make two rows the same; none if nobody looks.
+    /// Whether the ledger has the `version` column.
+    pub(crate) has_version_column: bool,
+    /// The key columns of a merge; empty for an append.
     pub(crate) key: Vec<String>,
-    /// The column that says which of two rows is newer.
+    /// The column that decides which of two rows is newer.
     pub(crate) version_field: Option<String>,
     pub(crate) role: String,
 }
 
-/// A load, as the ledger will have it.
+/// A load, as it will be recorded in the ledger.
 #[derive(Debug)]
-pub(crate) struct Entry<'a> {
+pub(crate) struct LedgerEntry<'a> {
     pub(crate) id: &'a str,
     pub(crate) source: &'a str,
     pub(crate) sha256: &'a str,
     pub(crate) rows: u64,
 }
 
-impl Sql {
-    fn target(&self) -> String {
+impl Statements {
+    fn quoted_target(&self) -> String {
         format!("{}.{}", quote_identifier(&self.schema), quote_identifier(&self.table))
     }
 
-    fn ledger(&self) -> String {
+    fn quoted_ledger(&self) -> String {
         format!("{}.{}", quote_identifier(&self.schema), quote_identifier(&self.ledger))
     }
 
-    /// What the ledger calls the table.
-    pub(crate) fn name(&self) -> String {
+    /// Returns the unquoted name of the target table, as stored in the ledger.
+    pub(crate) fn table_name(&self) -> String {
         format!("{}.{}", self.schema, self.table)
     }
 
-    /// The columns of the table and of the ledger.
-    pub(crate) fn columns(&self) -> String {
+    /// Selects the columns of the target table and of the ledger.
+    pub(crate) fn select_columns(&self) -> String {
         format!(
             "SELECT table_name, column_name, data_type, numeric_precision, numeric_scale, is_nullable, column_default \
              FROM svv_columns WHERE table_schema = {} AND table_name IN ({}, {}) ORDER BY ordinal_position",
@@ -104,241 +104,264 @@ impl Sql {
         )
     }
 
-    pub(crate) fn make_ledger(&self) -> String {
-        let columns = LEDGER.map(|(name, kind)| format!("{} {kind}", quote_identifier(name))).join(", ");
-        format!("CREATE TABLE IF NOT EXISTS {} ({columns})", self.ledger())
+    pub(crate) fn create_ledger(&self) -> String {
+        let columns = LEDGER_COLUMNS
+            .map(|(name, definition)| format!("{} {definition}", quote_identifier(name)))
+            .join(", ");
+        format!("CREATE TABLE IF NOT EXISTS {} ({columns})", self.quoted_ledger())
     }
 
     /// Adds the columns that a ledger of an earlier release lacks.
-    pub(crate) fn grow_ledger(&self, there: &[String]) -> Vec<String> {
-        let lacking = LEDGER.iter().filter(|(name, _)| !there.iter().any(|there| there == name));
-        let add = |(name, kind): &(&str, &str)| {
-            format!("ALTER TABLE {} ADD COLUMN {} {kind}", self.ledger(), quote_identifier(name))
+    pub(crate) fn upgrade_ledger(&self, existing: &[String]) -> Vec<String> {
+        let missing = LEDGER_COLUMNS.iter().filter(|(name, _)| !existing.iter().any(|column| column == name));
+        let add = |(name, definition): &(&str, &str)| {
+            format!("ALTER TABLE {} ADD COLUMN {} {definition}", self.quoted_ledger(), quote_identifier(name))
         };
-        lacking.map(add).collect()
+        missing.map(add).collect()
     }
 
-    /// What the ledger has of the table's loads: all, or one.
-    pub(crate) fn known(&self, id: Option<&str>) -> String {
-        let one = id.map(|id| format!(" AND \"load_id\" = {}", literal(id))).unwrap_or_default();
-        let version = if self.has_versions { quote_identifier(VERSION) } else { "1".to_owned() };
+    /// Selects the table's loads from the ledger: all of them, or only `id`.
+    pub(crate) fn select_ledger_entries(&self, id: Option<&str>) -> String {
+        let id_filter = id.map(|id| format!(" AND \"load_id\" = {}", literal(id))).unwrap_or_default();
+        let version = if self.has_version_column { quote_identifier(VERSION_COLUMN) } else { "1".to_owned() };
         format!(
             "SELECT \"load_id\", \"sha256\", \"rows\", \"inserted\", \"updated\", \"superseded\", {version} FROM {} \
-             WHERE \"target\" = {}{one}",
-            self.ledger(),
-            literal(&self.name())
+             WHERE \"target\" = {}{id_filter}",
+            self.quoted_ledger(),
+            literal(&self.table_name())
         )
     }
 
-    /// A load, statement by statement.
-    pub(crate) fn load(&self, entry: &Entry, manifest: &str, columns: &[Loaded]) -> Vec<(Step, String)> {
-        // A snapshot is taken by the first statement that reads: whoever waits here sees what
-        // the one before has committed.
-        let mut all =
-            vec![(Step::Other, format!("LOCK TABLE {}", self.ledger())), (Step::New, self.is_new(entry))];
+    /// Returns the statements of a load in order, each with its purpose.
+    pub(crate) fn load(
+        &self,
+        entry: &LedgerEntry,
+        manifest: &str,
+        columns: &[ColumnMapping],
+    ) -> Vec<(Step, String)> {
+        // The first statement that reads takes the snapshot. The lock comes before it, so that a run that
+        // waits here sees what the previous run committed.
+        let mut statements = vec![
+            (Step::Other, format!("LOCK TABLE {}", self.quoted_ledger())),
+            (Step::NotLoaded, self.check_not_loaded(entry)),
+        ];
         if entry.rows == 0 {
-            all.push((Step::Other, self.note(entry)));
-            return all;
+            statements.push((Step::Other, self.insert_ledger_entry(entry)));
+            return statements;
         }
         let staged: Vec<_> = columns
             .iter()
-            .map(|column| format!("{} {}", quote_identifier(&column.name), column.staged))
+            .map(|column| format!("{} {}", quote_identifier(&column.name), column.staging_type))
             .collect();
-        all.push((Step::Other, format!("CREATE TEMP TABLE {STAGING} ({})", staged.join(", "))));
-        all.push((Step::Copy, self.copy(manifest)));
-        let came = "CAST(COUNT(*) AS VARCHAR) || ' rows'";
-        all.push((Step::Complete, check(&format!("COUNT(*) = {}", entry.rows), came, STAGING)));
+        statements.push((Step::Other, format!("CREATE TEMP TABLE {STAGING_TABLE} ({})", staged.join(", "))));
+        statements.push((Step::Copy, self.copy(manifest)));
+        let row_count_text = "CAST(COUNT(*) AS VARCHAR) || ' rows'";
+        statements.push((
+            Step::CopiedCount,
+            assertion(&format!("COUNT(*) = {}", entry.rows), row_count_text, STAGING_TABLE),
+        ));
         let inexact = columns.iter().filter_map(|column| {
-            column.back.as_ref().map(|back| format!("{} <> {back}", quote_identifier(&column.name)))
+            column.round_trip.as_ref().map(|back| format!("{} <> {back}", quote_identifier(&column.name)))
         });
         let inexact = inexact.collect::<Vec<_>>().join(" OR ");
         if !inexact.is_empty() {
-            let rows = format!("{STAGING} WHERE {inexact}");
-            all.push((Step::Exact, check("COUNT(*) = 0", came, &rows)));
+            let rows = format!("{STAGING_TABLE} WHERE {inexact}");
+            statements.push((Step::NoRounding, assertion("COUNT(*) = 0", row_count_text, &rows)));
         }
         if !self.key.is_empty() {
-            let null = self.key.iter().map(|name| format!("{} IS NULL", quote_identifier(name)));
-            let rows = format!("{STAGING} WHERE {}", null.collect::<Vec<_>>().join(" OR "));
-            all.push((Step::Keyed, check("COUNT(*) = 0", came, &rows)));
+            let null_checks = self.key.iter().map(|name| format!("{} IS NULL", quote_identifier(name)));
+            let rows = format!("{STAGING_TABLE} WHERE {}", null_checks.collect::<Vec<_>>().join(" OR "));
+            statements.push((Step::NoNullKeys, assertion("COUNT(*) = 0", row_count_text, &rows)));
             if self.version_field.is_none() {
-                let keys = self.keys();
+                let keys = self.key_list();
                 let rows = format!(
-                    "(SELECT {keys} FROM {STAGING} GROUP BY {keys} HAVING COUNT(*) > 1) AS \"twice\""
+                    "(SELECT {keys} FROM {STAGING_TABLE} GROUP BY {keys} HAVING COUNT(*) > 1) AS \"twice\""
                 );
-                all.push((Step::Single, check("COUNT(*) = 0", came, &rows)));
+                statements.push((Step::UniqueKeys, assertion("COUNT(*) = 0", row_count_text, &rows)));
             }
         }
-        all.push((Step::Other, self.rows(columns)));
-        all.push((Step::Other, self.note(entry)));
+        statements.push((Step::Other, self.create_converted_table(columns)));
+        statements.push((Step::Other, self.insert_ledger_entry(entry)));
         if self.key.is_empty() {
-            let names = list(columns, "");
-            all.push((
+            let names = column_list(columns, "");
+            statements.push((
                 Step::Other,
-                format!("INSERT INTO {} ({names}) SELECT {names} FROM {ROWS}", self.target()),
+                format!(
+                    "INSERT INTO {} ({names}) SELECT {names} FROM {CONVERTED_TABLE}",
+                    self.quoted_target()
+                ),
             ));
         } else {
-            all.push((Step::Other, self.merge(columns)));
-            let there = format!(
-                "{} AS t WHERE EXISTS (SELECT 1 FROM {ROWS} AS s WHERE {})",
-                self.target(),
-                self.on("t", "s")
+            statements.push((Step::Other, self.merge(columns)));
+            let matching_rows = format!(
+                "{} AS t WHERE EXISTS (SELECT 1 FROM {CONVERTED_TABLE} AS s WHERE {})",
+                self.quoted_target(),
+                self.join_condition("t", "s")
             );
-            let there =
-                format!("(SELECT COUNT(*) AS n FROM {there}) AS a, (SELECT COUNT(*) AS n FROM {ROWS}) AS b");
-            all.push((Step::There, check("a.n = b.n", "CAST(a.n AS VARCHAR) || ' rows'", &there)));
+            let counts = format!(
+                "(SELECT COUNT(*) AS n FROM {matching_rows}) AS a, (SELECT COUNT(*) AS n FROM {CONVERTED_TABLE}) AS b"
+            );
+            statements.push((
+                Step::MergedCount,
+                assertion("a.n = b.n", "CAST(a.n AS VARCHAR) || ' rows'", &counts),
+            ));
         }
-        all
+        statements
     }
 
-    fn is_new(&self, entry: &Entry) -> String {
+    fn check_not_loaded(&self, entry: &LedgerEntry) -> String {
         let rows = format!(
             "{} WHERE \"target\" = {} AND \"load_id\" = {}",
-            self.ledger(),
-            literal(&self.name()),
+            self.quoted_ledger(),
+            literal(&self.table_name()),
             literal(entry.id)
         );
-        check("COUNT(*) = 0", "'loaded already'", &rows)
+        assertion("COUNT(*) = 0", "'loaded already'", &rows)
     }
 
     fn copy(&self, manifest: &str) -> String {
         let role = if self.role == "default" { "default".to_owned() } else { literal(&self.role) };
-        format!("COPY {STAGING} FROM {} IAM_ROLE {role} FORMAT AS PARQUET MANIFEST", literal(manifest))
+        format!("COPY {STAGING_TABLE} FROM {} IAM_ROLE {role} FORMAT AS PARQUET MANIFEST", literal(manifest))
     }
 
-    /// The staged rows as the table takes them; of those with one key the newest.
-    fn rows(&self, columns: &[Loaded]) -> String {
-        let value = |column: &Loaded| {
+    /// Creates the table of converted rows. With a version column, it keeps only the newest row of each key.
+    fn create_converted_table(&self, columns: &[ColumnMapping]) -> String {
+        let value = |column: &ColumnMapping| {
             let name = quote_identifier(&column.name);
-            match &column.converted {
+            match &column.conversion {
                 Some(converted) => format!("{converted} AS {name}"),
                 None => name,
             }
         };
         let values = columns.iter().map(value).collect::<Vec<_>>().join(", ");
-        let Some(newer) = self.version_field.as_ref().filter(|_| !self.key.is_empty()) else {
-            return format!("CREATE TEMP TABLE {ROWS} AS SELECT {values} FROM {STAGING}");
+        let Some(version_column) = self.version_field.as_ref().filter(|_| !self.key.is_empty()) else {
+            return format!("CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {values} FROM {STAGING_TABLE}");
         };
         format!(
-            "CREATE TEMP TABLE {ROWS} AS SELECT {} FROM (SELECT {values}, ROW_NUMBER() OVER (PARTITION BY {} \
-             ORDER BY {} DESC NULLS LAST) AS {PLACE} FROM {STAGING}) AS \"all\" WHERE {PLACE} = 1",
-            list(columns, ""),
-            self.keys(),
-            quote_identifier(newer)
+            "CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {} FROM (SELECT {values}, ROW_NUMBER() OVER (PARTITION BY {} \
+             ORDER BY {} DESC NULLS LAST) AS {RANK_COLUMN} FROM {STAGING_TABLE}) AS \"all\" WHERE {RANK_COLUMN} = 1",
+            column_list(columns, ""),
+            self.key_list(),
+            quote_identifier(version_column)
         )
     }
 
-    /// A line in the ledger (in the columns all releases know), with what the merge will do: afterwards nobody could tell.
-    fn note(&self, entry: &Entry) -> String {
-        let Entry { id, source, sha256, rows } = entry;
-        let words = [&*self.name(), id, source, sha256].map(literal).join(", ");
+    /// Inserts the load into the ledger, naming only the columns that every release has. It must precede the
+    /// merge, after which inserts and updates cannot be told apart.
+    fn insert_ledger_entry(&self, entry: &LedgerEntry) -> String {
+        let LedgerEntry { id, source, sha256, rows } = entry;
+        let literals = [&*self.table_name(), id, source, sha256].map(literal).join(", ");
         let (counts, from) = if self.key.is_empty() || *rows == 0 {
             (format!("{rows}, 0, 0, 0"), String::new())
         } else {
-            let known = format!("{} AS t WHERE {}", self.target(), self.on("t", "s"));
-            let known = format!("{ROWS} AS s WHERE EXISTS (SELECT 1 FROM {known})");
+            let existing = format!("{} AS t WHERE {}", self.quoted_target(), self.join_condition("t", "s"));
+            let existing = format!("{CONVERTED_TABLE} AS s WHERE EXISTS (SELECT 1 FROM {existing})");
             let from = format!(
-                " FROM (SELECT COUNT(*) AS n FROM {ROWS}) AS a, (SELECT COUNT(*) AS n FROM {known}) AS b"
+                " FROM (SELECT COUNT(*) AS n FROM {CONVERTED_TABLE}) AS a, (SELECT COUNT(*) AS n FROM {existing}) AS b"
             );
             (format!("a.n - b.n, b.n, 0, {rows} - a.n"), from)
         };
         format!(
             "INSERT INTO {} (\"target\", \"load_id\", \"source\", \"sha256\", \"rows\", \"inserted\", \"updated\", \
-             \"unchanged\", \"superseded\", \"rejected\", \"loaded_at\") SELECT {words}, {rows}, {counts}, 0, GETDATE(){from}",
-            self.ledger()
+             \"unchanged\", \"superseded\", \"rejected\", \"loaded_at\") SELECT {literals}, {rows}, {counts}, 0, GETDATE(){from}",
+            self.quoted_ledger()
         )
     }
 
-    /// Redshift's MERGE has both branches, no conditions in them, and no other name for its target.
-    fn merge(&self, columns: &[Loaded]) -> String {
-        let others = columns.iter().filter(|column| !self.key.contains(&column.name));
-        let mut set: Vec<_> = others.map(|column| quote_identifier(&column.name)).collect();
+    /// Merges the converted rows into the target table. Redshift's `MERGE` requires both branches, and allows
+    /// neither conditions in them nor an alias for the target.
+    fn merge(&self, columns: &[ColumnMapping]) -> String {
+        let non_key_columns = columns.iter().filter(|column| !self.key.contains(&column.name));
+        let mut set: Vec<_> = non_key_columns.map(|column| quote_identifier(&column.name)).collect();
         if set.is_empty() {
             set.push(quote_identifier(&self.key[0]));
         }
         let set = set.into_iter().map(|name| format!("{name} = s.{name}")).collect::<Vec<_>>().join(", ");
         format!(
-            "MERGE INTO {} USING {ROWS} AS s ON {} WHEN MATCHED THEN UPDATE SET {set} \
+            "MERGE INTO {} USING {CONVERTED_TABLE} AS s ON {} WHEN MATCHED THEN UPDATE SET {set} \
              WHEN NOT MATCHED THEN INSERT ({}) VALUES ({})",
-            self.target(),
-            self.on(&quote_identifier(&self.table), "s"),
-            list(columns, ""),
-            list(columns, "s.")
+            self.quoted_target(),
+            self.join_condition(&quote_identifier(&self.table), "s"),
+            column_list(columns, ""),
+            column_list(columns, "s.")
         )
     }
 
-    fn keys(&self) -> String {
+    fn key_list(&self) -> String {
         self.key.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
     }
 
-    fn on(&self, one: &str, other: &str) -> String {
-        let same = |name: &String| format!("{one}.{0} = {other}.{0}", quote_identifier(name));
-        self.key.iter().map(same).collect::<Vec<_>>().join(" AND ")
+    fn join_condition(&self, left: &str, right: &str) -> String {
+        let equality = |name: &String| format!("{left}.{0} = {right}.{0}", quote_identifier(name));
+        self.key.iter().map(equality).collect::<Vec<_>>().join(" AND ")
     }
 }
 
-/// What the system has of rows a COPY could not take.
-pub(crate) fn load_errors(query: i64) -> String {
+/// Selects the first five errors of a failed COPY.
+pub(crate) fn select_load_errors(query_id: i64) -> String {
     format!(
         "SELECT file_name, line_number, column_name, error_code, error_message FROM sys_load_error_detail \
-         WHERE query_id = {query} ORDER BY start_time LIMIT 5"
+         WHERE query_id = {query_id} ORDER BY start_time LIMIT 5"
     )
 }
 
-fn list(columns: &[Loaded], of: &str) -> String {
+fn column_list(columns: &[ColumnMapping], prefix: &str) -> String {
     columns
         .iter()
-        .map(|column| format!("{of}{}", quote_identifier(&column.name)))
+        .map(|column| format!("{prefix}{}", quote_identifier(&column.name)))
         .collect::<Vec<_>>()
         .join(", ")
 }
 
-/// A statement that fails unless `holds`, and says what was found.
-fn check(holds: &str, found: &str, from: &str) -> String {
-    format!("SELECT CAST(CASE WHEN {holds} THEN '0' ELSE {found} END AS INTEGER) FROM {from}")
+/// Builds a statement that fails unless `condition` holds, with the value of `message` in its error.
+fn assertion(condition: &str, message: &str, from: &str) -> String {
+    format!("SELECT CAST(CASE WHEN {condition} THEN '0' ELSE {message} END AS INTEGER) FROM {from}")
 }
 
-/// How many rows a failed check has found; none if the database does not repeat its text.
-pub(crate) fn found(why: &str) -> Option<u64> {
-    let before = &why[..why.find(" rows")?];
-    let digits = before.len() - before.bytes().rev().take_while(u8::is_ascii_digit).count();
-    before[digits..].parse().ok()
+/// Extracts the row count from the error of a failed check. Returns `None` if Redshift does not quote the
+/// text.
+pub(crate) fn parse_row_count(message: &str) -> Option<u64> {
+    let before = &message[..message.find(" rows")?];
+    let digits_start = before.len() - before.bytes().rev().take_while(u8::is_ascii_digit).count();
+    before[digits_start..].parse().ok()
 }
 
-/// Text in SQL. Redshift reads a backslash as the beginning of something else, `PostgreSQL` does not.
+/// Formats a SQL string literal. Unlike `PostgreSQL`, Redshift treats a backslash as an escape, so it is
+/// written as `CHR(92)`.
 fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''").replace('\\', "' || CHR(92) || '"))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Step::{Complete, Copy, Keyed, New, Other, Single, There};
+    use super::Step::{CopiedCount, Copy, MergedCount, NoNullKeys, NotLoaded, Other, UniqueKeys};
     use super::*;
 
-    fn columns() -> Vec<Loaded> {
-        let column = |name: &str, converted: Option<&str>| Loaded {
+    fn columns() -> Vec<ColumnMapping> {
+        let column = |name: &str, conversion: Option<&str>| ColumnMapping {
             name: name.into(),
-            staged: "BIGINT".into(),
-            converted: converted.map(str::to_owned),
-            back: None,
+            staging_type: "BIGINT".into(),
+            conversion: conversion.map(str::to_owned),
+            round_trip: None,
         };
         vec![column("id", None), column("a\"); EVIL; --", Some("X"))]
     }
 
     fn load(key: &[&str], version_field: Option<&str>, rows: u64) -> Vec<(Step, String)> {
-        let sql = Sql {
+        let sql = Statements {
             schema: "s".into(),
             table: "t\"; EVIL".into(),
             ledger: "loads".into(),
-            has_versions: true,
+            has_version_column: true,
             key: key.iter().map(|&name| name.to_owned()).collect(),
             version_field: version_field.map(str::to_owned),
             role: "default".into(),
         };
-        sql.load(&Entry { id: "x' OR '1\\'", source: "l", sha256: "", rows }, "s3://b/m", &columns())
+        sql.load(&LedgerEntry { id: "x' OR '1\\'", source: "l", sha256: "", rows }, "s3://b/m", &columns())
     }
 
     #[test]
-    fn a_hostile_name_stays_a_name() {
+    fn quotes_hostile_identifiers_and_literals() {
         for (_, statement) in load(&["id"], Some("a\"); EVIL; --"), 5) {
             let names: String = statement.split('\'').step_by(2).collect();
             let outside: String = names.split('"').step_by(2).collect();
@@ -348,21 +371,36 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_read_before_the_lock_and_nothing_copied_that_is_known() {
+    fn locks_and_checks_the_ledger_before_copying() {
         let steps: Vec<_> = load(&["id"], None, 5).into_iter().map(|(step, _)| step).collect();
-        assert_eq!(steps, [Other, New, Other, Copy, Complete, Keyed, Single, Other, Other, Other, There]);
+        assert_eq!(
+            steps,
+            [
+                Other,
+                NotLoaded,
+                Other,
+                Copy,
+                CopiedCount,
+                NoNullKeys,
+                UniqueKeys,
+                Other,
+                Other,
+                Other,
+                MergedCount
+            ]
+        );
         assert!(load(&[], None, 5)[0].1.starts_with("LOCK"));
         assert_eq!(load(&[], None, 0).len(), 3, "no rows, no file: COPY would fail");
     }
 
     #[test]
-    fn what_a_check_has_found_is_read_from_its_failure() {
-        assert_eq!(found(r#"invalid input syntax for type integer: "7500 rows""#), Some(7500));
+    fn parses_the_row_count_of_a_failed_check() {
+        assert_eq!(parse_row_count(r#"invalid input syntax for type integer: "7500 rows""#), Some(7500));
         assert_eq!(
-            found("Invalid digit, Value ' ', Pos 4, Type: Integer context: 12 rows query: 7"),
+            parse_row_count("Invalid digit, Value ' ', Pos 4, Type: Integer context: 12 rows query: 7"),
             Some(12)
         );
-        assert_eq!(found("division by zero"), None);
-        assert_eq!(found("no rows"), None);
+        assert_eq!(parse_row_count("division by zero"), None);
+        assert_eq!(parse_row_count("no rows"), None);
     }
 }

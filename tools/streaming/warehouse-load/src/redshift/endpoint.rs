@@ -1,37 +1,41 @@
-//! Where a Redshift warehouse is, and what it goes by there.
+//! Parses the URL of a Redshift database.
 
 use std::fmt;
 
 use serde_json::{Value, json};
 
-/// A database of Redshift, reached by its Data API.
+/// A Redshift database that is reached through the Data API, with the settings for loading into it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct Endpoint {
     cluster: Cluster,
     database: String,
-    /// The ARN or name of the secret that says who we are.
+    /// The ARN or name of the Secrets Manager secret that holds the database credentials.
     secret: Option<String>,
-    /// What it reads S3 with: an ARN, or `default`.
+    /// The IAM role with which Redshift reads S3: an ARN, or `default`.
     pub(crate) role: String,
-    /// The column that says which of two rows is newer.
+    /// The column that decides which of two rows is newer.
     pub(crate) version_field: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Cluster {
-    /// Its name, and the user we are there; none if our own identity is one.
+    /// The cluster identifier and the database user. Without a user, the caller's IAM identity is used.
     Provisioned(String, Option<String>),
     Workgroup(String),
 }
 
-const FORM: &str = "a Redshift database is redshift://[USER@]CLUSTER/DATABASE or redshift-serverless://WORKGROUP/DATABASE, \
+const URL_SYNTAX: &str = "a Redshift database is redshift://[USER@]CLUSTER/DATABASE or redshift-serverless://WORKGROUP/DATABASE, \
                     both with ?secret=ARN where a secret says who we are";
 
-impl Place {
-    pub(crate) fn of(url: &str, role: Option<String>, version_field: Option<String>) -> Result<Self, String> {
-        let (scheme, rest) = url.split_once("://").ok_or(FORM)?;
+impl Endpoint {
+    pub(crate) fn parse(
+        url: &str,
+        role: Option<String>,
+        version_field: Option<String>,
+    ) -> Result<Self, String> {
+        let (scheme, rest) = url.split_once("://").ok_or(URL_SYNTAX)?;
         let (rest, query) = rest.split_once('?').map_or((rest, None), |(rest, query)| (rest, Some(query)));
-        let (authority, database) = rest.split_once('/').ok_or(FORM)?;
+        let (authority, database) = rest.split_once('/').ok_or(URL_SYNTAX)?;
         let (user, name) = match authority.rsplit_once('@') {
             Some((user, _)) if user.contains(':') => {
                 return Err("no password in the URL; name its secret with ?secret=ARN".to_owned());
@@ -41,17 +45,23 @@ impl Place {
         };
         let secret = match query {
             None => None,
-            Some(query) => Some(query.strip_prefix("secret=").filter(|arn| !arn.is_empty()).ok_or(FORM)?),
+            Some(query) => {
+                Some(query.strip_prefix("secret=").filter(|arn| !arn.is_empty()).ok_or(URL_SYNTAX)?)
+            }
         };
-        let label = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        let word = |text: &str| !text.is_empty() && !text.contains(['/', '%', '&', '#']);
+        let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '-';
+        let is_database_name = |text: &str| !text.is_empty() && !text.contains(['/', '%', '&', '#']);
         let cluster = match (scheme, &user) {
             ("redshift", _) => Cluster::Provisioned(name.to_owned(), user),
             ("redshift-serverless", None) => Cluster::Workgroup(name.to_owned()),
-            _ => return Err(FORM.to_owned()),
+            _ => return Err(URL_SYNTAX.to_owned()),
         };
-        if name.is_empty() || !name.chars().all(label) || !word(database) || !secret.is_none_or(word_or_arn) {
-            return Err(FORM.to_owned());
+        if name.is_empty()
+            || !name.chars().all(is_name_char)
+            || !is_database_name(database)
+            || !secret.is_none_or(is_secret_id)
+        {
+            return Err(URL_SYNTAX.to_owned());
         }
         let role = role.unwrap_or_else(|| "default".to_owned());
         if role != "default" && (!role.starts_with("arn:") || role.contains(['\'', '\\'])) {
@@ -61,30 +71,30 @@ impl Place {
         Ok(Self { cluster, database: database.to_owned(), secret, role, version_field })
     }
 
-    /// What every statement says of where it is to run.
-    pub(crate) fn asked(&self) -> Value {
-        let mut asked = json!({"Database": self.database});
+    /// Returns the Data API request fields that identify the database and the credentials.
+    pub(crate) fn connection_fields(&self) -> Value {
+        let mut fields = json!({"Database": self.database});
         match &self.cluster {
             Cluster::Provisioned(name, user) => {
-                asked["ClusterIdentifier"] = json!(name);
+                fields["ClusterIdentifier"] = json!(name);
                 if let Some(user) = user.as_ref().filter(|_| self.secret.is_none()) {
-                    asked["DbUser"] = json!(user);
+                    fields["DbUser"] = json!(user);
                 }
             }
-            Cluster::Workgroup(name) => asked["WorkgroupName"] = json!(name),
+            Cluster::Workgroup(name) => fields["WorkgroupName"] = json!(name),
         }
         if let Some(secret) = &self.secret {
-            asked["SecretArn"] = json!(secret);
+            fields["SecretArn"] = json!(secret);
         }
-        asked
+        fields
     }
 }
 
-fn word_or_arn(text: &str) -> bool {
+fn is_secret_id(text: &str) -> bool {
     text.chars().all(|c| c.is_ascii_alphanumeric() || "/_+=.@!:-".contains(c))
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.cluster {
             Cluster::Provisioned(name, Some(user)) => write!(f, "redshift://{user}@{name}/{}", self.database),
@@ -98,13 +108,13 @@ impl fmt::Display for Place {
 mod tests {
     use super::*;
 
-    fn asked(url: &str) -> Result<Value, String> {
-        Place::of(url, None, None).map(|place| place.asked())
+    fn parse_fields(url: &str) -> Result<Value, String> {
+        Endpoint::parse(url, None, None).map(|endpoint| endpoint.connection_fields())
     }
 
     #[test]
-    fn a_url_says_where_statements_run_and_as_whom() {
-        for (url, want) in [
+    fn parses_the_cluster_database_and_credentials() {
+        for (url, expected) in [
             (
                 "redshift://app@prod/shop",
                 json!({"Database": "shop", "ClusterIdentifier": "prod", "DbUser": "app"}),
@@ -115,13 +125,13 @@ mod tests {
                 json!({"Database": "shop", "WorkgroupName": "wg", "SecretArn": "arn:aws:secretsmanager:eu-west-1:1:secret:x-a1"}),
             ),
         ] {
-            assert_eq!(asked(url), Ok(want), "{url}");
+            assert_eq!(parse_fields(url), Ok(expected), "{url}");
         }
     }
 
     #[test]
-    fn what_is_no_place_is_refused_and_a_password_not_repeated() {
-        for bad in [
+    fn rejects_invalid_urls_without_echoing_a_password() {
+        for invalid in [
             "redshift://app:hunter2@prod/shop",
             "redshift://prod",
             "redshift:///shop",
@@ -130,9 +140,9 @@ mod tests {
             "redshift://prod/shop?password=x",
             "redshifts://prod/shop",
         ] {
-            let told = asked(bad).unwrap_err();
-            assert!(!told.contains("hunter2"), "{told}");
+            let error = parse_fields(invalid).unwrap_err();
+            assert!(!error.contains("hunter2"), "{error}");
         }
-        assert!(Place::of("redshift://prod/shop", Some("arn:x' DROP".into()), None).is_err());
+        assert!(Endpoint::parse("redshift://prod/shop", Some("arn:x' DROP".into()), None).is_err());
     }
 }

@@ -1,0 +1,143 @@
+//! Builds the load's configuration from the arguments or from a pipeline document.
+
+use cli::{Context, Error, Input};
+use database::Url;
+use pipeline::{LoadMode, SecretRef, Sink};
+
+use crate::redshift::Endpoint;
+use crate::{LoadArgs, Mode};
+
+/// The validated target and source of a load.
+#[derive(Debug)]
+pub(crate) struct LoadConfig {
+    pub(crate) warehouse: Warehouse,
+    pub(crate) table: String,
+    /// The key columns of a merge; empty for an append.
+    pub(crate) key: Vec<String>,
+    pub(crate) source: RowSource,
+}
+
+/// The warehouse that holds the target table.
+#[derive(Debug)]
+pub(crate) enum Warehouse {
+    Postgres { url: Url, password: Option<String> },
+    Redshift(Endpoint),
+}
+
+/// The source of the rows.
+#[derive(Clone, Debug)]
+pub(crate) enum RowSource {
+    /// A file or standard input, with one JSON object per line.
+    Input(Input),
+    /// The commits of a lake.
+    Lake { url: String, topic: Option<String> },
+}
+
+/// The settings from the arguments or from a pipeline step, before validation.
+struct RawConfig {
+    url: String,
+    password: Option<SecretRef>,
+    table: String,
+    mode: Mode,
+    key: Vec<String>,
+    version_field: Option<String>,
+    role: Option<String>,
+    source: RowSource,
+}
+
+impl LoadConfig {
+    pub(crate) fn from_args(args: &LoadArgs) -> cli::Result<Self> {
+        let usage_error = |reason: &str| Error::invalid("reading arguments", reason);
+        let explicit_input = args.input.clone().map(RowSource::Input);
+        let raw = match (&args.pipeline, &args.step) {
+            (Some(document), Some(step)) => from_pipeline(document, step, explicit_input)?,
+            _ => RawConfig {
+                url: args.url.clone().unwrap_or_default(),
+                password: args.password.clone(),
+                table: args.table.clone().unwrap_or_default(),
+                mode: args.mode,
+                key: args.key.clone(),
+                version_field: args.version_field.clone(),
+                role: args.role.clone(),
+                source: match &args.lake {
+                    Some(url) => RowSource::Lake { url: url.clone(), topic: args.topic.clone() },
+                    None => explicit_input.unwrap_or(RowSource::Input(Input::Stdin)),
+                },
+            },
+        };
+        match (raw.mode, raw.key.is_empty()) {
+            (Mode::Merge, true) => {
+                return Err(usage_error("merging needs key columns").hint("--key id"));
+            }
+            (Mode::Append, false) => return Err(usage_error("--key only applies to --mode merge")),
+            _ => {}
+        }
+        let RawConfig { url, password, table, key, version_field, role, source, .. } = raw;
+        let (url, is_literal) = resolve_url(&url)?;
+        let context = "reading the database's URL";
+        let warehouse = if url.starts_with("redshift") {
+            if password.is_some() {
+                return Err(usage_error("Redshift takes no password here: its URL names a secret or a user")
+                    .hint("redshift://CLUSTER/DATABASE?secret=ARN"));
+            }
+            let endpoint = Endpoint::parse(&url, role, version_field);
+            Warehouse::Redshift(endpoint.map_err(|reason| Error::invalid(context, reason))?)
+        } else {
+            if role.is_some() || version_field.is_some() {
+                return Err(usage_error("--role and --version-field only apply to Redshift"));
+            }
+            let url: Url = url.parse().map_err(|reason: String| Error::invalid(context, reason))?;
+            if is_literal && url.has_password() {
+                return Err(Error::invalid(context, "every user can see a password on the command line")
+                    .hint("--password file:PATH or env:NAME"));
+            }
+            if !matches!(url, Url::Postgres(_)) {
+                return Err(Error::invalid(context, "a warehouse is postgres://… or redshift://…"));
+            }
+            let password = password.map(|secret| cli::read_secret(&secret)).transpose()?;
+            Warehouse::Postgres { url, password }
+        };
+        Ok(Self { warehouse, table, key, source })
+    }
+}
+
+fn from_pipeline(document: &Input, step: &str, explicit_input: Option<RowSource>) -> cli::Result<RawConfig> {
+    let pipeline = document.parse_document(pipeline::parse)?;
+    let warehouse = pipeline.sink(step, "warehouse", |sink| match sink {
+        Sink::Warehouse(warehouse) => Some(warehouse),
+        _ => None,
+    });
+    let warehouse = warehouse.invalid(format!("reading {document}"))?.clone();
+    let lake = pipeline.sinks.iter().find_map(|sink| match sink {
+        Sink::Lake(lake) if lake.name == warehouse.from => Some(lake),
+        _ => None,
+    });
+    let url = lake.map(|lake| lake.url.clone()).unwrap_or_default();
+    // For a lake, `file:PATH` is its directory, not a file that contains the URL.
+    let url = if url.starts_with("env:") { resolve_url(&url)?.0 } else { url };
+    let topic = warehouse.topic.or_else(|| lake.and_then(|lake| lake.from.first().cloned()));
+    Ok(RawConfig {
+        url: warehouse.url,
+        password: warehouse.password,
+        table: warehouse.table,
+        mode: match warehouse.mode {
+            LoadMode::Append => Mode::Append,
+            LoadMode::Merge => Mode::Merge,
+        },
+        key: warehouse.key,
+        version_field: warehouse.version_field,
+        role: warehouse.role,
+        source: explicit_input.unwrap_or(RowSource::Lake { url, topic }),
+    })
+}
+
+/// Resolves `env:NAME` or `file:PATH` to the URL that it holds. Also returns whether `text` was the URL
+/// itself, which other users can see.
+fn resolve_url(text: &str) -> cli::Result<(String, bool)> {
+    if !matches!(text.split_once(':'), Some(("env" | "file", _))) {
+        return Ok((text.to_owned(), true));
+    }
+    let secret: SecretRef =
+        text.parse().map_err(|reason: String| Error::invalid("reading the database's URL", reason))?;
+    Ok((cli::read_secret(&secret)?.trim().to_owned(), false))
+}

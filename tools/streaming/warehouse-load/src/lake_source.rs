@@ -1,0 +1,73 @@
+//! Opens a lake as the source of loads, and derives load IDs from its commits.
+
+use std::env;
+use std::sync::Arc;
+
+use aws_options::{AwsArgs, AwsConnection};
+use cli::{Context, Error};
+use lake::{Commit, Lake, S3Options, Store};
+use process::StopSignal;
+use streaming_records::Load;
+
+/// Opens the lake at a URL.
+pub(crate) fn open(url: &str, aws: &AwsArgs, stop: &Arc<StopSignal>) -> cli::Result<Lake> {
+    let context = format!("opening the lake {url}");
+    let access = url.starts_with("s3://").then(|| aws.connection("S3")).transpose()?;
+    let store = Store::from_url(url, access.map(|access| s3_options(access, stop)));
+    Lake::open(store.context(&context)?).context(context)
+}
+
+fn s3_options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
+    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
+    let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
+    S3Options { credentials, region, endpoint, trust, spool_dir: spool, request_timeout, max_attempts, stop }
+}
+
+/// Returns the requested topic, or else the lake's only topic.
+pub(crate) fn select_topic(lake: &Lake, requested: Option<&str>, context: &str) -> cli::Result<String> {
+    let mut topics: Vec<_> = lake.partitions().map(|(topic, _, _)| topic.to_owned()).collect();
+    topics.dedup();
+    match (requested, &*topics) {
+        (Some(topic), _) => Ok(topic.to_owned()),
+        (None, [only]) => Ok(only.clone()),
+        (None, []) => Err(Error::invalid(context, "it is empty")),
+        (None, several) => Err(Error::invalid(context, "it has several topics: --topic is needed")
+            .hint(format!("there are: {}", several.join(", ")))),
+    }
+}
+
+/// Returns the load ID of a commit: its topic, partition and offset range.
+pub(crate) fn commit_load_id(commit: &Commit) -> String {
+    let Commit { topic, partition, from, to, .. } = commit;
+    format!("lake:{topic}/{partition}/{from}-{}", to.saturating_sub(1))
+}
+
+/// Fails if the ledger has different rows under the commit's load ID, as happens for another lake with the
+/// same offsets.
+pub(crate) fn require_same_rows(
+    commit: &Commit,
+    sha256: Option<&str>,
+    recorded: &Load,
+    context: &str,
+) -> cli::Result<()> {
+    let rows: u64 = commit.files.iter().map(|file| file.rows).sum();
+    if rows == recorded.rows && sha256.is_none_or(|sha256| sha256 == recorded.sha256) {
+        return Ok(());
+    }
+    Err(Error::invalid(
+        context,
+        format!("load_changed: {} was loaded before with other rows", commit_load_id(commit)),
+    )
+    .hint("this is another lake, or it was created again; give it its own --ledger"))
+}
+
+/// Adds the counts of a load to the total.
+pub(crate) fn add_counts(total: &mut Load, load: &Load) {
+    total.already &= load.already;
+    total.rows += load.rows;
+    total.inserted += load.inserted;
+    total.updated += load.updated;
+    total.unchanged += load.unchanged;
+    total.superseded += load.superseded;
+    total.rejected += load.rejected;
+}
