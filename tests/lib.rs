@@ -1,1 +1,1 @@
-//! Tests of the built commands; see `tests/`.
+//! Empty library target. The tests of the built commands are in `tests/`.

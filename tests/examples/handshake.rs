@@ -1,5 +1,5 @@
-//! The floor under `ha-vipcheck`: verified TLS connections with one GET each,
-//! and nothing else. Written to be compared with, not to be used.
+//! Benchmark baseline for `ha-vipcheck`: opens verified TLS connections and sends one GET on each, and
+//! nothing else. It is meant for comparison only.
 //!
 //! ```sh
 //! $ handshake ADDRESS CA NAME COUNT
@@ -15,8 +15,8 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, Stream};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let [address, ca, name, count] = words.as_slice() else {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let [address, ca, name, count] = args.as_slice() else {
         return Err("use: handshake ADDRESS CA NAME COUNT".into());
     };
     let address: SocketAddr = address.parse()?;
@@ -29,7 +29,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .with_no_client_auth();
     let config = Arc::new(config);
     for _ in 0..count.parse::<u32>()? {
-        // Resumption would make the second connection cheaper than a check's.
+        // Session resumption would make later connections cheaper than those of a real check.
         let mut config = ClientConfig::clone(&config);
         config.resumption = rustls::client::Resumption::disabled();
         get(address, &name, Arc::new(config))?;
@@ -47,9 +47,9 @@ fn get(
     socket.set_nodelay(true)?;
     let mut stream = Stream::new(&mut connection, &mut socket);
     stream.write_all(b"GET /readyz HTTP/1.1\r\nHost: kubernetes\r\nConnection: close\r\n\r\n")?;
-    let mut answer = [0; 512];
-    let length = stream.read(&mut answer)?;
-    if !answer.get(..length).is_some_and(|answer| answer.starts_with(b"HTTP/1.1 200")) {
+    let mut response = [0; 512];
+    let length = stream.read(&mut response)?;
+    if !response.get(..length).is_some_and(|response| response.starts_with(b"HTTP/1.1 200")) {
         return Err("not 200".into());
     }
     Ok(())

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use crate::common;
 
 /// Name, former name, and one command (with its subcommand) for each definition of the option.
-const OPTIONS: &[(&str, &str, &[&str])] = &[
+const RENAMED_OPTIONS: &[(&str, &str, &[&str])] = &[
     ("--ack-timeout", "--attempt", &["fluent-out"]),
     ("--cloudtrail", "--used", &["iam-lint"]),
     ("--discovery-timeout", "--await-items", &["zbx-send"]),
@@ -34,7 +34,7 @@ const OPTIONS: &[(&str, &str, &[&str])] = &[
 ];
 
 /// A renamed key, and a run that reads it.
-struct Key {
+struct RenamedKey {
     name: &'static str,
     alias: &'static str,
     /// The command line; it reads the file `document.yaml`.
@@ -44,49 +44,61 @@ struct Key {
     valid_value: &'static str,
 }
 
-const AUDIT: &str = "os-audit --root . --rules document.yaml --only a --at 2026-01-01T00:00:00Z";
+const AUDIT_COMMAND: &str = "os-audit --root . --rules document.yaml --only a --at 2026-01-01T00:00:00Z";
 const RULES: &str = "{version: 1, rules: [{id: a, why: b, sysctl: {key: vm.swappiness, is: \"1\"}, KEY}]}";
 const ASSOCIATION: &str = "{version: 1, name: base, targets: all, script: \"#!/bin/sh\", KEY}";
 
-const KEYS: &[Key] = &[
-    Key { name: "warn_only", alias: "advice", command: AUDIT, document: RULES, valid_value: "true" },
-    Key { name: "remediate", alias: "mend", command: AUDIT, document: RULES, valid_value: "false" },
-    Key {
+const RENAMED_KEYS: &[RenamedKey] = &[
+    RenamedKey {
+        name: "warn_only",
+        alias: "advice",
+        command: AUDIT_COMMAND,
+        document: RULES,
+        valid_value: "true",
+    },
+    RenamedKey {
+        name: "remediate",
+        alias: "mend",
+        command: AUDIT_COMMAND,
+        document: RULES,
+        valid_value: "false",
+    },
+    RenamedKey {
         name: "remediate_unless",
         alias: "mend_unless",
-        command: AUDIT,
+        command: AUDIT_COMMAND,
         document: RULES,
         valid_value: "/etc",
     },
-    Key {
+    RenamedKey {
         name: "max_concurrency",
         alias: "at_once",
         command: "ssm-associate render document.yaml",
         document: ASSOCIATION,
         valid_value: "10%",
     },
-    Key {
+    RenamedKey {
         name: "max_errors",
         alias: "errors",
         command: "ssm-associate render document.yaml",
         document: ASSOCIATION,
         valid_value: "1",
     },
-    Key {
+    RenamedKey {
         name: "incomplete_scan",
         alias: "unjudged",
         command: "scan-gate document.yaml scan",
         document: "{version: 1, KEY}",
         valid_value: "deny",
     },
-    Key {
+    RenamedKey {
         name: "hysteresis",
         alias: "margin",
         command: "thresh document.yaml",
         document: "{version: 1, limits: [{above: {warning: 1}, KEY}]}",
         valid_value: "2",
     },
-    Key {
+    RenamedKey {
         name: "enum_values",
         alias: "means",
         // The list of targets is empty, so the run ends after reading the profile.
@@ -94,7 +106,7 @@ const KEYS: &[Key] = &[
         document: "{version: 1, below: 1.3.6.1, groups: {a: {at: 1.3.6.1.9, metrics: {part_health: {oid: 1, KEY}}}}}",
         valid_value: "{1: ok}",
     },
-    Key {
+    RenamedKey {
         name: "version_field",
         alias: "newer_by",
         command: "dag-render document.yaml",
@@ -102,7 +114,7 @@ const KEYS: &[Key] = &[
             {kind: nosql, name: n, from: [T], store: redis, url: \"redis://cache\", table: t, pk: id, KEY}]}",
         valid_value: "rev",
     },
-    Key {
+    RenamedKey {
         name: "version_field",
         alias: "newer_by",
         command: "dag-render document.yaml",
@@ -117,7 +129,7 @@ const KEYS: &[Key] = &[
 const SCAN: &str = r#"{"record":"coverage","target":"old:1","digest":null,"sets":[],"unread":[],"findings":0,"error":"no_data"}
 "#;
 
-/// Returns a predicate that tells whether this test run covers the command of a command line.
+/// Returns a predicate for whether this test run covers the command of a command line.
 fn selected_commands() -> impl Fn(&str) -> bool {
     let tools = common::tools();
     move |line| tools.iter().any(|tool| line.split(' ').next() == Some(&tool.name))
@@ -135,10 +147,10 @@ fn run(directory: &Path, line: &str) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
-/// Returns the selected rows of `OPTIONS`, one for each command.
-fn options() -> Vec<(&'static str, &'static str, &'static str)> {
+/// Returns the selected rows of `RENAMED_OPTIONS`, one for each command.
+fn selected_options() -> Vec<(&'static str, &'static str, &'static str)> {
     let is_selected = selected_commands();
-    let rows = OPTIONS
+    let rows = RENAMED_OPTIONS
         .iter()
         .flat_map(|&(name, alias, commands)| commands.iter().map(move |&command| (name, alias, command)));
     rows.filter(|(_, _, command)| is_selected(command)).collect()
@@ -147,7 +159,7 @@ fn options() -> Vec<(&'static str, &'static str, &'static str)> {
 #[test]
 fn both_names_select_the_same_option() {
     let root = common::root();
-    for (name, alias, command) in options() {
+    for (name, alias, command) in selected_options() {
         // The usage error names the option that the parser selected: a flag takes no value, others need one.
         let suffix = if ["--passthrough", "--start-over"].contains(&name) { "=x" } else { "" };
         let (status, message) = run(&root, &format!("{command} {alias}{suffix}"));
@@ -159,7 +171,7 @@ fn both_names_select_the_same_option() {
 #[test]
 fn help_manual_and_completions_show_the_name_before_the_alias() {
     let root = common::root();
-    for (name, alias, command) in options() {
+    for (name, alias, command) in selected_options() {
         let program = command.split(' ').next().expect("a command");
         let generated = ["man", "bash", "zsh"].map(|kind| format!("{program} --generate {kind}"));
         for line in generated.into_iter().chain([format!("{command} --help")]) {
@@ -174,15 +186,15 @@ fn help_manual_and_completions_show_the_name_before_the_alias() {
 }
 
 #[test]
-fn a_key_has_the_same_effect_under_either_name_and_is_refused_under_both() {
+fn a_key_works_under_either_name_but_not_under_both() {
     let is_selected = selected_commands();
     let directory = tempfile::tempdir().expect("a temporary directory");
     let directory = directory.path();
     fs::create_dir(directory.join("etc")).unwrap();
     fs::write(directory.join("etc/os-release"), "ID=debian\nVERSION_ID=12\n").unwrap();
     fs::write(directory.join("scan"), SCAN).unwrap();
-    for Key { name, alias, command, document, valid_value } in
-        KEYS.iter().filter(|key| is_selected(key.command))
+    for RenamedKey { name, alias, command, document, valid_value } in
+        RENAMED_KEYS.iter().filter(|key| is_selected(key.command))
     {
         let run_with = |entries: String| {
             fs::write(directory.join("document.yaml"), document.replace("KEY", &entries)).unwrap();

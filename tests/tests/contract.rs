@@ -1,4 +1,4 @@
-//! The contract of `man/bareplane.7`, held by every command alike.
+//! Tests that every command follows the contract in `man/bareplane.7`.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::process::ExitStatusExt;
@@ -7,66 +7,66 @@ use std::time::{Duration, Instant};
 
 use crate::common;
 
-fn run(name: &str, words: &[&str]) -> Output {
+fn run(name: &str, args: &[&str]) -> Output {
     Command::new(common::binary(name))
-        .args(words)
+        .args(args)
         .stdin(Stdio::null())
         .output()
         .expect("a built command starts")
 }
 
-/// Applies a check to every command and tells all that break it.
-fn every(check: impl Fn(&common::Tool) -> Result<(), String>) {
-    let wrong: Vec<_> = common::tools()
+/// Runs a check on every command, and panics with a list of all that fail it.
+fn check_every_command(check: impl Fn(&common::Tool) -> Result<(), String>) {
+    let failures: Vec<_> = common::tools()
         .iter()
-        .filter_map(|tool| check(tool).err().map(|why| format!("{}: {why}", tool.name)))
+        .filter_map(|tool| check(tool).err().map(|reason| format!("{}: {reason}", tool.name)))
         .collect();
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
-fn expect(holds: bool, what: &str) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(what.into()) }
+fn ensure(condition: bool, message: &str) -> Result<(), String> {
+    if condition { Ok(()) } else { Err(message.into()) }
 }
 
 #[test]
-fn wrong_usage_is_invalid_told_in_one_line_with_a_hint() {
-    every(|tool| {
-        let done = run(&tool.name, &["--no-such-option-anywhere"]);
-        let messages = String::from_utf8_lossy(&done.stderr);
+fn a_usage_error_exits_2_with_one_line_and_a_hint() {
+    check_every_command(|tool| {
+        let output = run(&tool.name, &["--no-such-option-anywhere"]);
+        let messages = String::from_utf8_lossy(&output.stderr);
         let lines: Vec<_> = messages.lines().collect();
-        expect(done.status.code() == Some(2), "status is not 2")?;
-        expect(done.stdout.is_empty(), "something on standard output")?;
-        expect(lines.len() == 2, "not one message and one hint")?;
-        expect(
+        ensure(output.status.code() == Some(2), "status is not 2")?;
+        ensure(output.stdout.is_empty(), "something on standard output")?;
+        ensure(lines.len() == 2, "not one message and one hint")?;
+        ensure(
             lines[0].starts_with(&format!("{}: reading arguments: ", tool.name)),
             "the message has another form",
         )?;
-        expect(lines[1].starts_with("hint: "), "no hint")
+        ensure(lines[1].starts_with("hint: "), "no hint")
     });
 }
 
 #[test]
 fn messages_are_json_on_request() {
-    every(|tool| {
-        let done = run(&tool.name, &["--log", "json", "--no-such-option-anywhere"]);
+    check_every_command(|tool| {
+        let output = run(&tool.name, &["--log", "json", "--no-such-option-anywhere"]);
         let message: serde_json::Value =
-            serde_json::from_slice(&done.stderr).map_err(|error| error.to_string())?;
-        expect(message["tool"] == tool.name.as_str() && message["level"] == "error", "fields are missing")
+            serde_json::from_slice(&output.stderr).map_err(|error| error.to_string())?;
+        ensure(message["tool"] == tool.name.as_str() && message["level"] == "error", "fields are missing")
     });
 }
 
 #[test]
-fn help_shows_examples_and_statuses_and_both_sides_have_a_schema() {
-    every(|tool| {
+fn help_shows_examples_and_statuses_and_both_schemas_exist() {
+    check_every_command(|tool| {
         let help = run(&tool.name, &["--help"]);
         let text = String::from_utf8_lossy(&help.stdout);
-        expect(help.status.success() && text.contains("Exit status:"), "--help does not tell the statuses")?;
-        expect(text.contains("Examples:\n  $ "), "--help shows no example")?;
-        for side in ["in", "out"] {
-            let schema = run(&tool.name, &["--schema", side]);
+        ensure(help.status.success() && text.contains("Exit status:"), "--help does not tell the statuses")?;
+        ensure(text.contains("Examples:\n  $ "), "--help shows no example")?;
+        for direction in ["in", "out"] {
+            let schema = run(&tool.name, &["--schema", direction]);
             let schema: serde_json::Value =
                 serde_json::from_slice(&schema.stdout).map_err(|e| e.to_string())?;
-            expect(schema.is_object(), "a schema is a stub: `cargo xtask schemas`")?;
+            ensure(schema.is_object(), "a schema is a stub: `cargo xtask schemas`")?;
         }
         Ok(())
     });
@@ -74,18 +74,18 @@ fn help_shows_examples_and_statuses_and_both_sides_have_a_schema() {
 
 #[test]
 fn completions_and_man_page_are_generated() {
-    every(|tool| {
-        for what in ["man", "bash", "zsh", "fish"] {
-            let done = run(&tool.name, &["--generate", what]);
-            expect(done.status.success() && done.stdout.len() > 200, what)?;
+    check_every_command(|tool| {
+        for kind in ["man", "bash", "zsh", "fish"] {
+            let output = run(&tool.name, &["--generate", kind]);
+            ensure(output.status.success() && output.stdout.len() > 200, kind)?;
         }
         Ok(())
     });
 }
 
 #[test]
-fn a_reader_that_leaves_is_no_failure() {
-    every(|tool| {
+fn a_closed_stdout_pipe_is_not_a_failure() {
+    check_every_command(|tool| {
         let mut child = Command::new(common::binary(&tool.name))
             .arg("--help")
             .stdout(Stdio::piped())
@@ -93,52 +93,55 @@ fn a_reader_that_leaves_is_no_failure() {
             .spawn()
             .map_err(|error| error.to_string())?;
         drop(child.stdout.take());
-        let done = child.wait_with_output().map_err(|error| error.to_string())?;
-        expect(done.status.code() == Some(0), "the status changed")?;
-        expect(done.stderr.is_empty(), "it complained")
+        let output = child.wait_with_output().map_err(|error| error.to_string())?;
+        ensure(output.status.code() == Some(0), "the status changed")?;
+        ensure(output.stderr.is_empty(), "standard error is not empty")
     });
 }
 
 #[test]
-fn a_full_disk_is_told_and_worth_another_try() {
-    every(|tool| {
+fn a_full_disk_is_reported_as_retryable() {
+    check_every_command(|tool| {
         let full = OpenOptions::new().write(true).open("/dev/full").map_err(|error| error.to_string())?;
-        let done = Command::new(common::binary(&tool.name))
+        let output = Command::new(common::binary(&tool.name))
             .arg("--version")
             .stdout(full)
             .stderr(Stdio::piped())
             .output()
             .map_err(|error| error.to_string())?;
-        let message = String::from_utf8_lossy(&done.stderr);
-        expect(done.status.code() == Some(3), "status is not 3")?;
-        expect(message.contains("writing standard output: No space left"), "the message does not say so")
+        let message = String::from_utf8_lossy(&output.stderr);
+        ensure(output.status.code() == Some(3), "status is not 3")?;
+        ensure(
+            message.contains("writing standard output: No space left"),
+            "the message does not name the full disk",
+        )
     });
 }
 
 #[test]
-fn an_answer_already_reached_survives_the_reader() {
-    let done = Command::new("bash")
+fn exit_status_survives_a_closed_stdout_pipe() {
+    let output = Command::new("bash")
         .args(["-c", "set -o pipefail; \"$1\" -- sh -c 'seq 100000; exit 1' | head -1", "bash"])
         .arg(common::binary("retry"))
         .output()
         .expect("bash starts");
-    assert_eq!(done.status.code(), Some(1), "{done:?}");
-    assert_eq!(done.stdout, b"1\n");
-    assert!(done.stderr.is_empty());
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert_eq!(output.stdout, b"1\n");
+    assert!(output.stderr.is_empty());
 }
 
 #[test]
-fn a_signal_reaches_the_command_being_retried_and_its_status_is_passed_on() {
+fn retry_forwards_a_signal_and_passes_on_the_exit_status() {
     let started = Instant::now();
     let mut child = Command::new(common::binary("retry"))
         .args(["--", "sleep", "600"])
         .stdout(File::create("/dev/null").expect("the null device"))
         .spawn()
         .expect("retry starts");
-    // Once the command runs, its signals are caught.
+    // retry has installed its signal handlers by the time its child runs.
     let children = format!("/proc/{0}/task/{0}/children", child.id());
-    let idle = || std::fs::read_to_string(&children).is_ok_and(|running| running.is_empty());
-    while idle() && started.elapsed() < Duration::from_mins(1) {
+    let has_no_child = || std::fs::read_to_string(&children).is_ok_and(|running| running.is_empty());
+    while has_no_child() && started.elapsed() < Duration::from_mins(1) {
         std::thread::sleep(Duration::from_millis(10));
     }
     let kill =

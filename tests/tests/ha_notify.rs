@@ -1,4 +1,5 @@
-//! keepalived starts its notify scripts all at once.
+//! Tests ha-notify under concurrent calls, since keepalived starts its notify scripts without waiting for
+//! them.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -8,32 +9,32 @@ use std::time::{Duration, Instant};
 use crate::common;
 
 #[test]
-fn an_event_is_kept_and_its_hook_runs_in_turn_while_the_hook_before_is_still_busy() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let path = |name: &str| folder.path().join(name);
-    // Each is busy until the last event is in the state file, longer than --timeout.
+fn records_events_and_runs_hooks_in_order_while_a_hook_is_busy() {
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let path = |name: &str| dir.path().join(name);
+    // Each hook blocks until the last event is in the state file, which takes longer than --timeout.
     let script = "until grep -q '\"state\":\"fault\"' vrrp.json; do sleep 0.05; done\nsleep 0.3\necho $VRRP_STATE >>ran\n";
     fs::write(path("hook"), script).expect("a hook is written");
-    let mut runs = Vec::new();
+    let mut children = Vec::new();
     for state in ["MASTER", "BACKUP", "FAULT"] {
-        let run = Command::new(common::binary("ha-notify"))
+        let child = Command::new(common::binary("ha-notify"))
             .args(["--state-file", "vrrp.json", "--timeout", "200ms", "--hook", "ANY=sh hook"])
             .args(["INSTANCE", "VI_1", state, "100"])
-            .current_dir(folder.path())
+            .current_dir(dir.path())
             .stdout(Stdio::null())
             .spawn();
-        runs.push(run.expect("it runs"));
-        let wanted = format!("\"state\":\"{}\"", state.to_lowercase());
-        let since = Instant::now();
-        while !fs::read_to_string(path("vrrp.json")).is_ok_and(|states| states.contains(&wanted)) {
-            assert!(since.elapsed() < Duration::from_mins(1), "{state} is not remembered");
+        children.push(child.expect("ha-notify starts"));
+        let expected = format!("\"state\":\"{}\"", state.to_lowercase());
+        let started_at = Instant::now();
+        while !fs::read_to_string(path("vrrp.json")).is_ok_and(|states| states.contains(&expected)) {
+            assert!(started_at.elapsed() < Duration::from_mins(1), "{state} is not remembered");
             thread::sleep(Duration::from_millis(10));
         }
-        // It gets in line for its hook.
+        // Give the process time to queue for its hook.
         thread::sleep(Duration::from_millis(100));
     }
-    for mut run in runs {
-        assert!(run.wait().expect("it ends").success());
+    for mut child in children {
+        assert!(child.wait().expect("ha-notify exits").success());
     }
     assert_eq!(fs::read_to_string(path("ran")).expect("hooks ran"), "MASTER\nBACKUP\nFAULT\n");
 }

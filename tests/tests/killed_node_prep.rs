@@ -1,4 +1,4 @@
-//! node-prep killed at every system call that writes: the next run mends it.
+//! Crash tests: node-prep is killed at every system call that writes, and the next run must recover.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
@@ -8,82 +8,87 @@ use std::process::{Command, ExitStatus};
 use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
-/// Each is counted on its own.
-const CALLS: [&str; 10] =
+/// The system calls at which strace injects SIGKILL. strace counts each separately.
+const WRITING_SYSCALLS: [&str; 10] =
     ["write", "fsync", "fchmod", "fchown", "rename", "symlink", "mkdir", "unlink", "rmdir", "flock"];
 
-type Seen = BTreeMap<PathBuf, Vec<u8>>;
+type TreeSnapshot = BTreeMap<PathBuf, Vec<u8>>;
 
 #[test]
-fn an_apply_killed_anywhere_is_made_by_the_next() {
+fn the_next_run_completes_a_killed_apply() {
     if !test_support::can_strace() {
         return;
     }
     let new = {
-        let (tree, _) = machine();
+        let (tree, _) = create_tree();
         assert!(node_prep(tree.path(), "apply", None).success());
-        seen(tree.path())
+        snapshot(tree.path())
     };
-    let kills = kill_everywhere("apply", false, |tree, old, place| {
-        assert!(node_prep(tree, "apply", None).success(), "{place}");
-        assert_eq!(seen(tree), new, "{place}");
-        assert!(node_prep(tree, "undo", None).success(), "{place}");
-        assert_eq!(seen(tree), *old, "{place}");
+    let kills = kill_at_every_syscall("apply", false, |tree, old, kill_point| {
+        assert!(node_prep(tree, "apply", None).success(), "{kill_point}");
+        assert_eq!(snapshot(tree), new, "{kill_point}");
+        assert!(node_prep(tree, "undo", None).success(), "{kill_point}");
+        assert_eq!(snapshot(tree), *old, "{kill_point}");
     });
     assert!(kills > 40, "only {kills} places to kill it were found");
 }
 
 #[test]
-fn an_undo_killed_anywhere_is_finished_by_the_next_run() {
+fn the_next_run_completes_a_killed_undo() {
     if !test_support::can_strace() {
         return;
     }
-    let kills = kill_everywhere("undo", true, |tree, old, place| {
-        // What was killed before it began is undone now; the rest is finished first.
+    let kills = kill_at_every_syscall("undo", true, |tree, old, kill_point| {
+        // If the undo was killed before it started, this run performs it; otherwise this run finishes it.
         let _ = node_prep(tree, "undo", None);
-        assert_eq!(seen(tree), *old, "{place}");
+        assert_eq!(snapshot(tree), *old, "{kill_point}");
     });
     assert!(kills > 20, "only {kills} places to kill it were found");
 }
 
-/// Kills a verb at the first, second, … call of each kind, until there is no such call.
-fn kill_everywhere(verb: &str, applied: bool, judge: impl Fn(&Path, &Seen, &str)) -> usize {
+/// Kills a subcommand at the first, second, … call of each system call, until it survives. Runs `verify`
+/// after each kill, and returns the number of kills.
+fn kill_at_every_syscall(
+    subcommand: &str,
+    apply_first: bool,
+    verify: impl Fn(&Path, &TreeSnapshot, &str),
+) -> usize {
     let mut kills = 0;
-    for call in CALLS {
+    for call in WRITING_SYSCALLS {
         for number in 1.. {
-            let (tree, old) = machine();
-            if applied {
+            let (tree, old) = create_tree();
+            if apply_first {
                 assert!(node_prep(tree.path(), "apply", None).success());
             }
-            if node_prep(tree.path(), verb, Some((call, number))).signal() != Some(9) {
+            if node_prep(tree.path(), subcommand, Some((call, number))).signal() != Some(9) {
                 break;
             }
-            judge(tree.path(), &old, &format!("{call} {number}"));
+            verify(tree.path(), &old, &format!("{call} {number}"));
             kills += 1;
         }
     }
     kills
 }
 
-/// An image tree with swap from several sources, and what it holds.
-fn machine() -> (tempfile::TempDir, Seen) {
+/// Creates an image tree with swap from several sources, and returns it with its snapshot.
+fn create_tree() -> (tempfile::TempDir, TreeSnapshot) {
     let tree = tempfile::tempdir().expect("a temporary folder");
-    let put = |path: &str, text: &str| {
+    let write = |path: &str, text: &str| {
         let path = tree.path().join(path);
         std::fs::create_dir_all(path.parent().expect("a file has a folder")).expect("a folder is made");
         std::fs::write(path, text).expect("a file is written");
     };
-    put("platform.yaml", PLATFORM);
-    put("etc/fstab", "/swap.img\tnone\tswap\tsw\t0\t0\r\n/dev/sda1 / ext4 defaults 0 1");
-    put("etc/hostname", "debian\n");
-    put("etc/systemd/system/data.swap", "[Swap]\nWhat=/data\n");
-    put("lib/systemd/system/dev-sdb1.swap", "[Swap]\nWhat=/dev/sdb1\n");
-    let seen = seen(tree.path());
-    (tree, seen)
+    write("platform.yaml", PLATFORM);
+    write("etc/fstab", "/swap.img\tnone\tswap\tsw\t0\t0\r\n/dev/sda1 / ext4 defaults 0 1");
+    write("etc/hostname", "debian\n");
+    write("etc/systemd/system/data.swap", "[Swap]\nWhat=/data\n");
+    write("lib/systemd/system/dev-sdb1.swap", "[Swap]\nWhat=/dev/sdb1\n");
+    let initial = snapshot(tree.path());
+    (tree, initial)
 }
 
-/// Runs a verb, killed at the N-th call of a kind if asked.
-fn node_prep(tree: &Path, verb: &str, kill: Option<(&str, usize)>) -> ExitStatus {
+/// Runs a node-prep subcommand. With `kill`, strace kills it at the n-th call of that system call.
+fn node_prep(tree: &Path, subcommand: &str, kill: Option<(&str, usize)>) -> ExitStatus {
     let mut command = match kill {
         Some((call, number)) => {
             let mut command = Command::new("strace");
@@ -95,31 +100,31 @@ fn node_prep(tree: &Path, verb: &str, kill: Option<(&str, usize)>) -> ExitStatus
         }
         None => Command::new(common::binary("node-prep")),
     };
-    command.arg(verb).arg("--root").arg(tree).args(["--host", "w1"]);
-    if verb != "undo" {
+    command.arg(subcommand).arg("--root").arg(tree).args(["--host", "w1"]);
+    if subcommand != "undo" {
         command.args(["--only", "swap,hostname,sysctl"]).arg(tree.join("platform.yaml"));
     }
-    command.output().expect("it runs").status
+    command.output().expect("node-prep starts").status
 }
 
-/// Every file and link outside the journals.
-fn seen(root: &Path) -> Seen {
-    let mut seen = Seen::new();
-    let mut ahead = vec![root.to_owned()];
-    while let Some(directory) = ahead.pop() {
+/// Returns every file, symlink and directory outside `/var`, which holds the journals.
+fn snapshot(root: &Path) -> TreeSnapshot {
+    let mut entries = TreeSnapshot::new();
+    let mut pending = vec![root.to_owned()];
+    while let Some(directory) = pending.pop() {
         for entry in std::fs::read_dir(&directory).expect("a folder is read").flatten() {
             let path = entry.path();
-            let inside = path.strip_prefix(root).expect("it lies below").to_owned();
+            let relative = path.strip_prefix(root).expect("the path is below the root").to_owned();
             if path.is_symlink() {
                 let target = std::fs::read_link(&path).expect("a link is read");
-                seen.insert(inside, target.into_os_string().into_encoded_bytes());
+                entries.insert(relative, target.into_os_string().into_encoded_bytes());
             } else if path.is_file() {
-                seen.insert(inside, std::fs::read(&path).expect("a file is read"));
-            } else if inside != Path::new("var") {
-                seen.insert(inside, Vec::new());
-                ahead.push(path);
+                entries.insert(relative, std::fs::read(&path).expect("a file is read"));
+            } else if relative != Path::new("var") {
+                entries.insert(relative, Vec::new());
+                pending.push(path);
             }
         }
     }
-    seen
+    entries
 }

@@ -1,5 +1,5 @@
-//! repo-setup judged by apt itself: which places it goes to, whether it
-//! believes the key, which version it would install. Nothing leaves the machine.
+//! Tests repo-setup with apt as the oracle: the URLs that apt would fetch, whether it trusts the key, and the
+//! version it would install. No test uses the network.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,9 +12,9 @@ use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 const KEY: &[u8] = include_bytes!("../fixtures/examples/kubernetes.asc");
-const WANTED: &str = "https://pkgs.k8s.io/core:/stable:/v1.36/deb/";
+const EXPECTED_REPOSITORY: &str = "https://pkgs.k8s.io/core:/stable:/v1.36/deb/";
 
-/// Lines of a list, as people write them; apt takes each.
+/// Realistic lines of a `sources.list`. apt accepts each of them.
 const LINES: [&str; 11] = [
     "# deb https://pkgs.k8s.io/core:/stable:/v1.30/deb/ /\n",
     "deb http://deb.example/debian bookworm main # main\n",
@@ -40,33 +40,34 @@ const STANZAS: [&str; 6] = [
 ];
 
 #[test]
-fn apt_goes_to_the_repository_once_and_everywhere_else_as_before() {
-    if !able() {
+fn apt_fetches_the_repository_once_and_other_sources_as_before() {
+    if !has_apt_and_gpg() {
         return;
     }
     let list = prop::sample::subsequence(LINES.to_vec(), 0..=LINES.len()).prop_map(|lines| lines.concat());
-    let more = list.clone();
+    let extra_list = list.clone();
     let stanzas =
         prop::sample::subsequence(STANZAS.to_vec(), 0..=STANZAS.len()).prop_map(|stanzas| stanzas.concat());
     let mut runner = TestRunner::new(Config { cases: 60, failure_persistence: None, ..Config::default() });
-    let outcome = runner.run(&(list, more, stanzas), |(list, more, stanzas)| {
+    let outcome = runner.run(&(list, extra_list, stanzas), |(list, extra_list, stanzas)| {
         let tree = Tree::new();
         tree.write("etc/apt/sources.list", list.as_bytes());
-        tree.write("etc/apt/sources.list.d/b.list", more.as_bytes());
+        tree.write("etc/apt/sources.list.d/b.list", extra_list.as_bytes());
         tree.write("etc/apt/sources.list.d/c.sources", stanzas.trim_end_matches('\n').as_bytes());
-        let before = tree.places();
+        let before = tree.index_urls();
         let files = tree.files();
         let applied = tree.run("apply", &["--key", "key.asc"]);
         prop_assert_eq!(applied.status.code(), Some(0), "{}", String::from_utf8_lossy(&applied.stderr));
-        let ours = |place: &String| place.contains("core:/stable:") || place.contains("kubernetes-xenial");
-        let after = tree.places().expect("apt reads what was set up");
-        let kept: BTreeSet<String> = after.iter().filter(|place| !ours(place)).cloned().collect();
-        // Of what contradicts itself apt reads nothing at all before.
-        let before =
-            before.map_or(kept.clone(), |before| before.into_iter().filter(|place| !ours(place)).collect());
-        prop_assert_eq!(&kept, &before);
-        let found: Vec<_> = after.iter().filter(|place| ours(place)).collect();
-        prop_assert_eq!(found, [&format!("{WANTED}InRelease")]);
+        let is_kubernetes = |url: &String| url.contains("core:/stable:") || url.contains("kubernetes-xenial");
+        let after = tree.index_urls().expect("apt accepts the new sources");
+        let other_urls: BTreeSet<String> = after.iter().filter(|url| !is_kubernetes(url)).cloned().collect();
+        // If the original sources conflict, apt rejects them all, so there is nothing to compare with.
+        let before = before.map_or(other_urls.clone(), |before| {
+            before.into_iter().filter(|url| !is_kubernetes(url)).collect()
+        });
+        prop_assert_eq!(&other_urls, &before);
+        let kubernetes_urls: Vec<_> = after.iter().filter(|url| is_kubernetes(url)).collect();
+        prop_assert_eq!(kubernetes_urls, [&format!("{EXPECTED_REPOSITORY}InRelease")]);
         let second = tree.run("apply", &[]);
         prop_assert_eq!((second.status.code(), second.stdout.as_slice()), (Some(0), &b""[..]));
         prop_assert_eq!(tree.run("undo", &[]).status.code(), Some(0));
@@ -79,76 +80,75 @@ fn apt_goes_to_the_repository_once_and_everywhere_else_as_before() {
 }
 
 #[test]
-fn apt_believes_the_key_and_stays_at_the_platforms_version() {
-    if !able() {
+fn apt_trusts_the_key_and_pins_the_platform_version() {
+    if !has_apt_and_gpg() {
         return;
     }
-    let (mirror, keys) = (Mirror::new(), Keys::new());
-    let good = keys.make("good@example.org", "20250101T000000", "never");
+    let (mirror, keys) = (Mirror::new(), Keyring::new());
+    let good = keys.generate("good@example.org", "20250101T000000", "never");
     mirror.sign(&keys, "good@example.org");
     let tree = Tree::new();
     tree.write("good.gpg", &good);
     let applied = tree.run("apply", &["--key", "good.gpg", "--mirror", &mirror.url()]);
     assert_eq!(applied.status.code(), Some(0), "{}", String::from_utf8_lossy(&applied.stderr));
-    let updated = tree.seen_from_outside().apt("apt-get", &["update"]);
-    assert!(believed(&updated), "{}", said(&updated));
-    let policy = said(&tree.apt("apt-cache", &["policy", "kubelet"]));
+    let updated = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
+    assert!(is_trusted(&updated), "{}", combined_output(&updated));
+    let policy = combined_output(&tree.apt("apt-cache", &["policy", "kubelet"]));
     assert!(policy.contains("Candidate: 1.36.3-1.1"), "{policy}");
 }
 
 #[test]
-fn apt_does_not_believe_what_check_calls_wrong() {
-    if !able() {
+fn apt_rejects_the_keys_that_check_reports() {
+    if !has_apt_and_gpg() {
         return;
     }
-    let (mirror, keys) = (Mirror::new(), Keys::new());
-    let expired = keys.make("expired@example.org", "20221102T000000", "2024-11-02");
-    let other = keys.make("other@example.org", "20250101T000000", "never");
+    let (mirror, keys) = (Mirror::new(), Keyring::new());
+    let expired = keys.generate("expired@example.org", "20221102T000000", "2024-11-02");
+    let unarmored = keys.generate("other@example.org", "20250101T000000", "never");
     let stanza = format!(
         "Types: deb\nURIs: {}/core:/stable:/v1.36/deb/\nSuites: /\nSigned-By: /etc/apt/keyrings/k",
         mirror.url()
     );
     let cases = [
         ("expired@example.org", "gpg", expired, "key-expired"),
-        ("other@example.org", "asc", other, "key-form"),
+        ("other@example.org", "asc", unarmored, "key-form"),
     ];
-    for (signer, ending, key, check) in cases {
+    for (signer, extension, key, check) in cases {
         mirror.sign(&keys, signer);
         let tree = Tree::new();
-        tree.write("etc/apt/sources.list.d/k.sources", format!("{stanza}.{ending}\n").as_bytes());
-        tree.write(&format!("etc/apt/keyrings/k.{ending}"), &key);
-        let found = said(&tree.run("check", &[]));
-        assert!(found.contains(&format!("\"check\":\"{check}\",\"status\":\"fail\"")), "{found}");
-        let updated = tree.seen_from_outside().apt("apt-get", &["update"]);
-        assert!(!believed(&updated), "{check}: {}", said(&updated));
+        tree.write("etc/apt/sources.list.d/k.sources", format!("{stanza}.{extension}\n").as_bytes());
+        tree.write(&format!("etc/apt/keyrings/k.{extension}"), &key);
+        let findings = combined_output(&tree.run("check", &[]));
+        assert!(findings.contains(&format!("\"check\":\"{check}\",\"status\":\"fail\"")), "{findings}");
+        let updated = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
+        assert!(!is_trusted(&updated), "{check}: {}", combined_output(&updated));
     }
-    // The form is mended, and apt believes it.
+    // After `apply` has fixed the key's format, apt trusts it.
     let tree = Tree::new();
     tree.write("etc/apt/sources.list.d/k.sources", format!("{stanza}.asc\n").as_bytes());
     tree.write("etc/apt/keyrings/k.asc", &keys.export("other@example.org"));
     assert_eq!(tree.run("apply", &[]).status.code(), Some(0));
-    let updated = tree.seen_from_outside().apt("apt-get", &["update"]);
-    assert!(believed(&updated), "{}", said(&updated));
+    let updated = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
+    assert!(is_trusted(&updated), "{}", combined_output(&updated));
 }
 
-fn believed(updated: &Output) -> bool {
-    let said = said(updated);
-    updated.status.success() && !said.contains("W: ") && !said.contains("E: ")
+fn is_trusted(updated: &Output) -> bool {
+    let text = combined_output(updated);
+    updated.status.success() && !text.contains("W: ") && !text.contains("E: ")
 }
 
-fn said(output: &Output) -> String {
+fn combined_output(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// A Debian tree, as far as apt looks at it.
+/// A temporary Debian tree with only the files that apt needs.
 struct Tree(tempfile::TempDir);
 
 impl Tree {
     fn new() -> Self {
         let tree = Self(tempfile::tempdir().expect("a temporary folder"));
-        for folder in ["etc/apt/preferences.d", "var/lib/apt/lists/partial", "var/cache/apt/archives/partial"]
-        {
-            std::fs::create_dir_all(tree.0.path().join(folder)).expect("folders are made");
+        for dir in ["etc/apt/preferences.d", "var/lib/apt/lists/partial", "var/cache/apt/archives/partial"] {
+            std::fs::create_dir_all(tree.0.path().join(dir)).expect("folders are made");
         }
         tree.write("etc/os-release", b"ID=debian\nVERSION_ID=\"12\"\nVERSION_CODENAME=bookworm\n");
         tree.write("var/lib/dpkg/status", b"");
@@ -167,10 +167,13 @@ impl Tree {
         std::fs::write(path, content).expect("a file is written");
     }
 
-    fn run(&self, verb: &str, more: &[&str]) -> Output {
+    fn run(&self, subcommand: &str, extra_args: &[&str]) -> Output {
         let mut command = Command::new(common::binary("repo-setup"));
-        command.current_dir(self.0.path()).args([verb, "--root", ".", "--host", "cp1"]).args(more);
-        if verb != "undo" {
+        command
+            .current_dir(self.0.path())
+            .args([subcommand, "--root", ".", "--host", "cp1"])
+            .args(extra_args);
+        if subcommand != "undo" {
             command.arg("platform.yaml");
         }
         command.output().expect("repo-setup runs")
@@ -189,25 +192,23 @@ impl Tree {
         command.output().expect("apt runs")
     }
 
-    /// Where apt would go for indexes; none if it does not read the sources.
-    fn places(&self) -> Option<BTreeSet<String>> {
+    /// Returns the `InRelease` URLs that apt would fetch, or `None` if it rejects the sources.
+    fn index_urls(&self) -> Option<BTreeSet<String>> {
         let planned = self.apt("apt-get", &["update", "--print-uris"]);
         if !planned.status.success() {
             return None;
         }
         let text = String::from_utf8_lossy(&planned.stdout).into_owned();
-        let places = text
-            .lines()
-            .filter_map(|line| line.split('\'').nth(1))
-            .filter(|place| place.ends_with("/InRelease"));
-        Some(places.map(str::to_owned).collect())
+        let urls =
+            text.lines().filter_map(|line| line.split('\'').nth(1)).filter(|url| url.ends_with("/InRelease"));
+        Some(urls.map(str::to_owned).collect())
     }
 
-    /// Files of apt, with their content.
+    /// Returns apt's configuration files with their contents.
     fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let mut files = Vec::new();
-        for folder in ["etc/apt", "etc/apt/sources.list.d", "etc/apt/preferences.d", "etc/apt/keyrings"] {
-            for entry in std::fs::read_dir(self.path(folder)).into_iter().flatten().flatten() {
+        for dir in ["etc/apt", "etc/apt/sources.list.d", "etc/apt/preferences.d", "etc/apt/keyrings"] {
+            for entry in std::fs::read_dir(self.path(dir)).into_iter().flatten().flatten() {
                 if let Ok(content) = std::fs::read(entry.path()) {
                     files.push((entry.path(), content));
                 }
@@ -217,9 +218,11 @@ impl Tree {
         files
     }
 
-    /// apt looks for keys from the real root: the names of keyrings get the tree before them.
-    fn seen_from_outside(&self) -> &Self {
-        for entry in std::fs::read_dir(self.path("etc/apt/sources.list.d")).expect("it is there").flatten() {
+    /// Prefixes keyring paths with the tree's path, because apt resolves them from the real root.
+    fn with_host_keyring_paths(&self) -> &Self {
+        for entry in
+            std::fs::read_dir(self.path("etc/apt/sources.list.d")).expect("the directory exists").flatten()
+        {
             let text = std::fs::read_to_string(entry.path()).expect("sources are read");
             let keyrings = format!("Signed-By: {}", self.path("etc/apt/keyrings").display());
             std::fs::write(entry.path(), text.replace("Signed-By: /etc/apt/keyrings", &keyrings))
@@ -229,13 +232,13 @@ impl Tree {
     }
 }
 
-/// A mirror in a folder, with two versions of kubelet.
+/// A package mirror in a temporary directory, with two versions of kubelet.
 struct Mirror(tempfile::TempDir);
 
 impl Mirror {
     fn new() -> Self {
         let mirror = Self(tempfile::tempdir().expect("a temporary folder"));
-        std::fs::create_dir_all(mirror.folder()).expect("folders are made");
+        std::fs::create_dir_all(mirror.repository_dir()).expect("folders are made");
         let package = |version: &str| {
             format!(
                 "Package: kubelet\nVersion: {version}\nArchitecture: amd64\nFilename: ./k.deb\nSize: 1\nSHA256: {}\n\n",
@@ -243,17 +246,19 @@ impl Mirror {
             )
         };
         let packages = [package("1.36.3-1.1"), package("1.36.9-1.1")].concat();
-        std::fs::write(mirror.folder().join("Packages"), &packages).expect("an index is written");
-        let sum =
-            Command::new("sha256sum").arg(mirror.folder().join("Packages")).output().expect("sha256sum runs");
+        std::fs::write(mirror.repository_dir().join("Packages"), &packages).expect("an index is written");
+        let sum = Command::new("sha256sum")
+            .arg(mirror.repository_dir().join("Packages"))
+            .output()
+            .expect("sha256sum runs");
         let sum = String::from_utf8_lossy(&sum.stdout).split(' ').next().unwrap_or_default().to_owned();
         let release =
             format!("Date: Thu, 01 Jan 2026 00:00:00 UTC\nSHA256:\n {sum} {} Packages\n", packages.len());
-        std::fs::write(mirror.folder().join("Release"), release).expect("a release is written");
+        std::fs::write(mirror.repository_dir().join("Release"), release).expect("a release is written");
         mirror
     }
 
-    fn folder(&self) -> PathBuf {
+    fn repository_dir(&self) -> PathBuf {
         self.0.path().join("core:/stable:/v1.36/deb")
     }
 
@@ -261,54 +266,55 @@ impl Mirror {
         format!("file:{}", self.0.path().display())
     }
 
-    fn sign(&self, keys: &Keys, who: &str) {
-        let (release, signed) = (self.folder().join("Release"), self.folder().join("InRelease"));
-        // The signer's clock stands where every key is good.
-        let time = if who.starts_with("expired") { "20231001T000000" } else { "20260101T000000" };
+    fn sign(&self, keys: &Keyring, signer: &str) {
+        let (release, signed) =
+            (self.repository_dir().join("Release"), self.repository_dir().join("InRelease"));
+        // Sign at a faked time at which the signer's key is valid.
+        let time = if signer.starts_with("expired") { "20231001T000000" } else { "20260101T000000" };
         let paths = [signed.display().to_string(), release.display().to_string()];
-        keys.gpg(time, &["--yes", "--local-user", who, "--clearsign", "--output", &paths[0], &paths[1]]);
+        keys.gpg(time, &["--yes", "--local-user", signer, "--clearsign", "--output", &paths[0], &paths[1]]);
     }
 }
 
-/// Keys of our own.
-struct Keys(tempfile::TempDir);
+/// A temporary gpg home with keys generated for the test.
+struct Keyring(tempfile::TempDir);
 
-impl Keys {
+impl Keyring {
     fn new() -> Self {
         Self(tempfile::Builder::new().prefix("k").tempdir().expect("a temporary folder"))
     }
 
-    /// Makes a key and gives it as bytes; `other` comes without armour on purpose.
-    fn make(&self, who: &str, time: &str, expires: &str) -> Vec<u8> {
-        self.gpg(time, &["--quick-gen-key", who, "ed25519", "sign", expires]);
-        self.export(who)
+    /// Generates a key, and returns its public part in binary form. The tests rely on the missing armor.
+    fn generate(&self, user_id: &str, time: &str, expires: &str) -> Vec<u8> {
+        self.gpg(time, &["--quick-gen-key", user_id, "ed25519", "sign", expires]);
+        self.export(user_id)
     }
 
-    fn export(&self, who: &str) -> Vec<u8> {
-        self.gpg("20260101T000000", &["--export", who]).stdout
+    fn export(&self, user_id: &str) -> Vec<u8> {
+        self.gpg("20260101T000000", &["--export", user_id]).stdout
     }
 
     fn gpg(&self, time: &str, args: &[&str]) -> Output {
         let mut command = Command::new("gpg");
         command.arg("--homedir").arg(self.0.path()).args(["--batch", "--quiet", "--passphrase", ""]);
         command.args(["--pinentry-mode", "loopback", "--faked-system-time", time]);
-        let done = command.args(args).output().expect("gpg runs");
-        assert!(done.status.success(), "{args:?}: {}", String::from_utf8_lossy(&done.stderr));
-        done
+        let output = command.args(args).output().expect("gpg runs");
+        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        output
     }
 }
 
-impl Drop for Keys {
+impl Drop for Keyring {
     fn drop(&mut self) {
         let _ = Command::new("gpgconf").arg("--homedir").arg(self.0.path()).args(["--kill", "all"]).output();
     }
 }
 
-/// Whether apt and gpg are here.
-fn able() -> bool {
-    let able = Path::new("/usr/bin/apt-get").exists() && Path::new("/usr/bin/gpg").exists();
-    if !able {
+/// Whether apt and gpg are installed. Reports a skip if not.
+fn has_apt_and_gpg() -> bool {
+    let is_installed = Path::new("/usr/bin/apt-get").exists() && Path::new("/usr/bin/gpg").exists();
+    if !is_installed {
         test_support::skip("apt or gpg is missing");
     }
-    able
+    is_installed
 }

@@ -1,5 +1,5 @@
-//! calico-cidr on real manifests and on made ones, judged by `PyYAML`: what
-//! `set` writes reads as before, but for the values that were meant.
+//! Tests calico-cidr on real and fixture manifests with `PyYAML` as the oracle: `set` changes only the
+//! intended values.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,9 +7,9 @@ use std::process::Command;
 
 use crate::common;
 
-/// Prints every scalar of two streams that is only in one of them, by its path;
-/// variables go by their name, not their number.
-const JUDGE: &str = r#"
+/// Python script that prints, by path, each scalar that only one of two YAML streams has. Environment
+/// variables are identified by name, not by index.
+const DIFF_SCRIPT: &str = r#"
 import sys, yaml
 def flat(value, path, out):
     if isinstance(value, dict):
@@ -33,8 +33,8 @@ for line in after: print("+" + line)
 
 const FIXTURES: [&str; 3] = ["calico.yaml", "custom-resources.yaml", "canal.yaml"];
 
-/// Every value that set may touch, as `PyYAML` names it behind its path.
-const MEANT: [&str; 11] = [
+/// The paths of all values that `set` may change, as `DIFF_SCRIPT` prints them.
+const ALLOWED_CHANGES: [&str; 11] = [
     ".env[CALICO_IPV4POOL_CIDR].name=",
     ".env[CALICO_IPV4POOL_CIDR].value=",
     ".env[CALICO_IPV4POOL_IPIP].value=",
@@ -49,38 +49,38 @@ const MEANT: [&str; 11] = [
 ];
 
 #[test]
-fn only_what_was_meant_reads_otherwise() {
+fn set_changes_only_the_intended_values() {
     for manifest in fixtures().chain(corpus()) {
-        let work = Work::of(&manifest);
+        let copy = WorkingCopy::new(&manifest);
         let name = manifest.display();
-        let changed = Work::set(&work.before, &work.after);
-        if !has_yaml() {
+        let changed = WorkingCopy::set(&copy.before, &copy.after);
+        if !has_pyyaml() {
             return;
         }
         for line in &changed {
-            assert!(MEANT.iter().any(|meant| line.contains(meant)), "{name}: {line}");
+            assert!(ALLOWED_CHANGES.iter().any(|allowed| line.contains(allowed)), "{name}: {line}");
         }
         let values = ["10.10.0.0/16", "20", "kubernetes-internal-ip", "NodeInternalIP", "VXLAN"];
-        let said = changed.iter().filter(|line| line.starts_with('+'));
-        let said: BTreeSet<_> =
-            said.flat_map(|line| values.iter().filter(|value| line.contains(**value))).copied().collect();
+        let added = changed.iter().filter(|line| line.starts_with('+'));
+        let added: BTreeSet<_> =
+            added.flat_map(|line| values.iter().filter(|value| line.contains(**value))).copied().collect();
         assert!(
-            said.len() >= if name.to_string().ends_with("canal.yaml") { 1 } else { 4 },
-            "{name}: {said:?}"
+            added.len() >= if name.to_string().ends_with("canal.yaml") { 1 } else { 4 },
+            "{name}: {added:?}"
         );
     }
 }
 
 #[test]
-fn the_lines_that_differ_are_those_that_get_names() {
+fn set_changes_only_the_intended_lines_and_is_idempotent() {
     for manifest in fixtures().chain(corpus()) {
-        let work = Work::of(&manifest);
-        Work::set(&work.before, &work.after);
-        let read = |path: &Path| std::fs::read_to_string(path).expect("it is there");
-        let (before, after) = (read(&work.before), read(&work.after));
+        let copy = WorkingCopy::new(&manifest);
+        WorkingCopy::set(&copy.before, &copy.after);
+        let read = |path: &Path| std::fs::read_to_string(path).expect("the file exists");
+        let (before, after) = (read(&copy.before), read(&copy.after));
         let old: BTreeSet<_> = before.lines().collect();
         let new: BTreeSet<_> = after.lines().collect();
-        let known = [
+        let expected_words = [
             "CALICO_IPV4POOL",
             "IP_AUTODETECTION_METHOD",
             "value:",
@@ -92,67 +92,72 @@ fn the_lines_that_differ_are_those_that_get_names() {
             "kubernetes:",
         ];
         for line in old.symmetric_difference(&new) {
-            assert!(known.iter().any(|word| line.contains(word)), "{}: {line}", manifest.display());
+            assert!(expected_words.iter().any(|word| line.contains(word)), "{}: {line}", manifest.display());
         }
         let count = |text: &str| text.lines().count();
         assert!(count(&after) - count(&before) <= 4, "{}", manifest.display());
-        // Once more, it is the same file; and what it says is what it was told.
-        Work::set(&work.after, &work.before);
-        assert_eq!(read(&work.before), after, "{}", manifest.display());
-        let told = Command::new(common::binary("calico-cidr"))
+        // A second `set` changes nothing, and `get` reports the new value.
+        WorkingCopy::set(&copy.after, &copy.before);
+        assert_eq!(read(&copy.before), after, "{}", manifest.display());
+        let output = Command::new(common::binary("calico-cidr"))
             .arg("get")
-            .arg(&work.after)
+            .arg(&copy.after)
             .output()
-            .expect("it runs");
-        let told = String::from_utf8(told.stdout).expect("records are UTF-8");
-        assert!(told.contains(r#""state":"active","value":"10.10.0.0/16""#), "{told}");
+            .expect("calico-cidr starts");
+        let output = String::from_utf8(output.stdout).expect("records are UTF-8");
+        assert!(output.contains(r#""state":"active","value":"10.10.0.0/16""#), "{output}");
     }
 }
 
 #[test]
-fn a_line_end_of_windows_and_a_missing_one_stay() {
+fn keeps_crlf_and_a_missing_final_newline() {
     for name in FIXTURES {
-        let text = std::fs::read_to_string(fixture(name)).expect("it is there").replace('\n', "\r\n");
-        let work = Work::of(&fixture(name));
-        std::fs::write(&work.before, text.trim_end()).expect("it is written");
-        Work::set(&work.before, &work.after);
-        let after = std::fs::read_to_string(&work.after).expect("it is there");
+        let text = std::fs::read_to_string(fixture(name)).expect("the fixture exists").replace('\n', "\r\n");
+        let copy = WorkingCopy::new(&fixture(name));
+        std::fs::write(&copy.before, text.trim_end()).expect("the file is written");
+        WorkingCopy::set(&copy.before, &copy.after);
+        let after = std::fs::read_to_string(&copy.after).expect("the file exists");
         assert!(!after.ends_with('\n') && !after.replace("\r\n", "").contains('\n'), "{name}");
     }
 }
 
-struct Work {
-    _folder: tempfile::TempDir,
+struct WorkingCopy {
+    _dir: tempfile::TempDir,
     before: PathBuf,
     after: PathBuf,
 }
 
-impl Work {
-    fn of(manifest: &Path) -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let (before, after) = (folder.path().join("before"), folder.path().join("after"));
-        std::fs::copy(manifest, &before).expect("it is copied");
-        Self { _folder: folder, before, after }
+impl WorkingCopy {
+    fn new(manifest: &Path) -> Self {
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        let (before, after) = (dir.path().join("before"), dir.path().join("after"));
+        std::fs::copy(manifest, &before).expect("the manifest is copied");
+        Self { _dir: dir, before, after }
     }
 
-    /// Sets everything there is to set; what `PyYAML` reads otherwise, if it is here.
+    /// Runs `set` with all applicable options. Returns the differences that `PyYAML` sees, or none if it is
+    /// not installed.
     fn set(from: &Path, to: &Path) -> Vec<String> {
-        let canal = std::fs::read_to_string(from).expect("it is there").contains("kube-flannel");
+        let is_canal = std::fs::read_to_string(from).expect("the file exists").contains("kube-flannel");
         let mut command = Command::new(common::binary("calico-cidr"));
         command.args(["set", "--cidr", "10.10.0.0/16"]);
-        if !canal {
+        if !is_canal {
             command.args(["--encap", "vxlan", "--block-size", "20"]);
             command.args(["--autodetect", "kubernetes-internal-ip"]);
         }
-        let done = command.arg(from).output().expect("it runs");
-        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-        std::fs::write(to, done.stdout).expect("it is written");
-        if !has_yaml() {
+        let output = command.arg(from).output().expect("calico-cidr starts");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        std::fs::write(to, output.stdout).expect("the file is written");
+        if !has_pyyaml() {
             return Vec::new();
         }
-        let judged = Command::new("python3").args(["-c", JUDGE]).args([from, to]).output().expect("it runs");
-        assert!(judged.status.success(), "{}", String::from_utf8_lossy(&judged.stderr));
-        String::from_utf8_lossy(&judged.stdout).lines().map(str::to_owned).collect()
+        let diff = Command::new("python3")
+            .args(["-c", DIFF_SCRIPT])
+            .args([from, to])
+            .output()
+            .expect("python3 starts");
+        assert!(diff.status.success(), "{}", String::from_utf8_lossy(&diff.stderr));
+        String::from_utf8_lossy(&diff.stdout).lines().map(str::to_owned).collect()
     }
 }
 
@@ -164,22 +169,24 @@ fn fixtures() -> impl Iterator<Item = PathBuf> {
     FIXTURES.into_iter().map(fixture)
 }
 
-/// The real manifests of `BAREPLANE_CORPUS`.
+/// Returns the real manifests in `BAREPLANE_CORPUS`.
 fn corpus() -> Vec<PathBuf> {
     let Some(corpus) = test_support::corpus() else { return Vec::new() };
     let releases = std::fs::read_dir(corpus.join("calico")).expect("the corpus has manifests");
     let files =
         releases.flatten().flat_map(|release| std::fs::read_dir(release.path()).into_iter().flatten());
-    let found: Vec<_> = files.flatten().map(|file| file.path()).collect();
-    assert!(found.len() > 5, "the corpus holds {} manifests", found.len());
-    found
+    let manifests: Vec<_> = files.flatten().map(|file| file.path()).collect();
+    assert!(manifests.len() > 5, "the corpus holds {} manifests", manifests.len());
+    manifests
 }
 
-fn has_yaml() -> bool {
-    let found =
-        Command::new("python3").args(["-c", "import yaml"]).output().is_ok_and(|done| done.status.success());
-    if !found {
+fn has_pyyaml() -> bool {
+    let is_installed = Command::new("python3")
+        .args(["-c", "import yaml"])
+        .output()
+        .is_ok_and(|output| output.status.success());
+    if !is_installed {
         test_support::skip("PyYAML is missing");
     }
-    found
+    is_installed
 }

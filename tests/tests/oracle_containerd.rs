@@ -1,6 +1,5 @@
-//! runtime-config judged by containerd itself: what `containerd config dump`
-//! makes of a configuration is what was wanted. By Debian's 1.x, and by a 2.x
-//! that `BAREPLANE_CONTAINERD2` names.
+//! Tests runtime-config with containerd as the oracle: `containerd config dump` must show the desired
+//! settings. The tests use Debian's 1.x, and the 2.x in `BAREPLANE_CONTAINERD2`.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -11,11 +10,11 @@ use proptest::test_runner::{Config, TestRunner};
 use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
-const PAUSE: &str = "registry.k8s.io/pause:3.10.2";
-const FILE: &str = "etc/containerd/config.toml";
+const PAUSE_IMAGE: &str = "registry.k8s.io/pause:3.10.2";
+const CONFIG_PATH: &str = "etc/containerd/config.toml";
 
-/// Files as distributions ship them and people write them.
-const FILES: [&str; 9] = [
+/// Realistic configurations, from distributions and written by users.
+const CONFIGS: [&str; 9] = [
     "",
     "disabled_plugins = [\"cri\"]\n",
     "version = 3\n",
@@ -28,32 +27,32 @@ const FILES: [&str; 9] = [
 ];
 
 #[test]
-fn containerd_reads_what_is_wanted() {
-    let Some(version) = version() else { return };
-    for text in FILES {
-        judge(text.as_bytes(), &version, text);
+fn containerd_reads_the_desired_settings() {
+    let Some(version) = containerd_1_version() else { return };
+    for text in CONFIGS {
+        assert_apply_and_undo(text.as_bytes(), &version, text);
     }
 }
 
 #[test]
-fn containerd_reads_what_is_wanted_of_every_file_of_the_corpus() {
+fn containerd_reads_the_desired_settings_from_every_corpus_file() {
     let Some(corpus) = test_support::corpus() else { return };
-    let Some(version) = version() else { return };
+    let Some(version) = containerd_1_version() else { return };
     let files = std::fs::read_dir(corpus.join("containerd")).expect("the corpus has configurations");
-    let mut judged = 0;
+    let mut checked = 0;
     for file in files.flatten() {
         let bytes = std::fs::read(file.path()).expect("a configuration is read");
-        judge(&bytes, &version, &file.path().display().to_string());
-        judged += 1;
+        assert_apply_and_undo(&bytes, &version, &file.path().display().to_string());
+        checked += 1;
     }
-    assert!(judged > 1, "the corpus holds {judged} configurations");
+    assert!(checked > 1, "the corpus holds {checked} configurations");
 }
 
 #[test]
-fn containerd_reads_what_is_wanted_of_made_up_files() {
-    let Some(version) = version() else { return };
+fn containerd_reads_the_desired_settings_from_generated_files() {
+    let Some(version) = containerd_1_version() else { return };
     let cri = "plugins.\"io.containerd.grpc.v1.cri\"";
-    let pieces = [
+    let fragments = [
         format!("[{cri}]\n"),
         "  sandbox_image = 'x' # ours\n".to_owned(),
         "  enable_selinux = true\n".to_owned(),
@@ -65,8 +64,9 @@ fn containerd_reads_what_is_wanted_of_made_up_files() {
         "        SystemdCgroup = false".to_owned(),
         "\n# end\n".to_owned(),
     ];
-    let all = pieces.len();
-    let body = prop::sample::subsequence(pieces.to_vec(), 0..=all).prop_map(|pieces| pieces.concat());
+    let count = fragments.len();
+    let body =
+        prop::sample::subsequence(fragments.to_vec(), 0..=count).prop_map(|fragments| fragments.concat());
     let head = prop::sample::select(vec![
         "",
         "version = 2\n",
@@ -77,9 +77,9 @@ fn containerd_reads_what_is_wanted_of_made_up_files() {
     let outcome = runner.run(&(head, body, any::<bool>()), |(head, body, crlf)| {
         let text = format!("{head}{body}");
         let text = if crlf { text.replace('\n', "\r\n") } else { text };
-        // What containerd cannot read at all is refused by both.
-        if dump(text.as_bytes()).status.success() || text.contains("version = 3") {
-            judge(text.as_bytes(), &version, &text);
+        // Skip files that containerd cannot parse; runtime-config rejects them too.
+        if dump_config(text.as_bytes()).status.success() || text.contains("version = 3") {
+            assert_apply_and_undo(text.as_bytes(), &version, &text);
         }
         Ok(())
     });
@@ -89,35 +89,36 @@ fn containerd_reads_what_is_wanted_of_made_up_files() {
 }
 
 #[test]
-fn apply_refuses_what_containerd_reads_otherwise() {
-    let Some(version) = version() else { return };
-    // A containerd that says something else than it was given.
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let liar = folder.path().join("containerd");
+fn apply_fails_if_containerd_reads_other_settings() {
+    let Some(version) = containerd_1_version() else { return };
+    // A fake containerd whose dump ignores the configuration.
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let fake = dir.path().join("containerd");
     let script = format!(
         "#!/bin/sh\ncase $1 in --version) echo containerd x {version};; *) echo version = 2;; esac\n"
     );
-    std::fs::write(&liar, script).expect("a script is written");
+    std::fs::write(&fake, script).expect("a script is written");
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(&liar, executable).expect("it is made executable");
+    std::fs::set_permissions(&fake, executable).expect("the script is made executable");
     let tree = Tree::new(b"version = 2\n");
-    let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap_or_default());
-    let done =
+    let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
+    let output =
         tree.command("apply", &version).arg("--verify").arg(tree.platform()).env("PATH", path).output();
-    let done = done.expect("runtime-config runs");
-    assert_eq!(done.status.code(), Some(1), "{}", String::from_utf8_lossy(&done.stderr));
-    assert_eq!(tree.text(), b"version = 2\n");
+    let output = output.expect("runtime-config runs");
+    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(tree.config(), b"version = 2\n");
 }
 
-/// Applies, lets containerd dump the outcome, undoes.
-fn judge(text: &[u8], version: &str, name: &str) {
+/// Runs `apply`, checks containerd's dump of the result, then checks that a second `apply` does nothing and
+/// that `undo` restores the file.
+fn assert_apply_and_undo(text: &[u8], version: &str, name: &str) {
     let tree = Tree::new(text);
-    let done = tree.run("apply", version, &["--verify"]);
-    assert_eq!(done.status.code(), Some(0), "{name}: {}", String::from_utf8_lossy(&done.stderr));
-    let wanted = tree.text();
-    let dumped = String::from_utf8(dump(&wanted).stdout).expect("a dump is UTF-8");
-    for line in [&format!("sandbox_image = \"{PAUSE}\""), "bin_dir = \"/opt/cni/bin\"", "version = 2"] {
-        assert!(dumped.lines().any(|found| found.trim() == line), "{name}: no {line} in {dumped}");
+    let output = tree.run("apply", version, &["--verify"]);
+    assert_eq!(output.status.code(), Some(0), "{name}: {}", String::from_utf8_lossy(&output.stderr));
+    let applied = tree.config();
+    let dumped = String::from_utf8(dump_config(&applied).stdout).expect("a dump is UTF-8");
+    for line in [&format!("sandbox_image = \"{PAUSE_IMAGE}\""), "bin_dir = \"/opt/cni/bin\"", "version = 2"] {
+        assert!(dumped.lines().any(|actual| actual.trim() == line), "{name}: no {line} in {dumped}");
     }
     let options: Vec<_> = dumped.lines().filter(|line| line.trim().starts_with("SystemdCgroup = ")).collect();
     assert!(!options.is_empty() && options.iter().all(|line| line.ends_with("true")), "{name}: {options:?}");
@@ -125,17 +126,17 @@ fn judge(text: &[u8], version: &str, name: &str) {
     let second = tree.run("apply", version, &[]);
     assert_eq!((second.status.code(), second.stdout.as_slice()), (Some(0), &b""[..]), "{name}");
     assert_eq!(tree.undo().status.code(), Some(0), "{name}");
-    assert_eq!(tree.text(), text, "{name}");
+    assert_eq!(tree.config(), text, "{name}");
 }
 
-/// An image tree with this configuration.
+/// A temporary image tree with a containerd configuration.
 struct Tree(tempfile::TempDir);
 
 impl Tree {
     fn new(text: &[u8]) -> Self {
         let tree = tempfile::tempdir().expect("a temporary folder");
         std::fs::create_dir_all(tree.path().join("etc/containerd")).expect("folders are made");
-        std::fs::write(tree.path().join(FILE), text).expect("a configuration is written");
+        std::fs::write(tree.path().join(CONFIG_PATH), text).expect("a configuration is written");
         let platform = PLATFORM
             .replace("kubernetes: \"1.36.3\"", "kubernetes: \"1.35.2\"")
             .replace("\"2.3\"", "\"1.6\"");
@@ -147,13 +148,13 @@ impl Tree {
         self.0.path().join("platform.yaml")
     }
 
-    fn text(&self) -> Vec<u8> {
-        std::fs::read(self.0.path().join(FILE)).expect("it is there")
+    fn config(&self) -> Vec<u8> {
+        std::fs::read(self.0.path().join(CONFIG_PATH)).expect("the configuration exists")
     }
 
-    fn command(&self, verb: &str, version: &str) -> Command {
+    fn command(&self, subcommand: &str, version: &str) -> Command {
         let mut command = Command::new(common::binary("runtime-config"));
-        command.arg(verb).arg("--root").arg(self.0.path()).args([
+        command.arg(subcommand).arg("--root").arg(self.0.path()).args([
             "--host",
             "w1",
             "--containerd-version",
@@ -162,8 +163,12 @@ impl Tree {
         command
     }
 
-    fn run(&self, verb: &str, version: &str, more: &[&str]) -> Output {
-        self.command(verb, version).args(more).arg(self.platform()).output().expect("runtime-config runs")
+    fn run(&self, subcommand: &str, version: &str, extra_args: &[&str]) -> Output {
+        self.command(subcommand, version)
+            .args(extra_args)
+            .arg(self.platform())
+            .output()
+            .expect("runtime-config runs")
     }
 
     fn undo(&self) -> Output {
@@ -173,8 +178,8 @@ impl Tree {
     }
 }
 
-/// Files a containerd 2 may meet: of every version, and without any.
-const FILES_OF_2: [&str; 7] = [
+/// Configurations for containerd 2: one of every format version, and some without a version.
+const CONFIGS_FOR_V2: [&str; 7] = [
     "",
     "#   Copyright Docker Inc.\ndisabled_plugins = [\"cri\"]\n",
     "version = 2\n[plugins.\"io.containerd.grpc.v1.cri\"]\n  sandbox_image = \"x\"\n  [plugins.\"io.containerd.grpc.v1.cri\".cni]\n    bin_dir = \"/usr/lib/cni\"\n",
@@ -185,48 +190,49 @@ const FILES_OF_2: [&str; 7] = [
 ];
 
 #[test]
-fn containerd_2_reads_what_is_wanted() {
+fn containerd_2_reads_the_desired_settings() {
     let program = std::env::var_os("BAREPLANE_CONTAINERD2").filter(|path| Path::new(path).exists());
     let Some(program) = program else {
         test_support::skip("BAREPLANE_CONTAINERD2 names no containerd");
         return;
     };
-    let said = Command::new(&program).arg("--version").output().expect("containerd runs");
-    let said = String::from_utf8_lossy(&said.stdout).into_owned();
-    let version = said.split_whitespace().nth(2).expect("it says its version").to_owned();
-    for text in FILES_OF_2 {
+    let version_output = Command::new(&program).arg("--version").output().expect("containerd runs");
+    let version_output = String::from_utf8_lossy(&version_output.stdout).into_owned();
+    let version = version_output.split_whitespace().nth(2).expect("containerd prints its version").to_owned();
+    for text in CONFIGS_FOR_V2 {
         let tree = Tree::new(text.as_bytes());
-        let done = tree.run("apply", &version, &[]);
-        assert_eq!(done.status.code(), Some(0), "{text}: {}", String::from_utf8_lossy(&done.stderr));
-        let dumped = dump_by(&program, &tree.text());
+        let output = tree.run("apply", &version, &[]);
+        assert_eq!(output.status.code(), Some(0), "{text}: {}", String::from_utf8_lossy(&output.stderr));
+        let dumped = dump_config_with(&program, &tree.config());
         let errors = String::from_utf8_lossy(&dumped.stderr).into_owned();
         assert!(dumped.status.success() && !errors.contains("Ignoring unknown key"), "{text}: {errors}");
         let dumped = String::from_utf8(dumped.stdout).expect("a dump is UTF-8");
-        for line in [&format!("sandbox = '{PAUSE}'"), "SystemdCgroup = true", "disabled_plugins = []"] {
-            assert!(dumped.lines().any(|found| found.trim() == line), "{text}: no {line} in {dumped}");
+        for line in [&format!("sandbox = '{PAUSE_IMAGE}'"), "SystemdCgroup = true", "disabled_plugins = []"] {
+            assert!(dumped.lines().any(|actual| actual.trim() == line), "{text}: no {line} in {dumped}");
         }
         let bins: Vec<_> = dumped.lines().filter(|line| line.contains("bin_dir")).collect();
         assert!(bins.iter().any(|line| line.contains("/opt/cni/bin")), "{text}: {bins:?}");
     }
 }
 
-fn dump(text: &[u8]) -> Output {
-    dump_by("containerd".as_ref(), text)
+fn dump_config(text: &[u8]) -> Output {
+    dump_config_with("containerd".as_ref(), text)
 }
 
-fn dump_by(program: &std::ffi::OsStr, text: &[u8]) -> Output {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let file = folder.path().join("config.toml");
+fn dump_config_with(program: &std::ffi::OsStr, text: &[u8]) -> Output {
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let file = dir.path().join("config.toml");
     std::fs::write(&file, text).expect("a configuration is written");
     Command::new(program).arg("-c").arg(file).args(["config", "dump"]).output().expect("containerd runs")
 }
 
-/// The version of the containerd here, if it is a 1.x.
-fn version() -> Option<String> {
-    let said = Command::new("containerd").arg("--version").output().ok();
-    let said = said.map(|said| String::from_utf8_lossy(&said.stdout).into_owned()).unwrap_or_default();
+/// Returns the version of the installed containerd if it is a 1.x, and reports a skip if not.
+fn containerd_1_version() -> Option<String> {
+    let output = Command::new("containerd").arg("--version").output().ok();
+    let output =
+        output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
     let version =
-        said.split_whitespace().nth(2).map(str::to_owned).filter(|version| version.starts_with("1."));
+        output.split_whitespace().nth(2).map(str::to_owned).filter(|version| version.starts_with("1."));
     if version.is_none() {
         test_support::skip("there is no containerd 1.x here");
     }

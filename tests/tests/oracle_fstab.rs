@@ -1,8 +1,7 @@
-//! node-prep on fstabs, judged by systemd-fstab-generator and by itself.
+//! Tests node-prep's fstab editing with systemd-fstab-generator as the oracle.
 //!
-//! The generator says which lines of an fstab it would make swap of; node-prep
-//! has to find as many, take all of them out of use, and give the file back
-//! byte for byte.
+//! node-prep must find as many swap entries as the generator and disable all of them, and `undo` must restore
+//! the file byte for byte.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -18,25 +17,30 @@ const GENERATORS: [&str; 2] = [
     "/lib/systemd/system-generators/systemd-fstab-generator",
 ];
 
-/// Lines as people and machines write them.
-const LINE: &str = "([ \t]{0,2}(#|#[ ]|/swap\\.img|/dev/sd[a-c][0-9]|UUID=[0-9a-f]{2}|LABEL=sw|PARTUUID=aa|/a\\\\040b|/a\\\\134c|/q\\\\141|nfs:/swap|none))?([ \t]{1,3}(none|swap|/|/mnt/swap|/var/\\\\040x)([ \t]{1,3}(swap|ext4|sw\\\\141p|SWAP|swap,x|nfs)([ \t]{1,3}(sw|defaults|noauto,nofail|pri=5|#x)([ \t]{1,2}[0-9]([ \t]{1,2}([0-9]|x))?)?)?)?)?[ \t]{0,2}(\n|\r\n|\n\n)";
+/// A regular expression that generates realistic and malformed fstab lines.
+const LINE_PATTERN: &str = "([ \t]{0,2}(#|#[ ]|/swap\\.img|/dev/sd[a-c][0-9]|UUID=[0-9a-f]{2}|LABEL=sw|PARTUUID=aa|/a\\\\040b|/a\\\\134c|/q\\\\141|nfs:/swap|none))?([ \t]{1,3}(none|swap|/|/mnt/swap|/var/\\\\040x)([ \t]{1,3}(swap|ext4|sw\\\\141p|SWAP|swap,x|nfs)([ \t]{1,3}(sw|defaults|noauto,nofail|pri=5|#x)([ \t]{1,2}[0-9]([ \t]{1,2}([0-9]|x))?)?)?)?)?[ \t]{0,2}(\n|\r\n|\n\n)";
 
 #[test]
-fn as_many_swap_entries_are_found_as_systemd_would_make() {
-    let Some(generator) = generator() else { return };
-    let lines = proptest::collection::vec(LINE, 0..12);
-    let whole = (lines, any::<bool>()).prop_map(|(lines, cut)| {
+fn finds_as_many_swap_entries_as_systemd() {
+    let Some(generator) = find_generator() else { return };
+    let lines = proptest::collection::vec(LINE_PATTERN, 0..12);
+    let fstabs = (lines, any::<bool>()).prop_map(|(lines, trim_newline)| {
         let text = lines.concat();
-        if cut { text.trim_end_matches(['\r', '\n']).to_owned() } else { text }
+        if trim_newline { text.trim_end_matches(['\r', '\n']).to_owned() } else { text }
     });
     let mut runner = TestRunner::new(Config { cases: 100, failure_persistence: None, ..Config::default() });
-    let outcome = runner.run(&whole, |text| {
-        let machine = Machine::new(text.as_bytes());
-        prop_assert_eq!(machine.found(), counted(&generator, &machine.fstab()), "in {:?}", text);
-        prop_assert_eq!(machine.node_prep("apply").status.code(), Some(0));
-        prop_assert_eq!(counted(&generator, &machine.fstab()), 0, "after apply of {:?}", text);
-        prop_assert_eq!(machine.node_prep("undo").status.code(), Some(0));
-        prop_assert_eq!(std::fs::read(machine.fstab()).expect("it is there"), text.as_bytes());
+    let outcome = runner.run(&fstabs, |text| {
+        let tree = Tree::new(text.as_bytes());
+        prop_assert_eq!(
+            tree.reported_swap_count(),
+            systemd_swap_count(&generator, &tree.fstab()),
+            "in {:?}",
+            text
+        );
+        prop_assert_eq!(tree.node_prep("apply").status.code(), Some(0));
+        prop_assert_eq!(systemd_swap_count(&generator, &tree.fstab()), 0, "after apply of {:?}", text);
+        prop_assert_eq!(tree.node_prep("undo").status.code(), Some(0));
+        prop_assert_eq!(std::fs::read(tree.fstab()).expect("fstab exists"), text.as_bytes());
         Ok(())
     });
     if let Err(error) = outcome {
@@ -45,52 +49,57 @@ fn as_many_swap_entries_are_found_as_systemd_would_make() {
 }
 
 #[test]
-fn every_fstab_of_the_corpus_comes_back_byte_for_byte() {
+fn undo_restores_every_corpus_fstab_byte_for_byte() {
     let Some(corpus) = test_support::corpus() else { return };
-    let generator = generator();
+    let generator = find_generator();
     let tables = std::fs::read_dir(corpus.join("fstab")).expect("the corpus has fstabs");
-    let mut judged = 0;
+    let mut checked = 0;
     for table in tables.flatten() {
         let bytes = std::fs::read(table.path()).expect("a table is read");
-        let machine = Machine::new(&bytes);
+        let tree = Tree::new(&bytes);
         let name = table.file_name();
         if let Some(generator) = &generator {
-            assert_eq!(machine.found(), counted(generator, &machine.fstab()), "{}", name.display());
+            assert_eq!(
+                tree.reported_swap_count(),
+                systemd_swap_count(generator, &tree.fstab()),
+                "{}",
+                name.display()
+            );
         }
-        let before = machine.files();
-        assert_eq!(machine.node_prep("apply").status.code(), Some(0), "{}", name.display());
-        assert_eq!(machine.found(), 0, "{}", name.display());
-        let others = |bytes: &[u8]| {
+        let before = tree.files();
+        assert_eq!(tree.node_prep("apply").status.code(), Some(0), "{}", name.display());
+        assert_eq!(tree.reported_swap_count(), 0, "{}", name.display());
+        let count_unmarked = |bytes: &[u8]| {
             bytes.split(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"#node-prep")).count()
         };
-        let after = std::fs::read(machine.fstab()).expect("it is there");
+        let after = std::fs::read(tree.fstab()).expect("fstab exists");
         assert_eq!(
-            others(&bytes) - others(&after),
-            marked(&after),
+            count_unmarked(&bytes) - count_unmarked(&after),
+            count_marked_lines(&after),
             "{}: only swap lines change",
             name.display()
         );
-        assert_eq!(machine.node_prep("undo").status.code(), Some(0), "{}", name.display());
-        assert_eq!(machine.files(), before, "{}", name.display());
-        judged += 1;
+        assert_eq!(tree.node_prep("undo").status.code(), Some(0), "{}", name.display());
+        assert_eq!(tree.files(), before, "{}", name.display());
+        checked += 1;
     }
-    assert!(judged > 5, "the corpus holds {judged} fstabs");
+    assert!(checked > 5, "the corpus holds {checked} fstabs");
 }
 
 #[test]
-fn the_second_apply_writes_nothing_at_all() {
-    let machine = Machine::new(b"/swap.img\tnone\tswap\tsw\t0\t0\n");
-    assert_eq!(machine.node_prep("apply").status.code(), Some(0));
-    let before = machine.stamps();
-    let second = machine.node_prep("apply");
+fn a_second_apply_writes_nothing() {
+    let tree = Tree::new(b"/swap.img\tnone\tswap\tsw\t0\t0\n");
+    assert_eq!(tree.node_prep("apply").status.code(), Some(0));
+    let before = tree.inodes_and_times();
+    let second = tree.node_prep("apply");
     assert_eq!((second.status.code(), second.stdout.as_slice()), (Some(0), &b""[..]));
-    assert_eq!(machine.stamps(), before, "no inode and no time changed");
+    assert_eq!(tree.inodes_and_times(), before, "no inode and no time changed");
 }
 
-/// An image tree with this fstab.
-struct Machine(tempfile::TempDir);
+/// A temporary image tree with an fstab.
+struct Tree(tempfile::TempDir);
 
-impl Machine {
+impl Tree {
     fn new(fstab: &[u8]) -> Self {
         let tree = tempfile::tempdir().expect("a temporary folder");
         std::fs::create_dir(tree.path().join("etc")).expect("a folder is made");
@@ -103,79 +112,79 @@ impl Machine {
         self.0.path().join("etc/fstab")
     }
 
-    fn node_prep(&self, verb: &str) -> Output {
+    fn node_prep(&self, subcommand: &str) -> Output {
         let mut command = Command::new(common::binary("node-prep"));
-        command.arg(verb).arg("--root").arg(self.0.path()).args(["--host", "w1"]);
-        if verb != "undo" {
+        command.arg(subcommand).arg("--root").arg(self.0.path()).args(["--host", "w1"]);
+        if subcommand != "undo" {
             command.args(["--only", "swap"]).arg(self.0.path().join("platform.yaml"));
         }
         command.output().expect("node-prep runs")
     }
 
-    /// How many swap entries `check` names.
-    fn found(&self) -> usize {
-        let said = String::from_utf8(self.node_prep("check").stdout).expect("records are UTF-8");
-        said.lines().filter(|line| line.contains("\"check\":\"swap-fstab\"")).count()
+    /// Returns the number of swap entries that `check` reports.
+    fn reported_swap_count(&self) -> usize {
+        let records = String::from_utf8(self.node_prep("check").stdout).expect("records are UTF-8");
+        records.lines().filter(|line| line.contains("\"check\":\"swap-fstab\"")).count()
     }
 
-    /// Every file below /etc, with its content.
+    /// Returns every file below `/etc`, with its content.
     fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let read = |path: &Path| std::fs::read(path).unwrap_or_default();
         walk(&self.0.path().join("etc")).into_iter().map(|path| (path.clone(), read(&path))).collect()
     }
 
-    /// Inode and times of everything in the tree.
-    fn stamps(&self) -> Vec<(PathBuf, u64, i64, i64)> {
+    /// Returns the inode, mtime and ctime of every entry in the tree.
+    fn inodes_and_times(&self) -> Vec<(PathBuf, u64, i64, i64)> {
         use std::os::unix::fs::MetadataExt;
         let stamp = |path: PathBuf| {
-            let found = path.symlink_metadata().expect("it is there");
-            (path, found.ino(), found.mtime_nsec(), found.ctime_nsec())
+            let metadata = path.symlink_metadata().expect("the path exists");
+            (path, metadata.ino(), metadata.mtime_nsec(), metadata.ctime_nsec())
         };
         walk(self.0.path()).into_iter().map(stamp).collect()
     }
 }
 
-/// Everything below a directory, links not followed.
+/// Lists a directory recursively, without following symlinks.
 fn walk(directory: &Path) -> Vec<PathBuf> {
-    let mut all = vec![directory.to_owned()];
+    let mut paths = vec![directory.to_owned()];
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir() && !path.is_symlink() {
-            all.extend(walk(&path));
+            paths.extend(walk(&path));
         } else {
-            all.push(path);
+            paths.push(path);
         }
     }
-    all.sort();
-    all
+    paths.sort();
+    paths
 }
 
-fn marked(fstab: &[u8]) -> usize {
+fn count_marked_lines(fstab: &[u8]) -> usize {
     fstab.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"#node-prep")).count()
 }
 
-/// The generator, if it is here and says what it finds.
-fn generator() -> Option<PathBuf> {
+/// Returns the generator's path if it is installed and logs the entries it finds, and reports a skip if not.
+fn find_generator() -> Option<PathBuf> {
     let generator = GENERATORS.iter().map(PathBuf::from).find(|path| path.exists());
-    let able = generator.filter(|generator| {
-        let probe = Machine::new(b"/dev/sda1 none swap sw 0 0\n");
-        counted(generator, &probe.fstab()) == 1
+    let usable = generator.filter(|generator| {
+        let probe = Tree::new(b"/dev/sda1 none swap sw 0 0\n");
+        systemd_swap_count(generator, &probe.fstab()) == 1
     });
-    if able.is_none() {
+    if usable.is_none() {
         test_support::skip("systemd-fstab-generator is missing, or does not say what it finds");
     }
-    able
+    usable
 }
 
-/// How many swap entries the generator finds in a table.
-fn counted(generator: &Path, fstab: &Path) -> usize {
+/// Returns the number of swap entries that the generator finds in an fstab.
+fn systemd_swap_count(generator: &Path, fstab: &Path) -> usize {
     let out = tempfile::tempdir().expect("a temporary folder");
-    let said = Command::new(generator)
+    let output = Command::new(generator)
         .args([out.path(), out.path(), out.path()])
         .env("SYSTEMD_FSTAB", fstab)
         .env("SYSTEMD_LOG_LEVEL", "debug")
         .env("SYSTEMD_LOG_TARGET", "console")
         .output()
         .expect("the generator runs");
-    String::from_utf8_lossy(&said.stderr).matches(" type=swap makefs=").count()
+    String::from_utf8_lossy(&output.stderr).matches(" type=swap makefs=").count()
 }

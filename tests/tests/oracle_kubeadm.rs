@@ -1,7 +1,7 @@
-//! What kubeadm-init and kubeadm-join render, judged by kubeadm itself.
+//! Tests the configurations that kubeadm-init and kubeadm-join render, with kubeadm as the oracle.
 //!
-//! `BAREPLANE_KUBEADM` names the real one (tests/servers/kubernetes.sh brings it).
-//! Every document has to be valid, and an init and a join have to run dry with it.
+//! `BAREPLANE_KUBEADM` is the path of a real kubeadm (tests/servers/kubernetes.sh provides it). Every
+//! document must validate, and dry runs of `init` and `join` must succeed.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -9,13 +9,13 @@ use std::process::{Command, Output};
 use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
-/// The cluster a dry run of join invents (kubeadm, app/util/apiclient/dryrun.go) lets in this token,
+/// The token of the fake cluster in a dry run of `join` (kubeadm, app/util/apiclient/dryrun.go).
 const TOKEN: &str = "abcdef.abcdef0123456789";
-/// and has this CA.
-const PIN: &str = "sha256:3b793efefe27a19f93b0fbe6e637e9c41d0dde8a377d6ab1c0f656bf1136dd8a";
+/// The CA hash of the fake cluster in a dry run of `join`.
+const CA_CERT_HASH: &str = "sha256:3b793efefe27a19f93b0fbe6e637e9c41d0dde8a377d6ab1c0f656bf1136dd8a";
 
-/// Platforms that differ in what their documents say: a name, and what is replaced.
-const KINDS: [(&str, &[(&str, &str)]); 9] = [
+/// Variants of the example platform: a name, and the text replacements that produce the variant.
+const VARIANTS: [(&str, &[(&str, &str)]); 9] = [
     ("as it is", &[]),
     (
         "one control plane",
@@ -55,76 +55,80 @@ const KINDS: [(&str, &[(&str, &str)]); 9] = [
     ("the oldest minor", &[("1.36.3", "1.35.0")]),
 ];
 
-fn kubeadm() -> Option<PathBuf> {
-    let found = std::env::var_os("BAREPLANE_KUBEADM").map(PathBuf::from).filter(|path| path.exists());
-    if found.is_none() {
+fn find_kubeadm() -> Option<PathBuf> {
+    let binary = std::env::var_os("BAREPLANE_KUBEADM").map(PathBuf::from).filter(|path| path.exists());
+    if binary.is_none() {
         test_support::skip("BAREPLANE_KUBEADM names no kubeadm");
     }
-    found
+    binary
 }
 
-/// A platform of this kind; `XX` becomes the last part of a host's own address.
+/// Returns the example platform with the replacements applied. `XX` becomes the last octet of the host's IPv4
+/// address.
 fn platform(changes: &[(&str, &str)]) -> String {
     let text = changes.iter().fold(PLATFORM.to_owned(), |text, (from, to)| {
         assert!(text.contains(from), "{from}");
         text.replace(from, to)
     });
-    let own = |line: &str| {
-        let last =
+    let fill_address = |line: &str| {
+        let last_octet =
             line.split("10.77.0.").nth(1).and_then(|rest| rest.split(['}', ',']).next()).unwrap_or_default();
-        line.replace("XX", last)
+        line.replace("XX", last_octet)
     };
-    text.lines().map(own).collect::<Vec<_>>().join("\n") + "\n"
+    text.lines().map(fill_address).collect::<Vec<_>>().join("\n") + "\n"
 }
 
-fn ours(name: &str, words: &[&str], folder: &Path) -> String {
-    let done =
-        Command::new(common::binary(name)).args(words).current_dir(folder).output().expect("it starts");
-    assert!(done.status.success(), "{name} {words:?}: {}", String::from_utf8_lossy(&done.stderr));
-    String::from_utf8(done.stdout).expect("a document is text")
+fn run_tool(name: &str, args: &[&str], dir: &Path) -> String {
+    let output =
+        Command::new(common::binary(name)).args(args).current_dir(dir).output().expect("the command starts");
+    assert!(output.status.success(), "{name} {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("a document is text")
 }
 
-/// Runs the real one; a dry run leaves its files in a folder of its own.
-fn theirs(kubeadm: &Path, words: &[&str], folder: &Path) -> Output {
+/// Runs the real kubeadm. A dry run writes its files to a separate temporary directory.
+fn run_kubeadm(kubeadm: &Path, args: &[&str], dir: &Path) -> Output {
     let mut command = Command::new(kubeadm);
-    let left = tempfile::tempdir().expect("a folder");
-    command.args(words).current_dir(folder);
-    command.env("KUBEADM_INIT_DRYRUN_DIR", left.path()).env("KUBEADM_JOIN_DRYRUN_DIR", left.path());
+    let dry_run_dir = tempfile::tempdir().expect("a folder");
+    command.args(args).current_dir(dir);
+    command
+        .env("KUBEADM_INIT_DRYRUN_DIR", dry_run_dir.path())
+        .env("KUBEADM_JOIN_DRYRUN_DIR", dry_run_dir.path());
     command.output().expect("kubeadm starts")
 }
 
-fn folder(kind: &[(&str, &str)]) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
-    std::fs::write(folder.path().join("platform.yaml"), platform(kind)).expect("it is written");
-    let known = serde_json::json!({
-        "endpoint": "10.77.0.100:6443", "ca_cert_hash": PIN, "token": TOKEN, "token_expires": null,
+fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().expect("a folder");
+    std::fs::write(dir.path().join("platform.yaml"), platform(changes)).expect("the file is written");
+    let credentials = serde_json::json!({
+        "endpoint": "10.77.0.100:6443", "ca_cert_hash": CA_CERT_HASH, "token": TOKEN, "token_expires": null,
         "certificate_key": "ab".repeat(32), "certificate_key_expires": null,
     });
-    std::fs::write(folder.path().join("credentials.json"), known.to_string()).expect("it is written");
-    folder
+    std::fs::write(dir.path().join("credentials.json"), credentials.to_string())
+        .expect("the file is written");
+    dir
 }
 
-/// What was blanked for eyes, put back.
-fn whole(document: &str) -> String {
+/// Restores the token and the certificate key, which `render` redacts.
+fn unredact(document: &str) -> String {
     document.replace("abcdef.****************", TOKEN).replace(&"*".repeat(64), &"ab".repeat(32))
 }
 
 #[test]
-fn kubeadm_takes_every_document() {
-    let Some(kubeadm) = kubeadm() else { return };
-    let mut judged = 0;
-    for (kind, changes) in KINDS {
-        let folder = folder(changes);
+fn kubeadm_accepts_every_document() {
+    let Some(kubeadm) = find_kubeadm() else { return };
+    let mut checked = 0;
+    for (variant, changes) in VARIANTS {
+        let dir = create_work_dir(changes);
         for version in ["v1beta4", "v1beta3"] {
-            let init = ours(
+            let init = run_tool(
                 "kubeadm-init",
                 &["render", "--host", "cp1", "--config-version", version, "platform.yaml"],
-                folder.path(),
+                dir.path(),
             );
             let mut documents = vec![("cp1", init)];
-            let joining = if kind == "one control plane" { &["w1"][..] } else { &["cp2", "w1"] };
+            let joining = if variant == "one control plane" { &["w1"][..] } else { &["cp2", "w1"] };
             for host in joining {
-                let words = [
+                let args = [
                     "render",
                     "--host",
                     host,
@@ -134,28 +138,28 @@ fn kubeadm_takes_every_document() {
                     "credentials.json",
                     "platform.yaml",
                 ];
-                documents.push((host, whole(&ours("kubeadm-join", &words, folder.path()))));
+                documents.push((host, unredact(&run_tool("kubeadm-join", &args, dir.path()))));
             }
             for (host, document) in documents {
-                std::fs::write(folder.path().join("kubeadm.yaml"), &document).expect("it is written");
-                let done =
-                    theirs(&kubeadm, &["config", "validate", "--config", "kubeadm.yaml"], folder.path());
-                let said = String::from_utf8_lossy(&done.stderr);
+                std::fs::write(dir.path().join("kubeadm.yaml"), &document).expect("the file is written");
+                let output =
+                    run_kubeadm(&kubeadm, &["config", "validate", "--config", "kubeadm.yaml"], dir.path());
+                let stderr = String::from_utf8_lossy(&output.stderr);
                 assert!(
-                    done.status.success() && !said.contains("unknown field"),
-                    "{kind}, {version}, {host}: {said}\n{document}"
+                    output.status.success() && !stderr.contains("unknown field"),
+                    "{variant}, {version}, {host}: {stderr}\n{document}"
                 );
-                judged += 1;
+                checked += 1;
             }
         }
     }
-    assert_eq!(judged, 2 * (3 * KINDS.len() - 1));
+    assert_eq!(checked, 2 * (3 * VARIANTS.len() - 1));
 }
 
 #[test]
-fn kubeadm_takes_what_a_team_adds() {
-    let Some(kubeadm) = kubeadm() else { return };
-    let folder = folder(&[]);
+fn kubeadm_accepts_extra_documents() {
+    let Some(kubeadm) = find_kubeadm() else { return };
+    let dir = create_work_dir(&[]);
     let added = [
         (
             "proxy",
@@ -167,43 +171,43 @@ fn kubeadm_takes_what_a_team_adds() {
         ),
     ];
     for (name, text) in added {
-        std::fs::write(folder.path().join(name), text).expect("it is written");
+        std::fs::write(dir.path().join(name), text).expect("the file is written");
     }
-    let words = ["render", "--host", "cp1", "--extra", "proxy", "--extra", "kubelet", "platform.yaml"];
-    std::fs::write(folder.path().join("kubeadm.yaml"), ours("kubeadm-init", &words, folder.path()))
-        .expect("it is written");
-    let words = ["init", "--dry-run", "--config", "kubeadm.yaml", "--ignore-preflight-errors=all"];
-    let done = theirs(&kubeadm, &words, folder.path());
-    let said = String::from_utf8_lossy(&done.stdout);
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    assert!(said.contains("mode: nftables") && said.contains("serializeImagePulls: false"), "{said}");
+    let args = ["render", "--host", "cp1", "--extra", "proxy", "--extra", "kubelet", "platform.yaml"];
+    std::fs::write(dir.path().join("kubeadm.yaml"), run_tool("kubeadm-init", &args, dir.path()))
+        .expect("the file is written");
+    let args = ["init", "--dry-run", "--config", "kubeadm.yaml", "--ignore-preflight-errors=all"];
+    let output = run_kubeadm(&kubeadm, &args, dir.path());
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(stdout.contains("mode: nftables") && stdout.contains("serializeImagePulls: false"), "{stdout}");
 }
 
 #[test]
-fn an_init_and_both_joins_run_dry() {
-    let Some(kubeadm) = kubeadm() else { return };
-    for (kind, changes) in
-        KINDS.iter().filter(|(kind, _)| ["as it is", "both families", "swap"].contains(kind))
+fn init_and_both_kinds_of_join_pass_a_dry_run() {
+    let Some(kubeadm) = find_kubeadm() else { return };
+    for (variant, changes) in
+        VARIANTS.iter().filter(|(variant, _)| ["as it is", "both families", "swap"].contains(variant))
     {
-        let folder = folder(changes);
-        let init = ours("kubeadm-init", &["render", "--host", "cp1", "platform.yaml"], folder.path());
-        std::fs::write(folder.path().join("kubeadm.yaml"), init).expect("it is written");
-        let words = ["--dry-run", "--config", "kubeadm.yaml", "--ignore-preflight-errors=all"];
-        let run = |verb: &str| {
-            let done = theirs(&kubeadm, &[&[verb], &words[..]].concat(), folder.path());
-            let said = String::from_utf8_lossy(&done.stderr).into_owned();
-            assert!(done.status.success(), "{kind}, {verb}: {said}");
-            String::from_utf8_lossy(&done.stdout).into_owned()
+        let dir = create_work_dir(changes);
+        let init = run_tool("kubeadm-init", &["render", "--host", "cp1", "platform.yaml"], dir.path());
+        std::fs::write(dir.path().join("kubeadm.yaml"), init).expect("the file is written");
+        let args = ["--dry-run", "--config", "kubeadm.yaml", "--ignore-preflight-errors=all"];
+        let run = |subcommand: &str| {
+            let output = run_kubeadm(&kubeadm, &[&[subcommand], &args[..]].concat(), dir.path());
+            let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+            assert!(output.status.success(), "{variant}, {subcommand}: {stderr}");
+            String::from_utf8_lossy(&output.stdout).into_owned()
         };
-        let said = run("init");
-        assert!(said.contains("kubeadm join 10.77.0.100:6443"), "{kind}: {said}");
-        let manifest = said.contains("--advertise-address=10.77.0.21");
-        assert!(manifest, "{kind}: the API server advertises another address");
-        // That the dry run succeeds is all it tells of a join.
+        let stdout = run("init");
+        assert!(stdout.contains("kubeadm join 10.77.0.100:6443"), "{variant}: {stdout}");
+        let has_address = stdout.contains("--advertise-address=10.77.0.21");
+        assert!(has_address, "{variant}: the API server advertises another address");
+        // For a join, only the exit status of the dry run can be checked.
         for host in ["w1", "cp2"] {
-            let words = ["render", "--host", host, "--credentials", "credentials.json", "platform.yaml"];
-            let join = whole(&ours("kubeadm-join", &words, folder.path()));
-            std::fs::write(folder.path().join("kubeadm.yaml"), join).expect("it is written");
+            let args = ["render", "--host", host, "--credentials", "credentials.json", "platform.yaml"];
+            let join = unredact(&run_tool("kubeadm-join", &args, dir.path()));
+            std::fs::write(dir.path().join("kubeadm.yaml"), join).expect("the file is written");
             run("join");
         }
     }

@@ -1,7 +1,7 @@
-//! What lb-render renders, judged by `haproxy -c` and `keepalived -t` themselves.
+//! Tests lb-render's output with `haproxy -c` and `keepalived -t` as oracles.
 //!
-//! keepalived wants the interface it is told of, so it runs in a network
-//! namespace of its own that has one.
+//! keepalived requires the configured interface to exist, so it runs in its own network namespace, which has
+//! one.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -10,57 +10,71 @@ use crate::common;
 
 const EXAMPLE: &str = include_str!("../fixtures/examples/platform.yaml");
 
-const CIDRS: (&str, &str) = ("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]");
-const FIRST: (&str, &str) = ("ip: 10.77.0.11}", "ip: 10.77.0.11, ip6: \"fd77::11\"}");
-const SECOND: (&str, &str) = ("ip: 10.77.0.12}", "ip: 10.77.0.12, ip6: \"fd77::12\"}");
+const DUAL_STACK_CIDRS: (&str, &str) =
+    ("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]");
+const LB1_IPV6: (&str, &str) = ("ip: 10.77.0.11}", "ip: 10.77.0.11, ip6: \"fd77::11\"}");
+const LB2_IPV6: (&str, &str) = ("ip: 10.77.0.12}", "ip: 10.77.0.12, ip6: \"fd77::12\"}");
 
 #[test]
 fn ipv4_is_accepted() {
-    accepted(&[]);
+    assert_accepted(&[]);
 }
 
 #[test]
 fn ipv6_is_accepted() {
-    accepted(&[CIDRS, FIRST, SECOND, ("vips: [10.77.0.100]", "vips: [\"fd77::100\"]")]);
+    assert_accepted(&[
+        DUAL_STACK_CIDRS,
+        LB1_IPV6,
+        LB2_IPV6,
+        ("vips: [10.77.0.100]", "vips: [\"fd77::100\"]"),
+    ]);
 }
 
 #[test]
 fn both_families_are_accepted() {
-    accepted(&[CIDRS, FIRST, SECOND, ("vips: [10.77.0.100]", "vips: [10.77.0.100, \"fd77::100\"]")]);
+    assert_accepted(&[
+        DUAL_STACK_CIDRS,
+        LB1_IPV6,
+        LB2_IPV6,
+        ("vips: [10.77.0.100]", "vips: [10.77.0.100, \"fd77::100\"]"),
+    ]);
 }
 
 #[test]
 fn three_balancers_are_accepted() {
-    accepted(&[("  - {name: cp1", "  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n  - {name: cp1")]);
+    assert_accepted(&[("  - {name: cp1", "  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n  - {name: cp1")]);
 }
 
 #[test]
 fn script_mode_is_accepted() {
-    accepted(&[("  interface: eth0", "  interface: eth0\n  check: {mode: script, interval_ms: 1000}")]);
+    assert_accepted(&[(
+        "  interface: eth0",
+        "  interface: eth0\n  check: {mode: script, interval_ms: 1000}",
+    )]);
 }
 
 #[test]
 fn short_adverts_and_preemption_are_accepted() {
-    accepted(&[("advert_ms: 100", "advert_ms: 30\n  preempt: true")]);
+    assert_accepted(&[("advert_ms: 100", "advert_ms: 30\n  preempt: true")]);
 }
 
 #[test]
-fn the_judges_can_refuse() {
-    if missing() {
+fn the_daemons_reject_an_invalid_configuration() {
+    if should_skip() {
         return;
     }
-    let folder = folder(&[]);
-    let broken = render(folder.path(), "lb1", "haproxy").replace("balance leastconn", "balance nonsense");
-    assert_ne!(judged(folder.path(), "haproxy", &broken).status.code(), Some(0));
+    let dir = create_work_dir(&[]);
+    let broken = render(dir.path(), "lb1", "haproxy").replace("balance leastconn", "balance nonsense");
+    assert_ne!(run_config_check(dir.path(), "haproxy", &broken).status.code(), Some(0));
     if !can_run_keepalived() {
         return;
     }
-    let broken = render(folder.path(), "lb1", "keepalived").replace("advert_int 0.1", "advert_int nonsense");
-    assert_ne!(judged(folder.path(), "keepalived", &broken).status.code(), Some(0));
+    let broken = render(dir.path(), "lb1", "keepalived").replace("advert_int 0.1", "advert_int nonsense");
+    assert_ne!(run_config_check(dir.path(), "keepalived", &broken).status.code(), Some(0));
 }
 
-/// keepalived refuses a track script below a directory that root does not own. In an ordinary
-/// user's namespace, that includes `/`.
+/// Whether keepalived's check can run, which needs root. keepalived rejects a track script below a directory
+/// that root does not own, and in an ordinary user's namespace that includes `/`.
 fn can_run_keepalived() -> bool {
     let is_root = test_support::is_root();
     if !is_root {
@@ -69,36 +83,41 @@ fn can_run_keepalived() -> bool {
     is_root
 }
 
-/// Asserts that both daemons accept what every balancer of a document gets.
-fn accepted(changes: &[(&str, &str)]) {
-    if missing() {
+/// Asserts that both daemons accept the configuration of every load balancer in the changed example.
+fn assert_accepted(changes: &[(&str, &str)]) {
+    if should_skip() {
         return;
     }
-    let folder = folder(changes);
+    let dir = create_work_dir(changes);
     let document =
-        std::fs::read_to_string(folder.path().join("platform.yaml")).expect("the document was written");
+        std::fs::read_to_string(dir.path().join("platform.yaml")).expect("the document was written");
     for node in ["lb1", "lb2", "lb3"].into_iter().filter(|node| document.contains(&format!("name: {node}"))) {
         for kind in ["haproxy", "keepalived"] {
             if kind == "keepalived" && !can_run_keepalived() {
                 continue;
             }
-            let judged = judged(folder.path(), kind, &render(folder.path(), node, kind));
-            let said = [judged.stdout, judged.stderr].concat();
-            assert_eq!(judged.status.code(), Some(0), "{kind} of {node}: {}", String::from_utf8_lossy(&said));
+            let output = run_config_check(dir.path(), kind, &render(dir.path(), node, kind));
+            let messages = [output.stdout, output.stderr].concat();
+            assert_eq!(
+                output.status.code(),
+                Some(0),
+                "{kind} of {node}: {}",
+                String::from_utf8_lossy(&messages)
+            );
         }
     }
 }
 
-/// The daemons are in sbin, or, without root, unpacked into a directory on the PATH.
+/// Returns a PATH for the daemons. They are in sbin or, without root, unpacked into a directory on the PATH.
 fn daemon_path() -> String {
     format!("/usr/sbin:/sbin:{}", std::env::var("PATH").expect("PATH is set"))
 }
 
-/// Whether a daemon is not installed.
-fn missing() -> bool {
-    let lacks =
+/// Whether a daemon, openssl or a user namespace is unavailable. Reports a skip if so.
+fn should_skip() -> bool {
+    let is_missing =
         |name: &str| !std::env::split_paths(&daemon_path()).any(|directory| directory.join(name).exists());
-    let missing: Vec<_> = ["haproxy", "keepalived"].into_iter().filter(|name| lacks(name)).collect();
+    let missing: Vec<_> = ["haproxy", "keepalived"].into_iter().filter(|name| is_missing(name)).collect();
     if !missing.is_empty() {
         test_support::skip(&format!("missing: {}", missing.join(", ")));
     }
@@ -112,22 +131,23 @@ fn missing() -> bool {
         )
 }
 
-/// A folder with the changed example, a CA and a stand-in for ha-vipcheck.
-fn folder(changes: &[(&str, &str)]) -> tempfile::TempDir {
+/// Creates a directory with the changed example, a CA and a stub for ha-vipcheck.
+fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
     use std::os::unix::fs::PermissionsExt;
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let at = |name: &str| folder.path().join(name);
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let path = |name: &str| dir.path().join(name);
     let document = changes.iter().fold(EXAMPLE.to_owned(), |text, (from, to)| {
         assert!(text.contains(from), "the example has no `{from}`");
         text.replace(from, to)
     });
-    let ca = format!("  vrid: 51\n  ca_file: {}", at("ca.crt").display());
-    std::fs::write(at("platform.yaml"), document.replace("  vrid: 51", &ca)).expect("a document is written");
-    std::fs::create_dir_all(at("run/haproxy")).expect("a folder is made");
-    std::fs::write(at("ha-vipcheck"), "#!/bin/sh\n").expect("a script is written");
-    std::fs::set_permissions(at("ha-vipcheck"), std::fs::Permissions::from_mode(0o755))
-        .expect("it is made executable");
-    let made = Command::new("openssl")
+    let ca = format!("  vrid: 51\n  ca_file: {}", path("ca.crt").display());
+    std::fs::write(path("platform.yaml"), document.replace("  vrid: 51", &ca))
+        .expect("a document is written");
+    std::fs::create_dir_all(path("run/haproxy")).expect("a folder is made");
+    std::fs::write(path("ha-vipcheck"), "#!/bin/sh\n").expect("a script is written");
+    std::fs::set_permissions(path("ha-vipcheck"), std::fs::Permissions::from_mode(0o755))
+        .expect("the script is made executable");
+    let output = Command::new("openssl")
         .args([
             "req",
             "-x509",
@@ -140,30 +160,30 @@ fn folder(changes: &[(&str, &str)]) -> tempfile::TempDir {
             "2",
         ])
         .args(["-subj", "/CN=ca", "-keyout", "/dev/null", "-out"])
-        .arg(at("ca.crt"))
+        .arg(path("ca.crt"))
         .output()
         .expect("openssl is installed");
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-    folder
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    dir
 }
 
-/// What lb-render prints.
-fn render(folder: &Path, node: &str, kind: &str) -> String {
+/// Returns the configuration that lb-render prints for one node and daemon.
+fn render(dir: &Path, node: &str, kind: &str) -> String {
     let rendered = Command::new(common::binary("lb-render"))
         .args(["--node", node, "--file", kind, "--tools-dir"])
-        .arg(folder)
+        .arg(dir)
         .arg("--run-dir")
-        .arg(folder.join("run"))
-        .arg(folder.join("platform.yaml"))
+        .arg(dir.join("run"))
+        .arg(dir.join("platform.yaml"))
         .output()
         .expect("lb-render starts");
     assert!(rendered.status.success(), "{}", String::from_utf8_lossy(&rendered.stderr));
     String::from_utf8(rendered.stdout).expect("a configuration is text")
 }
 
-/// What the daemon itself says about its configuration.
-fn judged(folder: &Path, kind: &str, text: &str) -> Output {
-    let file = folder.join(format!("{kind}.conf"));
+/// Runs the daemon's own configuration check on the text.
+fn run_config_check(dir: &Path, kind: &str, text: &str) -> Output {
+    let file = dir.join(format!("{kind}.conf"));
     std::fs::write(&file, text).expect("a file is written");
     let script = match kind {
         "haproxy" => "exec haproxy -c -f \"$1\"",

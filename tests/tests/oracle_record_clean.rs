@@ -1,5 +1,5 @@
-//! record-clean against a second opinion: the same rules written in Python,
-//! with its json, decimal, datetime, re and hmac, over the same rows.
+//! Differential test of record-clean: the same rules, written in Python with json, decimal, datetime, re and
+//! hmac, must give the same results for the same rows.
 
 use std::cell::Cell;
 use std::io::Write;
@@ -38,11 +38,11 @@ const RULES: [&str; 22] = [
     "dedupe: {key: [country, meta.n], within: 2h, time: at}",
 ];
 
-const KEY: &str = "sixteen bytes and a few more";
+const HMAC_KEY: &str = "sixteen bytes and a few more";
 
-/// Reads rows, what came out and what was put aside; says what it would have
-/// done otherwise.
-const JUDGE: &str = r"
+/// The Python reference implementation. It reads the input, output and rejected rows, and exits with the
+/// first difference from its own results.
+const REFERENCE_SCRIPT: &str = r"
 import sys, json, re, hmac, hashlib
 from collections import deque
 from datetime import datetime, timezone, timedelta
@@ -58,7 +58,7 @@ def once(pairs):
     return dict(pairs)
 def no(word): raise ValueError(word)
 def read(text):
-    # How a value was written has to be known of numbers alone.
+    # Only numbers need to keep their original text.
     return json.loads(text, object_pairs_hook=once, parse_int=Number, parse_float=Number, parse_constant=no)
 def plain(value): return value.text if isinstance(value, Number) else json.dumps(value) if not isinstance(value, str) else value
 def number(value):
@@ -173,7 +173,7 @@ if len(wanted) != len(got): sys.exit(f'wanted {len(wanted)} rows, got {len(got)}
 if rejected != [a['line'] for a in aside]: sys.exit(f'wanted {rejected} aside, got {aside}')
 ";
 
-/// A row: each field with one of these values, or none.
+/// Generates a row in which each field has one of the listed values, or is absent.
 fn row() -> impl Strategy<Value = String> {
     const FIELDS: [(&str, &[&str]); 13] = [
         (
@@ -254,7 +254,7 @@ fn row() -> impl Strategy<Value = String> {
             .prop_map(str::to_owned),
     ];
     let field = |(name, values): (&'static str, &'static [&'static str])| {
-        // The first values are good ones: most rows should get far.
+        // Prefer the first values, which are valid, so that most rows reach the later rules.
         let value = prop_oneof![12 => 0..values.len().min(3), 1 => 0..values.len()];
         let value = value.prop_map(move |n| Some(format!("\"{name}\":{}", values[n])));
         prop_oneof![2 => value, 1 => Just(None)]
@@ -285,48 +285,51 @@ fn line() -> impl Strategy<Value = String> {
 }
 
 #[test]
-fn python_comes_to_the_same_rows_and_the_same_rejects() {
-    if !Command::new("python3").arg("-V").output().is_ok_and(|done| done.status.success()) {
+fn output_and_rejects_match_the_python_reference() {
+    if !Command::new("python3").arg("-V").output().is_ok_and(|output| output.status.success()) {
         return test_support::skip("python3 is missing");
     }
     let lines = proptest::collection::vec(line(), 0..300);
     let mut runner = TestRunner::new(Config { cases: 30, failure_persistence: None, ..Config::default() });
-    let out = Cell::new(0);
+    let output_rows = Cell::new(0);
     let outcome = runner.run(&lines, |lines| {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let at = |name: &str| folder.path().join(name);
-        std::fs::write(at("rows"), lines.join("\n")).expect("it is written");
-        std::fs::write(at("key"), format!("{KEY}\n")).expect("it is written");
-        let cleaned = clean(&at("rows"), &at("key"), &at("bad"));
-        out.set(out.get() + String::from_utf8_lossy(&cleaned).lines().count());
-        std::fs::write(at("out"), &cleaned).expect("it is written");
-        let judge = JUDGE.replacen("class Reject", &format!("KEY = '{KEY}'\nclass Reject"), 1);
-        let judged =
-            Command::new("python3").args(["-c", &judge]).args([at("rows"), at("out"), at("bad")]).output();
-        let judged = judged.expect("python starts");
-        prop_assert!(judged.status.success(), "{}", String::from_utf8_lossy(&judged.stderr));
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        let path = |name: &str| dir.path().join(name);
+        std::fs::write(path("rows"), lines.join("\n")).expect("the file is written");
+        std::fs::write(path("key"), format!("{HMAC_KEY}\n")).expect("the file is written");
+        let cleaned = clean(&path("rows"), &path("key"), &path("bad"));
+        output_rows.set(output_rows.get() + String::from_utf8_lossy(&cleaned).lines().count());
+        std::fs::write(path("out"), &cleaned).expect("the file is written");
+        let script =
+            REFERENCE_SCRIPT.replacen("class Reject", &format!("KEY = '{HMAC_KEY}'\nclass Reject"), 1);
+        let comparison = Command::new("python3")
+            .args(["-c", &script])
+            .args([path("rows"), path("out"), path("bad")])
+            .output();
+        let comparison = comparison.expect("python starts");
+        prop_assert!(comparison.status.success(), "{}", String::from_utf8_lossy(&comparison.stderr));
         Ok(())
     });
     outcome.unwrap_or_else(|error| panic!("{error}"));
-    // The judge is of use only if enough gets past it.
-    assert!(out.get() > 500, "{} rows came out", out.get());
+    // The comparison is meaningful only if enough rows pass all rules.
+    assert!(output_rows.get() > 500, "{} rows came out", output_rows.get());
 }
 
-fn clean(rows: &Path, key: &Path, bad: &Path) -> Vec<u8> {
+fn clean(rows: &Path, key: &Path, rejects: &Path) -> Vec<u8> {
     let mut command = Command::new(common::binary("record-clean"));
     command.args(RULES.iter().flat_map(|rule| ["--rule", rule])).args(["--now", NOW]);
-    let child = command.arg("--key-file").arg(key).arg("--reject").arg(bad);
+    let child = command.arg("--key-file").arg(key).arg("--reject").arg(rejects);
     let mut child = child
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .expect("a built command starts");
-    let rows = std::fs::read(rows).expect("it is there");
-    let mut stdin = child.stdin.take().expect("it is piped");
+    let rows = std::fs::read(rows).expect("the file exists");
+    let mut stdin = child.stdin.take().expect("stdin is piped");
     let writer = std::thread::spawn(move || stdin.write_all(&rows));
-    let done = child.wait_with_output().expect("it ends");
+    let output = child.wait_with_output().expect("record-clean exits");
     writer.join().expect("no panic").expect("all is read");
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    done.stdout
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
 }

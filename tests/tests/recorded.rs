@@ -1,46 +1,45 @@
-//! Every command's recorded runs: `tools/*/*/tests/cmd/*.toml`.
+//! Runs every command's recorded runs: the trycmd cases in `tools/*/*/tests/cmd/*.toml`.
 //!
-//! A recorded run is arguments and input, output, messages and status. The
-//! runs are the commands' specification. `TRYCMD=overwrite` rewrites
-//! them: read the diff as you would read code.
+//! A recorded run holds arguments, input, output, messages and exit status. The runs are the commands'
+//! specification. `TRYCMD=overwrite` rewrites them; review that diff as you would review code.
 
 use std::path::{Path, PathBuf};
 
-use crate::common::{self, answers};
+use crate::common::{self, aws_stub};
 
-/// What a recorded run needs besides the commands and a base system.
-enum Need {
+/// A requirement of a recorded run beyond the commands and a base system.
+enum Requirement {
     Root,
     Program(&'static str),
 }
 
-/// Command, recorded run and its need. A run whose need is not met is reported as skipped.
-const NEEDS: &[(&str, &str, Need)] = &[
-    ("chart-push", "unavailable-connection-refused", Need::Program("git")),
+/// Command, recorded run and requirement. A run whose requirement is not met is reported as skipped.
+const REQUIREMENTS: &[(&str, &str, Requirement)] = &[
+    ("chart-push", "unavailable-connection-refused", Requirement::Program("git")),
     // The journals of the `undo` runs record root as the files' owner.
-    ("hosts-render", "undo", Need::Root),
-    ("lb-apply", "validate-without-ca", Need::Program("haproxy")),
-    ("os-harden", "apply", Need::Root),
-    ("repo-setup", "undo", Need::Root),
-    ("retry", "stops-a-command-that-left-its-group", Need::Program("perl")),
-    ("runtime-config", "undo", Need::Root),
-    ("ssh-fan", "refused", Need::Program("ssh")),
-    ("ssh-fan", "resumed", Need::Program("ssh")),
-    ("ssh-fan", "retried", Need::Program("ssh")),
-    ("ssh-fan", "too-many-failed", Need::Program("ssh")),
+    ("hosts-render", "undo", Requirement::Root),
+    ("lb-apply", "validate-without-ca", Requirement::Program("haproxy")),
+    ("os-harden", "apply", Requirement::Root),
+    ("repo-setup", "undo", Requirement::Root),
+    ("retry", "stops-a-command-that-left-its-group", Requirement::Program("perl")),
+    ("runtime-config", "undo", Requirement::Root),
+    ("ssh-fan", "refused", Requirement::Program("ssh")),
+    ("ssh-fan", "resumed", Requirement::Program("ssh")),
+    ("ssh-fan", "retried", Requirement::Program("ssh")),
+    ("ssh-fan", "too-many-failed", Requirement::Program("ssh")),
 ];
 
 #[test]
-fn recorded_runs_hold() {
+fn recorded_runs_match() {
     let root = common::root();
     let cases = trycmd::TestCases::new();
     for tool in common::tools() {
         cases.register_bin(tool.name.clone(), trycmd::schema::Bin::Path(common::binary(&tool.name)));
         cases.case(tool.path.join("tests/cmd/*.toml"));
-        for (name, run, need) in NEEDS.iter().filter(|(name, ..)| *name == tool.name) {
-            let reason = match need {
-                Need::Root if !test_support::is_root() => "needs root".to_owned(),
-                Need::Program(program) if !test_support::is_installed(program) => {
+        for (name, run, requirement) in REQUIREMENTS.iter().filter(|(name, ..)| *name == tool.name) {
+            let reason = match requirement {
+                Requirement::Root if !test_support::is_root() => "needs root".to_owned(),
+                Requirement::Program(program) if !test_support::is_installed(program) => {
                     format!("not installed: {program}")
                 }
                 _ => continue,
@@ -51,49 +50,50 @@ fn recorded_runs_hold() {
     }
     let fixtures = root.join("tests/fixtures");
     cases.env("TZ", "UTC").env("FIXTURES", fixtures.display().to_string());
-    cases.env("AWS_ENDPOINT_URL", answers::serve(&fixtures.join("answers.ndjson")));
+    cases.env("AWS_ENDPOINT_URL", aws_stub::serve(&fixtures.join("answers.ndjson")));
     cases.run();
 }
 
-/// Commands whose answers are told by the story of a whole flow, not by one of their own.
-const TOLD_BY_A_FLOW: &[(&str, &str)] = &[
+/// Commands that are covered by the end-to-end test of a whole workflow, instead of one named after them.
+const COVERED_BY_WORKFLOW_TEST: &[(&str, &str)] = &[
     ("es-query", "logging/efk-ship.sh"),
     ("img-scan", "images/image-pipeline.sh"),
     ("zbx-send", "monitoring/zabbix.sh"),
     ("zbx-sync", "monitoring/zabbix.sh"),
 ];
 
-/// A command that answers only with a server has a story of its own in place of recorded answers.
+/// A command that needs a server for statuses 0 and 1 may have an end-to-end test instead of those runs.
 #[test]
-fn every_command_has_a_yes_a_no_and_an_invalid() {
+fn every_command_has_runs_with_status_0_1_and_2() {
     let mut missing = Vec::new();
     for tool in common::tools() {
-        let statuses = statuses(&tool.path);
-        for wanted in [0, 1, 2] {
-            if !statuses.contains(&wanted) && (wanted == 2 || !has_story(&tool)) {
-                missing.push(format!("{}: no recorded run with status {wanted}", tool.name));
+        let statuses = recorded_statuses(&tool.path);
+        for status in [0, 1, 2] {
+            if !statuses.contains(&status) && (status == 2 || !has_e2e_test(&tool)) {
+                missing.push(format!("{}: no recorded run with status {status}", tool.name));
             }
         }
     }
     assert!(missing.is_empty(), "\n{}", missing.join("\n"));
 }
 
-/// Whether a story of its area is called after it, or after it and what happens.
-fn has_story(tool: &common::Tool) -> bool {
-    let stories = common::root().join("tests/e2e");
-    let flow = TOLD_BY_A_FLOW.iter().find(|(name, _)| *name == tool.name);
-    if let Some((_, story)) = flow {
-        return stories.join(story).exists();
+/// Whether the command has an end-to-end test: a script in its area whose name starts with the command's, or
+/// a workflow test.
+fn has_e2e_test(tool: &common::Tool) -> bool {
+    let e2e_dir = common::root().join("tests/e2e");
+    let workflow = COVERED_BY_WORKFLOW_TEST.iter().find(|(name, _)| *name == tool.name);
+    if let Some((_, script)) = workflow {
+        return e2e_dir.join(script).exists();
     }
     let area = tool.path.parent().and_then(Path::file_name).unwrap_or_default();
-    let names = std::fs::read_dir(stories.join(area)).into_iter().flatten().flatten();
+    let names = std::fs::read_dir(e2e_dir.join(area)).into_iter().flatten().flatten();
     names
-        .filter_map(|story| story.file_name().into_string().ok())
-        .any(|story| story.strip_prefix(&tool.name).is_some_and(|rest| rest.starts_with(['-', '.'])))
+        .filter_map(|script| script.file_name().into_string().ok())
+        .any(|script| script.strip_prefix(&tool.name).is_some_and(|rest| rest.starts_with(['-', '.'])))
 }
 
-/// The statuses of a tool's recorded runs.
-fn statuses(tool: &Path) -> Vec<i32> {
+/// Returns the exit statuses of a command's recorded runs.
+fn recorded_statuses(tool: &Path) -> Vec<i32> {
     let cases = std::fs::read_dir(tool.join("tests/cmd")).into_iter().flatten().flatten();
     let tomls =
         cases.map(|case| case.path()).filter(|path: &PathBuf| path.extension().is_some_and(|e| e == "toml"));

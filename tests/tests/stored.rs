@@ -1,4 +1,5 @@
-//! What earlier releases have stored is taken up: `tests/fixtures/stored`.
+//! Compatibility tests: the commands resume from the state that earlier releases stored, in
+//! `tests/fixtures/stored`.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,13 +8,13 @@ use std::{env, fs};
 use crate::common;
 
 #[test]
-fn every_sample_goes_on() {
+fn commands_resume_from_every_stored_sample() {
     let samples = common::root().join("tests/fixtures/stored");
     if !test_support::has_programs(&["jq", "python3"]) {
         return;
     }
     let tools = common::all_tools();
-    let mut went = 0;
+    let mut passed = 0;
     for sample in fs::read_dir(&samples).expect("there are samples").flatten() {
         let name = sample.file_name().to_string_lossy().into_owned();
         if !sample.path().is_dir() {
@@ -26,29 +27,29 @@ fn every_sample_goes_on() {
         common::build(
             tools.iter().map(|tool| tool.name.as_str()).filter(|name| common::mentions(&script, name)),
         );
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        copy(&sample.path(), &folder.path().join(&name));
-        std::os::unix::fs::symlink(samples.join("kit.sh"), folder.path().join("kit.sh")).expect("a link");
+        let dir = tempfile::tempdir().expect("a temporary folder");
+        copy(&sample.path(), &dir.path().join(&name));
+        std::os::unix::fs::symlink(samples.join("kit.sh"), dir.path().join("kit.sh")).expect("a link");
         let path = env::join_paths(
             [common::bin_dir()].into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap_or_default())),
         );
         let run = Command::new("bash")
             .arg("goes-on")
-            .current_dir(folder.path().join(&name))
+            .current_dir(dir.path().join(&name))
             .env("PATH", path.expect("a path"))
             .output()
             .expect("bash runs");
-        let said = String::from_utf8_lossy(&run.stderr);
+        let stderr = String::from_utf8_lossy(&run.stderr);
         match run.status.code() {
-            Some(0) => went += 1,
-            Some(77) => test_support::skip(&format!("{name}: {said}")),
-            _ => panic!("{name}: {said}"),
+            Some(0) => passed += 1,
+            Some(77) => test_support::skip(&format!("{name}: {stderr}")),
+            _ => panic!("{name}: {stderr}"),
         }
     }
-    assert!(went > 0, "no sample went on");
+    assert!(passed > 0, "no sample ran");
 }
 
-/// Files, folders and links, as they are.
+/// Copies files, directories and symlinks with their attributes.
 fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(copied.is_ok_and(|status| status.success()), "{} cannot be copied", from.display());

@@ -1,6 +1,6 @@
-//! Where the project and its built commands are.
+//! Locates the project and its commands, and builds the commands for the tests.
 
-pub(crate) mod answers;
+pub(crate) mod aws_stub;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,30 +10,32 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 /// Commands outside the workspace's default members, each built with its own features.
-pub(crate) const BUILT_APART: &[&str] = &["lake-query"];
+pub(crate) const BUILT_SEPARATELY: &[&str] = &["lake-query"];
 
 /// One command of the project.
 #[derive(Debug)]
 pub(crate) struct Tool {
-    /// Its name, as typed.
+    /// The name of the executable.
     pub(crate) name: String,
-    /// Its crate's folder.
+    /// The directory of the command's crate.
     pub(crate) path: PathBuf,
 }
 
-/// The project's root folder: where cargo runs this test, which need not be
-/// where it was compiled, since checkouts may share a target folder.
+/// Returns the project's root directory, from the environment at run time. The compile-time path may be that
+/// of another checkout that shares the target directory.
 pub(crate) fn root() -> PathBuf {
     let tests = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
     Path::new(&tests).join("..").canonicalize().expect("the project's root exists")
 }
 
-/// All commands, by name, built; or those that `BAREPLANE_ONLY` names. Without those of `BAREPLANE_SKIP`.
+/// Builds and returns the selected commands, sorted by name: all, or those in `BAREPLANE_ONLY`, without those
+/// in `BAREPLANE_SKIP`.
 pub(crate) fn tools() -> Vec<Tool> {
     let only = std::env::var("BAREPLANE_ONLY").ok();
-    let wanted = |name: &str| only.as_ref().is_none_or(|only| only.split_whitespace().any(|one| one == name));
+    let is_selected =
+        |name: &str| only.as_ref().is_none_or(|only| only.split_whitespace().any(|listed| listed == name));
     let mut tools = all_tools();
-    tools.retain(|tool| wanted(&tool.name));
+    tools.retain(|tool| is_selected(&tool.name));
     assert!(!tools.is_empty(), "no tools found");
     build(tools.iter().map(|tool| tool.name.as_str()));
     tools
@@ -54,7 +56,7 @@ pub(crate) fn mentions(text: &str, name: &str) -> bool {
     text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').any(|word| word == name)
 }
 
-/// All commands but those of `BAREPLANE_SKIP`, by name.
+/// Returns all commands except those in `BAREPLANE_SKIP`, sorted by name, without building them.
 pub(crate) fn all_tools() -> Vec<Tool> {
     let areas = std::fs::read_dir(root().join("tools")).expect("the folder of tools exists");
     let mut tools: Vec<_> = areas
@@ -77,13 +79,13 @@ pub(crate) fn build<'a>(names: impl Iterator<Item = &'a str>) {
     }
     let mut built = BUILT.lock().expect("no build panicked");
     let missing: Vec<_> = names.filter(|name| !built.contains(*name)).collect();
-    let (apart, default): (Vec<&str>, Vec<&str>) =
-        missing.iter().partition(|name| BUILT_APART.contains(name));
+    let (separate, default): (Vec<&str>, Vec<&str>) =
+        missing.iter().partition(|name| BUILT_SEPARATELY.contains(name));
     if !default.is_empty() {
         // `--bin` keeps the default members selected, and so their features; `--package` would not.
         cargo_build(default.into_iter().flat_map(|name| ["--bin", name]));
     }
-    for name in apart {
+    for name in separate {
         cargo_build(["--package", name]);
     }
     built.extend(missing.into_iter().map(ToOwned::to_owned));
@@ -91,7 +93,8 @@ pub(crate) fn build<'a>(names: impl Iterator<Item = &'a str>) {
 
 fn cargo_build<'a>(selection: impl IntoIterator<Item = &'a str>) {
     let mut cargo = Command::new(std::env::var_os("CARGO").expect("cargo runs the tests"));
-    // What cargo says of this test's package, build scripts would take for a change of their own.
+    // Inherited variables of this test's package would look like a change to build scripts, and cause
+    // rebuilds.
     for (name, _) in std::env::vars()
         .filter(|(name, _)| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
     {
@@ -108,7 +111,8 @@ fn prebuilt_dir() -> Option<PathBuf> {
     std::env::var_os("BAREPLANE_BIN").filter(|path| !path.is_empty()).map(|path| root().join(path))
 }
 
-/// The folder of built commands: `BAREPLANE_BIN`, or where this test's own binary was built.
+/// Returns the directory of the built commands: `BAREPLANE_BIN`, or the profile directory of this test's
+/// binary.
 pub(crate) fn bin_dir() -> PathBuf {
     if let Some(directory) = prebuilt_dir() {
         return directory;
@@ -118,7 +122,7 @@ pub(crate) fn bin_dir() -> PathBuf {
     test.ancestors().nth(2).expect("tests are built below target").to_owned()
 }
 
-/// A built command.
+/// Builds a command if necessary, and returns the path of its executable.
 pub(crate) fn binary(name: &str) -> PathBuf {
     build([name].into_iter());
     bin_dir().join(name)

@@ -1,7 +1,7 @@
-//! A service of Amazon's that answers what it was once asked: `tests/fixtures/answers.ndjson`.
+//! A stub AWS endpoint that replays the recorded responses in `tests/fixtures/answers.ndjson`.
 //!
-//! A line is a question and its answer, as moto and the stand-in beside it gave them (tests/servers/amazon.sh);
-//! whatever else is asked is refused. The stories ask moto itself.
+//! Each line holds a request and its response, recorded from moto and the stub next to it
+//! (tests/servers/amazon.sh). Any other request is rejected. The end-to-end tests use moto itself.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -9,23 +9,23 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-/// Begins to answer, and tells where.
+/// Starts the stub on a loopback port, and returns its URL.
 pub(crate) fn serve(file: &Path) -> String {
-    let text = std::fs::read_to_string(file).expect("the answers are readable");
-    let known: Vec<Value> =
+    let text = std::fs::read_to_string(file).expect("the recordings are readable");
+    let recordings: Vec<Value> =
         text.lines().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect();
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
-    let url = format!("http://{}", listener.local_addr().expect("it has an address"));
+    let url = format!("http://{}", listener.local_addr().expect("the listener has an address"));
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            // A command that ends early is no fault of this one.
-            let _ = answer(stream, &known);
+            // A command may exit before it reads the response, so I/O errors are ignored.
+            let _ = handle_request(stream, &recordings);
         }
     });
     url
 }
 
-fn answer(stream: TcpStream, known: &[Value]) -> std::io::Result<()> {
+fn handle_request(stream: TcpStream, recordings: &[Value]) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream);
     let (mut target, mut length) = (String::new(), 0);
     loop {
@@ -44,13 +44,13 @@ fn answer(stream: TcpStream, known: &[Value]) -> std::io::Result<()> {
     let mut body = vec![0; length];
     reader.read_exact(&mut body)?;
     let input: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let found = known.iter().find(|one| one["target"] == *target && one["input"] == input);
-    let refused = json!({"status": 400, "answer": {"__type": "ValidationException", "message": format!("nobody asked so before: {target} {input}")}});
-    let found = found.unwrap_or(&refused);
-    let text = found["answer"].to_string();
+    let recording = recordings.iter().find(|entry| entry["target"] == *target && entry["input"] == input);
+    let rejection = json!({"status": 400, "answer": {"__type": "ValidationException", "message": format!("no recorded response for: {target} {input}")}});
+    let recording = recording.unwrap_or(&rejection);
+    let text = recording["answer"].to_string();
     let head = format!(
         "HTTP/1.1 {} -\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
-        found["status"],
+        recording["status"],
         text.len()
     );
     reader.get_mut().write_all((head + &text).as_bytes())
