@@ -1,5 +1,5 @@
 //! Compiles every fuzz target as a module, so the workspace build type-checks them without
-//! libFuzzer or a nightly compiler. `cargo xtask floors` checks that the list is complete.
+//! libFuzzer or a nightly compiler. `cargo xtask lint` checks that the list is complete.
 
 // Nothing calls the targets, and their `#![no_main]` has no effect in a module.
 #![allow(dead_code, unused_attributes)]
@@ -70,7 +70,7 @@ targets! {
     zabbix
 }
 
-// Defined last, so that the targets have to name it by its path, as they do under cargo-fuzz.
+// Defined last, so that the targets must refer to it by path, as they do under cargo-fuzz.
 /// Stands in for the macro of libfuzzer-sys: the body becomes a function that is never called.
 #[macro_export]
 macro_rules! fuzz_target {

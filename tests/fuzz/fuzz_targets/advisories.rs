@@ -1,4 +1,4 @@
-//! Any bytes are an entry of a feed or none; what is one can be in the database.
+//! Fuzzes the advisory feed parsers, and the database builder with the items that they return.
 #![no_main]
 
 use advisories::Builder;

@@ -1,4 +1,5 @@
-//! Any text is a list and a file of stanzas; a source that is switched off is off, the others stay.
+//! Fuzzes apt source lists and deb822 files: parsing keeps the text, and disabling one source leaves the
+//! others enabled.
 #![no_main]
 
 use conf::apt::{Format, SourcesFile};
@@ -8,8 +9,8 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         assert!(text[range.clone()].lines().all(|line| !line.trim().is_empty()));
         conf::apt_preferences::field(&text[range], "Pin");
     }
-    for form in [Format::List, Format::Deb822] {
-        let mut sources = SourcesFile::new(form, text);
+    for format in [Format::List, Format::Deb822] {
+        let mut sources = SourcesFile::new(format, text);
         assert_eq!(sources.as_str(), text);
         let enabled =
             |sources: &SourcesFile| sources.sources().into_iter().filter(|source| source.enabled).count();

@@ -1,4 +1,4 @@
-//! Any bytes are a bolt database or are refused, without a panic.
+//! Fuzzes the bolt database checker: any bytes are accepted or rejected without a panic.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,4 +1,4 @@
-//! Any answer has outcomes or is none; any row comes back from a request as it was.
+//! Fuzzes the Elasticsearch bulk response parser, and checks that a row can be read back from a bulk request.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {

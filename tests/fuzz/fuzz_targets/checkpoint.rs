@@ -1,4 +1,5 @@
-//! Any bytes are a saved engine, memory or part that can go on, or are refused; a seal comes off as it was put on.
+//! Fuzzes checkpoint restoring: any bytes are rejected or give a usable engine, deduplication set or join.
+//! Sealing round-trips.
 #![no_main]
 
 use event_windows::{
@@ -8,9 +9,9 @@ use event_windows::{
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = event_windows::open_checkpoint(bytes);
     assert_eq!(event_windows::open_checkpoint(&event_windows::seal_checkpoint(bytes)), Ok(bytes));
-    if let Ok(mut seen) = Deduplicator::restore(5, bytes) {
-        seen.insert(b"k", 7);
-        assert!(Deduplicator::restore(5, &seen.save()).is_ok());
+    if let Ok(mut dedupe) = Deduplicator::restore(5, bytes) {
+        dedupe.insert(b"k", 7);
+        assert!(Deduplicator::restore(5, &dedupe.save()).is_ok());
     }
     if let Ok(mut join) = IntervalJoin::restore(5, bytes) {
         join.push(Side::Left, 7, b"k", b"row", &mut |_, _, _| {});
@@ -27,26 +28,26 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
             Aggregate::Quantile(500),
         ];
         let plan = Plan { windows, watermark_delay_us: 3, lateness_us: 2, emit, aggregates };
-        // The plan's fingerprint stands first; without it nothing would be looked at.
+        // A checkpoint starts with the plan's fingerprint; without it, every input would be rejected at once.
         let empty = Engine::new(plan.clone()).unwrap().save();
-        let head = 8 + usize::try_from(u64::from_le_bytes(*empty.first_chunk().unwrap())).unwrap();
-        let saved = [&empty[..head], bytes].concat();
+        let header_len = 8 + usize::try_from(u64::from_le_bytes(*empty.first_chunk().unwrap())).unwrap();
+        let saved = [&empty[..header_len], bytes].concat();
         let mut absorbing = Engine::new(plan.clone()).unwrap();
         if absorbing.merge_partial(bytes, &mut |row| drop(row.values())).is_ok() {
-            let again = |row: &event_windows::Row| {
+            let assert_mergeable = |row: &event_windows::Row| {
                 assert!(event_windows::merge_partials(&plan, &[row.to_partial()], &mut |_| {}).is_ok())
             };
-            absorbing.finish(&mut { again });
+            absorbing.finish(&mut { assert_mergeable });
         }
         let Ok(mut engine) = Engine::restore(plan.clone(), &saved) else { continue };
-        let one: Decimal = "1.5".parse().unwrap();
+        let number: Decimal = "1.5".parse().unwrap();
         let values = [
             Input::Present,
-            Input::Number(one),
-            Input::Number(one),
+            Input::Number(number),
+            Input::Number(number),
             Input::Json("1"),
             Input::Json("1"),
-            Input::Number(one),
+            Input::Number(number),
         ];
         engine.push(0, 7, b"k", &values, &mut |row| drop(row.values()));
         let mut engine = Engine::restore(plan, &engine.save()).expect("what was saved is restored");

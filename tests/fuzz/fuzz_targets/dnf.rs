@@ -1,4 +1,4 @@
-//! Any text is a file of repositories; a key that is set has its value.
+//! Fuzzes dnf repository files: parsing keeps the text, and a key that is set reads back with its value.
 #![no_main]
 
 use conf::dnf::RepoFile;
@@ -7,9 +7,9 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     let mut repos = RepoFile::new(text);
     assert_eq!(repos.as_str(), text);
     let count = repos.repos().len();
-    for at in 0..count.min(4) {
-        repos.set(at, "baseurl", "https://example.org/");
-        repos.set(at, "enabled", "0");
+    for index in 0..count.min(4) {
+        repos.set(index, "baseurl", "https://example.org/");
+        repos.set(index, "enabled", "0");
     }
     let after = repos.repos();
     assert_eq!(after.len(), count);

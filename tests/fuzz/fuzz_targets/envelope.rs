@@ -1,4 +1,5 @@
-//! Any value comes back from its line, and no line makes the readers stumble.
+//! Fuzzes the message envelope: the readers never panic, and any key, value and header round-trip through one
+//! line.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
@@ -8,8 +9,8 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let mut line = Vec::new();
     message::Writer::default().write(&parts, [(name.as_slice(), Some(data))], &mut line);
     assert!(!line.contains(&b'\n'));
-    let read = message::read(&line).unwrap();
-    assert_eq!(read.key.as_deref(), Some(data));
-    assert_eq!(read.value.as_deref(), Some(data));
-    assert_eq!(read.headers, [(name.into(), Some(data.into()))]);
+    let parsed = message::read(&line).unwrap();
+    assert_eq!(parsed.key.as_deref(), Some(data));
+    assert_eq!(parsed.value.as_deref(), Some(data));
+    assert_eq!(parsed.headers, [(name.into(), Some(data.into()))]);
 });

@@ -1,5 +1,5 @@
-//! Any bytes are a message of the forward protocol or none, in whatever pieces they come, and its events are
-//! rows; any row is the same event at the other end.
+//! Fuzzes the Fluentd forward protocol: framing does not depend on how the bytes are split, decoded events
+//! are valid rows, and a row encodes to one event.
 #![no_main]
 
 use fluent::{Chunk, EventParser, EventTime, Framer, Message, Mode, NdjsonRows, Response};
@@ -8,13 +8,13 @@ const LIMIT_BYTES: usize = 1 << 20;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = Response::parse(bytes);
-    let whole = Framer::new(LIMIT_BYTES).message_len(bytes);
-    let mut pieces = Framer::new(LIMIT_BYTES);
-    let in_pieces =
-        (0..=bytes.len()).map(|upto| pieces.message_len(&bytes[..upto])).find(|found| *found != Ok(None));
-    // What it is instead may be clear a byte later.
-    assert_eq!(in_pieces.unwrap_or(Ok(None)).ok(), whole.clone().ok());
-    if let Ok(Some(length)) = whole {
+    let at_once = Framer::new(LIMIT_BYTES).message_len(bytes);
+    let mut scanner = Framer::new(LIMIT_BYTES);
+    let incremental =
+        (0..=bytes.len()).map(|end| scanner.message_len(&bytes[..end])).find(|result| *result != Ok(None));
+    // The kind of error may differ, since one more byte can change it.
+    assert_eq!(incremental.unwrap_or(Ok(None)).ok(), at_once.clone().ok());
+    if let Ok(Some(length)) = at_once {
         assert!(length <= bytes.len());
     }
     if let Ok(Message::Events(events)) = Message::parse(bytes, LIMIT_BYTES) {
@@ -34,7 +34,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         assert_eq!(Framer::new(usize::MAX).message_len(&sent), Ok(Some(sent.len())));
         let Ok(Message::Events(events)) = Message::parse(&sent, LIMIT_BYTES) else { panic!() };
         let mut rows = NdjsonRows::new(EventTime::default());
-        // What is deeper than a record may be is refused.
+        // An event that exceeds the nesting limit is rejected.
         assert!(matches!(events.append_to(&mut rows), Ok(1) | Err(fluent::Error::TooDeep)));
     }
 });

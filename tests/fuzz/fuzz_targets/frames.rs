@@ -1,4 +1,5 @@
-//! Any frame is judged without a panic; what claims an address names one station.
+//! Fuzzes the ARP and NDP frame parser: it never panics, and an address claim has a unicast MAC and a
+//! specified address.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|frame: &[u8]| {

@@ -1,4 +1,4 @@
-//! Any bytes are an event of GitLab or none.
+//! Fuzzes the GitLab webhook parser.
 #![no_main]
 
 use gitlab_hook::{BuildAction, Webhook};
@@ -7,7 +7,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(hook) = Webhook::parse(bytes)
         && hook.action == BuildAction::Build
     {
-        // What is built has a place.
+        // A commit event must identify the source to build.
         assert!(hook.git_ref.is_some());
     }
 });

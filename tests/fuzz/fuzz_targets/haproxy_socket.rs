@@ -1,4 +1,4 @@
-//! Whatever comes out of haproxy's sockets is understood or refused.
+//! Fuzzes the parsers of haproxy's socket responses.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

@@ -1,4 +1,4 @@
-//! Any bytes are a table; a block that is put twice is put once, or its marks are refused.
+//! Fuzzes the `/etc/hosts` editor: writing a block is idempotent, and a failed write changes nothing.
 #![no_main]
 
 use conf::hosts::Hosts;
@@ -7,13 +7,13 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let table = Hosts::new(bytes);
     assert_eq!(table.as_bytes(), bytes);
     let _ = table.entries().count();
-    let mut put = table.clone();
+    let mut edited = table.clone();
     let lines = ["10.0.0.1 cp1".to_owned()];
-    if put.set_block("lab", &lines).is_ok() {
-        let once = put.clone();
-        put.set_block("lab", &lines).expect("what was put is whole");
-        assert_eq!(once, put);
+    if edited.set_block("lab", &lines).is_ok() {
+        let after_first = edited.clone();
+        edited.set_block("lab", &lines).expect("the written block has both markers");
+        assert_eq!(after_first, edited);
     } else {
-        assert_eq!(table, put);
+        assert_eq!(table, edited);
     }
 });

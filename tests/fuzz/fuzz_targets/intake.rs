@@ -1,4 +1,4 @@
-//! Whatever the bytes, reading ends, and what was not compressed does not grow.
+//! Fuzzes the text and row readers: reading terminates, and uncompressed input at most doubles in size.
 #![no_main]
 
 use std::io::Read;
@@ -6,11 +6,11 @@ use std::io::Read;
 use text_input::InputReader;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    // A small archive may hold a lot.
-    let is_packed = matches!(input, [0x1f, 0x8b, ..] | [0x28, 0xb5, ..] | [0x50..=0x5f, 0x2a, ..]);
+    // Compressed input may expand without such a bound.
+    let is_compressed = matches!(input, [0x1f, 0x8b, ..] | [0x28, 0xb5, ..] | [0x50..=0x5f, 0x2a, ..]);
     let mut text = Vec::new();
     let _ = InputReader::text(input).take(1 << 20).read_to_end(&mut text);
     let mut lines = Vec::new();
     let _ = InputReader::records(input).take(1 << 20).read_to_end(&mut lines);
-    assert!(is_packed || text.len().max(lines.len()) <= 2 * input.len());
+    assert!(is_compressed || text.len().max(lines.len()) <= 2 * input.len());
 });

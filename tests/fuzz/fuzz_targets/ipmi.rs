@@ -1,4 +1,4 @@
-//! Any bytes are a datagram, a sensor, an entry of an event log or a trap, or none.
+//! Fuzzes the parsers of IPMI datagrams, sensors, event log entries and traps.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

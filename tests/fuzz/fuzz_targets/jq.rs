@@ -1,4 +1,4 @@
-//! Any text is a jq expression or none, and any expression comes to an end over any value.
+//! Fuzzes the jq parser and evaluator: any expression terminates on any value.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: (&str, &str)| {

@@ -1,10 +1,11 @@
-//! A report of tests is read or refused, and what is read is written so that it says the same again.
+//! Fuzzes the `JUnit` parser: a parsed report can be written and parsed again with the same number of cases.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     if let Ok(report) = junit::parse(text) {
-        let again = junit::parse(&junit::write("suite", &report.cases)).expect("what we write is a report");
-        assert_eq!((again.cases.len(), again.mismatches.len()), (report.cases.len(), 0));
+        let reparsed =
+            junit::parse(&junit::write("suite", &report.cases)).expect("the written report parses");
+        assert_eq!((reparsed.cases.len(), reparsed.mismatches.len()), (report.cases.len(), 0));
     }
 });

@@ -1,4 +1,4 @@
-//! Any text is parsed whole or refused; what is parsed prints back byte for byte.
+//! Fuzzes the keepalived configuration parser: text that parses prints back byte for byte.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {

@@ -1,12 +1,11 @@
-//! Any text is what kubeadm printed, or a cluster-info, or is refused; no
-//! message repeats the secret.
+//! Fuzzes the parsers of kubeadm's output and of cluster-info. No error message contains the token's secret.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Err(error) = kubeadm::parse_join_command(text) {
         assert!(!error.to_string().contains("fedcba9876543210"));
     }
-    let token: kubeadm::Token = "abcdef.fedcba9876543210".parse().expect("it is a token");
+    let token: kubeadm::Token = "abcdef.fedcba9876543210".parse().expect("the token is valid");
     let _ = kubeadm::cluster_info::verify(text, &token, None);
     let _ = kubeadm::ca_pin(text.as_bytes());
     assert!(kubeadm::environment_flags(text, "ARGS").keys().all(|flag| flag.starts_with("--")));

@@ -1,5 +1,4 @@
-//! Any text is a kubeconfig or has problems, each in its place; a token is
-//! taken as it is, and never shown.
+//! Fuzzes the kubeconfig parser: every problem has a line number, and debug output never contains the token.
 #![no_main]
 
 use std::path::Path;
@@ -13,12 +12,12 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         }
     }
     let token = serde_json::to_string(text).expect("text is JSON");
-    let whole = format!(
+    let kubeconfig = format!(
         "{{\"current-context\": \"c\", \"contexts\": [{{\"name\": \"c\", \"context\": {{\"cluster\": \"c\", \"user\": \"u\"}}}}],\
          \"clusters\": [{{\"name\": \"c\", \"cluster\": {{\"server\": \"https://h\"}}}}],\
          \"users\": [{{\"name\": \"u\", \"user\": {{\"token\": {token}}}}}]}}"
     );
-    if let Ok(config) = kubernetes::Config::parse(&whole, Path::new("/nowhere")) {
+    if let Ok(config) = kubernetes::Config::parse(&kubeconfig, Path::new("/nowhere")) {
         assert!(text.len() < 64 || !format!("{config:?}").contains(text));
     }
 });

@@ -1,22 +1,23 @@
-//! Any bytes are an entry of a lake's log or none, and any rows become a file; those whose columns were found fit.
+//! Fuzzes lake commits and Parquet encoding: a commit round-trips, and the rows that a schema was inferred
+//! from fit it.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(commit) = lake::Commit::parse(bytes, 1) {
-        let again = serde_json::to_vec(&commit).expect("an entry");
-        assert_eq!(lake::Commit::parse(&again, 1).as_ref(), Ok(&commit));
+        let serialized = serde_json::to_vec(&commit).expect("an entry");
+        assert_eq!(lake::Commit::parse(&serialized, 1).as_ref(), Ok(&commit));
     }
     let rows = || bytes.split(|byte| *byte == b'\n');
     let mut sample = lake::SchemaSampler::default();
-    let known: Vec<_> = rows().take(2).filter(|row| sample.add_row(row).is_ok()).collect();
+    let sampled: Vec<_> = rows().take(2).filter(|row| sample.add_row(row).is_ok()).collect();
     let Ok(schema) = sample.schema() else { return };
-    let table = lake::Table::new(schema.clone(), Vec::new()).expect("columns that were found");
-    let (_, count) = table.encode(known.iter().copied()).expect("a file");
-    assert_eq!(count, known.len() as u64);
+    let table = lake::Table::new(schema.clone(), Vec::new()).expect("the inferred schema is valid");
+    let (_, count) = table.encode(sampled.iter().copied()).expect("a file");
+    assert_eq!(count, sampled.len() as u64);
     let first = &schema.columns()[0].name;
-    for folder in [format!("f={first}"), format!("f=day({first})"), format!("f=hour({first})")] {
-        let Ok(folder) = folder.parse() else { continue };
-        let Ok(table) = lake::Table::new(schema.clone(), vec![folder]) else { continue };
+    for partition in [format!("f={first}"), format!("f=day({first})"), format!("f=hour({first})")] {
+        let Ok(partition) = partition.parse() else { continue };
+        let Ok(table) = lake::Table::new(schema.clone(), vec![partition]) else { continue };
         let (file, _) = table.encode(rows()).expect("a file");
         assert!(file.starts_with(b"PAR1") && file.ends_with(b"PAR1"));
     }

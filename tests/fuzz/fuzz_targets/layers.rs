@@ -1,4 +1,4 @@
-//! Any bytes as a layer, and as the documents of an image: read or refused, never more than the limits allow.
+//! Fuzzes OCI layers and image documents: any bytes are read or rejected, within the configured limits.
 #![no_main]
 
 use std::io::{Cursor, Read};
@@ -12,8 +12,8 @@ struct Blobs(Vec<Vec<u8>>);
 
 impl BlobStore for Blobs {
     fn open_blob(&self, blob: &Descriptor, _offset: u64) -> oci::Result<Box<dyn Read + Send>> {
-        let found = self.0.iter().find(|bytes| Digest::sha256(bytes) == blob.digest).cloned();
-        Ok(Box::new(Cursor::new(found.unwrap_or_default())))
+        let content = self.0.iter().find(|bytes| Digest::sha256(bytes) == blob.digest).cloned();
+        Ok(Box::new(Cursor::new(content.unwrap_or_default())))
     }
 }
 
@@ -24,11 +24,11 @@ fuzz_target!(|bytes: &[u8]| {
 
     let layer = Descriptor::from_content(media_type::LAYER, bytes);
     let config = format!(r#"{{"rootfs":{{"diff_ids":["{}"]}}}}"#, layer.digest).into_bytes();
-    let config_at = Descriptor::from_content(media_type::CONFIG, &config);
+    let config_descriptor = Descriptor::from_content(media_type::CONFIG, &config);
     let manifest =
-        serde_json::json!({"schemaVersion": 2, "config": config_at, "layers": [layer]}).to_string();
+        serde_json::json!({"schemaVersion": 2, "config": config_descriptor, "layers": [layer]}).to_string();
     let root = Descriptor::from_content(media_type::MANIFEST, manifest.as_bytes());
-    let image = open(root, vec![bytes.to_vec(), config, manifest.into_bytes()]).expect("a sound image");
+    let image = open(root, vec![bytes.to_vec(), config, manifest.into_bytes()]).expect("the image is valid");
 
     let limits = Limits { max_bytes: 1 << 20, max_entries: 1000, ..Limits::default() };
     let mut paths = Vec::new();
@@ -37,14 +37,17 @@ fuzz_target!(|bytes: &[u8]| {
             !entry.path.starts_with(b"/")
                 && !entry.path.split(|&byte| byte == b'/').any(|part| part == b"..")
         );
-        let mut read = Vec::new();
-        content.read_to_end(&mut read)?;
-        assert!(read.len() <= 1 << 20);
+        let mut buffer = Vec::new();
+        content.read_to_end(&mut buffer)?;
+        assert!(buffer.len() <= 1 << 20);
         paths.push(entry.path.to_vec());
         Ok(())
     });
     if let Ok(outline) = walked {
-        assert_eq!(LayerOutline::from_bytes(&outline.to_bytes()).expect("its own bytes"), outline);
+        assert_eq!(
+            LayerOutline::from_bytes(&outline.to_bytes()).expect("a serialized outline parses"),
+            outline
+        );
         let overlay = Overlay::new([&outline, &outline]);
         for path in paths {
             let _ = (overlay.find(&path), overlay.is_visible(0, &path), overlay.resolve_hard_link(0, &path));

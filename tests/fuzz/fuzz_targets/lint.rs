@@ -1,4 +1,4 @@
-//! Whatever is given as a linter's report, it is read or refused.
+//! Fuzzes the parser of linter reports.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,7 +1,7 @@
-//! Any bytes are a lock file of any tool, or are said to be none.
+//! Fuzzes the lock file parsers of all supported package managers.
 #![no_main]
 
-const NAMES: [&str; 12] = [
+const FILE_NAMES: [&str; 12] = [
     "Cargo.lock",
     "Pipfile.lock",
     "bun.lock",
@@ -17,8 +17,8 @@ const NAMES: [&str; 12] = [
 ];
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    for name in NAMES {
-        let told = image_packages::scan_file(name, bytes);
-        assert!(told.packages.iter().all(|package| package.location == name));
+    for name in FILE_NAMES {
+        let contents = image_packages::scan_file(name, bytes);
+        assert!(contents.packages.iter().all(|package| package.location == name));
     }
 });

@@ -1,4 +1,4 @@
-//! Whatever stands in a log, or in a rule, each event is one row of JSON.
+//! Fuzzes log parsing with an arbitrary rule and arbitrary lines: each event is one JSON object.
 #![no_main]
 
 use log_lines::{LogParser, Rules};

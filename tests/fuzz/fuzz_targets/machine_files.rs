@@ -1,5 +1,4 @@
-//! Any text is a configuration of sshd, of apt, of sudo or of a runtime, a list of accounts or keys;
-//! none of them stops a reader.
+//! Fuzzes the parsers of sshd, apt, sudo and container runtime configurations, and of account and key files.
 #![no_main]
 
 use conf::sudoers::{Caller, Sudoers};
@@ -26,8 +25,8 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     assert!(!PodData::find(files.as_slice()).contains("/etc/fstab"));
     accounts::parse_passwd(text);
     accounts::parse_group(text);
-    for secret in accounts::parse_shadow(text).iter().filter(|secret| secret.has_empty_password()) {
-        let locked = accounts::lock_empty_password(text, &secret.name);
+    for entry in accounts::parse_shadow(text).iter().filter(|entry| entry.has_empty_password()) {
+        let locked = accounts::lock_empty_password(text, &entry.name);
         assert!(locked.len() > text.len());
     }
 });

@@ -1,4 +1,4 @@
-//! Any stream of objects is read without a panic, and what is added to it is there or refused.
+//! Fuzzes the Kubernetes manifest editor: it never panics, and the edited stream still parses.
 #![no_main]
 
 use manifests::{Editor, ResolvedDocument, objects};
@@ -12,8 +12,8 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         let values = ResolvedDocument::new(&document.root);
         for object in objects(&values) {
             assert!(object.display_name().starts_with(object.kind));
-            // What is no mapping is refused.
-            let _refused = editor.add_entries(object.node, None, &["fuzzed", "labels"], &label);
+            // Adding to a node that is not a mapping fails, which is fine here.
+            let _result = editor.add_entries(object.node, None, &["fuzzed", "labels"], &label);
         }
     }
     if let Ok(edited) = editor.finish() {

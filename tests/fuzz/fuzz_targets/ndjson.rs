@@ -1,4 +1,5 @@
-//! Any line is taken or refused as `serde_json` does, and what is found in it is the same.
+//! Fuzzes the NDJSON field extractor against `serde_json`: it accepts only valid lines, and extracts the same
+//! values.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|line: &[u8]| {
@@ -6,23 +7,23 @@ libfuzzer_sys::fuzz_target!(|line: &[u8]| {
     for path in ["a", "a.b", "c"] {
         fields.select(path).unwrap();
     }
-    let mut found = fields.empty_slots();
-    let ours = fields.extract(line, &mut found);
-    let theirs = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
-    // The largest doubles are out of its range if they have no exponent.
-    let in_range = theirs.as_ref().err().is_none_or(|why| !why.to_string().contains("out of range"));
-    assert!(ours.is_err() || theirs.is_ok() || !in_range);
-    if let (Ok(()), Ok(object)) = (ours, theirs) {
+    let mut values = fields.empty_slots();
+    let actual = fields.extract(line, &mut values);
+    let expected = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
+    // serde_json rejects the largest doubles as out of range if they have no exponent.
+    let in_range = expected.as_ref().err().is_none_or(|error| !error.to_string().contains("out of range"));
+    assert!(actual.is_err() || expected.is_ok() || !in_range);
+    if let (Ok(()), Ok(object)) = (actual, expected) {
         let text = object.get("c").and_then(|value| value.as_str());
-        assert_eq!(found[2].text().as_deref(), text);
+        assert_eq!(values[2].text().as_deref(), text);
     }
-    // Lines after lines that look like them are read as if they stood alone.
+    // The layout cached from earlier lines must not change the result for a line.
     let Ok(text) = std::str::from_utf8(line) else { return };
-    let (mut habit, mut rest, mut in_a_row) = (ndjson::ShapeCache::default(), text, fields.empty_slots());
+    let (mut layout, mut rest, mut streamed) = (ndjson::ShapeCache::default(), text, fields.empty_slots());
     for line in text.split('\n') {
-        let (length, read) = fields.extract_first_line(rest, &mut habit, &mut in_a_row);
-        assert_eq!((length, read), (line.len(), fields.extract(line.as_bytes(), &mut found)));
-        assert!(read.is_err() || in_a_row == found);
+        let (length, result) = fields.extract_first_line(rest, &mut layout, &mut streamed);
+        assert_eq!((length, result), (line.len(), fields.extract(line.as_bytes(), &mut values)));
+        assert!(result.is_err() || streamed == values);
         rest = rest.get(length + 1..).unwrap_or_default();
     }
 });

@@ -1,4 +1,4 @@
-//! Whatever is given as an archive of NiFi or its manifest, it is read or refused.
+//! Fuzzes the readers of `NiFi` archives and their manifests.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| nifi::fuzz(bytes));

@@ -1,12 +1,11 @@
-//! Any text is a platform or has problems, each in its place; a platform's
-//! normal form is the same platform.
+//! Fuzzes the platform parser: every problem has a position, and a platform round-trips through JSON.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     match platform::parse(text) {
         Ok(platform) => {
-            let normal = serde_json::to_string(&platform).expect("a platform is JSON");
-            assert_eq!(platform::parse(&normal).as_ref(), Ok(&platform));
+            let json = serde_json::to_string(&platform).expect("a platform is JSON");
+            assert_eq!(platform::parse(&json).as_ref(), Ok(&platform));
         }
         Err(problems) => {
             assert!(!problems.is_empty());

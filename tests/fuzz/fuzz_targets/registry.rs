@@ -1,4 +1,4 @@
-//! Whatever a registry asks of who comes is answered or left; any config.json gives logins or none.
+//! Fuzzes the parsers of a registry's authentication challenges and of Docker's `config.json`.
 #![no_main]
 
 #[path = "../../../lib/clients/registry/src/challenge.rs"]
@@ -14,7 +14,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Some(Challenge::Bearer { realm, .. }) = Challenge::among(text.lines()) {
         assert!(text.replace('\\', "").contains(&realm.replace('\\', "")), "{realm} is not in it");
     }
-    // A helper that is named there would be run.
+    // Skip inputs that name a credential helper, which the lookup would execute.
     if let Ok(logins) = Logins::parse(text.as_bytes())
         && !text.contains("cred")
     {

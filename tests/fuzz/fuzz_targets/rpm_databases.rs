@@ -1,4 +1,4 @@
-//! Any bytes are one of rpm's databases or are said to be none; the first ones say which.
+//! Fuzzes the readers of rpm's databases. The leading bytes select the database format.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,4 +1,4 @@
-//! What is understood of another tool's document is written so that it is understood again.
+//! Fuzzes the SBOM parser: a parsed document can be written as `CycloneDX` and SPDX, and parsed again.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,4 +1,4 @@
-//! Whatever is given as a shell script, it is read, or its first line that cannot be is named.
+//! Fuzzes the shell script parser.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,4 +1,4 @@
-//! A key that is set in any TOML text is there, or there is no place for it; the rest stays.
+//! Fuzzes runtime-config's TOML editor: parsing keeps the text, and a key that is set can be read back.
 #![no_main]
 
 #[path = "../../../tools/cluster/runtime-config/src/toml_text.rs"]

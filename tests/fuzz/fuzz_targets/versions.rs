@@ -1,4 +1,4 @@
-//! Any two texts stand to each other as they do the other way round; any may be a constraint.
+//! Fuzzes version comparison, which must be antisymmetric in every scheme, and the constraint parser.
 #![no_main]
 
 use version::{Constraint, Scheme, SemanticVersion};
@@ -22,10 +22,10 @@ const SCHEMES: [Scheme; 13] = [
 libfuzzer_sys::fuzz_target!(|pair: (&str, &str)| {
     let (a, b) = pair;
     for scheme in SCHEMES {
-        let there = scheme.compare(a, b).ok();
-        assert_eq!(there, scheme.compare(b, a).ok().map(|order| order.reverse()), "{scheme:?}");
+        let forward = scheme.compare(a, b).ok();
+        assert_eq!(forward, scheme.compare(b, a).ok().map(|order| order.reverse()), "{scheme:?}");
     }
-    if let (Ok(wanted), Ok(version)) = (a.parse::<Constraint>(), b.parse::<SemanticVersion>()) {
-        assert!(!wanted.allows(&version, false) || wanted.allows(&version, true));
+    if let (Ok(constraint), Ok(version)) = (a.parse::<Constraint>(), b.parse::<SemanticVersion>()) {
+        assert!(!constraint.allows(&version, false) || constraint.allows(&version, true));
     }
 });

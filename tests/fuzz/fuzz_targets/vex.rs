@@ -1,4 +1,4 @@
-//! What a maker says of vulnerabilities is understood or refused, and asked about a finding it answers.
+//! Fuzzes the VEX parser, and the lookup of a vulnerability in a parsed document.
 #![no_main]
 
 use image_records::Package;
@@ -9,9 +9,11 @@ use vex::{ScannedImage, Vex};
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Ok(vex) = Vex::parse(bytes) else { return };
     let scan = include_str!("../../fixtures/examples/scan.ndjson");
-    let Some(found) = scan.lines().next().and_then(|line| serde_json::from_str(line).ok()) else { return };
+    let Some(vulnerability) = scan.lines().next().and_then(|line| serde_json::from_str(line).ok()) else {
+        return;
+    };
     let mut package = Package::new(PackageType::Golang, "example.org/a", "v1.0.0", "usr/bin/a");
     package.purl = "pkg:golang/example.org/a@v1.0.0".into();
     let bom = Bom { packages: vec![package], ..Bom::default() };
-    let _ = vex.statement_for(&ScannedImage::new(&bom), &found);
+    let _ = vex.statement_for(&ScannedImage::new(&bom), &vulnerability);
 });

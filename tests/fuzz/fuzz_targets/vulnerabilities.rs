@@ -1,6 +1,6 @@
-//! Any file is a database or none: opening and asking it ends, with an answer or an error.
+//! Fuzzes the vulnerability database reader: opening and querying any file ends with a result or an error.
 //!
-//! Its checksums are put right first, so that what is behind them is reached.
+//! The file gets correct checksums, so that the fuzzer reaches the code after their verification.
 #![no_main]
 
 use advisories::Database;
@@ -9,7 +9,7 @@ use records::PackageType;
 
 libfuzzer_sys::fuzz_target!(|parts: (&[u8], &[u8])| {
     let file = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(file.path(), advisories::assemble(parts.0, parts.1)).expect("it is written");
+    std::fs::write(file.path(), advisories::assemble(parts.0, parts.1)).expect("the file is written");
     let Ok(database) = Database::open(file.path()) else { return };
     for (kind, distro) in [(PackageType::Deb, Some("debian-12")), (PackageType::Npm, None)] {
         let _ = database.find_vulnerabilities(&Package {

@@ -1,11 +1,11 @@
-//! Any text is documents or has problems; one document alone is read as the first of several.
+//! Fuzzes the YAML parser: parsing a single document gives the first result of parsing a stream.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     match yaml::parse_all(text) {
         Ok(documents) => {
-            if let Ok(only) = yaml::parse(text) {
-                assert!(documents.first().is_none_or(|first| *first == only));
+            if let Ok(single) = yaml::parse(text) {
+                assert!(documents.first().is_none_or(|first| *first == single));
             }
         }
         Err(problems) => assert!(!problems.is_empty()),

@@ -1,9 +1,10 @@
-//! Any bytes are an answer of Zabbix or none, and any text is a parameter of a key that ends where it should.
+//! Fuzzes the Zabbix protocol: frames round-trip, response counts add up, and item key parameters are quoted
+//! correctly.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    if let Ok(answer) = zabbix::read_frame(&mut &*bytes)
-        && let Ok(counts) = zabbix::Counts::parse(&answer, 3)
+    if let Ok(response) = zabbix::read_frame(&mut &*bytes)
+        && let Ok(counts) = zabbix::Counts::parse(&response, 3)
     {
         assert_eq!(counts.processed + counts.failed, 3);
     }
