@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::fs;
 
 use crate::workspace::Workspace;
-use crate::{Report, Result, links, roff, written};
+use crate::{Report, Result, generated, links, roff};
 
 /// The man pages that are not about one command, and their names in `docs/`.
 const TOPICS: [(&str, &str); 4] = [
@@ -34,12 +34,13 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
                 (false, _) => target.clone(),
             })
         };
-        let markdown = roff::to_markdown(&source, &link).map_err(|why| format!("man/{page}: {why}"))?;
+        let markdown =
+            roff::to_markdown(&source, &link).map_err(|message| format!("man/{page}: {message}"))?;
         pages.push((format!("docs/{path}"), format!("{}{markdown}", notice(&format!("man/{page}")))));
     }
-    let mut report = written::files(&workspace.root, &pages, check, |_| true)?;
-    let broken = links::broken(&workspace.root)?;
-    report.well &= broken.is_empty();
+    let mut report = generated::sync_files(&workspace.root, &pages, check, |_| true)?;
+    let broken = links::find_broken(&workspace.root)?;
+    report.is_success &= broken.is_empty();
     report.lines.extend(broken);
     Ok(report)
 }

@@ -8,7 +8,7 @@ use crate::Result;
 const DIRECTORIES: [&str; 3] = ["", "docs", "docs/commands"];
 
 /// Returns a message for each broken link.
-pub(crate) fn broken(root: &Path) -> Result<Vec<String>> {
+pub(crate) fn find_broken(root: &Path) -> Result<Vec<String>> {
     let mut messages = Vec::new();
     for directory in DIRECTORIES.map(|directory| root.join(directory)) {
         let entries =
@@ -17,7 +17,7 @@ pub(crate) fn broken(root: &Path) -> Result<Vec<String>> {
         for page in pages.filter(|path| path.extension().is_some_and(|extension| extension == "md")) {
             let text =
                 fs::read_to_string(&page).map_err(|error| format!("reading {}: {error}", page.display()))?;
-            for target in targets(&text).into_iter().filter(|target| !resolves(&page, target)) {
+            for target in link_targets(&text).into_iter().filter(|target| !resolves(&page, target)) {
                 let page = page.strip_prefix(root).unwrap_or(&page);
                 messages.push(format!("{}: broken link to {target}", page.display()));
             }
@@ -33,11 +33,11 @@ fn resolves(page: &Path, target: &str) -> bool {
     if anchor.is_empty() {
         return file.exists();
     }
-    fs::read_to_string(file).is_ok_and(|text| anchors(&text).any(|found| found == anchor))
+    fs::read_to_string(file).is_ok_and(|text| anchors(&text).any(|candidate| candidate == anchor))
 }
 
-/// The lines outside fenced code blocks.
-fn prose(text: &str) -> impl Iterator<Item = &str> {
+/// Returns the lines outside fenced code blocks.
+fn prose_lines(text: &str) -> impl Iterator<Item = &str> {
     let mut is_in_code = false;
     text.lines().filter(move |line| {
         let is_fence = line.trim_start().starts_with("```");
@@ -46,9 +46,9 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The targets of inline links, except URLs.
-fn targets(text: &str) -> Vec<&str> {
-    let outside_code_spans = prose(text).flat_map(|line| line.split('`').step_by(2));
+/// Returns the targets of inline links, except URLs.
+fn link_targets(text: &str) -> Vec<&str> {
+    let outside_code_spans = prose_lines(text).flat_map(|line| line.split('`').step_by(2));
     let after_link_texts = outside_code_spans.flat_map(|span| span.split("](").skip(1));
     after_link_texts
         .filter_map(|rest| Some(rest.split_once(')')?.0))
@@ -56,9 +56,9 @@ fn targets(text: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The anchors that Git hosts derive from headings.
+/// Returns the anchors that Git hosts derive from the headings.
 fn anchors(text: &str) -> impl Iterator<Item = String> {
-    prose(text).filter(|line| line.starts_with('#')).map(|heading| {
+    prose_lines(text).filter(|line| line.starts_with('#')).map(|heading| {
         let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
         title.chars().filter(|c| c.is_alphanumeric() || matches!(c, '-' | '_')).collect()
     })
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn links_in_code_and_urls_are_not_checked() {
         let text = "[a](a.md) `x[0](y)` [`b`](b.md#c) [d](https://example.org)\n```\n[e](e.md)\n```\n";
-        assert_eq!(targets(text), ["a.md", "b.md#c"]);
+        assert_eq!(link_targets(text), ["a.md", "b.md#c"]);
     }
 
     #[test]

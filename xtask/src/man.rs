@@ -1,9 +1,9 @@
-//! Man pages, printed by the commands themselves.
+//! Generates the man pages by running each command with `--generate man`.
 
 use std::process::Command;
 
 use crate::workspace::Workspace;
-use crate::{Report, Result, see_also, written};
+use crate::{Report, Result, generated, see_also};
 
 /// Writes `man/TOOL.1` for every command, or for one. The pages of the commands
 /// in `BAREPLANE_SKIP` are left alone, unless one is requested by name.
@@ -15,7 +15,7 @@ pub(crate) fn write(workspace: &Workspace, only: Option<&str>, check: bool) -> R
         workspace.tools().filter(|tool| only.map_or(!is_skipped(&tool.name), |name| name == tool.name))
     {
         let binary = workspace.binary(&tool.name);
-        let done = Command::new(&binary).args(["--generate", "man"]).output().map_err(|error| {
+        let output = Command::new(&binary).args(["--generate", "man"]).output().map_err(|error| {
             let selection = if tool.is_default { "--bin" } else { "--package" };
             format!(
                 "running {}: {error}; `cargo build {selection} {}` builds it",
@@ -23,16 +23,16 @@ pub(crate) fn write(workspace: &Workspace, only: Option<&str>, check: bool) -> R
                 tool.name
             )
         })?;
-        if !done.status.success() {
-            return Err(format!("{} --generate man: {}", tool.name, String::from_utf8_lossy(&done.stderr)));
+        if !output.status.success() {
+            return Err(format!("{} --generate man: {}", tool.name, String::from_utf8_lossy(&output.stderr)));
         }
-        let page = see_also::complete(&String::from_utf8_lossy(&done.stdout), tool, workspace);
+        let page = see_also::replace_section(&String::from_utf8_lossy(&output.stdout), tool, workspace);
         pages.push((format!("man/{}.1", tool.name), page));
     }
     if let Some(name) = only.filter(|_| pages.is_empty()) {
         return Err(format!("no such command: {name}"));
     }
-    written::files(&workspace.root, &pages, check, |path| {
+    generated::sync_files(&workspace.root, &pages, check, |path| {
         let name = path.strip_prefix("man/").and_then(|file| file.strip_suffix(".1"));
         only.is_none() && name.is_some_and(|name| !is_skipped(name))
     })

@@ -1,4 +1,4 @@
-//! A new command: a crate, its first recorded runs, a story, its man page; all pass.
+//! Creates a new command from templates: a crate, recorded runs, an end-to-end test and schema stubs.
 
 use std::fs;
 use std::path::Path;
@@ -6,11 +6,11 @@ use std::path::Path;
 use crate::workspace::Workspace;
 use crate::{Report, Result};
 
-/// A file of a skeleton: where it goes, and what is in it.
-type File = (&'static str, &'static str);
+/// A template file: its destination path and its content.
+type Template = (&'static str, &'static str);
 
-/// The files of a command that asks a server.
-macro_rules! beside_a_server {
+/// Lists the templates of a command that connects to a server.
+macro_rules! server_templates {
     ($kind:literal $(, $more:expr)*) => {
         &[
             ("Cargo.toml", include_str!(concat!("../templates/", $kind, "/Cargo.toml"))),
@@ -27,20 +27,20 @@ macro_rules! beside_a_server {
                 "tests/cmd/no-such-authority.toml",
                 include_str!(concat!("../templates/", $kind, "/no-such-authority.toml")),
             ),
-            (STORY, include_str!(concat!("../templates/", $kind, "/story.sh"))),
+            (E2E_TEMPLATE, include_str!(concat!("../templates/", $kind, "/story.sh"))),
             $($more,)*
         ]
     };
 }
 
-/// What becomes a story of the area instead of a file of the crate.
-const STORY: &str = "story.sh";
+/// The template that becomes an end-to-end test of the area, instead of a file of the crate.
+const E2E_TEMPLATE: &str = "story.sh";
 
-/// Becomes the command's plug-in for the conformance suites.
-const PLUGIN: &str = "conformance.py";
+/// The template that becomes the command's plug-in for the conformance suites.
+const PLUGIN_TEMPLATE: &str = "conformance.py";
 
-/// Every kind of command, by what it does.
-const KINDS: &[(&str, &[File])] = &[
+/// The templates of each kind of command.
+const KINDS: &[(&str, &[Template])] = &[
     (
         "text",
         &[
@@ -51,50 +51,56 @@ const KINDS: &[(&str, &[File])] = &[
             ("tests/cmd/not-text.toml", include_str!("../templates/text/not-text.toml")),
         ],
     ),
-    ("check", beside_a_server!("check")),
-    ("watch", beside_a_server!("watch", (PLUGIN, include_str!("../templates/watch/conformance.py")))),
-    ("change", beside_a_server!("change", (PLUGIN, include_str!("../templates/change/conformance.py")))),
+    ("check", server_templates!("check")),
+    (
+        "watch",
+        server_templates!("watch", (PLUGIN_TEMPLATE, include_str!("../templates/watch/conformance.py"))),
+    ),
+    (
+        "change",
+        server_templates!("change", (PLUGIN_TEMPLATE, include_str!("../templates/change/conformance.py"))),
+    ),
 ];
 
 /// Writes the skeleton of `tools/AREA/TOOL`.
 pub(crate) fn create(workspace: &Workspace, area: &str, tool: &str, kind: &str) -> Result<Report> {
-    let valid = |name: &str| {
-        let lower =
+    let is_valid_name = |name: &str| {
+        let is_lowercase =
             name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-        lower && name.starts_with(|first: char| first.is_ascii_lowercase())
+        is_lowercase && name.starts_with(|first: char| first.is_ascii_lowercase())
     };
-    if !valid(area) || !valid(tool) {
+    if !is_valid_name(area) || !is_valid_name(tool) {
         return Err("names are lower case with hyphens: cargo xtask new cluster net-plan".into());
     }
     let Some((_, files)) = KINDS.iter().find(|(name, _)| *name == kind) else {
         let kinds: Vec<_> = KINDS.iter().map(|(name, _)| *name).collect();
         return Err(format!("no such kind: {kind}; there are: {}", kinds.join(", ")));
     };
-    let crate_folder = format!("tools/{area}/{tool}");
-    if workspace.root.join(&crate_folder).exists() {
-        return Err(format!("{crate_folder} exists"));
+    let crate_dir = format!("tools/{area}/{tool}");
+    if workspace.root.join(&crate_dir).exists() {
+        return Err(format!("{crate_dir} exists"));
     }
     let mut lines = Vec::new();
     for (name, template) in *files {
         let path = match *name {
-            STORY => format!("tests/e2e/{area}/{tool}.sh"),
-            PLUGIN => format!("tests/conformance/commands/{}.py", tool.replace('-', "_")),
-            name => format!("{crate_folder}/{name}"),
+            E2E_TEMPLATE => format!("tests/e2e/{area}/{tool}.sh"),
+            PLUGIN_TEMPLATE => format!("tests/conformance/commands/{}.py", tool.replace('-', "_")),
+            name => format!("{crate_dir}/{name}"),
         };
-        put(&workspace.root.join(&path), &template.replace("{{tool}}", tool))?;
+        write_file(&workspace.root.join(&path), &template.replace("{{tool}}", tool))?;
         lines.push(path);
     }
-    for side in ["in", "out"] {
-        let path = format!("schemas/{tool}.{side}.json");
-        put(&workspace.root.join(&path), "true\n")?;
+    for direction in ["in", "out"] {
+        let path = format!("schemas/{tool}.{direction}.json");
+        write_file(&workspace.root.join(&path), "true\n")?;
         lines.push(path);
     }
     lines.push("next: just man; then just try {tool}".replace("{tool}", tool));
-    Ok(Report { lines, well: true })
+    Ok(Report { lines, is_success: true })
 }
 
-fn put(path: &Path, content: &str) -> Result<()> {
-    let say = |error| format!("writing {}: {error}", path.display());
-    path.parent().map_or(Ok(()), fs::create_dir_all).map_err(say)?;
-    fs::write(path, content).map_err(say)
+fn write_file(path: &Path, content: &str) -> Result<()> {
+    let describe = |error| format!("writing {}: {error}", path.display());
+    path.parent().map_or(Ok(()), fs::create_dir_all).map_err(describe)?;
+    fs::write(path, content).map_err(describe)
 }

@@ -27,7 +27,7 @@ const CHARACTERS: [(&str, &str); 16] = [
     ("(en", "–"),
 ];
 
-/// A run of text in one font. Bold and italic both mark what a user types, so both become code.
+/// A run of text in one font. Bold and italic both mark user input, so both become code.
 struct Span {
     is_code: bool,
     text: String,
@@ -55,21 +55,24 @@ pub(crate) fn to_markdown(source: &str, link: Linker) -> Result<String> {
             ".SH" if argument == "NAME" => {
                 let (name, summary) =
                     lines.next().and_then(|line| line.split_once(" \\- ")).ok_or("NAME has no summary")?;
-                page.block(&format!("# {}", plain(name)?));
+                page.block(&format!("# {}", plain_text(name)?));
                 page.paragraph = format!("{}.", capitalize(summary));
             }
             ".SH" => {
-                page.block(&format!("## {}", capitalize(&plain(argument.trim_matches('"'))?.to_lowercase())));
+                page.block(&format!(
+                    "## {}",
+                    capitalize(&plain_text(argument.trim_matches('"'))?.to_lowercase())
+                ));
             }
-            ".SS" => page.block(&format!("### {}", plain(argument.trim_matches('"'))?)),
+            ".SS" => page.block(&format!("### {}", plain_text(argument.trim_matches('"'))?)),
             ".IP" => page.bullet = Some("- ".to_owned()),
             ".TP" => {
                 let term = expand_font_macro(lines.next().ok_or(".TP has no term")?)?;
-                page.bullet = Some(format!("- {}: ", inline(&term, link)?));
+                page.bullet = Some(format!("- {}: ", inline_markdown(&term, link)?));
             }
             ".nf" => {
                 let code: Result<Vec<_>> =
-                    lines.by_ref().take_while(|line| *line != ".fi").map(plain).collect();
+                    lines.by_ref().take_while(|line| *line != ".fi").map(plain_text).collect();
                 page.block(&format!("```\n{}\n```", code?.join("\n")));
             }
             _ => {
@@ -84,7 +87,7 @@ pub(crate) fn to_markdown(source: &str, link: Linker) -> Result<String> {
 
 impl Converter<'_> {
     fn end_paragraph(&mut self) -> Result<()> {
-        let text = inline(&std::mem::take(&mut self.paragraph), self.link)?;
+        let text = inline_markdown(&std::mem::take(&mut self.paragraph), self.link)?;
         match self.bullet.take() {
             Some(bullet) => self.block(format!("{bullet}{text}").trim_end_matches([' ', ':'])),
             None if text.is_empty() => {}
@@ -122,9 +125,13 @@ fn expand_font_macro(line: &str) -> Result<String> {
 
 /// Splits a macro's arguments at spaces outside double quotes.
 fn arguments(text: &str) -> Vec<&str> {
-    let pieces = text.split('"').enumerate();
-    pieces
-        .flat_map(|(at, piece)| if at % 2 == 1 { vec![piece] } else { piece.split_whitespace().collect() })
+    let segments = text.split('"').enumerate();
+    segments
+        .flat_map(
+            |(index, segment)| {
+                if index % 2 == 1 { vec![segment] } else { segment.split_whitespace().collect() }
+            },
+        )
         .collect()
 }
 
@@ -138,8 +145,8 @@ fn spans(source: &str) -> Result<Vec<Span>> {
             spans.push(std::mem::replace(&mut current, Span { is_code: font != "fR", text: String::new() }));
             rest = &escape[2..];
         } else {
-            let known = CHARACTERS.iter().find(|(name, _)| escape.starts_with(name));
-            let (name, character) = known.ok_or_else(|| format!("unsupported escape: \\{escape}"))?;
+            let entry = CHARACTERS.iter().find(|(name, _)| escape.starts_with(name));
+            let (name, character) = entry.ok_or_else(|| format!("unsupported escape: \\{escape}"))?;
             current.text.push_str(character);
             rest = &escape[name.len()..];
         }
@@ -165,11 +172,11 @@ fn merge(spans: Vec<Span>) -> Vec<Span> {
     merged
 }
 
-fn plain(source: &str) -> Result<String> {
+fn plain_text(source: &str) -> Result<String> {
     Ok(spans(source)?.into_iter().map(|span| span.text).collect())
 }
 
-fn inline(source: &str, link: Linker) -> Result<String> {
+fn inline_markdown(source: &str, link: Linker) -> Result<String> {
     let mut markdown = String::new();
     let mut spans = spans(source)?.into_iter().peekable();
     while let Some(Span { is_code, text }) = spans.next() {
@@ -183,7 +190,7 @@ fn inline(source: &str, link: Linker) -> Result<String> {
             continue;
         }
         let section =
-            spans.peek().and_then(|next| next.text.strip_prefix('(')?.split_once(')')).map(|found| found.0);
+            spans.peek().and_then(|next| next.text.strip_prefix('(')?.split_once(')')).map(|parts| parts.0);
         let _ = match section.and_then(|section| link(&text, section)) {
             Some(path) => write!(markdown, "[{text}]({path})"),
             None if text.contains('`') => write!(markdown, "`` {text} ``"),

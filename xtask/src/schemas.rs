@@ -1,14 +1,14 @@
-//! JSON Schemas of what each command reads and writes.
+//! Generates the JSON Schemas of each command's input and output.
 //!
-//! `xtask/examples/schemas.rs` prints the schemas of all records and documents
-//! by name; a command's Cargo.toml names those it reads and writes.
+//! `xtask/examples/schemas.rs` prints the schemas of all records and documents by name. A command's
+//! Cargo.toml lists the names that it reads and writes.
 
 use std::process::Command;
 
 use serde_json::{Map, Value, json};
 
 use crate::workspace::Workspace;
-use crate::{Report, Result, written};
+use crate::{Report, Result, generated};
 
 /// The output of the example `schemas`.
 struct Schemas {
@@ -16,41 +16,43 @@ struct Schemas {
     documents: Map<String, Value>,
 }
 
-/// Writes `schemas/TOOL.in.json` and `schemas/TOOL.out.json` for every command,
-/// and a file of its own for every document people write.
+/// Writes `schemas/TOOL.in.json` and `schemas/TOOL.out.json` for every command, and one schema for each
+/// document that users write.
 pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
-    let Schemas { records: mut known, documents } = generate(workspace)?;
+    let Schemas { records: mut by_name, documents } = generate(workspace)?;
     let mut files: Vec<_> =
         documents.iter().map(|(name, schema)| (format!("schemas/{name}.json"), pretty(schema))).collect();
-    known.extend(documents);
+    by_name.extend(documents);
     for tool in workspace.tools() {
-        for (side, names) in [("in", &tool.reads), ("out", &tool.writes)] {
-            let schema = union(&format!("{} {side}", tool.name), names, &known).map_err(|name| {
+        for (direction, names) in [("in", &tool.reads), ("out", &tool.writes)] {
+            let schema = union(&format!("{} {direction}", tool.name), names, &by_name).map_err(|name| {
                 format!("{}: no record `{name}`; add it to xtask/examples/schemas.rs", tool.name)
             })?;
-            files.push((format!("schemas/{}.{side}.json", tool.name), pretty(&schema)));
+            files.push((format!("schemas/{}.{direction}.json", tool.name), pretty(&schema)));
         }
     }
-    written::files(&workspace.root, &files, check, |_| true)
+    generated::sync_files(&workspace.root, &files, check, |_| true)
 }
 
 /// Builds and runs the example. Selecting the default members, not one package, gives the
 /// third-party crates the features of the workspace build, so none is compiled again.
 fn generate(workspace: &Workspace) -> Result<Schemas> {
     let mut cargo = Command::new(env!("CARGO"));
-    // What cargo says of this program's package, build scripts would take for a change of their own.
+    // Inherited variables of this program's package would look like a change to build scripts, and cause
+    // rebuilds.
     for (name, _) in std::env::vars()
         .filter(|(name, _)| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
     {
         cargo.env_remove(name);
     }
-    let done = cargo
+    let output = cargo
         .current_dir(&workspace.root)
         .args(["run", "--quiet", "--features", "xtask/schema", "--example", "schemas"])
         .output()
         .map_err(|error| format!("running cargo: {error}"))?;
-    let mut printed: Value = serde_json::from_slice(&done.stdout)
-        .map_err(|error| format!("generating schemas: {error}: {}", String::from_utf8_lossy(&done.stderr)))?;
+    let mut printed: Value = serde_json::from_slice(&output.stdout).map_err(|error| {
+        format!("generating schemas: {error}: {}", String::from_utf8_lossy(&output.stderr))
+    })?;
     let mut take = |key: &str| {
         serde_json::from_value(printed[key].take())
             .map_err(|error| format!("generating schemas: {key}: {error}"))
@@ -58,14 +60,15 @@ fn generate(workspace: &Workspace) -> Result<Schemas> {
     Ok(Schemas { records: take("records")?, documents: take("documents")? })
 }
 
-/// One of these records a line. `text` stands for foreign text, `any` for a user's own data.
-fn union(title: &str, names: &[String], known: &Map<String, Value>) -> std::result::Result<Value, String> {
+/// Returns the schema of a line that is one of the named records. `text` stands for non-JSON text, `any` for
+/// a user's own data. The error is an unknown name.
+fn union(title: &str, names: &[String], by_name: &Map<String, Value>) -> std::result::Result<Value, String> {
     let mut alternatives = Vec::new();
     for name in names {
         let mut schema = match name.as_str() {
             "text" => json!({"title": "text", "type": "string"}),
             "any" => json!({"title": "any"}),
-            record => known.get(record).cloned().ok_or(record)?,
+            record => by_name.get(record).cloned().ok_or(record)?,
         };
         if let Some(fields) = schema.as_object_mut() {
             fields.remove("$schema");
@@ -83,15 +86,15 @@ fn union(title: &str, names: &[String], known: &Map<String, Value>) -> std::resu
             schema
         }
         _ => {
-            // References are meant from the root of each: give every alternative its own.
+            // `$ref`s are relative to the root of their schema, so each alternative needs its own `$id`.
             for (schema, name) in alternatives.iter_mut().zip(names) {
                 if let Some(fields) = schema.as_object_mut() {
                     fields.insert("$id".into(), format!("urn:bareplane:{name}").into());
                 }
             }
-            // Anything is a record as well.
-            let how = if names.iter().any(|name| name == "any") { "anyOf" } else { "oneOf" };
-            json!({"$schema": draft, "title": title, how: alternatives})
+            // `any` also matches every record, so `oneOf` would reject them.
+            let combinator = if names.iter().any(|name| name == "any") { "anyOf" } else { "oneOf" };
+            json!({"$schema": draft, "title": title, combinator: alternatives})
         }
     })
 }

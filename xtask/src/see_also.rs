@@ -1,4 +1,5 @@
-//! The SEE ALSO section of a command's man page. A command cannot write it itself: it does not know the others.
+//! The SEE ALSO section of a command's man page. It is generated here because a command does not know the
+//! other commands.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,15 +10,15 @@ const HEADING: &str = ".SH SEE ALSO\n";
 
 /// Replaces the page's last section. It lists the commands that the page mentions, those of the same area
 /// that write or read its records, and the pages of the documents and recipes that concern it.
-pub(crate) fn complete(page: &str, tool: &Package, workspace: &Workspace) -> String {
+pub(crate) fn replace_section(page: &str, tool: &Package, workspace: &Workspace) -> String {
     let body = page.rsplit_once(HEADING).map_or(page, |(body, _)| body);
     let mentioned = words(body);
-    let is_related = |other: &&Package| {
-        let is_piped = other.area() == tool.area() && (feeds(tool, other) || feeds(other, tool));
-        other.name != tool.name && (is_piped || is_mentioned(&other.name, &mentioned, body))
+    let is_related = |candidate: &&Package| {
+        let is_piped = candidate.area() == tool.area() && (feeds(tool, candidate) || feeds(candidate, tool));
+        candidate.name != tool.name && (is_piped || is_mentioned(&candidate.name, &mentioned, body))
     };
     let commands: BTreeSet<_> =
-        workspace.tools().filter(is_related).map(|other| other.name.as_str()).collect();
+        workspace.tools().filter(is_related).map(|candidate| candidate.name.as_str()).collect();
     let mut pages: Vec<_> = commands.into_iter().map(|name| (name.to_owned(), 1)).collect();
     for document in ["pipeline", "platform"] {
         if tool.reads.iter().any(|record| record == document) {
@@ -40,14 +41,15 @@ fn feeds(writer: &Package, reader: &Package) -> bool {
     writer.writes.iter().filter(is_specific).any(|record| reader.reads.contains(record))
 }
 
-/// A name that is also an English word, such as `retry`, counts only in bold or at the start of an example.
+/// Whether a page mentions a command. A name that is also an English word, such as `retry`, counts only in
+/// bold or as a command of an example.
 fn is_mentioned(name: &str, words: &BTreeSet<String>, page: &str) -> bool {
     if name.contains('-') {
         return words.contains(name);
     }
     [format!("\\fB{name}\\fR"), format!("$ {name} "), format!("| {name} ")]
         .iter()
-        .any(|form| page.contains(form))
+        .any(|pattern| page.contains(pattern))
 }
 
 fn words(roff: &str) -> BTreeSet<String> {

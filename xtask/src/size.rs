@@ -1,15 +1,15 @@
-//! Sizes of the release build against their budgets.
+//! Compares the sizes of the release binaries with their budgets.
 
 use std::fs;
 
 use crate::workspace::{Package, Workspace};
 use crate::{Report, Result};
 
-/// Bytes a stripped command may have: the dearest thing it links decides.
+/// Returns the size budget of a stripped command in bytes, which depends on its heaviest dependency.
 fn budget(tool: &Package) -> u64 {
-    let uses = |name| tool.uses.iter().any(|used| used == name);
+    let uses = |name| tool.dependencies.iter().any(|used| used == name);
     let megabytes = match () {
-        // gRPC, which brings HTTP/2, beside the HTTP of metrics.
+        // The etcd client links gRPC and HTTP/2, in addition to the HTTP client for metrics.
         () if uses("etcd") => 5.5,
         () if uses("http-client") => 4.0,
         () if uses("probe") || uses("platform") => 2.0,
@@ -20,17 +20,17 @@ fn budget(tool: &Package) -> u64 {
     bytes
 }
 
-/// Lists every command's size; not well if one is over its budget.
+/// Lists every command's size, and fails if one is over its budget.
 pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
-    let mut report = Report { lines: Vec::new(), well: true };
+    let mut report = Report { lines: Vec::new(), is_success: true };
     for tool in workspace.tools() {
-        let binary = workspace.target.join("release").join(&tool.name);
+        let binary = workspace.target_dir.join("release").join(&tool.name);
         let bytes = fs::metadata(&binary)
             .map_err(|error| format!("{}: {error}; `cargo build --release` builds it", binary.display()))?
             .len();
         let budget = budget(tool);
         let verdict = if bytes > budget { "over" } else { "ok" };
-        report.well &= bytes <= budget;
+        report.is_success &= bytes <= budget;
         report.lines.push(format!(
             "{:16} {:6} kB of {:6} kB  {verdict}",
             tool.name,

@@ -19,11 +19,11 @@ pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
     else {
         return;
     };
-    let mut sources = rust_files(&package.folder.join("src"));
+    let mut sources = rust_files(&package.directory.join("src"));
     sources.push(main.source.clone());
     let sources: Vec<_> = sources.iter().map(|path| read(path)).collect();
 
-    let tests = package.folder.join("tests");
+    let tests = package.directory.join("tests");
     let includes_tests = read(&main.source).contains("#[path = \"../tests/mod.rs\"]");
     let test_target = package.targets.iter().find(|target| target.kind == "test" && target.is_tested);
     let test_root = if includes_tests {
@@ -45,7 +45,7 @@ pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
         }
         (false, true) => report("has no unit tests; set `test = false` and `bench = false`".into()),
         // `--all-targets` builds a test program for every target with `bench = true`.
-        (false, false) if !read(&package.folder.join("Cargo.toml")).contains("\nbench = false") => {
+        (false, false) if !read(&package.directory.join("Cargo.toml")).contains("\nbench = false") => {
             report("has no unit tests; set `bench = false` too".into());
         }
         _ => {}
@@ -74,10 +74,12 @@ pub(crate) fn check_fuzz(workspace: &Workspace, report: &mut impl FnMut(String))
     }
     let section = manifest.lines().skip_while(|line| *line != "[dependencies]").skip(1);
     let entries = section.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(" = "));
-    let fuzzed: BTreeSet<_> = entries.map(|(name, _)| name).filter(|name| *name != "libfuzzer-sys").collect();
+    let fuzz_dependencies: BTreeSet<_> =
+        entries.map(|(name, _)| name).filter(|name| *name != "libfuzzer-sys").collect();
     let mirror = workspace.packages.iter().filter(|package| package.name == "fuzz-check");
-    let checked: BTreeSet<_> = mirror.flat_map(|package| &package.uses).map(String::as_str).collect();
-    for name in fuzzed.symmetric_difference(&checked) {
+    let mirrored_dependencies: BTreeSet<_> =
+        mirror.flat_map(|package| &package.dependencies).map(String::as_str).collect();
+    for name in fuzz_dependencies.symmetric_difference(&mirrored_dependencies) {
         report(format!("{name} is a dependency of only one of tests/fuzz and tests/fuzz-check"));
     }
 }
@@ -103,9 +105,9 @@ fn has_doc_tests(source: &str) -> bool {
     })
 }
 
-fn rust_files(folder: &Path) -> Vec<PathBuf> {
+fn rust_files(directory: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
+    for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
         if path.is_dir() {
             files.extend(rust_files(&path));
         } else if path.extension().is_some_and(|extension| extension == "rs") {

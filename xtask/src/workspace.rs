@@ -1,4 +1,4 @@
-//! What `cargo metadata` knows of the project.
+//! The workspace's crates and targets, from `cargo metadata`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,25 +7,25 @@ use serde_json::Value;
 
 use crate::Result;
 
-/// The crates of the project.
+/// The Cargo workspace of the project.
 pub(crate) struct Workspace {
     pub(crate) root: PathBuf,
-    pub(crate) target: PathBuf,
+    pub(crate) target_dir: PathBuf,
     pub(crate) packages: Vec<Package>,
 }
 
-/// One crate.
+/// One crate of the workspace.
 pub(crate) struct Package {
     pub(crate) name: String,
     pub(crate) description: String,
-    pub(crate) folder: PathBuf,
-    /// Names of the crates it uses, those for tests left out.
-    pub(crate) uses: Vec<String>,
+    pub(crate) directory: PathBuf,
+    /// The names of its dependencies, without dev- and build-dependencies.
+    pub(crate) dependencies: Vec<String>,
     pub(crate) has_lib: bool,
     pub(crate) targets: Vec<Target>,
-    /// Whether a plain `cargo build` makes it.
+    /// Whether the crate is a default member, which a plain `cargo build` builds.
     pub(crate) is_default: bool,
-    /// Records it reads and writes; for commands.
+    /// The record types that a command reads; `writes` has those that it prints.
     pub(crate) reads: Vec<String>,
     pub(crate) writes: Vec<String>,
 }
@@ -34,80 +34,81 @@ pub(crate) struct Package {
 pub(crate) struct Target {
     pub(crate) kind: String,
     pub(crate) source: PathBuf,
-    /// Whether `cargo test` builds a test program of it.
+    /// Whether `cargo test` builds a test program for this target.
     pub(crate) is_tested: bool,
     pub(crate) runs_doc_tests: bool,
 }
 
 impl Workspace {
     pub(crate) fn load() -> Result<Self> {
-        let done = Command::new(env!("CARGO"))
+        let output = Command::new(env!("CARGO"))
             .args(["metadata", "--format-version=1", "--no-deps"])
             .output()
             .map_err(|error| format!("running cargo metadata: {error}"))?;
-        let metadata: Value = serde_json::from_slice(&done.stdout).map_err(|error| {
-            format!("reading cargo metadata: {error}: {}", String::from_utf8_lossy(&done.stderr))
+        let metadata: Value = serde_json::from_slice(&output.stdout).map_err(|error| {
+            format!("reading cargo metadata: {error}: {}", String::from_utf8_lossy(&output.stderr))
         })?;
         let mut packages: Vec<_> = list(&metadata["packages"]).iter().map(Package::from).collect();
         let default = list(&metadata["workspace_default_members"]);
-        for (package, described) in packages.iter_mut().zip(list(&metadata["packages"])) {
-            package.is_default = default.contains(&described["id"]);
+        for (package, entry) in packages.iter_mut().zip(list(&metadata["packages"])) {
+            package.is_default = default.contains(&entry["id"]);
         }
-        packages.sort_by(|a, b| a.folder.cmp(&b.folder));
+        packages.sort_by(|a, b| a.directory.cmp(&b.directory));
         Ok(Self {
             root: path(&metadata["workspace_root"]),
-            target: path(&metadata["target_directory"]),
+            target_dir: path(&metadata["target_directory"]),
             packages,
         })
     }
 
-    /// The commands, by area, then name.
+    /// Returns the commands, sorted by area, then name.
     pub(crate) fn tools(&self) -> impl Iterator<Item = &Package> {
         self.packages.iter().filter(|package| package.is_tool())
     }
 
-    /// The debug build of a command.
+    /// Returns the path of a command's debug build.
     pub(crate) fn binary(&self, name: &str) -> PathBuf {
-        self.target.join("debug").join(name)
+        self.target_dir.join("debug").join(name)
     }
 }
 
 impl Package {
     pub(crate) fn is_tool(&self) -> bool {
-        self.house() == "tools"
+        self.top_level_dir() == "tools"
     }
 
-    /// The folder of `lib/` it is in; none for commands, tests and xtask.
-    pub(crate) fn library_folder(&self) -> Option<&str> {
-        (self.house() == "lib").then(|| self.area())
+    /// Returns the crate's layer, which is its directory in `lib/`. `None` for commands, tests and xtask.
+    pub(crate) fn layer(&self) -> Option<&str> {
+        (self.top_level_dir() == "lib").then(|| self.area())
     }
 
-    /// `lib` or `tools`, for a crate two folders below them.
-    fn house(&self) -> &str {
-        let house = self.folder.ancestors().nth(2).and_then(Path::file_name).and_then(|name| name.to_str());
-        house.unwrap_or_default()
+    /// Returns `lib` or `tools` for a crate two levels below one of them.
+    fn top_level_dir(&self) -> &str {
+        let name = self.directory.ancestors().nth(2).and_then(Path::file_name).and_then(|name| name.to_str());
+        name.unwrap_or_default()
     }
 
-    /// The folder it is in: for a command the chapter of the job it belongs to.
+    /// Returns the name of the crate's parent directory. For a command, this is its area, such as `cluster`.
     pub(crate) fn area(&self) -> &str {
-        let area = self.folder.parent().and_then(Path::file_name).and_then(|name| name.to_str());
+        let area = self.directory.parent().and_then(Path::file_name).and_then(|name| name.to_str());
         area.unwrap_or_default()
     }
 }
 
 impl From<&Value> for Package {
     fn from(package: &Value) -> Self {
-        let ours = &package["metadata"]["bareplane"];
-        let uses = list(&package["dependencies"]).iter().filter(|dependency| dependency["kind"].is_null());
+        let metadata = &package["metadata"]["bareplane"];
+        let dependencies =
+            list(&package["dependencies"]).iter().filter(|dependency| dependency["kind"].is_null());
         let targets = list(&package["targets"]);
         let kinds = targets.iter().flat_map(|target| list(&target["kind"]));
-        let mut folder = path(&package["manifest_path"]);
-        folder.pop();
+        let mut directory = path(&package["manifest_path"]);
+        directory.pop();
         Self {
             name: text(&package["name"]),
             description: text(&package["description"]),
-            folder,
-            uses: uses.map(|dependency| text(&dependency["name"])).collect(),
+            directory,
+            dependencies: dependencies.map(|dependency| text(&dependency["name"])).collect(),
             is_default: false,
             has_lib: kinds.into_iter().any(|kind| kind == "lib"),
             targets: targets
@@ -119,8 +120,8 @@ impl From<&Value> for Package {
                     runs_doc_tests: target["doctest"] == true,
                 })
                 .collect(),
-            reads: list(&ours["reads"]).iter().map(text).collect(),
-            writes: list(&ours["writes"]).iter().map(text).collect(),
+            reads: list(&metadata["reads"]).iter().map(text).collect(),
+            writes: list(&metadata["writes"]).iter().map(text).collect(),
         }
     }
 }
