@@ -11,7 +11,7 @@ use challenge::Challenge;
 use registry::login::Logins;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    if let Some(Challenge::Bearer { realm, .. }) = Challenge::among(text.lines()) {
+    if let Some(Challenge::Bearer { realm, .. }) = Challenge::select(text.lines()) {
         assert!(text.replace('\\', "").contains(&realm.replace('\\', "")), "{realm} is not in it");
     }
     // Skip inputs that name a credential helper, which the lookup would execute.

@@ -5,10 +5,10 @@
 #[allow(dead_code)]
 mod text;
 
-use text::Text;
+use text::TomlText;
 
 libfuzzer_sys::fuzz_target!(|input: &str| {
-    let Ok(mut parsed) = Text::parse(input) else { return };
+    let Ok(mut parsed) = TomlText::parse(input) else { return };
     assert_eq!(parsed.as_str(), input);
     for path in [&["a"][..], &["a", "b"], &["a", "b.c", "d"]] {
         let before = parsed.as_str().len();
