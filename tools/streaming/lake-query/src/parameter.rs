@@ -16,7 +16,7 @@ pub(crate) fn bind(plan: LogicalPlan, values: &BTreeMap<String, String>) -> Resu
     let value = |(name, text): (&String, &String)| {
         let data_type = types.get(&format!("${name}")).and_then(Option::as_ref);
         let value = parse_scalar(text, data_type)
-            .map_err(|expected| plan_datafusion_err!("${name} must be {what}, not `{text}`"))?;
+            .map_err(|expected| plan_datafusion_err!("${name} must be {expected}, not `{text}`"))?;
         Ok((name.clone(), value.into()))
     };
     plan.with_param_values(ParamValues::Map(values.iter().map(value).collect::<Result<_>>()?))
