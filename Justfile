@@ -24,7 +24,7 @@ try tool:
 check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
-    cargo xtask floors
+    cargo xtask lint
     PYTHONPATH=tests python3 -B -m conformance.coverage
     cargo xtask man --check
     cargo xtask schemas --check

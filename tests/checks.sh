@@ -43,7 +43,7 @@ lint_scripts() {
 
 check_repository() {
   local generated
-  step "repository rules" "$BAREPLANE_BIN/xtask" floors
+  step "repository rules" "$BAREPLANE_BIN/xtask" lint
   for generated in man schemas docs; do step "generated $generated" "$BAREPLANE_BIN/xtask" "$generated" --check; done
   # The build has compiled the fuzz targets, through tests/fuzz-check.
   step "lock file of the fuzz targets" cargo update --workspace --locked --manifest-path tests/fuzz/Cargo.toml

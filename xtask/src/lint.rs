@@ -92,7 +92,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
         check_layers(package, workspace, &mut report);
         test_targets::check(package, &mut report);
         if package.is_default == NON_DEFAULT_COMMANDS.contains(&package.name.as_str()) {
-            report("default-members in Cargo.toml and the dear ones in xtask disagree about it".into());
+            report("default-members in Cargo.toml and NON_DEFAULT_COMMANDS disagree".into());
         }
         if package.name == "cli" {
             for area in area_records(package, workspace) {
@@ -103,7 +103,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
             && package.name != "xtask"
             && any_file_contains(&package.directory.join("src"), "(unsafe_code")
         {
-            report("has unsafe code, which only kafka may, where it speaks C".into());
+            report("has unsafe code, which only kafka may have, to call librdkafka".into());
         }
         if package.is_tool() {
             check_command(package, workspace, &mut report);
@@ -114,7 +114,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
     test_targets::check_fuzz(workspace, &mut |message| violations.push(format!("fuzz-check: {message}")));
     let is_success = violations.is_empty();
     if is_success {
-        violations.push(format!("{} crates keep to their floors", workspace.packages.len()));
+        violations.push(format!("{} crates follow the rules", workspace.packages.len()));
     }
     Report { lines: violations, is_success }
 }

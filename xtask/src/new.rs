@@ -16,8 +16,8 @@ macro_rules! server_templates {
             ("Cargo.toml", include_str!(concat!("../templates/", $kind, "/Cargo.toml"))),
             ("src/main.rs", include_str!(concat!("../templates/", $kind, "/main.rs"))),
             (
-                "tests/cmd/nobody-answers.toml",
-                include_str!(concat!("../templates/", $kind, "/nobody-answers.toml")),
+                "tests/cmd/connection-refused.toml",
+                include_str!(concat!("../templates/", $kind, "/connection-refused.toml")),
             ),
             (
                 "tests/cmd/no-password-in-the-url.toml",
@@ -27,14 +27,14 @@ macro_rules! server_templates {
                 "tests/cmd/no-such-authority.toml",
                 include_str!(concat!("../templates/", $kind, "/no-such-authority.toml")),
             ),
-            (E2E_TEMPLATE, include_str!(concat!("../templates/", $kind, "/story.sh"))),
+            (E2E_TEMPLATE, include_str!(concat!("../templates/", $kind, "/e2e.sh"))),
             $($more,)*
         ]
     };
 }
 
 /// The template that becomes an end-to-end test of the area, instead of a file of the crate.
-const E2E_TEMPLATE: &str = "story.sh";
+const E2E_TEMPLATE: &str = "e2e.sh";
 
 /// The template that becomes the command's plug-in for the conformance suites.
 const PLUGIN_TEMPLATE: &str = "conformance.py";
