@@ -112,7 +112,7 @@ impl TopicTable {
             let matches = matches.as_any().downcast_ref::<BooleanArray>();
             let matches = matches.ok_or_else(|| exec_datafusion_err!("not a condition: {filter}"))?;
             selected.iter_mut().enumerate().for_each(|(index, is_selected)| {
-                *is_selected &= matches.is_valid(index) && matches.value(index)
+                *is_selected &= matches.is_valid(index) && matches.value(index);
             });
         }
         let file = |(index, file): (usize, &lake::DataFile)| {
