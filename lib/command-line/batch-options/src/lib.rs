@@ -1,4 +1,7 @@
-//! The options of sources that hand their rows over to commands.
+//! The `--into` options, with which a source pipes batches of rows into other commands.
+//!
+//! [`IntoArgs::open`] resumes the spool of an earlier run, and [`finish`] drains it. A batch that a command
+//! has not acknowledged stays on disk for the next run.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,9 +13,9 @@ use process::StopSignal;
 use serde::Serialize;
 use units::{Size, Span};
 
-/// What rows are handed over to. The source has an option `--state`.
+/// The commands that receive the rows, and the batch limits. The source must have a `--state` option.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Into {
+pub struct IntoArgs {
     /// Pipe the rows into COMMAND; rows it did not take are sent again. If repeated, each command gets all rows
     #[arg(long = "into", id = "into", value_name = "COMMAND", requires = "state")]
     commands: Vec<Pipeline>,
@@ -24,16 +27,17 @@ pub struct Into {
     roll_age: Span,
 }
 
-impl Into {
-    /// Whether there is a command.
-    pub fn is_asked(&self) -> bool {
+impl IntoArgs {
+    /// Returns whether `--into` was given.
+    pub fn is_enabled(&self) -> bool {
         !self.commands.is_empty()
     }
 
-    /// Begins with what earlier runs left; none if there is no `--into`. `source` is what the state holds.
+    /// Opens the spool with the batches that earlier runs left, or returns `None` without `--into`. `source`
+    /// is the source's current position.
     ///
     /// # Errors
-    /// Fails if the state cannot be read, or batches wait and nobody is named to take them.
+    /// Fails if the state cannot be read, or if batches are pending and `--into` is not given.
     pub fn open(
         &self,
         state: &Path,
@@ -41,14 +45,14 @@ impl Into {
         source: &impl Serialize,
         stop: &Arc<StopSignal>,
     ) -> Result<Option<Spool>> {
-        let doing = "continuing from the state";
-        if !self.is_asked() {
-            let (batches, rows) = batch_spool::pending_counts(state).context(doing)?;
+        let context = "continuing from the state";
+        if !self.is_enabled() {
+            let (batches, rows) = batch_spool::pending_counts(state).context(context)?;
             if batches == 0 {
                 return Ok(None);
             }
-            let why = format!("{} for the command of --into", waiting(batches, rows));
-            return Err(Error::invalid(doing, why).hint("use --into again; --into cat prints them"));
+            let message = format!("{} for the command of --into", describe_pending(batches, rows));
+            return Err(Error::invalid(context, message).hint("use --into again; --into cat prints them"));
         }
         let settings = SpoolSettings {
             commands: self.commands.clone(),
@@ -56,46 +60,46 @@ impl Into {
             max_batch_age: self.roll_age.into(),
             batch_id_variable: cli::BATCH_ID_VARIABLE,
         };
-        let source = serde_json::to_value(source).invalid(doing)?;
-        Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).context(doing)
+        let source = serde_json::to_value(source).invalid(context)?;
+        Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).context(context)
     }
 }
 
-/// Nothing more comes: waits for the commands, and tells what became of the rows. What ends only when
-/// it is told to (`endless`) may leave some for the next run.
+/// Ends the input, waits for the commands, and reports undelivered batches. A source that runs until it is
+/// stopped (`is_endless`) may leave batches for the next run.
 ///
 /// # Errors
-/// Fails if a command did, with status 2 if trying again changes nothing, or if the end was asked for
-/// before all was taken.
-pub fn finish(handover: Spool, state: &impl Serialize, stop: &StopSignal, endless: bool) -> Result<()> {
+/// Fails if a command failed, with status 2 if a retry cannot help, or if a stop was requested before all
+/// batches were delivered.
+pub fn finish(spool: Spool, state: &impl Serialize, stop: &StopSignal, is_endless: bool) -> Result<()> {
     let DeliverySummary { mut failures, pending_batches, pending_rows } =
-        handover.finish(state).context("handing over")?;
-    // The status is that of one that another try could help.
+        spool.finish(state).context("handing over")?;
+    // The last failure decides the exit status; a retryable one takes precedence.
     failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
     let last = failures.pop();
     for CommandFailure { command, error } in failures {
         cli::warn(format!("handing over to {command}: {error}"));
     }
-    let left = format!("{} for the next run", waiting(pending_batches, pending_rows));
+    let pending_note = format!("{} for the next run", describe_pending(pending_batches, pending_rows));
     let error = match last {
         None if pending_batches == 0 => return Ok(()),
-        None if endless && !stop.is_timed_out() => {
-            cli::warn(left);
+        None if is_endless && !stop.is_timed_out() => {
+            cli::warn(pending_note);
             return Ok(());
         }
         None => Error::unavailable("handing over", stop.reason()),
         Some(CommandFailure { command, error }) => {
-            let doing = format!("handing over to {command}");
+            let context = format!("handing over to {command}");
             match error.kind() {
-                FaultKind::Invalid => Error::invalid(doing, error),
-                FaultKind::Unavailable => Error::unavailable(doing, error),
+                FaultKind::Invalid => Error::invalid(context, error),
+                FaultKind::Unavailable => Error::unavailable(context, error),
             }
         }
     };
-    Err(if pending_batches > 0 { error.hint(left) } else { error })
+    Err(if pending_batches > 0 { error.hint(pending_note) } else { error })
 }
 
-fn waiting(batches: usize, rows: u64) -> String {
+fn describe_pending(batches: usize, rows: u64) -> String {
     match batches {
         1 => format!("one batch ({rows} rows) is waiting"),
         _ => format!("{batches} batches ({rows} rows) are waiting"),

@@ -1,18 +1,18 @@
-//! The options of commands that ask a server over HTTP.
+//! Command-line options and a retrying client for HTTP APIs.
 //!
-//! A command flattens [`Server`] into its arguments and makes a [`Site`] of it:
-//! one place that knows whom to trust, who we are, how long to wait and what
-//! may be tried again.
+//! A command flattens [`ServerArgs`] into its arguments and creates an [`ApiClient`] from them. The client
+//! applies the TLS settings, credentials and timeouts to every request, and retries idempotent requests after
+//! transient errors. The options hold references to secrets, never the secrets themselves.
 //!
 //! ```no_run
-//! # fn look(server: &http_options::Server, look: &cli::RunContext) -> cli::Result<()> {
-//! let site = server.site(look)?;
-//! let health: serde_json::Value = site.get("/health")?;
+//! # fn poll(server: &http_options::ServerArgs, ctx: &cli::RunContext) -> cli::Result<()> {
+//! let client = server.client(ctx)?;
+//! let health: serde_json::Value = client.get("/health")?;
 //! # Ok(())
 //! # }
 //! ```
 
-mod site;
+mod api_client;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -23,26 +23,26 @@ use cli::{Context, Duration, Result, RunContext, read_secret};
 use fault::SecretRef;
 use http_client::{Client, Identity, Options, Token, Trust};
 
+pub use api_client::ApiClient;
 pub use http_client::{Request, percent_encode};
-pub use site::Site;
 
-/// A server, and how it is reached.
+/// The URL of a server, with the options for connecting to it.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Server options")]
-pub struct Server {
+pub struct ServerArgs {
     /// URL of the server, such as <https://host.lan:8443>
     #[arg(long, value_name = "URL")]
     pub url: Url,
     #[command(flatten)]
-    access: Access,
+    connection: ConnectionArgs,
 }
 
-/// How servers are reached, whichever they are, and how patiently.
+/// Connection options without a URL: transport, request timeout and number of attempts.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Server options")]
-pub struct Access {
+pub struct ConnectionArgs {
     #[command(flatten)]
-    way: Way,
+    transport: TransportArgs,
     /// Time limit for each request
     #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "10s")]
     pub request_timeout: Duration,
@@ -51,10 +51,10 @@ pub struct Access {
     pub tries: u32,
 }
 
-/// Whom we trust, who we are, and which way we go. Only places of secrets stand here, never one itself.
+/// TLS, authentication, header and proxy options. Secrets are given by reference to a variable or file.
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Server options")]
-pub struct Way {
+pub struct TransportArgs {
     /// Trust only the certificates in FILE, and those they signed [default: the system's CAs]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
@@ -81,7 +81,7 @@ pub struct Way {
     proxy: Option<Url>,
 }
 
-/// A URL without a name or password in it.
+/// A URL without a user name or password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url(String);
 
@@ -99,15 +99,15 @@ impl fmt::Display for Url {
     }
 }
 
-/// `NAME=TEXT`, where the text may be the place of a secret.
+/// A `--header NAME=TEXT` option. The text may be a reference to a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Header {
     name: String,
-    value: Value,
+    value: HeaderValue,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Value {
+enum HeaderValue {
     Text(String),
     Secret(SecretRef),
 }
@@ -116,83 +116,84 @@ impl FromStr for Header {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        // What stands in the place of a value may be a secret: it is not repeated.
+        // The error omits the input, which may contain a secret.
         let (name, value) = text.split_once('=').ok_or("use NAME=TEXT")?;
         let value = match value.parse() {
-            Ok(place) => Value::Secret(place),
-            Err(_) => Value::Text(value.to_owned()),
+            Ok(reference) => HeaderValue::Secret(reference),
+            Err(_) => HeaderValue::Text(value.to_owned()),
         };
         Ok(Self { name: name.to_owned(), value })
     }
 }
 
-impl Server {
-    /// The text of a `--header`; none if it is not given, or comes from a variable or a file.
+impl ServerArgs {
+    /// Returns the value of a `--header`, or `None` if it is not given or refers to a secret.
     pub fn plain_header(&self, name: &str) -> Option<&str> {
-        self.access.way.headers.iter().rev().find_map(|header| match &header.value {
-            Value::Text(text) if header.name.eq_ignore_ascii_case(name) => Some(text.as_str()),
+        self.connection.transport.headers.iter().rev().find_map(|header| match &header.value {
+            HeaderValue::Text(text) if header.name.eq_ignore_ascii_case(name) => Some(text.as_str()),
             _ => None,
         })
     }
 
-    /// The server, to be asked until the look has to be over.
+    /// Creates a client for this server that stops at the deadline of `ctx`.
     ///
     /// # Errors
     /// Fails if a secret or a certificate cannot be read.
-    pub fn site(&self, look: &RunContext) -> Result<Site> {
-        self.access.site(&self.url, look)
+    pub fn client(&self, ctx: &RunContext) -> Result<ApiClient> {
+        self.connection.client_for(&self.url, ctx)
     }
 }
 
-impl Access {
-    /// A server that is reached so, to be asked until the look has to be over.
+impl ConnectionArgs {
+    /// Creates a client for `url` that stops at the deadline of `ctx`.
     ///
     /// # Errors
-    /// As [`Server::site`].
-    pub fn site(&self, url: &Url, look: &RunContext) -> Result<Site> {
-        let client = Client::new(&self.options()?).context(format!("asking {url}"))?.with_stop(&look.stop);
-        Ok(Site {
+    /// Fails if a secret or a certificate cannot be read.
+    pub fn client_for(&self, url: &Url, ctx: &RunContext) -> Result<ApiClient> {
+        let client =
+            Client::new(&self.client_options()?).context(format!("asking {url}"))?.with_stop(&ctx.stop);
+        Ok(ApiClient {
             client,
-            stop: Arc::clone(&look.stop),
+            stop: Arc::clone(&ctx.stop),
             url: url.to_string(),
-            attempt: self.request_timeout.into(),
-            tries: self.tries,
-            deadline: look.deadline,
+            request_timeout: self.request_timeout.into(),
+            max_attempts: self.tries,
+            deadline: ctx.deadline,
         })
     }
 }
 
-impl std::ops::Deref for Access {
-    type Target = Way;
+impl std::ops::Deref for ConnectionArgs {
+    type Target = TransportArgs;
 
-    fn deref(&self) -> &Way {
-        &self.way
+    fn deref(&self) -> &TransportArgs {
+        &self.transport
     }
 }
 
-impl Way {
-    /// The name and the password of `--user`; none without it.
+impl TransportArgs {
+    /// Returns the user name and password, or `None` without `--user`.
     ///
     /// # Errors
     /// Fails if the password cannot be read.
     pub fn login(&self) -> Result<Option<(String, String)>> {
         let login = self.user.clone().zip(self.password.as_ref());
-        login.map(|(user, place)| Ok((user, read_secret(place)?))).transpose()
+        login.map(|(user, reference)| Ok((user, read_secret(reference)?))).transpose()
     }
 
-    /// The token of `--token`; none without it.
+    /// Returns the token, or `None` without `--token`.
     ///
     /// # Errors
-    /// Fails if it cannot be read.
+    /// Fails if the token cannot be read.
     pub fn token(&self) -> Result<Option<String>> {
         self.token.as_ref().map(read_secret).transpose()
     }
 
-    /// What a client needs to know.
+    /// Builds the HTTP client's options, reading the secrets and certificates that they refer to.
     ///
     /// # Errors
     /// Fails if a secret or a certificate cannot be read.
-    pub fn options(&self) -> Result<Options> {
+    pub fn client_options(&self) -> Result<Options> {
         let trust = match &self.ca_file {
             Some(path) => Trust::ca_file(path).context("reading the certificates of --ca-file")?,
             None => Trust::System,
@@ -204,15 +205,15 @@ impl Way {
             _ => None,
         };
         let token = match &self.token {
-            // Tokens are renewed in place: the file is read again for every request.
+            // Token files are rotated in place, so the client reads the file for every request.
             Some(SecretRef::File(path)) => Some(Token::File(path.into())),
-            Some(place) => Some(Token::Text(read_secret(place)?)),
+            Some(reference) => Some(Token::Text(read_secret(reference)?)),
             None => self.login()?.map(|(user, password)| Token::Login { user, password }),
         };
         let headers = self.headers.iter().map(|header| {
             let value = match &header.value {
-                Value::Text(text) => text.clone(),
-                Value::Secret(place) => read_secret(place)?,
+                HeaderValue::Text(text) => text.clone(),
+                HeaderValue::Secret(reference) => read_secret(reference)?,
             };
             Ok(http_client::Header { name: header.name.clone(), value })
         });
@@ -235,29 +236,30 @@ mod tests {
     #[derive(Debug, Parser)]
     struct Args {
         #[command(flatten)]
-        server: Server,
+        server: ServerArgs,
     }
 
-    fn parsed(words: &[&str]) -> std::result::Result<Args, clap::Error> {
-        Args::try_parse_from(["t", "--url", "https://a.lan"].iter().chain(words))
+    fn parse(arguments: &[&str]) -> std::result::Result<Args, clap::Error> {
+        Args::try_parse_from(["t", "--url", "https://a.lan"].iter().chain(arguments))
     }
 
     #[test]
-    fn a_secret_is_read_from_its_place_and_never_shown() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("key");
+    fn reads_a_secret_from_its_file_and_hides_it_in_debug_output() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("key");
         std::fs::write(&file, "hunter2\n").unwrap();
-        let place = format!("file:{}", file.display());
+        let reference = format!("file:{}", file.display());
         let args =
-            parsed(&["--user", "u", "--password", &place, "--header", &format!("X-Key={place}")]).unwrap();
-        let options = args.server.access.options().unwrap();
+            parse(&["--user", "u", "--password", &reference, "--header", &format!("X-Key={reference}")])
+                .unwrap();
+        let options = args.server.connection.client_options().unwrap();
         assert_eq!(options.headers[0].value, "hunter2");
         assert!(!format!("{args:?} {options:?}").contains("hunter2"), "{args:?} {options:?}");
     }
 
     #[test]
     fn a_header_may_be_plain_text() {
-        let args = parsed(&["--header", "X-Scope=team=a"]).unwrap();
-        assert_eq!(args.server.access.options().unwrap().headers[0].value, "team=a");
+        let args = parse(&["--header", "X-Scope=team=a"]).unwrap();
+        assert_eq!(args.server.connection.client_options().unwrap().headers[0].value, "team=a");
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use cli::{Context, Error, Result};
-use http_options::Access;
+use http_options::ConnectionArgs;
 use process::StopSignal;
 use zabbix::{Api, Login, RetryPolicy};
 
@@ -13,7 +13,7 @@ use zabbix::{Api, Login, RetryPolicy};
 ///
 /// # Errors
 /// Fails if no credentials are given, the server does not respond, or the login is rejected.
-pub fn connect(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>) -> Result<Api> {
+pub fn connect(url: &str, access: &ConnectionArgs, deadline: Instant, stop: &Arc<StopSignal>) -> Result<Api> {
     let context = format!("asking {url}");
     let login = match (access.login()?, access.token()?) {
         (Some((user, password)), _) => Login::Password(user, password),
@@ -24,7 +24,7 @@ pub fn connect(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSig
         }
     };
     // The way to send the token differs between Zabbix versions, so the API client adds it itself.
-    let options = http_client::Options { token: None, ..access.options()? };
+    let options = http_client::Options { token: None, ..access.client_options()? };
     let client = http_client::Client::new(&options).context(&context)?.with_stop(stop);
     let retry_policy = RetryPolicy {
         request_timeout: *access.request_timeout,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error, Result, RunContext};
 use fault::FaultKind;
 use http_client::{BodyReader, Request, percent_encode};
-use http_options::Site;
+use http_options::ApiClient;
 use kubernetes::{Client, WatchEvent, WatchStream};
 use ndjson::LineReader;
 use serde::Deserialize;
@@ -23,7 +23,7 @@ const DEFAULT_NAMESPACE: &str = "argocd";
 
 /// The API that serves applications.
 pub(crate) enum Backend {
-    Server(Box<Site>),
+    Server(Box<ApiClient>),
     Cluster(Client, RunContext),
 }
 
@@ -91,7 +91,11 @@ impl Backend {
             Self::Server(client) => {
                 // The server responds only after the refresh, which may take long. After a timeout the
                 // refresh is still requested.
-                match get_from_server(&client.by(Instant::now() + REQUEST_TIMEOUT), name, "refresh=normal") {
+                match get_from_server(
+                    &client.with_deadline(Instant::now() + REQUEST_TIMEOUT),
+                    name,
+                    "refresh=normal",
+                ) {
                     Err(error) if error.kind() == FaultKind::Unavailable => Ok(()),
                     result => result.map(drop),
                 }
@@ -124,9 +128,9 @@ impl Backend {
                     name.namespace_param(),
                 ];
                 let query = query_string(&parts.each_ref().map(String::as_str));
-                let request = Request::get(&client.at(&format!("/api/v1/stream/applications{query}")));
+                let request = Request::get(&client.url_of(&format!("/api/v1/stream/applications{query}")));
                 let reader = client
-                    .by(deadline)
+                    .with_deadline(deadline)
                     .send_once(&request, |response| Ok(response.error_for_status()?.reader()));
                 Some(AppStream::Server(Box::new(LineReader::new(reader.ok()?, MAX_LINE_BYTES))))
             }
@@ -152,14 +156,14 @@ fn query_string(parts: &[&str]) -> String {
 
 /// Fetches an application from the Argo CD server, which responds with "permission denied" if it does not
 /// exist.
-fn get_from_server(client: &Site, name: &AppName, extra_param: &str) -> Result<Option<Application>> {
+fn get_from_server(client: &ApiClient, name: &AppName, extra_param: &str) -> Result<Option<Application>> {
     let path = format!(
         "/api/v1/applications/{}{}",
         percent_encode(&name.name, ""),
         query_string(&[extra_param, &name.namespace_param()])
     );
-    let request = Request::get(&client.at(&path));
-    client.patiently(&request, |response| {
+    let request = Request::get(&client.url_of(&path));
+    client.send_with_retries(&request, |response| {
         if response.status() != 403 {
             return response.error_for_status()?.json(MAX_RESPONSE_BYTES).map(Some);
         }

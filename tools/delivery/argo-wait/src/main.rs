@@ -68,7 +68,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Duration, Error, Out, RunContext};
-use http_options::{Access, Url};
+use http_options::{ConnectionArgs, Url};
 use kube_options::ClusterArgs;
 
 use crate::backend::{AppName, Backend};
@@ -101,7 +101,7 @@ struct Args {
     #[arg(long, value_name = "URL", conflicts_with = "kubeconfig")]
     url: Option<Url>,
     #[command(flatten)]
-    access: Access,
+    access: ConnectionArgs,
 }
 
 fn parse_app_name(text: &str) -> Result<AppName, String> {
@@ -120,7 +120,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let run_context = RunContext::with_timeout(*args.timeout)?;
     let backend = match &args.url {
-        Some(url) => Backend::Server(Box::new(args.access.site(url, &run_context)?)),
+        Some(url) => Backend::Server(Box::new(args.access.client_for(url, &run_context)?)),
         None => Backend::Cluster(args.cluster.client()?.stopped_by(&run_context.stop), run_context.clone()),
     };
     if args.conditions.revisions.iter().any(String::is_empty) {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error, Result};
 use delivery_records::BuildResult;
 use fault::FaultKind;
-use http_options::{Request, Site, percent_encode};
+use http_options::{ApiClient, Request, percent_encode};
 use process::StopSignal;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -18,7 +18,7 @@ const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::f
 
 /// A client for one job on a Jenkins server.
 pub(crate) struct Jenkins<'a> {
-    pub(crate) client: Site,
+    pub(crate) client: ApiClient,
     pub(crate) stop: &'a StopSignal,
     /// The time for which requests to an unavailable server are retried.
     pub(crate) retry_timeout: Duration,
@@ -214,13 +214,13 @@ impl Jenkins<'_> {
     fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
         let found: Option<Value> = self.with_retries(|| self.client.find(path))?;
         let deserialize =
-            |value| serde_json::from_value(value).invalid(format!("asking {}", self.client.at(path)));
+            |value| serde_json::from_value(value).invalid(format!("asking {}", self.client.url_of(path)));
         found.map(deserialize).transpose()
     }
 
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         self.find(path)?
-            .ok_or_else(|| Error::invalid(format!("asking {}", self.client.at(path)), "not found"))
+            .ok_or_else(|| Error::invalid(format!("asking {}", self.client.url_of(path)), "not found"))
     }
 
     /// Fetches the job's definition.
@@ -229,7 +229,7 @@ impl Jenkins<'_> {
         let found = self.find(&path)?;
         found.ok_or_else(|| {
             Error::invalid(
-                format!("asking {}", self.client.at(&self.job_path)),
+                format!("asking {}", self.client.url_of(&self.job_path)),
                 "no such job, or no permission to see it",
             )
         })
@@ -247,7 +247,7 @@ impl Jenkins<'_> {
         } else {
             ("build", String::new())
         };
-        let mut request = Request::new("POST", &self.client.at(&format!("{}/{endpoint}", self.job_path)));
+        let mut request = Request::new("POST", &self.client.url_of(&format!("{}/{endpoint}", self.job_path)));
         request = request.header("content-type", "application/x-www-form-urlencoded").body(body);
         for (name, value) in crumb {
             request = request.header(name, value);
@@ -273,14 +273,18 @@ impl Jenkins<'_> {
     /// Fetches the CSRF headers that password authentication needs: the crumb, and the cookie of its session.
     pub(crate) fn crumb_headers(&self) -> Result<Vec<(String, String)>> {
         self.with_retries(|| {
-            self.client.patiently(&Request::get(&self.client.at("/crumbIssuer/api/json")), |response| {
-                let response = response.error_for_status()?;
-                let cookies = response.headers("set-cookie").filter_map(|cookie| cookie.split(';').next());
-                let cookies = cookies.collect::<Vec<_>>().join("; ");
-                let Crumb { crumb, field } = response.json(64 << 10)?;
-                let session = (!cookies.is_empty()).then(|| ("cookie".to_owned(), cookies));
-                Ok([(field, crumb)].into_iter().chain(session).collect())
-            })
+            self.client.send_with_retries(
+                &Request::get(&self.client.url_of("/crumbIssuer/api/json")),
+                |response| {
+                    let response = response.error_for_status()?;
+                    let cookies =
+                        response.headers("set-cookie").filter_map(|cookie| cookie.split(';').next());
+                    let cookies = cookies.collect::<Vec<_>>().join("; ");
+                    let Crumb { crumb, field } = response.json(64 << 10)?;
+                    let session = (!cookies.is_empty()).then(|| ("cookie".to_owned(), cookies));
+                    Ok([(field, crumb)].into_iter().chain(session).collect())
+                },
+            )
         })
     }
 
@@ -312,7 +316,7 @@ impl Jenkins<'_> {
         // Read the queue first: an item that leaves it in the meantime appears among the builds.
         let path = "/queue/api/json?tree=items[id,task[url],actions[parameters[name,value]]]";
         let queue: Queue = self.get(path)?;
-        let job_url = self.client.at(&self.job_path);
+        let job_url = self.client.url_of(&self.job_path);
         let is_this_job = |task: &Task| {
             task.url.as_ref().is_some_and(|url| strip_server_url(url) == strip_server_url(&job_url))
         };
@@ -345,12 +349,12 @@ impl Jenkins<'_> {
             BuildRef::Started(number) => format!("{}/{number}/stop", self.job_path),
         };
         let send = |crumb: &[(String, String)]| {
-            let mut request = Request::new("POST", &self.client.at(&path));
+            let mut request = Request::new("POST", &self.client.url_of(&path));
             for (name, value) in crumb {
                 request = request.header(name, value);
             }
             // Jenkins redirects to a page that may no longer exist.
-            self.client.patiently(&request, |response| match response.status() {
+            self.client.send_with_retries(&request, |response| match response.status() {
                 204 | 302 | 303 | 404 => Ok(true),
                 403 if crumb.is_empty() => Ok(false),
                 _ => response.error_for_status().map(|_| true),

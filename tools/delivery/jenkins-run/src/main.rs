@@ -46,7 +46,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Duration, Out};
-use http_options::Server;
+use http_options::ServerArgs;
 
 #[derive(Parser)]
 struct Args {
@@ -84,7 +84,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "2s")]
     every: Duration,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
 impl Args {

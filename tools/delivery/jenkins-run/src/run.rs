@@ -52,7 +52,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
 }
 
 fn connect<'a>(args: &Args, run_context: &'a RunContext) -> Result<Jenkins<'a>> {
-    let client = args.server.site(run_context)?;
+    let client = args.server.client(run_context)?;
     Ok(Jenkins {
         client,
         stop: &run_context.stop,

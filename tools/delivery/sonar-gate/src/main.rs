@@ -45,7 +45,7 @@ use clap::{Parser, ValueEnum};
 use cli::{Answer, Error, Input, Out, RunContext};
 use delivery_records::{GateCondition, QualityGate};
 use gate_options::{Cause, JunitArgs, Outcome, TestCase};
-use http_options::{Server, Site, percent_encode};
+use http_options::{ApiClient, ServerArgs, percent_encode};
 
 use server::{ProjectStatus, ProjectStatusResponse, ReportTask, Task, TaskResponse};
 
@@ -73,7 +73,7 @@ struct Args {
     #[command(flatten)]
     junit: JunitArgs,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -98,7 +98,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("sonar-gate", |cases| {
         let run_context = RunContext::with_timeout(*args.timeout)?;
-        let gate = fetch_gate(args, &args.server.site(&run_context)?, &run_context).map_err(add_hint)?;
+        let gate = fetch_gate(args, &args.server.client(&run_context)?, &run_context).map_err(add_hint)?;
         cases.extend(gate.conditions.iter().map(test_case));
         out.emit(&gate)?;
         if gate.status == "none" && args.if_no_gate == Verdict::Fail {
@@ -127,7 +127,7 @@ fn passes(status: &str, if_no_gate: Verdict) -> bool {
     matches!(status, "ok" | "warn") || status == "none" && if_no_gate == Verdict::Pass
 }
 
-fn fetch_gate(args: &Args, client: &Site, run_context: &RunContext) -> cli::Result<QualityGate> {
+fn fetch_gate(args: &Args, client: &ApiClient, run_context: &RunContext) -> cli::Result<QualityGate> {
     let Some(file) = &args.report_task else {
         let project = args.project.as_deref().unwrap_or_default();
         let mut query_suffix = format!("={}", percent_encode(project, ""));
@@ -136,7 +136,7 @@ fn fetch_gate(args: &Args, client: &Site, run_context: &RunContext) -> cli::Resu
         }
         let status: ProjectStatusResponse =
             client.get(&format!("/api/qualitygates/project_status?projectKey{query_suffix}"))?;
-        let url = client.at(&format!("/dashboard?id{query_suffix}"));
+        let url = client.url_of(&format!("/dashboard?id{query_suffix}"));
         return Ok(status.project_status.into_record(Some(project.to_owned()), None, url));
     };
     let report_task = file.parse_document(|text| ReportTask::parse(text).map_err(|reason| vec![reason]));
@@ -147,7 +147,8 @@ fn fetch_gate(args: &Args, client: &Site, run_context: &RunContext) -> cli::Resu
     let task = wait_for_task(client, &report_task.task_id, run_context)?;
     let project = task.component_key.clone().or(report_task.project);
     let dashboard = || {
-        client.at(&format!("/dashboard?id={}", percent_encode(project.as_deref().unwrap_or_default(), "")))
+        client
+            .url_of(&format!("/dashboard?id={}", percent_encode(project.as_deref().unwrap_or_default(), "")))
     };
     let url = report_task.dashboard_url.unwrap_or_else(dashboard);
     if task.status != "SUCCESS" {
@@ -170,7 +171,7 @@ fn fetch_gate(args: &Args, client: &Site, run_context: &RunContext) -> cli::Resu
 }
 
 /// Polls a background task until the server has finished it.
-fn wait_for_task(client: &Site, id: &str, run_context: &RunContext) -> cli::Result<Task> {
+fn wait_for_task(client: &ApiClient, id: &str, run_context: &RunContext) -> cli::Result<Task> {
     let path = format!("/api/ce/task?id={}", percent_encode(id, ""));
     let mut polls = 0;
     loop {

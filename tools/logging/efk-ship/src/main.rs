@@ -62,7 +62,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Duration, Input, Out};
-use http_options::{Url, Way};
+use http_options::{TransportArgs, Url};
 use units::Size;
 
 #[derive(Debug, Parser)]
@@ -96,7 +96,7 @@ struct Args {
     #[arg(long, value_name = "URL", help_heading = "Server options")]
     url: Url,
     #[command(flatten)]
-    transport: Way,
+    transport: TransportArgs,
     /// Time limit for each request
     #[arg(
         long,

@@ -33,7 +33,7 @@ struct Counts {
 /// Sends all input events to the index.
 pub(crate) fn run(args: &Args) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-    let options = args.transport.options()?;
+    let options = args.transport.client_options()?;
     let connect = |_| {
         let client = Client::new(&options).context(format!("asking {}", args.url))?;
         let server = args.url.to_string();

@@ -29,7 +29,7 @@ use std::time::{Duration as Span, Instant, SystemTime};
 use clap::Parser;
 use cli::{Answer, Duration, Out, RunContext};
 use fault::FaultKind;
-use http_options::{Request, Server, Site, percent_encode};
+use http_options::{ApiClient, Request, ServerArgs, percent_encode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -64,7 +64,7 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "30s")]
     timeout: Duration,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
 #[derive(Deserialize)]
@@ -104,7 +104,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limits = RunContext::with_timeout(*args.timeout)?;
-    let client = args.server.site(&limits)?;
+    let client = args.server.client(&limits)?;
     match args.expect {
         Some(expect) => wait_for_count(args, expect, &client, &limits),
         None => print_documents(args, &client, out),
@@ -124,11 +124,16 @@ fn build_query(args: &Args) -> Value {
     json!({"bool": {"filter": filter}})
 }
 
-fn wait_for_count(args: &Args, expect: ExpectedCount, client: &Site, limits: &RunContext) -> cli::Result {
-    let url = client.at(&format!("/{}/_count", percent_encode(&args.index, "*,")));
+fn wait_for_count(
+    args: &Args,
+    expect: ExpectedCount,
+    client: &ApiClient,
+    limits: &RunContext,
+) -> cli::Result {
+    let url = client.url_of(&format!("/{}/_count", percent_encode(&args.index, "*,")));
     let fetch_count = || -> cli::Result<(u64, Instant)> {
         let body = json!({"query": build_query(args)}).to_string();
-        let CountResponse { count } = client.ask(&Request::post_json(&url, body))?;
+        let CountResponse { count } = client.query(&Request::post_json(&url, body))?;
         Ok((count, Instant::now()))
     };
     let is_timed_out = || Instant::now() + POLL_INTERVAL >= limits.deadline;
@@ -149,15 +154,15 @@ fn wait_for_count(args: &Args, expect: ExpectedCount, client: &Site, limits: &Ru
     Ok(Answer::from(expect.matches(count)))
 }
 
-fn print_documents(args: &Args, client: &Site, out: &mut Out) -> cli::Result {
+fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Result {
     let body = json!({
         "query": build_query(args),
         "size": args.limit.min(PAGE_SIZE),
         "sort": [{"@timestamp": {"order": "asc", "unmapped_type": "date"}}],
         "track_total_hits": true,
     });
-    let url = client.at(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
-    let mut page: SearchResponse = client.ask(&Request::post_json(&url, body.to_string()))?;
+    let url = client.url_of(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
+    let mut page: SearchResponse = client.query(&Request::post_json(&url, body.to_string()))?;
     let (total, mut printed) = (page.hits.total.value, 0);
     loop {
         let remaining = usize::try_from(args.limit - printed).unwrap_or(usize::MAX);
@@ -171,11 +176,11 @@ fn print_documents(args: &Args, client: &Site, out: &mut Out) -> cli::Result {
             break;
         }
         let scroll_body = json!({"scroll": "1m", "scroll_id": page.scroll_id}).to_string();
-        page = client.ask(&Request::post_json(&client.at("/_search/scroll"), scroll_body))?;
+        page = client.query(&Request::post_json(&client.url_of("/_search/scroll"), scroll_body))?;
     }
     // Errors are ignored, because the scroll context expires after a minute anyway.
     let clear_scroll =
-        Request::new("DELETE", &client.at("/_search/scroll")).header("content-type", "application/json");
+        Request::new("DELETE", &client.url_of("/_search/scroll")).header("content-type", "application/json");
     let _ = client.send(&clear_scroll.body(json!({"scroll_id": page.scroll_id}).to_string()));
     if printed < total && !out.is_closed() {
         cli::warn_with_hint(format!("{} more documents match", total - printed), "print more with --limit N");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::{Context, Error, Result};
-use http_options::{Request, Site, percent_encode};
+use http_options::{ApiClient, Request, percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use crate::objects::{ISM_POLICY_PATH, from_response};
 /// Keeps URLs short enough: a request line is limited to 4 kB, and an index name can have 255 bytes.
 const INDEXES_PER_REQUEST: usize = 15;
 
-pub(crate) struct Cluster(pub(crate) Site);
+pub(crate) struct Cluster(pub(crate) ApiClient);
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct DataStream {
@@ -114,8 +114,8 @@ impl Cluster {
             let path = format!("/_plugins/_ism/explain/{}?show_policy=true", index_list(names));
             let response: Value = self.get_optional(&path)?.unwrap_or_default();
             for (name, state) in names.iter().filter_map(|name| Some((*name, response.get(*name)?))) {
-                let state =
-                    ManagedIndex::deserialize(state).unavailable(format!("asking {}", self.0.at(&path)))?;
+                let state = ManagedIndex::deserialize(state)
+                    .unavailable(format!("asking {}", self.0.url_of(&path)))?;
                 indexes.insert(name.to_owned(), state);
             }
         }
@@ -133,9 +133,9 @@ impl Cluster {
             let attached = indexes.iter().filter(|(_, index)| index.policy_id.as_deref() == Some(id));
             let names: Vec<_> = attached.map(|(name, _)| name.as_str()).collect();
             for names in names.chunks(INDEXES_PER_REQUEST) {
-                let url = self.0.at(&format!("/_plugins/_ism/change_policy/{}", index_list(names)));
+                let url = self.0.url_of(&format!("/_plugins/_ism/change_policy/{}", index_list(names)));
                 let request = Request::new("POST", &url).header("content-type", "application/json");
-                let response: Value = self.0.ask(&request.body(json!({"policy_id": id}).to_string()))?;
+                let response: Value = self.0.query(&request.body(json!({"policy_id": id}).to_string()))?;
                 let failed = array_items(&response["failed_indices"]).filter_map(|failure| {
                     let name = failure["index_name"].as_str()?;
                     indexes.get(name)?.outdated_copy(policy)?;

@@ -105,7 +105,7 @@ use std::process::ExitCode;
 
 use clap::{Args as Group, Parser};
 use cli::{Error, Input, Out, RunContext};
-use http_options::Server;
+use http_options::ServerArgs;
 use plan_apply::ObjectCommand;
 
 use crate::cluster::Cluster;
@@ -126,7 +126,7 @@ struct ServerOptions {
     #[arg(long, value_name = "NAME", default_value = "elasticsearch")]
     kind: ServerKind,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
 fn main() -> ExitCode {
@@ -151,7 +151,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Ok(desired)
     };
     let open = |options: &ServerOptions, limits: &RunContext| {
-        Ok(Store::new(Cluster(options.server.site(limits)?), kind, document.take(), &rejection))
+        Ok(Store::new(Cluster(options.server.client(limits)?), kind, document.take(), &rejection))
     };
     let answer = args.command.run(env!("CARGO_PKG_NAME"), out, open, read)?;
     rejection.take().map_or(Ok(answer), Err)

@@ -126,7 +126,7 @@ impl ObjectServer for Store<'_> {
     fn target(&mut self) -> Result<ServerIdentity> {
         Ok(match self.cluster.uuid()? {
             Some(uuid) => ServerIdentity::new("cluster", uuid),
-            None => ServerIdentity::new("url", self.cluster.0.at("")),
+            None => ServerIdentity::new("url", self.cluster.0.url_of("")),
         })
     }
 

@@ -72,7 +72,7 @@ struct Args {
     #[arg(long, value_name = "FILE", requires = "into")]
     state: Option<PathBuf>,
     #[command(flatten)]
-    into: batch_options::Into,
+    into: batch_options::IntoArgs,
     /// Maximum size of a chunk; larger ones are refused
     #[arg(long, value_name = "SIZE", default_value = "64MiB")]
     max_chunk: Size,

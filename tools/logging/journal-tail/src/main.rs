@@ -87,7 +87,7 @@ struct Args {
     #[command(flatten)]
     state: StateArgs,
     #[command(flatten)]
-    into: batch_options::Into,
+    into: batch_options::IntoArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }

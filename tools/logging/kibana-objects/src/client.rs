@@ -4,7 +4,7 @@
 //! deprecated. <https://www.elastic.co/docs/api/doc/kibana/operation/operation-post-saved-objects-import>
 
 use cli::{Error, Result};
-use http_options::{Request, Site, percent_encode};
+use http_options::{ApiClient, Request, percent_encode};
 use serde_json::{Value, json};
 
 use crate::object::{array_items, from_wire, str_field, to_wire};
@@ -17,7 +17,7 @@ const NEWER_EXPORT_HINT: &str = "export them from a server that is not newer tha
 /// Client for the saved objects API of one space.
 #[derive(Debug)]
 pub(crate) struct Client {
-    pub(crate) api: Site,
+    pub(crate) api: ApiClient,
     pub(crate) space: Option<String>,
     /// The tenant of `OpenSearch` Dashboards that a header selects.
     pub(crate) tenant: Option<String>,
@@ -26,7 +26,7 @@ pub(crate) struct Client {
 impl Client {
     fn request(&self, method: &str, path: &str) -> Request {
         let space = self.space.as_ref().map(|space| format!("/s/{}", percent_encode(space, "")));
-        let url = self.api.at(&format!("{}/api/{path}", space.unwrap_or_default()));
+        let url = self.api.url_of(&format!("{}/api/{path}", space.unwrap_or_default()));
         // Each server requires its own XSRF header, and ignores the other one.
         Request::new(method, &url).header("kbn-xsrf", "true").header("osd-xsrf", "true")
     }
@@ -43,14 +43,14 @@ impl Client {
         let Some(export_version) = export_version.filter(|version| !version.is_empty()) else {
             return Ok(());
         };
-        let status: Value = self.api.ask(&self.request("GET", "status"))?;
+        let status: Value = self.api.query(&self.request("GET", "status"))?;
         let server_version = str_field(&status["version"], "number");
         if parse_version(export_version) <= parse_version(server_version) || server_version.is_empty() {
             return Ok(());
         }
         let reason =
             format!("the objects are from version {export_version}, but the server is {server_version}");
-        Err(Error::invalid(format!("asking {}", self.api.at("")), reason).hint(NEWER_EXPORT_HINT))
+        Err(Error::invalid(format!("asking {}", self.api.url_of("")), reason).hint(NEWER_EXPORT_HINT))
     }
 
     /// Calls the export API. Returns `None` if a requested object does not exist.
@@ -58,7 +58,7 @@ impl Client {
         let request =
             self.request("POST", "saved_objects/_export").header("content-type", "application/json");
         let request = request.body(query.to_string());
-        let text = self.api.patiently(&request, |response| {
+        let text = self.api.send_with_retries(&request, |response| {
             if response.status() != 400 {
                 return response.error_for_status()?.text(MAX_EXPORT_BYTES).map(Some);
             }
@@ -101,7 +101,7 @@ impl Client {
         let request = self
             .request("POST", "saved_objects/_import?overwrite=true")
             .header("content-type", &format!("multipart/form-data; boundary={boundary}"));
-        self.api.ask(&request.body(body)).map_err(add_version_hint)
+        self.api.query(&request.body(body)).map_err(add_version_hint)
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<Option<Value>> {
@@ -112,7 +112,7 @@ impl Client {
 
     pub(crate) fn delete(&self, name: &str) -> Result<()> {
         let request = self.request("DELETE", &format!("saved_objects/{}", percent_encode(name, "/")));
-        self.api.patiently(&request, |response| match response.status() {
+        self.api.send_with_retries(&request, |response| match response.status() {
             404 => Ok(()),
             _ => response.error_for_status().map(drop),
         })

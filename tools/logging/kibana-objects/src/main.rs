@@ -112,7 +112,7 @@ use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Input, Out, RunContext};
-use http_options::Server;
+use http_options::ServerArgs;
 use plan_apply::{DesiredObject, DocumentArg, ObjectCommand};
 use serde_json::Value;
 
@@ -158,7 +158,7 @@ struct SpaceOptions {
     #[arg(long, value_name = "NAME")]
     space: Option<String>,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
 /// Options of `check`, `plan`, `apply` and `undo`: the server, and whether objects may be overwritten or
@@ -240,7 +240,7 @@ impl SpaceOptions {
         let tenant =
             ["securitytenant", "security_tenant"].iter().find_map(|name| self.server.plain_header(name));
         Ok(Client {
-            api: self.server.site(limits)?,
+            api: self.server.client(limits)?,
             space: self.space.clone(),
             tenant: tenant.map(str::to_owned),
         })

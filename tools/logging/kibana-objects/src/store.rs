@@ -120,7 +120,7 @@ impl ObjectServer for Store {
     fn target(&mut self) -> Result<ServerIdentity> {
         let Client { api, space, tenant } = &self.client;
         let target =
-            ServerIdentity::new("url", api.at("")).with("space", space.as_deref().unwrap_or("default"));
+            ServerIdentity::new("url", api.url_of("")).with("space", space.as_deref().unwrap_or("default"));
         Ok(target.with("tenant", tenant.as_deref().unwrap_or("default")))
     }
 

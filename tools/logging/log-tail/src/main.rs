@@ -86,7 +86,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
-    into: batch_options::Into,
+    into: batch_options::IntoArgs,
     /// Keep deleted files open, up to this size of unread data
     #[arg(long, visible_alias = "hold", value_name = "SIZE", default_value = "1GiB")]
     max_deleted_bytes: units::Size,

@@ -76,7 +76,7 @@ struct Args {
     #[command(flatten)]
     targets: ScrapeTargetArgs,
     #[command(flatten)]
-    server: http_options::Access,
+    server: http_options::ConnectionArgs,
     /// Authentication method
     #[arg(long, value_name = "WAY", default_value = "auto")]
     auth: AuthMethod,
@@ -167,7 +167,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn build_access(args: &Args, cycle: &RunContext) -> cli::Result<ConnectOptions> {
-    let mut options = args.server.options()?;
+    let mut options = args.server.client_options()?;
     options.token = options.token.filter(|token| !matches!(token, http_client::Token::Login { .. }));
     Ok(ConnectOptions {
         client: http_client::Client::new(&options).context("preparing to ask")?,

@@ -66,7 +66,7 @@ use std::time::Instant;
 use clap::Parser;
 use cli::{Context, Duration, Error, HostPort, Input, Out, read_secret};
 use fault::SecretRef;
-use http_options::Access;
+use http_options::ConnectionArgs;
 use process::StopSignal;
 use zabbix::{KeyTemplate, Sender, Template, Tls};
 
@@ -108,7 +108,7 @@ struct Args {
     #[arg(long, value_name = "URL")]
     url: Option<http_options::Url>,
     #[command(flatten)]
-    access: Access,
+    access: ConnectionArgs,
     /// Time limit for the whole run
     #[arg(long, value_name = "TIME")]
     timeout: Option<Duration>,
@@ -180,7 +180,7 @@ fn tls_config(args: &Args) -> cli::Result<Option<Tls>> {
     if !args.tls {
         return Ok(None);
     }
-    let options = args.access.options()?;
+    let options = args.access.client_options()?;
     let authorities = match options.trust {
         http_client::Trust::Ca(pem) => Some(pem),
         _ => None,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result};
-use http_options::{Access, Url};
+use http_options::{ConnectionArgs, Url};
 use monitoring_records::ZabbixItem;
 use process::StopSignal;
 use serde::Deserialize;
@@ -55,7 +55,7 @@ fn parse_result<T: DeserializeOwned>(method: &str, result: Json, doing: &str) ->
 #[derive(Debug)]
 pub(crate) struct SupportChecker {
     url: String,
-    access: Access,
+    access: ConnectionArgs,
     stop: Arc<StopSignal>,
     /// Newest timestamp that was sent, by host and item key.
     sent: BTreeMap<String, BTreeMap<String, i64>>,
@@ -63,7 +63,7 @@ pub(crate) struct SupportChecker {
 }
 
 impl SupportChecker {
-    pub(crate) fn new(url: &Url, access: &Access, stop: &Arc<StopSignal>) -> Self {
+    pub(crate) fn new(url: &Url, access: &ConnectionArgs, stop: &Arc<StopSignal>) -> Self {
         let (sent, unsupported) = (BTreeMap::new(), BTreeMap::new());
         Self { url: url.to_string(), access: access.clone(), stop: Arc::clone(stop), sent, unsupported }
     }
@@ -148,7 +148,7 @@ mod tests {
         #[derive(clap::Parser)]
         struct Args {
             #[command(flatten)]
-            access: Access,
+            access: ConnectionArgs,
         }
         let access = <Args as clap::Parser>::parse_from(["t"]).access;
         let stop = Arc::new(StopSignal::on_signals().unwrap());

@@ -78,7 +78,7 @@ use clap::{Args as Group, Parser};
 use cli::{Error, Input, Out, read_secret};
 use fault::SecretRef;
 use host_records::HostEntry;
-use http_options::{Access, Url};
+use http_options::{ConnectionArgs, Url};
 use plan_apply::{DesiredObject, ObjectCommand};
 use zabbix::Template;
 
@@ -121,7 +121,7 @@ struct SyncOptions {
     #[arg(long)]
     prune: bool,
     #[command(flatten)]
-    access: Access,
+    access: ConnectionArgs,
 }
 
 /// A tag or macro given as `NAME=TEXT`. `secret` is set if the text is `env:NAME` or `file:PATH`.

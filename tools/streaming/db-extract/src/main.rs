@@ -220,7 +220,7 @@ struct Args {
     #[arg(long, requires = "state", conflicts_with = "into")]
     ack: bool,
     #[command(flatten)]
-    into: batch_options::Into,
+    into: batch_options::IntoArgs,
     /// Continue although columns have changed
     #[arg(long)]
     accept_schema: bool,

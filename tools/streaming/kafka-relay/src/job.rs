@@ -79,7 +79,7 @@ impl Job {
         let conflicts = [
             (!is_topic.0 && args.group.is_some(), "--group is for reading a topic"),
             (!is_topic.0 && args.state.is_some(), "--state is for reading a topic"),
-            (is_topic.1 && args.into.is_asked(), "--into is for standard output"),
+            (is_topic.1 && args.into.is_enabled(), "--into is for standard output"),
             (!is_topic.0 && args.until.is_some(), "--until is for reading a topic"),
             (!is_topic.0 && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
             (!is_topic.1 && args.eos, "--eos is for writing a topic"),

@@ -144,7 +144,7 @@ struct Args {
     #[arg(long, value_name = "FILE", conflicts_with = "group")]
     state: Option<PathBuf>,
     #[command(flatten)]
-    into: batch_options::Into,
+    into: batch_options::IntoArgs,
     /// Write exactly once, in transactions
     #[arg(long, requires = "txn_id")]
     eos: bool,

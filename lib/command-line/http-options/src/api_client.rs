@@ -1,0 +1,170 @@
+//! An HTTP client for one server, with timeouts and retries.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cli::{Context, Error, Result};
+use fault::{Fault, FaultKind};
+use http_client::{Client, Request, Response};
+use process::StopSignal;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// The largest JSON response body that is accepted.
+const MAX_RESPONSE_BYTES: u64 = 64 << 20;
+/// The initial and the maximum delay between retries.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+
+/// A client for one server's API, created by [`ServerArgs::client`](crate::ServerArgs::client).
+#[derive(Clone, Debug)]
+pub struct ApiClient {
+    pub(crate) client: Client,
+    pub(crate) stop: Arc<StopSignal>,
+    pub(crate) url: String,
+    pub(crate) request_timeout: Duration,
+    pub(crate) max_attempts: u32,
+    pub(crate) deadline: Instant,
+}
+
+impl ApiClient {
+    /// Sends a GET request and parses the JSON response. `path` starts with a slash.
+    ///
+    /// # Errors
+    /// Fails if the request does; the error names the URL and the server's response.
+    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        self.query(&Request::get(&self.url_of(path)))
+    }
+
+    /// Sends a read-only request, such as a search with a body, and parses the JSON response.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn query<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
+        self.send_with_retries(request, |response| response.error_for_status()?.json(MAX_RESPONSE_BYTES))
+    }
+
+    /// Like [`ApiClient::get`], but returns `None` for status 404.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
+        let request = Request::get(&self.url_of(path));
+        self.send_with_retries(&request, |response| match response.status() {
+            404 => Ok(None),
+            _ => response.error_for_status()?.json(MAX_RESPONSE_BYTES).map(Some),
+        })
+    }
+
+    /// Creates or replaces the resource at `path` with a PUT request.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn put(&self, path: &str, content: &Value) -> Result<()> {
+        let request = Request::new("PUT", &self.url_of(path)).header("content-type", "application/json");
+        self.send(&request.body(content.to_string()))
+    }
+
+    /// Deletes the resource at `path`. Status 404 counts as success.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn delete(&self, path: &str) -> Result<()> {
+        self.send_with_retries(&Request::new("DELETE", &self.url_of(path)), |response| {
+            match response.status() {
+                404 => Ok(()),
+                _ => response.error_for_status().map(drop),
+            }
+        })
+    }
+
+    /// Sends an idempotent request, with retries, and discards the response body.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn send(&self, request: &Request) -> Result<()> {
+        self.send_with_retries(request, |response| response.error_for_status().map(drop))
+    }
+
+    /// Sends a request that is not idempotent, without retries, and passes the response to `read`.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn send_once<T>(
+        &self,
+        request: &Request,
+        read: impl FnOnce(Response) -> http_client::Result<T>,
+    ) -> Result<T> {
+        self.client
+            .send(request, self.request_deadline())
+            .and_then(read)
+            .context(format!("asking {}", request.url()))
+    }
+
+    /// Sends a GET request for a long response, without retries. `--request-timeout` limits the time between
+    /// two chunks, not the whole transfer.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn stream<T>(&self, path: &str, read: impl FnOnce(Response) -> http_client::Result<T>) -> Result<T> {
+        let request = Request::get(&self.url_of(path)).stall_timeout(self.request_timeout);
+        self.client.send(&request, self.deadline).and_then(read).context(format!("asking {}", request.url()))
+    }
+
+    /// Returns a copy of the client whose deadline is no later than `deadline`.
+    #[must_use]
+    pub fn with_deadline(&self, deadline: Instant) -> Self {
+        Self { deadline: deadline.min(self.deadline), ..self.clone() }
+    }
+
+    /// Returns the full URL of a path on this server.
+    pub fn url_of(&self, path: &str) -> String {
+        format!("{}{path}", self.url)
+    }
+
+    fn request_deadline(&self) -> Instant {
+        self.deadline.min(Instant::now() + self.request_timeout)
+    }
+
+    /// Sends an idempotent request and passes the response to `read`. Retries transient errors with
+    /// exponential backoff, or after the server's `Retry-After`.
+    ///
+    /// # Errors
+    /// As [`ApiClient::get`].
+    pub fn send_with_retries<T>(
+        &self,
+        request: &Request,
+        mut read: impl FnMut(Response) -> http_client::Result<T>,
+    ) -> Result<T> {
+        let mut attempts = 0;
+        loop {
+            let error = match self.client.send(request, self.request_deadline()).and_then(&mut read) {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            };
+            attempts += 1;
+            let delay = error
+                .retry_after()
+                .unwrap_or_else(|| process::backoff_delay(BACKOFF_RANGE.0, BACKOFF_RANGE.1, attempts));
+            let exceeds_deadline = delay >= self.deadline.saturating_duration_since(Instant::now());
+            if attempts >= self.max_attempts
+                || exceeds_deadline
+                || error.kind() == FaultKind::Invalid
+                || self.stop.sleep(delay)
+            {
+                return Err::<T, _>(error).context(format!("asking {}", request.url())).map_err(with_hint);
+            }
+        }
+    }
+}
+
+/// Adds a hint to the common authentication and certificate errors.
+fn with_hint(error: Error) -> Error {
+    let text = error.to_string();
+    if text.contains("answered 401") {
+        return error.hint("log in with --user and --password, or with --token");
+    }
+    if text.contains("certificate") && text.contains("UnknownIssuer") {
+        return error.hint("give its CA certificate with --ca-file");
+    }
+    error
+}
