@@ -1,6 +1,6 @@
-//! Keeps a server's objects as a document says.
+//! Applies a document to a server's objects.
 //!
-//! Reads a map of names and objects, null for one that should not be there,
+//! Reads a map of names and objects, null for one that must not exist,
 //! and compares it with what the server has under `/objects`. Replace this
 //! with what the command is for: its summary, the idea, and examples, which
 //! are run as tests.
@@ -11,8 +11,8 @@
 //! status 3
 //! ```
 //!
-//! `plan` shows what would change, `apply` changes it, `undo` takes the last
-//! apply back:
+//! `plan` shows what would change, `apply` changes it, `undo` reverts the last
+//! apply:
 //!
 //! ```sh
 //! $ {{tool}} apply --url https://host.lan:8443 objects.json
@@ -21,16 +21,16 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use plan_apply::{Objects, Refused, Target, Verb, Wanted};
 use clap::Parser;
 use cli::{Context, Input, Out};
-use http_options::{Server, Site, url_part};
+use http_options::{ApiClient, ServerArgs, url_part};
+use plan_apply::{DesiredObject, ObjectCommand, ObjectServer, RefusedChange, ServerIdentity};
 use serde_json::Value;
 
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]
-    verb: Verb<Server>,
+    command: ObjectCommand<ServerArgs>,
 }
 
 fn main() -> ExitCode {
@@ -38,41 +38,41 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    args.verb.run(env!("CARGO_PKG_NAME"), out, |server, look| server.site(look).map(Store), wanted)
+    args.command.run(env!("CARGO_PKG_NAME"), out, |server, ctx| server.client(ctx).map(Store), read_desired)
 }
 
-fn wanted(file: &Input) -> cli::Result<Vec<Wanted>> {
+fn read_desired(file: &Input) -> cli::Result<Vec<DesiredObject>> {
     let text = file.read_text(1 << 20)?;
     let objects: BTreeMap<String, Option<Value>> =
         serde_json::from_str(&text).invalid(format!("reading {file}"))?;
-    Ok(objects.into_iter().map(|(name, object)| Wanted { name, object }).collect())
+    Ok(objects.into_iter().map(|(name, object)| DesiredObject { name, object }).collect())
 }
 
 /// The server's objects.
-struct Store(Site);
+struct Store(ApiClient);
 
 fn path(name: &str) -> String {
     format!("/objects/{}", url_part(name, ""))
 }
 
-impl Objects for Store {
-    fn target(&mut self) -> cli::Result<Target> {
-        Ok(Target::new("url", self.0.at("/objects")))
+impl ObjectServer for Store {
+    fn target(&mut self) -> cli::Result<ServerIdentity> {
+        Ok(ServerIdentity::new("url", self.0.url_of("/objects")))
     }
 
     /// The document owns every field except `uid`, which the server adds.
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
+    fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
         let managed = |object: &Value| {
             let mut object = object.clone();
             object.as_object_mut().map(|fields| fields.remove("uid"));
             object
         };
-        managed(live) == managed(wanted)
+        managed(live) == managed(desired)
     }
 
-    fn spared(&self, name: &str, live: &Value) -> Option<Refused> {
+    fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
         let owner = live.get("owner")?;
-        Some(Refused { name: name.to_owned(), by: format!("it belongs to {owner}"), fix: None })
+        Some(RefusedChange { name: name.to_owned(), reason: format!("it belongs to {owner}"), fix: None })
     }
 
     fn read(&mut self, name: &str) -> cli::Result<Option<Value>> {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_one_step_of_the_path_whatever_is_in_it() {
+    fn encodes_a_name_as_one_path_segment() {
         assert_eq!(path("a/../b"), "/objects/a%2F..%2Fb");
     }
 }

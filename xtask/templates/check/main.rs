@@ -1,6 +1,6 @@
-//! Tells whether a server says that it is well.
+//! Checks the health of a server.
 //!
-//! Asks it for `/health` and judges the answer. Replace this with what the
+//! Requests `/health` and checks the response. Replace this with what the
 //! command is for: its summary, the idea, and examples, which are run as tests.
 //!
 //! ```console
@@ -9,7 +9,7 @@
 //! status 3
 //! ```
 //!
-//! With `--every` it goes on, and `--metrics` tells when it last had an answer:
+//! With `--every` it repeats, and `--metrics` records the last response:
 //!
 //! ```sh
 //! $ {{tool}} --url https://host.lan:8443 --every 30s --metrics health.prom
@@ -18,23 +18,23 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use cli::{Out, Watch};
-use http_options::Server;
+use cli::{Out, WatchArgs};
+use http_options::ServerArgs;
 use records::{Finding, Rule, Severity};
 use serde::Deserialize;
 
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
-/// What the server says of itself.
+/// The response of `/health`.
 #[derive(Deserialize)]
 struct Health {
-    /// Missing where it has no disk of its own.
+    /// Absent if the server has no local disk.
     disk_percent: Option<u8>,
 }
 
@@ -47,15 +47,17 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    args.watch.run(out, |look, out| {
-        let health: Health = args.server.site(look)?.get("/health")?;
-        out.findings([judge(&args.server.url.to_string(), &health)])
+    args.watch.run(out, |ctx, out| {
+        let health: Health = args.server.client(ctx)?.get("/health")?;
+        out.emit_findings([check_disk(&args.server.url.to_string(), &health)])
     })
 }
 
-fn judge(target: &str, health: &Health) -> Finding {
+fn check_disk(target: &str, health: &Health) -> Finding {
     match health.disk_percent {
-        Some(used) => DISK.holds(target, used < 90).is(format!("{used} %")).should_be("below 90 %"),
+        Some(used) => {
+            DISK.pass_if(target, used < 90).with_current(format!("{used} %")).with_expected("below 90 %")
+        }
         None => DISK.not_applicable(target, "the server has no disk of its own"),
     }
 }
@@ -65,8 +67,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_is_bad_and_no_disk_is_not() {
-        let bad = |disk_percent| judge("s", &Health { disk_percent }).is_bad();
-        assert_eq!([Some(89), Some(90), None].map(bad), [false, true, false]);
+    fn fails_a_full_disk_but_not_a_missing_one() {
+        let fails = |disk_percent| check_disk("s", &Health { disk_percent }).is_failing();
+        assert_eq!([Some(89), Some(90), None].map(fails), [false, true, false]);
     }
 }

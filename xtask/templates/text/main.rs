@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_of_a_word_is_no_mention() {
+    fn matches_whole_words_only() {
         assert!(mentions("all is well", "well"));
         assert!(!mentions("farewell", "well"));
     }

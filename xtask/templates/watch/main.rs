@@ -1,6 +1,6 @@
 //! Prints what happens on a server, each event once.
 //!
-//! Asks it for `/events` behind the last one it has seen. Replace this with
+//! Requests the `/events` after the last one it printed. Replace this with
 //! what the command is for: its summary, the idea, and examples, which are
 //! run as tests.
 //!
@@ -10,7 +10,7 @@
 //! status 3
 //! ```
 //!
-//! With `--state` the next run goes on behind the last event that was printed:
+//! With `--state` the next run resumes after the last event that was printed:
 //!
 //! ```sh
 //! $ {{tool}} --url https://host.lan:8443 --state events.state --every 5s
@@ -19,28 +19,28 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use cli::{Answer, Out, State, Watch};
-use http_options::Server;
+use cli::{Answer, Out, StateArgs, WatchArgs};
+use http_options::ServerArgs;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 #[derive(Parser)]
 struct Args {
     #[command(flatten)]
-    state: State,
+    state: StateArgs,
     #[command(flatten)]
-    watch: Watch,
+    watch: WatchArgs,
     #[command(flatten)]
-    server: Server,
+    server: ServerArgs,
 }
 
-/// The form of the state that is written now.
+/// The format version of the state file.
 const VERSION: u32 = 1;
 
-/// How far the events were printed.
+/// The position in the server's events, saved between runs.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Seen {
-    /// The number of the last one; 0 if there was none.
+struct Cursor {
+    /// The ID of the last printed event, or 0.
     last: u64,
 }
 
@@ -56,20 +56,20 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut seen: Seen = args.state.load(VERSION)?.unwrap_or_default();
-    args.watch.run(out, |look, out| {
-        let events: Vec<Event> = args.server.site(look)?.get(&format!("/events?after={}", seen.last))?;
-        for event in fresh(&events, seen.last) {
+    let mut cursor: Cursor = args.state.load(VERSION)?.unwrap_or_default();
+    args.watch.run(out, |ctx, out| {
+        let events: Vec<Event> = args.server.client(ctx)?.get(&format!("/events?after={}", cursor.last))?;
+        for event in new_events(&events, cursor.last) {
             out.emit(&event.rest)?;
-            seen.last = event.id;
+            cursor.last = event.id;
         }
-        args.state.commit(out, VERSION, &seen)?;
+        args.state.commit(out, VERSION, &cursor)?;
         Ok(Answer::Yes)
     })
 }
 
-/// Those that were not printed yet: a server may answer with more than was asked for.
-fn fresh(events: &[Event], last: u64) -> impl Iterator<Item = &Event> {
+/// Returns the events after `last`, since a server may ignore the `after` parameter.
+fn new_events(events: &[Event], last: u64) -> impl Iterator<Item = &Event> {
     events.iter().filter(move |event| event.id > last)
 }
 
@@ -78,8 +78,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_that_was_printed_is_not_printed_again() {
+    fn skips_events_that_were_already_printed() {
         let events = [1, 2, 3].map(|id| Event { id, rest: Value::Null });
-        assert_eq!(fresh(&events, 2).map(|event| event.id).collect::<Vec<_>>(), [3]);
+        assert_eq!(new_events(&events, 2).map(|event| event.id).collect::<Vec<_>>(), [3]);
     }
 }
