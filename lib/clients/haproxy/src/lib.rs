@@ -8,7 +8,7 @@
 //! use std::time::{Duration, Instant};
 //! let socket = haproxy::Socket::new("/run/haproxy/admin.sock");
 //! let deadline = Instant::now() + Duration::from_secs(1);
-//! let serving = socket.servers(None, deadline)?.iter().filter(|server| server.status.serves()).count();
+//! let serving = socket.servers(None, deadline)?.iter().filter(|server| server.status.accepts_sessions()).count();
 //! # Ok::<(), haproxy::Error>(())
 //! ```
 

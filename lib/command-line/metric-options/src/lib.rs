@@ -11,7 +11,7 @@
 //! let hosts = targets.resolve(|host| host.ip.map(|ip| ip.to_string()))?;
 //! let job = ScrapeJob { source: "snmp", help: &[("uptime_seconds", "Time since the machine started.")] };
 //! scrape_all(&job, &hosts, targets.jobs, output, ctx, out, |host| {
-//!     let uptime = Metric::of("uptime_seconds", Some(17.0), "s", [("id", host.address.clone())]);
+//!     let uptime = Metric::new("uptime_seconds", Some(17.0), "s", [("id", host.address.clone())]);
 //!     Reading { metrics: vec![uptime], requests: 1, ..Reading::default() }
 //! })
 //! # }

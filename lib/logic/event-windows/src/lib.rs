@@ -20,7 +20,7 @@
 //!
 //! let plan = Plan {
 //!     windows: Windows::Tumbling { size_us: 60_000_000 },
-//!     bound_us: 5_000_000,
+//!     watermark_delay_us: 5_000_000,
 //!     lateness_us: 0,
 //!     emit: Emit::Final,
 //!     aggregates: vec![Aggregate::Count, Aggregate::Sum],

@@ -9,7 +9,7 @@
 //!
 //! ```no_run
 //! let place: oci::ImageLocation = "docker-archive:app.tar".parse()?;
-//! let bom = image_packages::scan_image(&place.image(None)?, "app.tar", None)?;
+//! let bom = image_packages::scan_image(&place.open_image(None)?, "app.tar", None)?;
 //! println!("{} packages of {:?}", bom.packages.len(), bom.list.distro);
 //! # Ok::<(), oci::Error>(())
 //! ```

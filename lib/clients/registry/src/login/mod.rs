@@ -8,7 +8,7 @@
 //! use std::time::Duration;
 //! let config = br#"{"auths":{"registry.lan:5000":{"auth":"Y2k6czNjcmV0"}}}"#;
 //! let logins = registry::login::Logins::parse(config)?;
-//! let found = logins.of("registry.lan:5000", "team/app", Duration::from_secs(5))?;
+//! let found = logins.lookup("registry.lan:5000", "team/app", Duration::from_secs(5))?;
 //! assert!(matches!(found, Some(registry::login::Login::Password { user, .. }) if user == "ci"));
 //! # Ok::<(), registry::login::Error>(())
 //! ```
