@@ -28,13 +28,13 @@ pub enum Format {
 #[derive(Clone, Debug)]
 pub struct MetricsPage {
     format: Format,
-    text: String,
+    page_text: String,
 }
 
 impl MetricsPage {
     /// Creates an empty page.
     pub fn new(format: Format) -> Self {
-        Self { format, text: String::new() }
+        Self { format, page_text: String::new() }
     }
 
     /// Adds a metric family with the labels and value of each series, or nothing if `series` is empty. A name
@@ -55,29 +55,36 @@ impl MetricsPage {
             (Some(_), Format::Prometheus) => (name, "counter"),
             (None, _) => (name, "gauge"),
         };
-        let text = &mut self.text;
+        let page_text = &mut self.page_text;
         let should_escape_quotes = self.format == Format::OpenMetrics;
-        let _ =
-            writeln!(text, "# HELP {family} {}\n# TYPE {family} {kind}", escape(help, should_escape_quotes));
+        let _ = writeln!(
+            page_text,
+            "# HELP {family} {}\n# TYPE {family} {kind}",
+            escape(help, should_escape_quotes)
+        );
         for (labels, value) in series {
-            text.push_str(name);
+            page_text.push_str(name);
             let mut separator = '{';
             for (label, label_value) in labels {
-                let _ =
-                    write!(text, "{separator}{}=\"{}\"", label.as_ref(), escape(label_value.as_ref(), true));
+                let _ = write!(
+                    page_text,
+                    "{separator}{}=\"{}\"",
+                    label.as_ref(),
+                    escape(label_value.as_ref(), true)
+                );
                 separator = ',';
             }
-            let end = if separator == '{' { "" } else { "}" };
-            let _ = writeln!(text, "{end} {value}");
+            let closing_brace = if separator == '{' { "" } else { "}" };
+            let _ = writeln!(page_text, "{closing_brace} {value}");
         }
     }
 
     /// Returns the finished text, with the `# EOF` line that `OpenMetrics` requires.
     pub fn finish(mut self) -> String {
         if self.format == Format::OpenMetrics {
-            self.text.push_str("# EOF\n");
+            self.page_text.push_str("# EOF\n");
         }
-        self.text
+        self.page_text
     }
 }
 
@@ -95,8 +102,8 @@ mod tests {
         let mut page = MetricsPage::new(Format::OpenMetrics);
         page.add_family("looks_total", "Looks.", [([("a", "b\\c\n"), ("n", "1")], 2.5)]);
         page.add_family::<[(&str, &str); 0], _, _>("nobody", "No series.", []);
-        let text =
+        let expected_page =
             "# HELP looks Looks.\n# TYPE looks counter\nlooks_total{a=\"b\\\\c\\n\",n=\"1\"} 2.5\n# EOF\n";
-        assert_eq!(page.finish(), text);
+        assert_eq!(page.finish(), expected_page);
     }
 }
