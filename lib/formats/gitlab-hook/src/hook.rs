@@ -17,7 +17,7 @@ pub struct Webhook {
     /// The SHA of the commit to build.
     pub sha: Option<String>,
     /// The SHA that the ref pointed to before the event, if any.
-    pub before: Option<String>,
+    pub previous_sha: Option<String>,
     /// The IID of the merge request, which is its number within the project.
     pub merge_request: Option<u64>,
     /// The user who caused the event.
@@ -139,7 +139,7 @@ fn empty_webhook(event: String, action: BuildAction) -> Webhook {
         git_ref: None,
         target_branch: None,
         sha: None,
-        before: None,
+        previous_sha: None,
         merge_request: None,
         user: None,
         action,
@@ -150,17 +150,17 @@ fn from_push(event: String, push: PushEvent) -> Webhook {
     let sha = nonzero_sha(&push.after)
         .map(|after| push.checkout_sha.as_deref().and_then(nonzero_sha).unwrap_or(after));
     let commits = push.commits.unwrap_or_default();
-    let head = commits.iter().find(|commit| commit.id == sha).or(commits.last());
+    let head_commit = commits.iter().find(|commit| commit.id == sha).or(commits.last());
     // Release tools put `[skip ci]` in the version bump commit but expect its tag to be built.
     let is_tag = event == "tag_push";
     let action = match &sha {
         None => BuildAction::Cancel("deleted"),
-        Some(_) if !is_tag && head.is_some_and(has_skip_ci) => BuildAction::Ignore("skip_ci"),
+        Some(_) if !is_tag && head_commit.is_some_and(has_skip_ci) => BuildAction::Ignore("skip_ci"),
         Some(_) => BuildAction::Build,
     };
     Webhook {
         project: project_path(push.project),
-        before: push.before.as_deref().and_then(nonzero_sha),
+        previous_sha: push.before.as_deref().and_then(nonzero_sha),
         user: push.user_username.or(push.user_name),
         sha,
         git_ref: Some(push.git_ref),
@@ -192,7 +192,7 @@ fn from_merge_request(event: String, request: MergeRequestEvent) -> Webhook {
         git_ref: Some(format!("refs/merge-requests/{}/head", attributes.iid)),
         target_branch: attributes.target_branch,
         sha: attributes.last_commit.and_then(|commit| commit.id),
-        before: attributes.oldrev,
+        previous_sha: attributes.oldrev,
         merge_request: Some(attributes.iid),
         user: request.user.and_then(|user| user.username),
         ..empty_webhook(event, action)
@@ -221,15 +221,15 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    const ZEROS: &str = "0000000000000000000000000000000000000000";
+    const ZERO_SHA: &str = "0000000000000000000000000000000000000000";
 
     fn parse(body: &Value) -> Webhook {
         Webhook::parse(body.to_string().as_bytes()).unwrap()
     }
 
     fn push(after: &str, message: &str) -> Value {
-        json!({"object_kind": "push", "ref": "refs/heads/feature/a", "before": ZEROS, "after": after,
-            "checkout_sha": if after == ZEROS { Value::Null } else { after.into() }, "user_username": "dev",
+        json!({"object_kind": "push", "ref": "refs/heads/feature/a", "before": ZERO_SHA, "after": after,
+            "checkout_sha": if after == ZERO_SHA { Value::Null } else { after.into() }, "user_username": "dev",
             "project": {"path_with_namespace": "shop/api"},
             "commits": [{"id": "a0", "message": "older [skip ci]"}, {"id": "a1", "message": message}]})
     }
@@ -250,13 +250,13 @@ mod tests {
     fn builds_a_push_unless_skipped_or_deleted() {
         let hook = parse(&push("a1", "fix"));
         assert_eq!(
-            (hook.git_ref.as_deref(), hook.sha.as_deref(), hook.before),
+            (hook.git_ref.as_deref(), hook.sha.as_deref(), hook.previous_sha),
             (Some("refs/heads/feature/a"), Some("a1"), None)
         );
         assert_eq!((hook.action, hook.user.as_deref()), (BuildAction::Build, Some("dev")));
         assert_eq!(parse(&push("a1", "docs\n\n[CI-Skip]")).action, BuildAction::Ignore("skip_ci"));
         assert_eq!(parse(&push("a1", "[skip cinema]")).action, BuildAction::Build);
-        assert_eq!(parse(&push(ZEROS, "fix")).action, BuildAction::Cancel("deleted"));
+        assert_eq!(parse(&push(ZERO_SHA, "fix")).action, BuildAction::Cancel("deleted"));
     }
 
     /// See semantic-release#2270.
@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn annotated_tag_resolves_to_its_commit() {
         let hook = parse(
-            &json!({"object_kind": "tag_push", "ref": "refs/tags/v1.0", "before": ZEROS, "after": "7a9",
+            &json!({"object_kind": "tag_push", "ref": "refs/tags/v1.0", "before": ZERO_SHA, "after": "7a9",
             "checkout_sha": "c0ffee", "project": {"path_with_namespace": "shop/api"}, "commits": []}),
         );
         assert_eq!(
@@ -289,8 +289,8 @@ mod tests {
 
     #[test]
     fn builds_a_merge_request_only_when_its_code_changes() {
-        let none = Value::Null;
-        assert_eq!(merge_request("open", &none), BuildAction::Build);
+        let no_overrides = Value::Null;
+        assert_eq!(merge_request("open", &no_overrides), BuildAction::Build);
         assert_eq!(
             merge_request("update", &json!({"object_attributes": {"oldrev": "a0"}})),
             BuildAction::Build
@@ -300,15 +300,15 @@ mod tests {
             BuildAction::Ignore("no_commit")
         );
         assert_eq!(merge_request("update", &json!({"changes": {"target_branch": {}}})), BuildAction::Build);
-        assert_eq!(merge_request("approved", &none), BuildAction::Ignore("no_commit"));
-        assert_eq!(merge_request("merge", &none), BuildAction::Cancel("closed"));
+        assert_eq!(merge_request("approved", &no_overrides), BuildAction::Ignore("no_commit"));
+        assert_eq!(merge_request("merge", &no_overrides), BuildAction::Cancel("closed"));
         let update_after_close = json!({"object_attributes": {"oldrev": "a0", "state": "closed"}});
         assert_eq!(merge_request("update", &update_after_close), BuildAction::Cancel("closed"));
     }
 
     #[test]
     fn deletion_ignores_checkout_sha() {
-        let mut deletion = push(ZEROS, "fix");
+        let mut deletion = push(ZERO_SHA, "fix");
         deletion["checkout_sha"] = json!("a1");
         assert_eq!((parse(&deletion).action, parse(&deletion).sha), (BuildAction::Cancel("deleted"), None));
     }

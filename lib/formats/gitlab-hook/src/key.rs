@@ -44,9 +44,9 @@ impl WebhookKey {
             return Err("the token is empty");
         }
         // Comparing HMAC tags takes constant time and does not reveal the length of the token.
-        let key = hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes());
-        let tag = hmac::sign(&key, token.as_bytes());
-        Ok(Self::SecretToken(key, tag))
+        let hmac_key = hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes());
+        let tag = hmac::sign(&hmac_key, token.as_bytes());
+        Ok(Self::SecretToken(hmac_key, tag))
     }
 
     /// Whether `presented` equals the secret token. Always false for a signing token.
@@ -61,8 +61,8 @@ impl WebhookKey {
     /// the Unix epoch. Always false for a secret token.
     pub fn verify_signature(&self, headers: &SignatureHeaders, body: &[u8], now: Duration) -> bool {
         let Self::SigningToken(key) = self else { return false };
-        let time = headers.timestamp.parse().map(Duration::from_secs);
-        if !time.is_ok_and(|time| time.abs_diff(now) <= TIMESTAMP_TOLERANCE) {
+        let signed_at = headers.timestamp.parse().map(Duration::from_secs);
+        if !signed_at.is_ok_and(|signed_at| signed_at.abs_diff(now) <= TIMESTAMP_TOLERANCE) {
             return false;
         }
         let signed_content = [headers.id.as_bytes(), b".", headers.timestamp.as_bytes(), b".", body].concat();

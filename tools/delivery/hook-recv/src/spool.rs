@@ -351,7 +351,7 @@ fn store_delivery(transaction: &Transaction, delivery: &Delivery, now: i64) -> r
             hook.project,
             hook.git_ref,
             hook.sha,
-            hook.before,
+            hook.previous_sha,
             hook.merge_request,
             hook.user,
             now,
@@ -399,7 +399,8 @@ impl RefHistory {
 
     /// Whether the event starts at a commit to which the ref has moved since event `id`.
     fn is_continued_by(&self, hook: &Webhook, id: u64) -> bool {
-        self.tip().is_some_and(|tip| tip.id > id && tip.sha == hook.before && hook.sha != hook.before)
+        self.tip()
+            .is_some_and(|tip| tip.id > id && tip.sha == hook.previous_sha && hook.sha != hook.previous_sha)
     }
 
     /// Whether a push that followed this event was accepted before it. A rollback is not late: it starts at
@@ -407,8 +408,8 @@ impl RefHistory {
     fn is_ahead_of(&self, hook: &Webhook) -> bool {
         let has_successor =
             hook.sha.is_some() && self.0.iter().any(|update| !update.is_skipped && update.before == hook.sha);
-        let is_rollback = self.tip().is_some_and(|tip| tip.sha == hook.before)
-            || self.0.iter().any(|update| update.sha == hook.sha && update.before != hook.before);
+        let is_rollback = self.tip().is_some_and(|tip| tip.sha == hook.previous_sha)
+            || self.0.iter().any(|update| update.sha == hook.sha && update.before != hook.previous_sha);
         has_successor && !is_rollback
     }
 }
@@ -476,7 +477,7 @@ mod tests {
             git_ref: some("refs/heads/main"),
             target_branch: None,
             sha: some(sha),
-            before: some(before),
+            previous_sha: some(before),
             merge_request: None,
             user: None,
             action,
