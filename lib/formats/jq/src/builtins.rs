@@ -39,20 +39,23 @@ def fromjson: __shallow | __fromjson;
 /// Returns all built-in filters that are defined in jq.
 pub(crate) fn definitions() -> Vec<Def<&'static str>> {
     let overrides = load::parse(OVERRIDE_DEFINITIONS, |parser| parser.defs()).unwrap_or_default();
-    let upstream = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
-    overrides.into_iter().chain(upstream.filter(|def| !FORBIDDEN_FILTERS.contains(&def.name))).collect()
+    let jaq_definitions = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
+    overrides
+        .into_iter()
+        .chain(jaq_definitions.filter(|def| !FORBIDDEN_FILTERS.contains(&def.name)))
+        .collect()
 }
 
 /// Returns all built-in filters that are implemented in Rust.
 pub(crate) fn native_filters() -> impl Iterator<Item = Fun<BoundedData>> {
-    let upstream = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
-    let upstream = upstream.filter(|(name, ..)| !FORBIDDEN_FILTERS.contains(name) && *name != "tojson");
-    let upstream = upstream.map(|(name, arguments, native)| match name {
+    let jaq_filters = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
+    let jaq_filters = jaq_filters.filter(|(name, ..)| !FORBIDDEN_FILTERS.contains(name) && *name != "tojson");
+    let jaq_filters = jaq_filters.map(|(name, arguments, native)| match name {
         "range" => ("__range", arguments, native),
         "fromjson" => ("__fromjson", arguments, native),
         name => (name, arguments, native),
     });
-    upstream.chain(limit_filters())
+    jaq_filters.chain(limit_filters())
 }
 
 fn limit_filters() -> [Fun<BoundedData>; 5] {
@@ -69,8 +72,8 @@ fn limit_filters() -> [Fun<BoundedData>; 5] {
             })
         })),
         run(("__shallow", v(0), |cv| {
-            let checked = if let Val::TStr(text) = &cv.1 { check_json_depth(text) } else { Ok(()) };
-            bome(checked.map(|()| cv.1).map_err(Error::str))
+            let depth_check = if let Val::TStr(text) = &cv.1 { check_json_depth(text) } else { Ok(()) };
+            bome(depth_check.map(|()| cv.1).map_err(Error::str))
         })),
         run(("tojson", v(0), |cv| bome(to_json(&cv.1).map(Val::utf8_str).map_err(Error::str)))),
     ]
@@ -88,7 +91,7 @@ fn count_step(state: &EvalState, value: &Val) -> Result<(), jaq_json::Error> {
         return Err(Error::str(format_args!("takes more than {MAX_STEPS} steps")));
     };
     state.steps_left.set(steps_left);
-    let (stack_base, budget_bytes) = state.stack;
+    let (stack_base, budget_bytes) = state.stack_base_and_budget;
     if stack_base.abs_diff(stack_address()) > budget_bytes {
         return Err(Error::str("is nested too deeply"));
     }
@@ -96,7 +99,7 @@ fn count_step(state: &EvalState, value: &Val) -> Result<(), jaq_json::Error> {
 }
 
 fn check_size(value: &Val) -> Result<(), jaq_json::Error> {
-    let bytes = match value {
+    let size_bytes = match value {
         Val::TStr(text) | Val::BStr(text) => text.len(),
         Val::Arr(items) => items.len() * size_of::<Val>(),
         Val::Num(Num::BigInt(number)) if number.bits() > MAX_INTEGER_BITS => {
@@ -104,11 +107,11 @@ fn check_size(value: &Val) -> Result<(), jaq_json::Error> {
         }
         _ => 0,
     };
-    if bytes > MAX_VALUE_BYTES { Err(Error::str("a value longer than 16 MiB")) } else { Ok(()) }
+    if size_bytes > MAX_VALUE_BYTES { Err(Error::str("a value longer than 16 MiB")) } else { Ok(()) }
 }
 
 fn checked_multiply(left: Val, right: Val) -> ValR<Val> {
-    let too_long = |text: &Val, times: &Val| {
+    let is_repetition_too_long = |text: &Val, times: &Val| {
         let (Val::TStr(text) | Val::BStr(text), Val::Num(times)) = (text, times) else { return false };
         let times = match times {
             Num::Int(times) => usize::try_from(*times).unwrap_or_default(),
@@ -116,7 +119,7 @@ fn checked_multiply(left: Val, right: Val) -> ValR<Val> {
         };
         text.len().saturating_mul(times) > MAX_VALUE_BYTES
     };
-    if too_long(&left, &right) || too_long(&right, &left) {
+    if is_repetition_too_long(&left, &right) || is_repetition_too_long(&right, &left) {
         return Err(Error::str("a value longer than 16 MiB"));
     }
     left * right
@@ -165,18 +168,18 @@ pub(crate) fn format_error(error: &jaq_json::Error) -> String {
         return text;
     }
     let is_complete = write!(buffer, "{error}").is_ok();
-    let mut text = String::from_utf8_lossy(&buffer.0).into_owned();
+    let mut message = String::from_utf8_lossy(&buffer.0).into_owned();
     if !is_complete {
-        text.push('…');
+        message.push('…');
     }
-    text
+    message
 }
 
 fn user_message(error: &jaq_json::Error) -> Option<String> {
     // Only a string raised by `error` starts with a quote; jaq's own errors start with a word.
-    let mut first = LimitedBuffer(Vec::new(), 1);
-    let _ = write!(first, "{error}");
-    match (first.0.as_slice(), error.clone()) {
+    let mut first_byte = LimitedBuffer(Vec::new(), 1);
+    let _ = write!(first_byte, "{error}");
+    match (first_byte.0.as_slice(), error.clone()) {
         (b"\"", error) => match error.into_val() {
             Val::TStr(text) => Some(String::from_utf8_lossy(&text).chars().take(200).collect()),
             _ => None,
@@ -190,9 +193,9 @@ struct LimitedBuffer(Vec<u8>, usize);
 
 impl LimitedBuffer {
     fn append(&mut self, bytes: &[u8]) -> bool {
-        let remaining = self.1 - self.0.len();
-        self.0.extend_from_slice(&bytes[..bytes.len().min(remaining)]);
-        bytes.len() <= remaining
+        let remaining_capacity = self.1 - self.0.len();
+        self.0.extend_from_slice(&bytes[..bytes.len().min(remaining_capacity)]);
+        bytes.len() <= remaining_capacity
     }
 }
 

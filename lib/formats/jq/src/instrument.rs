@@ -31,45 +31,48 @@ fn with_output_check(term: Expr) -> Expr {
 
 fn instrument_term<'a>(original: Expr<'a>, natives: &NativeNames) -> Expr<'a> {
     let recurse = |inner: Expr<'a>| instrument_term(inner, natives);
-    let boxed = |inner: Box<Expr<'a>>| Box::new(instrument_term(*inner, natives));
+    let instrument_boxed = |inner: Box<Expr<'a>>| Box::new(instrument_term(*inner, natives));
     match original {
         Term::Id | Term::Recurse | Term::Num(_) | Term::Break(_) | Term::Var(_) => original,
         Term::Str(format, parts) => {
             let is_literal = parts.iter().all(|part| !matches!(part, StrPart::Term(_)));
             // jaq's own interpolation would serialize a value of any size.
-            let part = |part| match part {
+            let instrument_string_part = |instrument_string_part| match instrument_string_part {
                 StrPart::Term(inner) if format.is_none() => {
                     StrPart::Term(pipe_into(recurse(inner), "__text"))
                 }
                 StrPart::Term(inner) => StrPart::Term(recurse(inner)),
                 other => other,
             };
-            let string = Term::Str(format, parts.into_iter().map(part).collect());
-            if is_literal { string } else { with_output_check(string) }
+            let string_term = Term::Str(format, parts.into_iter().map(instrument_string_part).collect());
+            if is_literal { string_term } else { with_output_check(string_term) }
         }
-        Term::Arr(inner) => Term::Arr(inner.map(boxed)),
+        Term::Arr(inner) => Term::Arr(inner.map(instrument_boxed)),
         Term::Obj(fields) => {
             let fields = fields.into_iter().map(|(key, value)| (recurse(key), value.map(recurse)));
             with_output_check(Term::Obj(fields.collect()))
         }
-        Term::Neg(inner) => Term::Neg(boxed(inner)),
+        Term::Neg(inner) => Term::Neg(instrument_boxed(inner)),
         Term::BinOp(left, operator, right) => {
             instrument_binary(recurse(*left), operator, recurse(*right), natives)
         }
-        Term::Label(name, inner) => Term::Label(name, boxed(inner)),
+        Term::Label(name, inner) => Term::Label(name, instrument_boxed(inner)),
         Term::Fold(name, source, binding, terms) => {
             let terms = terms.into_iter().map(|inner| with_step(recurse(inner))).collect();
-            Term::Fold(name, boxed(source), instrument_pattern(binding, natives), terms)
+            Term::Fold(name, instrument_boxed(source), instrument_pattern(binding, natives), terms)
         }
-        Term::TryCatch(body, handler) => Term::TryCatch(boxed(body), handler.map(boxed)),
+        Term::TryCatch(body, handler) => {
+            Term::TryCatch(instrument_boxed(body), handler.map(instrument_boxed))
+        }
         Term::IfThenElse(cases, otherwise) => {
             let cases =
                 cases.into_iter().map(|(condition, then)| (recurse(condition), recurse(then))).collect();
-            Term::IfThenElse(cases, otherwise.map(boxed))
+            Term::IfThenElse(cases, otherwise.map(instrument_boxed))
         }
-        Term::Def(defs, inner) => {
-            Term::Def(defs.into_iter().map(|inner| instrument_def(inner, natives)).collect(), boxed(inner))
-        }
+        Term::Def(defs, inner) => Term::Def(
+            defs.into_iter().map(|inner| instrument_def(inner, natives)).collect(),
+            instrument_boxed(inner),
+        ),
         Term::Call(name, arguments) if arguments.is_empty() => Term::Call(name, arguments),
         Term::Call(name, arguments) => {
             let call = Term::Call(name, arguments.into_iter().map(recurse).collect());
@@ -78,9 +81,11 @@ fn instrument_term<'a>(original: Expr<'a>, natives: &NativeNames) -> Expr<'a> {
         Term::Path(base, Path(parts)) => {
             let parts = parts
                 .into_iter()
-                .map(|(part, optional)| (instrument_path_part(part, natives), optional))
+                .map(|(instrument_string_part, optional)| {
+                    (instrument_path_part(instrument_string_part, natives), optional)
+                })
                 .collect();
-            with_output_check(Term::Path(boxed(base), Path(parts)))
+            with_output_check(Term::Path(instrument_boxed(base), Path(parts)))
         }
     }
 }

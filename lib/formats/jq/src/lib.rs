@@ -69,13 +69,13 @@ thread_local! {
 
 /// A compiled jq expression.
 pub struct Filter {
-    text: String,
+    expression: String,
     filter: jaq_core::Filter<BoundedData>,
 }
 
 impl std::fmt::Debug for Filter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Filter").field(&self.text).finish()
+        f.debug_tuple("Filter").field(&self.expression).finish()
     }
 }
 
@@ -92,7 +92,7 @@ struct EvalState<'a> {
     lut: &'a Lut<BoundedData>,
     steps_left: &'a Cell<u32>,
     /// The stack address at the start of evaluation, and the number of bytes by which the stack may grow.
-    stack: (usize, usize),
+    stack_base_and_budget: (usize, usize),
 }
 
 impl<'a> HasLut<'a, BoundedData> for EvalState<'a> {
@@ -112,22 +112,23 @@ impl Filter {
         Loader::new([])
             .load(&arena, File { code: text, path: () })
             .map_err(|errors| describe_syntax_error(errors, text))?;
-        let names = builtins::native_filters().map(|(name, ..)| name).collect();
-        let main = load::parse(text, |parser| parser.term()).ok_or("modules are not supported")?;
-        let main = Def { name: "__main", args: Vec::new(), body: main };
+        let native_names = builtins::native_filters().map(|(name, ..)| name).collect();
+        let main_term = load::parse(text, |parser| parser.term()).ok_or("modules are not supported")?;
+        let main_definition = Def { name: "__main", args: Vec::new(), body: main_term };
         let defs = builtins::definitions()
             .into_iter()
-            .chain([main])
-            .map(|def| instrument::instrument_def(def, &names));
+            .chain([main_definition])
+            .map(|def| instrument::instrument_def(def, &native_names));
         let modules = Loader::new(defs).load(&arena, File { code: "__main", path: () });
         let modules = modules.map_err(|errors| describe_syntax_error(errors, text))?;
-        let compiled = Compiler::default().with_funs(builtins::native_filters()).compile(modules);
-        let filter = compiled.map_err(|errors| {
-            let undefined = errors.into_iter().flat_map(|(_, errors)| errors);
-            let names: Vec<_> = undefined.map(|(name, kind)| format!("{} {name}", kind.as_str())).collect();
-            format!("no {}", names.join(", no "))
+        let compile_result = Compiler::default().with_funs(builtins::native_filters()).compile(modules);
+        let filter = compile_result.map_err(|errors| {
+            let undefined_symbols = errors.into_iter().flat_map(|(_, errors)| errors);
+            let undefined_names: Vec<_> =
+                undefined_symbols.map(|(name, kind)| format!("{} {name}", kind.as_str())).collect();
+            format!("no {}", undefined_names.join(", no "))
         })?;
-        Ok(Self { text: text.to_owned(), filter })
+        Ok(Self { expression: text.to_owned(), filter })
     }
 
     /// Applies the filter to a JSON text. Returns the result as JSON, or `None` if the filter produces no
@@ -137,18 +138,18 @@ impl Filter {
     /// Fails if the expression raises an error, produces more than one value, or exceeds a resource limit.
     pub fn apply(&self, json: &[u8]) -> Result<Option<Vec<u8>>, String> {
         builtins::check_json_depth(json)?;
-        let value = read::parse_single(json).map_err(|error| error.to_string())?;
+        let input_value = read::parse_single(json).map_err(|error| error.to_string())?;
         let steps_left = Cell::new(MAX_STEPS);
-        let stack = (builtins::stack_address(), RECURSION_BUDGET.get());
-        let state = EvalState { lut: &self.filter.lut, steps_left: &steps_left, stack };
+        let stack_base_and_budget = (builtins::stack_address(), RECURSION_BUDGET.get());
+        let state = EvalState { lut: &self.filter.lut, steps_left: &steps_left, stack_base_and_budget };
         let mut outputs =
-            self.filter.id.run((Ctx::<BoundedData>::new(state, Vars::new([])), value)).map(unwrap_valr);
-        let first = match outputs.next() {
+            self.filter.id.run((Ctx::<BoundedData>::new(state, Vars::new([])), input_value)).map(unwrap_valr);
+        let first_output = match outputs.next() {
             None => return Ok(None),
             Some(result) => result.map_err(|error| builtins::format_error(&error))?,
         };
         match outputs.next() {
-            None => builtins::to_json(&first).map(Some),
+            None => builtins::to_json(&first_output).map(Some),
             Some(Err(error)) => Err(builtins::format_error(&error)),
             Some(Ok(_)) => Err("it returns more than one value".to_owned()),
         }
@@ -157,18 +158,18 @@ impl Filter {
 
 /// Describes the first syntax error and its position.
 fn describe_syntax_error<P>(errors: load::Errors<&str, P>, text: &str) -> String {
-    let position = |token: &str| match load::span(text, token).start {
+    let describe_position = |token: &str| match load::span(text, token).start {
         _ if token.is_empty() => "at its end".to_owned(),
         start => format!("at character {}", text[..start].chars().count() + 1),
     };
     let mut errors = errors.into_iter().map(|(_, error)| error);
     match errors.next() {
         Some(load::Error::Lex(errors)) => match errors.first() {
-            Some((expected, token)) => format!("expected {} {}", expected.as_str(), position(token)),
+            Some((expected, token)) => format!("expected {} {}", expected.as_str(), describe_position(token)),
             None => "it cannot be read".to_owned(),
         },
         Some(load::Error::Parse(errors)) => match errors.first() {
-            Some((expected, token)) => format!("expected {} {}", expected.as_str(), position(token)),
+            Some((expected, token)) => format!("expected {} {}", expected.as_str(), describe_position(token)),
             None => "it cannot be read".to_owned(),
         },
         _ => "modules are not supported".to_owned(),
@@ -368,18 +369,18 @@ mod tests {
     #[test]
     fn rejects_deeply_nested_json() {
         with_large_stack(|| {
-            let nested = |levels: usize| format!("{}{}", "[".repeat(levels), "]".repeat(levels));
-            assert_eq!(output_of("length", &nested(MAX_JSON_DEPTH)), "1");
+            let nested_arrays = |levels: usize| format!("{}{}", "[".repeat(levels), "]".repeat(levels));
+            assert_eq!(output_of("length", &nested_arrays(MAX_JSON_DEPTH)), "1");
             assert_eq!(
                 output_of("length", &format!("[{}0]", r#""\"[[", [{}], "#.repeat(MAX_JSON_DEPTH))),
                 "513"
             );
-            let too_deep = nested(1_000_000);
+            let too_deep_json = nested_arrays(1_000_000);
             for (filter, json) in [
-                (".", too_deep.clone()),
-                ("fromjson", format!("\"{too_deep}\"")),
-                ("tonumber", format!("\"{too_deep}\"")),
-                ("fromjson", format!("\"# \\\"\\n{too_deep}\"")),
+                (".", too_deep_json.clone()),
+                ("fromjson", format!("\"{too_deep_json}\"")),
+                ("tonumber", format!("\"{too_deep_json}\"")),
+                ("fromjson", format!("\"# \\\"\\n{too_deep_json}\"")),
             ] {
                 assert_eq!(error_of(filter, &json), "nested more than 256 levels deep", "{filter}");
             }
