@@ -20,11 +20,11 @@ const MAX_LINE_WIDTH: usize = 110;
 /// Formats a JSON value as a Python literal. A value that does not fit on one line is wrapped, with `indent`
 /// spaces of base indentation. Lists of scalars always stay on one line.
 pub fn python_literal(value: &Value, indent: usize) -> String {
-    let flat = single_line_literal(value);
+    let single_line = single_line_literal(value);
     let is_scalar = |value: &Value| !value.is_array() && !value.is_object();
     let (open, close, items): (_, _, Vec<String>) = match value {
-        _ if indent + flat.len() <= MAX_LINE_WIDTH => return flat,
-        Value::Array(items) if items.iter().all(is_scalar) => return flat,
+        _ if indent + single_line.len() <= MAX_LINE_WIDTH => return single_line,
+        Value::Array(items) if items.iter().all(is_scalar) => return single_line,
         Value::Array(items) => {
             ('[', ']', items.iter().map(|item| python_literal(item, indent + 4)).collect())
         }
@@ -34,7 +34,7 @@ pub fn python_literal(value: &Value, indent: usize) -> String {
             };
             ('{', '}', fields.iter().map(field).collect())
         }
-        _ => return flat,
+        _ => return single_line,
     };
     let lines: String = items.iter().map(|item| format!("{:indent$}    {item},\n", "")).collect();
     format!("{open}\n{lines}{:indent$}{close}", "")
@@ -62,18 +62,18 @@ fn single_line_literal(value: &Value) -> String {
 
 /// Quotes a text as a Python string literal, on one line of ASCII.
 pub fn python_string(text: &str) -> String {
-    let mut quoted = String::from('"');
+    let mut literal = String::from('"');
     for c in text.chars() {
         match u32::from(c) {
-            _ if c == '"' || c == '\\' => quoted.extend(['\\', c]),
-            0x20..0x7f => quoted.push(c),
-            code @ ..0x100 => quoted += &format!("\\x{code:02x}"),
-            code @ ..0x1_0000 => quoted += &format!("\\u{code:04x}"),
-            code => quoted += &format!("\\U{code:08x}"),
+            _ if c == '"' || c == '\\' => literal.extend(['\\', c]),
+            0x20..0x7f => literal.push(c),
+            code @ ..0x100 => literal += &format!("\\x{code:02x}"),
+            code @ ..0x1_0000 => literal += &format!("\\u{code:04x}"),
+            code => literal += &format!("\\U{code:08x}"),
         }
     }
-    quoted.push('"');
-    quoted
+    literal.push('"');
+    literal
 }
 
 /// Quotes a text as one word for a POSIX shell. Newlines are kept verbatim inside the quotes.
@@ -88,15 +88,15 @@ pub fn shell_word(text: &str) -> String {
 /// Quotes a text as a YAML scalar, on one line of ASCII. It is also JSON, unless it has a character above
 /// U+FFFF: YAML parsers reject the surrogate pairs that JSON would use.
 pub fn yaml_string(text: &str) -> String {
-    let mut quoted = String::new();
+    let mut scalar = String::new();
     for c in Value::from(text).to_string().chars() {
         match c {
-            ' '..='~' => quoted.push(c),
-            '\0'..='\u{ffff}' => quoted += &format!("\\u{:04x}", u32::from(c)),
-            _ => quoted += &format!("\\U{:08x}", u32::from(c)),
+            ' '..='~' => scalar.push(c),
+            '\0'..='\u{ffff}' => scalar += &format!("\\u{:04x}", u32::from(c)),
+            _ => scalar += &format!("\\U{:08x}", u32::from(c)),
         }
     }
-    quoted
+    scalar
 }
 
 /// Percent-encodes a text as one URL component (RFC 3986, section 2). The reserved characters in `allowed`
@@ -120,11 +120,13 @@ mod tests {
 
     #[test]
     fn wraps_long_python_values() {
-        let long = "x".repeat(60);
-        let value = json!({"a": [[long], [long]], "b": null, "c": true, "d": [long, long]});
-        let lists = format!("    \"a\": [\n        [\"{long}\"],\n        [\"{long}\"],\n    ],\n");
+        let long_text = "x".repeat(60);
+        let value =
+            json!({"a": [[long_text], [long_text]], "b": null, "c": true, "d": [long_text, long_text]});
+        let wrapped_lists =
+            format!("    \"a\": [\n        [\"{long_text}\"],\n        [\"{long_text}\"],\n    ],\n");
         let expected = format!(
-            "{{\n{lists}    \"b\": None,\n    \"c\": True,\n    \"d\": [\"{long}\", \"{long}\"],\n}}"
+            "{{\n{wrapped_lists}    \"b\": None,\n    \"c\": True,\n    \"d\": [\"{long_text}\", \"{long_text}\"],\n}}"
         );
         assert_eq!(python_literal(&value, 0), expected);
         assert_eq!(python_literal(&json!({"a": [1, -2.5]}), 0), r#"{"a": [1, -2.5]}"#);
