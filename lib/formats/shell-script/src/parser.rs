@@ -23,7 +23,7 @@ const OPERATORS: [&str; 22] = [
 ];
 
 struct Parser {
-    text: Vec<char>,
+    source_chars: Vec<char>,
     position: usize,
     line: u32,
     lookahead: Option<Token>,
@@ -51,11 +51,11 @@ pub(crate) fn parse_script(text: &str) -> Script {
 
 impl Parser {
     fn new(text: &str, line: u32, depth: usize, pipefail: Pipefail) -> Self {
-        let text = text.chars().collect();
+        let source_chars = text.chars().collect();
         let (lookahead, pending_heredocs, functions, substitutions) =
             (None, Vec::new(), Vec::new(), Vec::new());
         Self {
-            text,
+            source_chars,
             position: 0,
             line,
             lookahead,
@@ -68,7 +68,7 @@ impl Parser {
     }
 
     fn peek_char(&self, offset: usize) -> Option<char> {
-        self.text.get(self.position + offset).copied()
+        self.source_chars.get(self.position + offset).copied()
     }
 
     fn starts_with(&self, prefix: &str) -> bool {
@@ -243,22 +243,22 @@ impl Parser {
 
     fn scan_expansion(&mut self, word: &mut String) -> Result<()> {
         if self.next_char() == Some('`') {
-            let (line, mut text) = (self.line, String::new());
+            let (line, mut command_text) = (self.line, String::new());
             loop {
                 match self.next_char() {
                     Some('`') => break,
                     Some('\\') if matches!(self.peek_char(0), Some('`' | '\\' | '$')) => {
-                        text.extend(self.next_char());
+                        command_text.extend(self.next_char());
                     }
-                    Some(char) => text.push(char),
+                    Some(char) => command_text.push(char),
                     None => return Err(format!("the backquote of line {line} has no end")),
                 }
             }
-            let mut subparser = self.subparser(&text, line)?;
+            let mut subparser = self.subparser(&command_text, line)?;
             let mut pipelines = Vec::new();
-            let result = subparser.parse_list(&[], &mut pipelines);
+            let parse_result = subparser.parse_list(&[], &mut pipelines);
             self.substitutions.append(&mut pipelines);
-            result?;
+            parse_result?;
         } else if self.starts_with("((") && self.is_arithmetic(2) {
             self.position += 2;
             self.scan_arithmetic()?;
@@ -284,16 +284,16 @@ impl Parser {
 
     /// Scans the rest of a `${…}` expansion, which may contain quotes and command substitutions.
     fn scan_parameter_expansion(&mut self) -> Result<()> {
-        let (line, mut ignored) = (self.line, String::new());
+        let (line, mut discarded_word) = (self.line, String::new());
         self.enter_nesting()?;
         loop {
             match self.peek_char(0) {
                 Some('}') => break,
                 Some('"') => {
                     self.position += 1;
-                    self.scan_double_quoted(Some('"'), &mut ignored)?;
+                    self.scan_double_quoted(Some('"'), &mut discarded_word)?;
                 }
-                Some('$' | '`') => self.scan_expansion(&mut ignored)?,
+                Some('$' | '`') => self.scan_expansion(&mut discarded_word)?,
                 Some('\\') => {
                     self.next_char();
                     self.next_char();
@@ -313,11 +313,11 @@ impl Parser {
     /// subshell.
     fn is_arithmetic(&self, offset: usize) -> bool {
         let mut depth = 2;
-        let mut rest = self.text.get(self.position + offset..).unwrap_or_default().iter();
-        while let Some(char) = rest.next() {
+        let mut remaining_chars = self.source_chars.get(self.position + offset..).unwrap_or_default().iter();
+        while let Some(char) = remaining_chars.next() {
             match char {
                 '(' => depth += 1,
-                ')' if depth == 2 => return rest.next() == Some(&')'),
+                ')' if depth == 2 => return remaining_chars.next() == Some(&')'),
                 ')' => depth -= 1,
                 _ => {}
             }
@@ -365,21 +365,21 @@ impl Parser {
     /// command.
     fn parse_substitution(&mut self) -> Result<()> {
         let lookahead = self.lookahead.take();
-        let outer = std::mem::take(&mut self.substitutions);
+        let outer_substitutions = std::mem::take(&mut self.substitutions);
         let pipefail = self.pipefail;
         let mut pipelines = Vec::new();
-        let result = self.parse_list(&[")"], &mut pipelines);
+        let parse_result = self.parse_list(&[")"], &mut pipelines);
         pipelines.append(&mut self.substitutions);
-        self.substitutions = outer;
+        self.substitutions = outer_substitutions;
         self.substitutions.append(&mut pipelines);
         self.pipefail = pipefail;
         self.lookahead = lookahead;
-        result.map(drop)
+        parse_result.map(drop)
     }
 
     fn scan_heredoc_bodies(&mut self) -> Result<()> {
         for (delimiter, strips_tabs, is_quoted) in std::mem::take(&mut self.pending_heredocs) {
-            let (line, mut text) = (self.line, String::new());
+            let (line, mut heredoc_body) = (self.line, String::new());
             loop {
                 if self.peek_char(0).is_none() {
                     return Err(format!("the here-document of line {} has no end {delimiter}", line - 1));
@@ -392,11 +392,11 @@ impl Parser {
                 if (if strips_tabs { body_line.trim_start_matches('\t') } else { body_line }) == delimiter {
                     break;
                 }
-                text.push_str(body_line);
-                text.push('\n');
+                heredoc_body.push_str(body_line);
+                heredoc_body.push('\n');
             }
             if !is_quoted {
-                let mut subparser = self.subparser(&text, line)?;
+                let mut subparser = self.subparser(&heredoc_body, line)?;
                 subparser.scan_double_quoted(None, &mut String::new())?;
                 self.substitutions.append(&mut subparser.substitutions);
             }
@@ -728,11 +728,11 @@ f # g"#
             "a <<E <(b) \"$(c)\"\n$(d)\nE\ne\ncat <<'E'\n$(x)\nE\nf",
             "a `b \\`c\\`` && d || ! e |& f",
         ] {
-            let parsed = commands(text);
+            let parsed_commands = commands(text);
             for name in ["a", "b", "c", "d", "e", "f"] {
                 assert!(
-                    parsed.iter().any(|command| command.split(' ').next() == Some(name)),
-                    "{text}: no {name} in {parsed:?}"
+                    parsed_commands.iter().any(|command| command.split(' ').next() == Some(name)),
+                    "{text}: no {name} in {parsed_commands:?}"
                 );
             }
         }
