@@ -10,16 +10,16 @@ use crate::{is_typographic_dash, is_typographic_space};
 /// Changes only options that `is_known_option` accepts, and only before `--`.
 pub fn normalize_args(args: Vec<OsString>, is_known_option: impl Fn(&str) -> bool) -> Vec<OsString> {
     let options_end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
-    let mut normalized = Vec::with_capacity(args.len());
+    let mut normalized_args = Vec::with_capacity(args.len());
     for (i, arg) in args.into_iter().enumerate() {
         match repair_option(&arg, &is_known_option).filter(|_| i < options_end) {
             Some((option, value)) => {
-                normalized.extend([Some(option), value].into_iter().flatten().map(OsString::from));
+                normalized_args.extend([Some(option), value].into_iter().flatten().map(OsString::from));
             }
-            None => normalized.push(arg),
+            None => normalized_args.push(arg),
         }
     }
-    normalized
+    normalized_args
 }
 
 /// Normalizes a command line given as one string. Every word that starts with a typographic dash becomes a
@@ -46,18 +46,18 @@ fn repair_option(arg: &OsStr, is_known_option: impl Fn(&str) -> bool) -> Option<
     let arg = arg.to_str()?;
     let name = arg.trim_start_matches(|c| c == '-' || is_typographic_dash(c));
     let end = name.find(|c| c == '=' || is_typographic_space(c)).unwrap_or(name.len());
-    let (name, rest) = name.split_at(end);
+    let (name, after_name) = name.split_at(end);
     let hyphens = if name.chars().count() == 1 { "-" } else { "--" };
     let has_typographic_prefix = arg.starts_with(is_typographic_dash)
         || arg.starts_with('-') && arg.chars().nth(1).is_some_and(is_typographic_dash);
     if !arg.starts_with(|c| c == '-' || is_typographic_dash(c)) || !is_known_option(name) {
         return None;
     }
-    match rest.strip_prefix(is_typographic_space) {
+    match after_name.strip_prefix(is_typographic_space) {
         Some(value) => {
             Some((format!("{hyphens}{name}"), Some(value.to_owned()).filter(|value| !value.is_empty())))
         }
-        None => has_typographic_prefix.then(|| (format!("{hyphens}{name}{rest}"), None)),
+        None => has_typographic_prefix.then(|| (format!("{hyphens}{name}{after_name}"), None)),
     }
 }
 
@@ -82,9 +82,10 @@ mod tests {
 
     #[test]
     fn normalizes_a_command_pasted_from_an_email() {
-        let pasted = "kubeadm join cp:6443 –token a.b\u{a0}\\\n\t—discovery-token-ca-cert-hash sha256:0 -–x";
+        let pasted_command =
+            "kubeadm join cp:6443 –token a.b\u{a0}\\\n\t—discovery-token-ca-cert-hash sha256:0 -–x";
         let expected = "kubeadm join cp:6443 --token a.b \\\n\t--discovery-token-ca-cert-hash sha256:0 -–x";
-        assert_eq!(normalize_command_line(pasted), expected);
+        assert_eq!(normalize_command_line(pasted_command), expected);
     }
 
     #[test]

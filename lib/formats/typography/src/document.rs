@@ -7,12 +7,12 @@ use crate::{is_typographic_dash, is_typographic_space, straight_quote};
 ///
 /// Call this only after parsing has failed: a document that parses needs no repair.
 pub fn normalize_document(text: &str) -> Option<String> {
-    let mut normalized = String::with_capacity(text.len());
+    let mut normalized_text = String::with_capacity(text.len());
     let mut open_quote = None;
     for line in text.split_inclusive('\n') {
-        normalize_line(line, &mut open_quote, &mut normalized);
+        normalize_line(line, &mut open_quote, &mut normalized_text);
     }
-    (normalized != text).then_some(normalized)
+    (normalized_text != text).then_some(normalized_text)
 }
 
 /// The characters that separate values.
@@ -44,11 +44,13 @@ fn normalize_line(line: &str, open_quote: &mut Option<char>, out: &mut String) {
                 (from..chars.len())
                     .find(|n| straight_quote(chars[*n]) == Some(straight) && is_value_end(n + 1))
             };
-            if let Some(close) = find_closing(i).filter(|close| !chars[i..*close].contains(&straight)) {
+            if let Some(closing_index) =
+                find_closing(i).filter(|closing_index| !chars[i..*closing_index].contains(&straight))
+            {
                 out.push(straight);
-                out.extend(&chars[i..close]);
+                out.extend(&chars[i..closing_index]);
                 out.push(straight);
-                i = close + 1;
+                i = closing_index + 1;
                 at_value_start = false;
                 continue;
             }
