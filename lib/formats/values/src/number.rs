@@ -40,10 +40,11 @@ pub fn fits_float(text: &str, is_f32: bool) -> bool {
 
 fn round_trips(text: &str, is_f32: bool) -> bool {
     let float = if is_f32 { text.parse::<f32>().map(f64::from) } else { text.parse() };
-    let (Ok(float), Some(exact)) = (float, Decimal::parse(text)) else { return false };
-    let digits = format!("{}{}", exact.integer, exact.significant_fraction());
+    let (Ok(float), Some(exact_decimal)) = (float, Decimal::parse(text)) else { return false };
+    let digits = format!("{}{}", exact_decimal.integer, exact_decimal.significant_fraction());
     let precision = digits.trim_start_matches('0').len().saturating_sub(1);
-    let is_same = |formatted: &str| Decimal::parse(formatted).is_some_and(|formatted| formatted == exact);
+    let is_same =
+        |formatted: &str| Decimal::parse(formatted).is_some_and(|formatted| formatted == exact_decimal);
     is_same(&format!("{float:.precision$e}"))
         || if is_f32 {
             text.parse::<f32>().is_ok_and(|float| is_same(&float.to_string()))
@@ -87,10 +88,10 @@ impl Decimal {
             integer.push_str(&"0".repeat(exponent.unsigned_abs() as usize - shift));
             fraction = fraction[shift..].to_owned();
         } else {
-            let padded = format!("{}{integer}", "0".repeat(exponent.unsigned_abs() as usize));
-            let point = padded.len() - exponent.unsigned_abs() as usize;
-            fraction = format!("{}{fraction}", &padded[point..]);
-            padded[..point].clone_into(&mut integer);
+            let padded_digits = format!("{}{integer}", "0".repeat(exponent.unsigned_abs() as usize));
+            let point = padded_digits.len() - exponent.unsigned_abs() as usize;
+            fraction = format!("{}{fraction}", &padded_digits[point..]);
+            padded_digits[..point].clone_into(&mut integer);
         }
         let integer = integer.trim_start_matches('0').to_owned();
         if integer.len() > MAX_DIGITS || fraction.len() > MAX_DIGITS {
@@ -231,10 +232,10 @@ mod tests {
 
     #[test]
     fn rejects_invalid_numbers() {
-        for bad in
+        for invalid_number in
             ["", "-", ".5", "5.", "1e", "1e5.0", "0x1", "NaN", "inf", "1,5", "1 ", "1e999999999", "--1"]
         {
-            assert!(Decimal::parse(bad).is_none(), "{bad}");
+            assert!(Decimal::parse(invalid_number).is_none(), "{invalid_number}");
         }
     }
 

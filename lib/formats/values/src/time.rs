@@ -65,25 +65,25 @@ impl TimestampParser {
     /// Parses a timestamp like [`parse_micros`].
     #[inline]
     pub fn parse(&mut self, text: &str) -> Option<i64> {
-        let Some((prefix, rest)) = text.as_bytes().split_first_chunk() else {
+        let Some((prefix, suffix)) = text.as_bytes().split_first_chunk() else {
             return parse_days(text).map(|days| i64::from(days) * MICROS_PER_DAY);
         };
         if *prefix != self.cached_prefix {
             (self.cached_prefix, self.cached_minutes) = (*prefix, parse_minute_prefix(prefix)?);
         }
-        if let Some(millis) = rest.try_into().ok().and_then(parse_millis_suffix) {
+        if let Some(millis) = suffix.try_into().ok().and_then(parse_millis_suffix) {
             return Some((self.cached_minutes * 60_000 + millis) * 1000);
         }
-        let (seconds, rest) = match rest {
-            [b':', tens @ b'0'..=b'6', ones @ b'0'..=b'9', rest @ ..] => {
-                (i64::from(tens - b'0') * 10 + i64::from(ones - b'0'), rest)
+        let (seconds, suffix) = match suffix {
+            [b':', tens @ b'0'..=b'6', ones @ b'0'..=b'9', suffix @ ..] => {
+                (i64::from(tens - b'0') * 10 + i64::from(ones - b'0'), suffix)
             }
             [b':', ..] => return None,
-            rest => (0, rest),
+            suffix => (0, suffix),
         };
-        let (micros, zone) = match rest {
-            [b'.' | b',', rest @ ..] => parse_fraction(rest)?,
-            _ => (0, rest),
+        let (micros, zone) = match suffix {
+            [b'.' | b',', suffix @ ..] => parse_fraction(suffix)?,
+            _ => (0, suffix),
         };
         let minutes = self.cached_minutes - parse_offset(zone)?;
         // A leap second is treated as the first second of the next minute.
@@ -178,9 +178,9 @@ fn parse_explicit_offset(zone: &[u8]) -> Option<i64> {
 
 /// Appends a timestamp to `out` as RFC 3339 in UTC, with zero, three or six fractional digits as needed.
 pub fn write_rfc3339(time_us: i64, out: &mut String) {
-    let (days, rest) = (time_us.div_euclid(MICROS_PER_DAY), time_us.rem_euclid(MICROS_PER_DAY));
+    let (days, micros_of_day) = (time_us.div_euclid(MICROS_PER_DAY), time_us.rem_euclid(MICROS_PER_DAY));
     let (year, month, day) = civil_from_days(days);
-    let (seconds, micros) = (rest / 1_000_000, rest % 1_000_000);
+    let (seconds, micros) = (micros_of_day / 1_000_000, micros_of_day % 1_000_000);
     let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
     let _ = write!(out, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     let _ = match micros {
@@ -229,9 +229,9 @@ mod tests {
     use super::*;
 
     fn format_micros(time_us: i64) -> String {
-        let mut text = String::new();
-        write_rfc3339(time_us, &mut text);
-        text
+        let mut timestamp_text = String::new();
+        write_rfc3339(time_us, &mut timestamp_text);
+        timestamp_text
     }
 
     #[test]
@@ -259,18 +259,18 @@ mod tests {
     fn fast_path_validates_every_byte_of_the_suffix() {
         let template = b":09.120Z";
         for (index, byte) in (0..8).flat_map(|index| (0..=255_u8).map(move |byte| (index, byte))) {
-            let mut text = *template;
-            text[index] = byte;
+            let mut suffix = *template;
+            suffix[index] = byte;
             let max_digit = if index == 1 { b'5' } else { b'9' };
             let is_valid =
                 byte == template[index] || ![0, 3, 7].contains(&index) && (b'0'..=max_digit).contains(&byte);
             let number = |from: usize, to: usize| {
-                text[from..to]
+                suffix[from..to]
                     .iter()
                     .fold(0, |number, digit| number * 10 + i64::from(digit.wrapping_sub(b'0')))
             };
             assert_eq!(
-                parse_millis_suffix(text),
+                parse_millis_suffix(suffix),
                 is_valid.then(|| number(1, 3) * 1000 + number(4, 7)),
                 "{byte} at {index}"
             );
@@ -315,8 +315,8 @@ mod tests {
     #[test]
     fn every_day_of_four_centuries_round_trips() {
         for day in -10_000..150_000 {
-            let text = format_micros(day * MICROS_PER_DAY);
-            assert_eq!(parse_micros(&text), Some(day * MICROS_PER_DAY), "{text}");
+            let timestamp_text = format_micros(day * MICROS_PER_DAY);
+            assert_eq!(parse_micros(&timestamp_text), Some(day * MICROS_PER_DAY), "{timestamp_text}");
         }
     }
 
@@ -324,8 +324,8 @@ mod tests {
     fn parses_dates_to_days_since_the_epoch() {
         assert_eq!(parse_days("1970-01-01"), Some(0));
         assert_eq!(parse_days("2026-03-01"), Some(20_513));
-        for bad in ["2026-02-29", "2026-1-01", "2026/01/01", "2026-01-01T", "", "é026-01-1"] {
-            assert_eq!(parse_days(bad), None, "{bad}");
+        for invalid_date in ["2026-02-29", "2026-1-01", "2026/01/01", "2026-01-01T", "", "é026-01-1"] {
+            assert_eq!(parse_days(invalid_date), None, "{invalid_date}");
         }
     }
 
