@@ -13,7 +13,7 @@ pub struct FailureReason {
     pub code: &'static str,
     /// Whether a retry could help.
     pub kind: FaultKind,
-    /// The human-readable description.
+    /// The error message that is shown to the user.
     pub message: String,
     /// Advice on how to fix the failure, if there is any.
     pub hint: Option<String>,
