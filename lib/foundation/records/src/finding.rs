@@ -48,13 +48,13 @@ impl Finding {
         self
     }
 
-    /// Sets the current value.
+    /// Sets the value that the check observed on the target.
     pub fn current(&mut self, current: impl Into<String>) -> &mut Self {
         self.current = Some(current.into());
         self
     }
 
-    /// Sets the expected value.
+    /// Sets the value that the check expects on the target.
     pub fn want(&mut self, want: impl Into<String>) -> &mut Self {
         self.want = Some(want.into());
         self

@@ -35,18 +35,20 @@ impl Reject {
     /// Creates the record of an input line, with an empty error message. `bytes` may be truncated;
     /// `row_bytes` is the line's full length.
     pub fn new(line: u64, bytes: &[u8], row_bytes: u64) -> Self {
-        let text = std::str::from_utf8(bytes).ok();
+        let line_text = std::str::from_utf8(bytes).ok();
         let is_complete = bytes.len() as u64 == row_bytes;
         // A JSON null in `row` would look like an absent row.
-        let row = text.filter(|text| is_complete && text.trim() != "null");
-        let row = row.and_then(|text| serde_json::from_str::<&RawValue>(text).ok()).map(ToOwned::to_owned);
+        let row = line_text.filter(|line_text| is_complete && line_text.trim() != "null");
+        let row = row
+            .and_then(|line_text| serde_json::from_str::<&RawValue>(line_text).ok())
+            .map(ToOwned::to_owned);
         Self {
             line,
             field: None,
             rule: None,
             error: String::new(),
-            row_text: if row.is_none() { text.map(str::to_owned) } else { None },
-            row_b64: if text.is_none() { Some(BASE64.encode(bytes)) } else { None },
+            row_text: if row.is_none() { line_text.map(str::to_owned) } else { None },
+            row_b64: if line_text.is_none() { Some(BASE64.encode(bytes)) } else { None },
             row,
             row_bytes,
         }
@@ -60,7 +62,7 @@ pub struct RowError {
     pub field: Option<String>,
     /// The command's one-word name for the violated rule; `None` if the line is not a row at all.
     pub rule: Option<&'static str>,
-    /// The error message.
+    /// The explanation of why the row is invalid, for the `reject` record.
     pub message: String,
 }
 
@@ -101,9 +103,9 @@ mod tests {
         assert_eq!(record(b"\xff", 1)["row_b64"], "/w==");
         assert_eq!(record(b"x", 1)["row_text"], "x");
         assert_eq!(record(b"null", 4)["row_text"], "null");
-        let truncated = record(b"1", 2_000_000);
+        let truncated_record = record(b"1", 2_000_000);
         assert_eq!(
-            (&truncated["row"], &truncated["row_text"], &truncated["row_bytes"]),
+            (&truncated_record["row"], &truncated_record["row_text"], &truncated_record["row_bytes"]),
             (&serde_json::Value::Null, &"1".into(), &2_000_000.into())
         );
     }

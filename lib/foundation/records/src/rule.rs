@@ -78,18 +78,18 @@ impl Rule {
     reason = "callers of `with_current(count)` should not have to borrow"
 )]
 impl Finding {
-    /// Whether the finding makes the command's answer no: its status is fail or unknown.
+    /// Whether the finding makes the command exit with status 1: its status is `fail` or `unknown`.
     pub fn is_failing(&self) -> bool {
         matches!(self.status, Status::Fail | Status::Unknown)
     }
 
-    /// Sets the current value.
+    /// Sets the value that the check observed on the target.
     #[must_use]
     pub fn with_current(self, current: impl ToString) -> Self {
         Self { current: Some(current.to_string()), ..self }
     }
 
-    /// Sets the expected value.
+    /// Sets the value that the check expects on the target.
     #[must_use]
     pub fn with_expected(self, want: impl ToString) -> Self {
         Self { want: Some(want.to_string()), ..self }
