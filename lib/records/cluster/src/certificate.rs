@@ -18,7 +18,7 @@ pub struct Certificate {
     pub position: u32,
     /// The subject name, such as `O=system:masters, CN=kubernetes-admin`.
     pub subject: String,
-    /// The issuer name.
+    /// The distinguished name of the certificate's issuer.
     pub issuer: String,
     /// The serial number, in hex.
     pub serial: String,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "ssh-result")]
 pub struct SshResult {
-    /// The host's name.
+    /// The name of the host that the command, script or copy was run on.
     pub host: String,
     /// The reason for failure; null on success.
     pub error: Option<SshError>,
