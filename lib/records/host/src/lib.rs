@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub struct HostEntry {
     /// The name of the host's cluster.
     pub cluster: String,
-    /// The host's name.
+    /// The host's name in the platform document.
     pub name: String,
     /// The host's roles: lb, control-plane, etcd, worker.
     pub roles: Vec<String>,
@@ -55,7 +55,7 @@ pub struct BmcEntry {
 pub struct SshEntry {
     /// The login name; null for the user who runs the command.
     pub user: Option<String>,
-    /// The SSH port.
+    /// The TCP port of the host's SSH server.
     pub port: u16,
     /// Path of the private key; null for ssh's default.
     pub key: Option<String>,
