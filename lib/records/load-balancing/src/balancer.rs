@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lb-server")]
 pub struct LbServer {
-    /// The backend's name.
+    /// The name of the haproxy backend that the server belongs to.
     pub backend: String,
     /// The server's name within the backend.
     pub server: String,
@@ -80,9 +80,9 @@ impl ServerStatus {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lb-worker")]
 pub struct LbWorker {
-    /// The process ID.
+    /// The PID of the haproxy process.
     pub pid: u32,
-    /// The process's role.
+    /// Whether the haproxy process is the master, a worker, an old worker or a supervised program.
     pub role: WorkerRole,
     /// Number of reloads: the total for the master, and those since its start for a worker (so 0 for the
     /// current one).

@@ -9,19 +9,19 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "vip-check")]
 pub struct VipCheck {
-    /// Time of the check.
+    /// Time at which the node's health was checked.
     pub time: String,
     /// Whether the node is healthy.
     pub ok: bool,
     /// The deciding check and the phase in which it failed, such as `local:connect`; null if healthy.
     pub reason: Option<String>,
-    /// That check's lower-case error code, such as `refused`; null if healthy.
+    /// The lower-case error code of the check named in `reason`, such as `refused`; null if healthy.
     pub error: Option<String>,
     /// The virtual address that was checked; null if none was.
     pub vip: Option<CheckedVip>,
     /// The individual checks, in order of precedence.
     pub checks: Vec<Check>,
-    /// Total duration, in milliseconds.
+    /// Total duration of all health checks, in milliseconds.
     pub elapsed_ms: f64,
 }
 
@@ -29,7 +29,7 @@ pub struct VipCheck {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckedVip {
-    /// The virtual address.
+    /// The virtual IP address that was checked.
     pub addr: IpAddr,
     /// Whether an interface of this node has the address.
     pub local: bool,

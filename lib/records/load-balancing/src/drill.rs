@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill-plan")]
 pub struct DrillPlan {
-    /// The scenario's name.
+    /// The name of the fault scenario that the drill would run.
     pub scenario: String,
-    /// The virtual address.
+    /// The virtual IP address whose failover the drill measures.
     pub vip: String,
     /// The nodes that currently hold the address; null if no nodes were named or one could not be queried.
     pub holders: Option<Vec<String>>,
@@ -42,7 +42,7 @@ pub struct PredictedMs {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill-run")]
 pub struct DrillRun {
-    /// The scenario's name.
+    /// The name of the fault scenario of this run.
     pub scenario: String,
     /// The number of the run, from 1.
     pub run: u32,
@@ -110,7 +110,7 @@ pub struct LongLivedConnections {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill")]
 pub struct Drill {
-    /// The scenario's name.
+    /// The name of the fault scenario that the drill ran.
     pub scenario: String,
     /// Number of completed runs.
     pub runs: u32,
@@ -135,11 +135,11 @@ pub struct Drill {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Spread {
-    /// The smallest value.
+    /// The smallest measurement of all runs.
     pub min: f64,
     /// The middle value, or the mean of the two middle values.
     pub median: f64,
-    /// The largest value.
+    /// The largest measurement of all runs.
     pub max: f64,
 }
 

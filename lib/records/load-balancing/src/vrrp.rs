@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "vip")]
 pub struct Vip {
-    /// The virtual address.
+    /// The virtual IP address that this record describes.
     pub vip: IpAddr,
-    /// The overall status.
+    /// Whether the address is held by one host, none or several, or is stale.
     pub verdict: VipVerdict,
     /// Whether this host has the address.
     pub local: bool,
@@ -77,17 +77,17 @@ pub struct CheckFile {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum VrrpState {
-    /// Starting.
+    /// The VRRP instance is starting and has no role yet.
     Init,
-    /// Ready to take over.
+    /// The VRRP instance is a backup, ready to take over the virtual addresses.
     Backup,
-    /// Holds the addresses.
+    /// The VRRP instance is the master and holds the virtual addresses.
     Master,
     /// An interface or check has failed.
     Fault,
     /// keepalived is stopping.
     Stop,
-    /// Removed from the configuration.
+    /// The VRRP instance was removed from keepalived's configuration.
     Deleted,
     /// Still master; an advertisement from a master of lower priority was received.
     MasterRxLowerPri,
@@ -125,11 +125,11 @@ pub struct VrrpEvent {
     pub time: String,
     /// The kind of object that the event concerns.
     pub scope: VrrpScope,
-    /// The object's name.
+    /// The name of the VRRP instance, sync group or LVS server that the event concerns.
     pub name: String,
     /// The object's previous state; null if unknown.
     pub from: Option<VrrpState>,
-    /// The reported state.
+    /// The new state that keepalived reported.
     pub to: VrrpState,
     /// An instance's priority; null for groups and for servers of LVS.
     pub priority: Option<u8>,
@@ -150,11 +150,11 @@ pub struct VrrpStates {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VrrpEntry {
-    /// The kind of object.
+    /// Whether the entry is for a VRRP instance, a sync group or an LVS server.
     pub scope: VrrpScope,
-    /// The object's name.
+    /// The name of the VRRP instance, sync group or LVS server.
     pub name: String,
-    /// The object's current state.
+    /// The last state that keepalived reported for the instance, group or server.
     pub state: VrrpState,
     /// An instance's priority; null for groups and for servers of LVS.
     pub priority: Option<u8>,
