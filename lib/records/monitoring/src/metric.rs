@@ -13,7 +13,7 @@ pub struct Metric {
     pub name: String,
     /// The measured host, or an object of it such as `apiservers/cp1`.
     pub target: String,
-    /// The value; null if unknown.
+    /// The measured value, in `unit`; null if unknown.
     pub value: Option<f64>,
     /// The unit (`s`, `bytes`, `1/s`, `celsius`); null for a count, a state or a ratio.
     pub unit: Option<String>,
@@ -56,7 +56,7 @@ impl Metric {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Health {
-    /// No action is needed.
+    /// The hardware component is healthy and needs no action.
     Ok,
     /// The component needs attention.
     Warning,
@@ -95,7 +95,7 @@ pub struct Thresholds {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "scrape")]
 pub struct Scrape {
-    /// The scraped target.
+    /// The name of the host or BMC that was scraped.
     pub target: String,
     /// The protocol used: `redfish`, `ipmi`, `snmp`.
     pub source: String,
@@ -127,7 +127,7 @@ pub struct MissedItem {
     pub id: String,
     /// An error code, as in `error` of the scrape.
     pub error: String,
-    /// The error message.
+    /// The error message that explains why the item could not be read.
     pub why: String,
 }
 
@@ -146,7 +146,7 @@ pub struct HardwareEvent {
     pub time: Option<String>,
     /// The event's severity; null if not reported.
     pub severity: Option<Health>,
-    /// The event's message.
+    /// The text of the entry in the hardware event log.
     pub message: String,
     /// The affected component; null if unknown.
     pub part: Option<String>,

@@ -12,7 +12,7 @@ use crate::HardwareEvent;
 pub struct SnmpValue {
     /// The machine that was queried.
     pub target: String,
-    /// The variable binding.
+    /// The object identifier that was read, with its type and value.
     #[serde(flatten)]
     pub variable: VariableBinding,
 }
@@ -24,7 +24,7 @@ pub struct SnmpValue {
 pub struct VariableBinding {
     /// The numeric object identifier.
     pub oid: String,
-    /// The value's type.
+    /// The SNMP data type of `value`.
     #[serde(rename = "type")]
     pub kind: SnmpKind,
     /// The value: a number or text; null if there is none.
@@ -50,7 +50,7 @@ pub enum SnmpKind {
     Counter,
     /// A gauge, which can increase and decrease.
     Gauge,
-    /// Hundredths of a second.
+    /// SNMP `TimeTicks`: a duration in hundredths of a second.
     Ticks,
     /// A 64-bit counter, which only increases.
     Counter64,
@@ -58,7 +58,7 @@ pub enum SnmpKind {
     Float,
     /// Vendor-specific bytes, in hex.
     Opaque,
-    /// There is no value.
+    /// The agent returned no value for the object identifier.
     Absent,
 }
 

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct ZabbixValue {
     /// The host's name in Zabbix.
     pub host: String,
-    /// The item's key.
+    /// The key of the Zabbix item that receives the value.
     pub key: String,
-    /// The value, as text.
+    /// The value to store in the Zabbix item, as text.
     pub value: String,
 }
 
@@ -22,12 +22,12 @@ pub struct ZabbixValue {
 pub struct ZabbixItem {
     /// The host's name in Zabbix.
     pub host: String,
-    /// The item's key.
+    /// The key of the Zabbix item whose values were not stored.
     pub key: String,
     /// Error code: `unknown` if Zabbix has no such item that accepts values from this sender; `not_supported`
     /// if it accepts the values but cannot process them.
     pub error: String,
-    /// The error message.
+    /// The error message that explains why Zabbix did not store the values.
     pub why: String,
     /// Number of lost values; null if unknown.
     pub values: Option<u64>,
