@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct DagState {
     /// Time at which the change was observed.
     pub at: String,
-    /// The DAG's ID.
+    /// The ID of the Airflow DAG.
     pub dag: String,
-    /// The run's ID.
+    /// The ID of the DAG run whose state changed.
     pub run: String,
     /// The task's ID; null for the run itself.
     pub task: Option<String>,
@@ -31,9 +31,9 @@ pub struct DagState {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "dag-run")]
 pub struct DagRun {
-    /// The DAG's ID.
+    /// The ID of the Airflow DAG.
     pub dag: String,
-    /// The run's ID.
+    /// The ID of the DAG run that was watched.
     pub run: String,
     /// The run's last known state; null if none is known.
     pub state: Option<String>,

@@ -62,7 +62,7 @@ pub struct LogPosition {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "row_change")]
 pub struct RowChange {
-    /// The operation.
+    /// Whether the row was read in a snapshot, inserted, updated or deleted, or its table truncated.
     pub op: RowOp,
     /// The row before the change, as far as the log has it: often only the key, and only if the key changed;
     /// null if the log has nothing.
@@ -73,7 +73,7 @@ pub struct RowChange {
     /// that are stored out of line.
     #[serde(default)]
     pub unchanged: Vec<String>,
-    /// The origin of the change.
+    /// The database, table and log position that the change came from.
     pub src: ChangeSource,
 }
 
@@ -103,7 +103,7 @@ pub enum RowOp {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChangeSource {
-    /// The database's name.
+    /// The name of the source database.
     pub db: String,
     /// The table's name, or the partition's if only one partition was truncated.
     pub table: String,

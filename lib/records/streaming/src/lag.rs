@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct Lag {
     /// Time of the measurement.
     pub at: String,
-    /// The consumer group's ID.
+    /// The ID of the Kafka consumer group whose lag was measured.
     pub group: String,
-    /// The topic's name.
+    /// The Kafka topic that the group consumes.
     pub topic: String,
     /// The partition, from 0.
     pub partition: i32,

@@ -32,7 +32,7 @@ pub struct LakeFile {
 pub struct LakeTable {
     /// The table's name in SQL: the topic's name, with underscores for dots and hyphens.
     pub table: String,
-    /// The topic's name.
+    /// The Kafka topic whose rows the table holds.
     pub topic: String,
     /// Number of rows in the table.
     pub rows: u64,
@@ -53,7 +53,7 @@ pub struct LakeTable {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LakeColumn {
-    /// The column's name.
+    /// The column's name in the lake's Parquet files.
     pub name: String,
     /// The column's type: bool, int, double, decimal(P,S), string, timestamp, date or json.
     #[serde(rename = "type")]
