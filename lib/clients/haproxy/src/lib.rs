@@ -20,7 +20,7 @@ mod socket;
 pub use load_balancing_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 pub use processes::parse as parse_processes;
 pub use servers::parse as parse_servers;
-pub use socket::{Socket, State};
+pub use socket::{AdminState, Socket};
 
 use std::io;
 

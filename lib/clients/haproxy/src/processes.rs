@@ -59,9 +59,9 @@ fn parse_row(line: &str, state: &ParseState) -> Option<LbWorker> {
         }
         None => (line.to_owned(), None),
     };
-    let mut fields = line.split_whitespace();
-    let pid = fields.next()?.parse().ok()?;
-    let role = match (fields.next()?, state.in_old_workers) {
+    let mut columns = line.split_whitespace();
+    let pid = columns.next()?.parse().ok()?;
+    let role = match (columns.next()?, state.in_old_workers) {
         // A program's type column has the name of its section in haproxy.cfg.
         _ if state.in_programs => WorkerRole::Program,
         ("master", _) => WorkerRole::Master,
@@ -70,11 +70,18 @@ fn parse_row(line: &str, state: &ParseState) -> Option<LbWorker> {
         _ => return None,
     };
     if state.has_relative_pid {
-        fields.next()?;
+        columns.next()?;
     }
-    let reloads = fields.next()?.parse().ok()?;
-    let uptime_s = parse_uptime(fields.next()?)?;
-    Some(LbWorker { pid, role, reloads, failed_reloads, uptime_s, version: fields.next().map(str::to_owned) })
+    let reloads = columns.next()?.parse().ok()?;
+    let uptime_s = parse_uptime(columns.next()?)?;
+    Some(LbWorker {
+        pid,
+        role,
+        reloads,
+        failed_reloads,
+        uptime_s,
+        version: columns.next().map(str::to_owned),
+    })
 }
 
 /// Parses an uptime such as `1d02h03m04s` into seconds.
@@ -119,11 +126,14 @@ mod tests {
 
     #[test]
     fn parses_the_relative_pid_column_and_named_programs() {
-        let text = "#<PID> <type> <relative PID> <reloads> <uptime> <version>\n7 master 0 4 0d00h00m09s 2.4.1\n\
+        let response = "#<PID> <type> <relative PID> <reloads> <uptime> <version>\n7 master 0 4 0d00h00m09s 2.4.1\n\
                     # old workers\n8 worker [was: 1] 3 0d00h00m09s 2.4.1\n# programs\n9 exporter - 0 0d00h00m01s -\n";
-        let parsed: Vec<_> =
-            parse(text).unwrap().iter().map(|process| (process.pid, process.role, process.reloads)).collect();
-        assert_eq!(parsed, [(7, Master, 4), (8, OldWorker, 3), (9, Program, 0)]);
+        let parsed_processes: Vec<_> = parse(response)
+            .unwrap()
+            .iter()
+            .map(|process| (process.pid, process.role, process.reloads))
+            .collect();
+        assert_eq!(parsed_processes, [(7, Master, 4), (8, OldWorker, 3), (9, Program, 0)]);
     }
 
     #[test]

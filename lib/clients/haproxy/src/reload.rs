@@ -18,7 +18,7 @@ impl Socket {
     /// Returns [`Error::Reload`] if the new configuration was rejected and the old worker keeps running.
     /// Otherwise fails like [`Socket::execute`].
     pub fn reload(&self, deadline: Instant) -> Result<(), Error> {
-        let before = self.processes(deadline)?;
+        let processes_before = self.processes(deadline)?;
         match self.execute("reload", deadline) {
             Ok(response) if response.contains("Success=1") => return Ok(()),
             Ok(response) if response.contains("Success=0") => {
@@ -33,7 +33,7 @@ impl Socket {
         }
         loop {
             match self.processes(deadline) {
-                Ok(after) => match reload_outcome(&before, &after) {
+                Ok(after) => match reload_outcome(&processes_before, &after) {
                     Some(true) => return Ok(()),
                     Some(false) => {
                         return Err(Error::Reload("see the master's log".to_owned()));
@@ -61,8 +61,8 @@ fn reload_outcome(before: &[LbWorker], after: &[LbWorker]) -> Option<bool> {
         let master = processes.iter().find(|process| process.role == WorkerRole::Master)?;
         Some((master.reloads, master.failed_reloads.unwrap_or_default()))
     };
-    let ((reloads_before, _), (reloads, failed)) = (reload_counts(before)?, reload_counts(after)?);
-    match (reloads > reloads_before, failed) {
+    let ((reloads_before, _), (reloads, failed_reloads)) = (reload_counts(before)?, reload_counts(after)?);
+    match (reloads > reloads_before, failed_reloads) {
         (false, _) => None,
         (true, 0) => {
             let current_pid = worker_pid(after)?;
@@ -85,25 +85,25 @@ mod tests {
     use crate::parse_processes;
 
     fn processes(reloads: u64, failed: u64, worker: u32) -> Vec<LbWorker> {
-        let text = format!(
+        let response = format!(
             "1 master {reloads} [failed: {failed}] 0d00h00m01s 2.6\n# workers\n{worker} worker 0 0d00h00m01s 2.6\n"
         );
-        parse_processes(&text).unwrap()
+        parse_processes(&response).unwrap()
     }
 
     #[test]
     fn new_worker_without_failures_means_success() {
-        let before = processes(4, 0, 10);
-        assert_eq!(reload_outcome(&before, &processes(4, 0, 10)), None);
-        assert_eq!(reload_outcome(&before, &processes(5, 0, 11)), Some(true));
-        assert_eq!(reload_outcome(&before, &processes(5, 1, 10)), Some(false));
+        let processes_before = processes(4, 0, 10);
+        assert_eq!(reload_outcome(&processes_before, &processes(4, 0, 10)), None);
+        assert_eq!(reload_outcome(&processes_before, &processes(5, 0, 11)), Some(true));
+        assert_eq!(reload_outcome(&processes_before, &processes(5, 1, 10)), Some(false));
     }
 
     #[test]
     fn distinguishes_a_new_failure_from_an_earlier_one() {
-        let before = processes(5, 1, 10);
-        assert_eq!(reload_outcome(&before, &before), None);
-        assert_eq!(reload_outcome(&before, &processes(6, 2, 10)), Some(false));
-        assert_eq!(reload_outcome(&before, &processes(6, 0, 12)), Some(true));
+        let processes_before = processes(5, 1, 10);
+        assert_eq!(reload_outcome(&processes_before, &processes_before), None);
+        assert_eq!(reload_outcome(&processes_before, &processes(6, 2, 10)), Some(false));
+        assert_eq!(reload_outcome(&processes_before, &processes(6, 0, 12)), Some(true));
     }
 }

@@ -23,24 +23,24 @@ use crate::socket::first_line;
 /// # Errors
 /// Fails if the response is malformed or is an error message. An empty list of servers is valid.
 pub fn parse(response: &str) -> Result<Vec<LbServer>, Error> {
-    let malformed = || Error::InvalidResponse(first_line(response));
+    let malformed_response_error = || Error::InvalidResponse(first_line(response));
     let mut servers = Vec::new();
-    let mut fields = HashMap::new();
-    let mut current = None;
+    let mut stat_fields = HashMap::new();
+    let mut current_object = None;
     for line in response.lines().filter(|line| !line.trim().is_empty()) {
-        let (key, name, value) =
-            parse_field(line).ok_or_else(|| parse_rejection(response).unwrap_or_else(malformed))?;
-        if current != Some(key) {
-            if current.is_some_and(is_server) {
-                servers.push(server_from_fields(&fields).ok_or_else(malformed)?);
+        let (object_key, name, value) = parse_field(line)
+            .ok_or_else(|| parse_rejection(response).unwrap_or_else(malformed_response_error))?;
+        if current_object != Some(object_key) {
+            if current_object.is_some_and(is_server) {
+                servers.push(server_from_fields(&stat_fields).ok_or_else(malformed_response_error)?);
             }
-            fields.clear();
-            current = Some(key);
+            stat_fields.clear();
+            current_object = Some(object_key);
         }
-        fields.insert(name, value);
+        stat_fields.insert(name, value);
     }
-    if current.is_some_and(is_server) {
-        servers.push(server_from_fields(&fields).ok_or_else(malformed)?);
+    if current_object.is_some_and(is_server) {
+        servers.push(server_from_fields(&stat_fields).ok_or_else(malformed_response_error)?);
     }
     Ok(servers)
 }
@@ -70,23 +70,24 @@ fn parse_rejection(response: &str) -> Option<Error> {
 }
 
 fn server_from_fields(fields: &HashMap<&str, &str>) -> Option<LbServer> {
-    let text = |name| fields.get(name).copied().filter(|value: &&str| !value.is_empty()).map(str::to_owned);
-    let number = |name| fields.get(name).and_then(|value| value.parse::<u64>().ok());
+    let text_field =
+        |name| fields.get(name).copied().filter(|value: &&str| !value.is_empty()).map(str::to_owned);
+    let number_field = |name| fields.get(name).and_then(|value| value.parse::<u64>().ok());
     Some(LbServer {
-        backend: text("pxname")?,
-        server: text("svname")?,
-        address: text("addr"),
+        backend: text_field("pxname")?,
+        server: text_field("svname")?,
+        address: text_field("addr"),
         status: parse_status(fields.get("status")?),
         // While a check is running, its previous result is prefixed with an asterisk.
-        check: text("check_status").map(|check| check.trim_start_matches("* ").to_owned()),
+        check: text_field("check_status").map(|check| check.trim_start_matches("* ").to_owned()),
         // The code may be 0 during a check, which is not a real response code.
         code: fields.get("check_code").and_then(|code| code.parse().ok()).filter(|code| *code != 0),
-        check_text: text("last_chk"),
-        last_change_s: number("lastchg"),
-        sessions: number("scur")?,
-        rate: number("rate"),
-        check_failures: number("chkfail"),
-        downtime_s: number("downtime"),
+        check_text: text_field("last_chk"),
+        last_change_s: number_field("lastchg"),
+        sessions: number_field("scur")?,
+        rate: number_field("rate"),
+        check_failures: number_field("chkfail"),
+        downtime_s: number_field("downtime"),
     })
 }
 
@@ -162,8 +163,8 @@ S.3.2.56.last_chk.1:MOP:str:Connection refused: a:b
 
     #[test]
     fn rejects_a_truncated_response() {
-        let cut = TWO_SERVERS.find("S.3.2.17").unwrap();
-        assert!(matches!(parse(&TWO_SERVERS[..cut]), Err(Error::InvalidResponse(_))));
+        let truncate_at = TWO_SERVERS.find("S.3.2.17").unwrap();
+        assert!(matches!(parse(&TWO_SERVERS[..truncate_at]), Err(Error::InvalidResponse(_))));
     }
 
     #[test]

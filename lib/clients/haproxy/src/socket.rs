@@ -23,12 +23,12 @@ pub(crate) const MAX_RESPONSE_BYTES: usize = 16 << 20;
 pub struct Socket {
     path: PathBuf,
     /// The command prefix that makes the master forward a command to a worker.
-    prefix: &'static str,
+    command_prefix: &'static str,
 }
 
 /// The administrative state of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum AdminState {
     /// In service, provided that its health checks pass.
     Ready,
     /// Accepts no new sessions.
@@ -37,7 +37,7 @@ pub enum State {
     Maint,
 }
 
-impl fmt::Display for State {
+impl fmt::Display for AdminState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Ready => "ready",
@@ -50,13 +50,13 @@ impl fmt::Display for State {
 impl Socket {
     /// Creates a client for the socket at `path`, without connecting.
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self { path: path.into(), prefix: "" }
+        Self { path: path.into(), command_prefix: "" }
     }
 
     /// Routes commands through this master socket to the current worker.
     #[must_use]
     pub fn via_current_worker(self) -> Self {
-        Self { prefix: "@1 ", ..self }
+        Self { command_prefix: "@1 ", ..self }
     }
 
     /// Returns the socket's path.
@@ -75,7 +75,7 @@ impl Socket {
             _ => Error::Io(error),
         };
         stream.set_write_timeout(Some(time_left(deadline)?)).map_err(Error::Io)?;
-        stream.write_all(format!("{}{command}\n", self.prefix).as_bytes()).map_err(to_error)?;
+        stream.write_all(format!("{}{command}\n", self.command_prefix).as_bytes()).map_err(to_error)?;
         // The master socket of 2.6 closes only after the client has closed its side.
         let _ = stream.shutdown(Shutdown::Write);
         let mut response = Vec::new();
@@ -120,7 +120,7 @@ impl Socket {
         &self,
         backend: &str,
         server: &str,
-        state: State,
+        state: AdminState,
         deadline: Instant,
     ) -> Result<(), Error> {
         validate_name(backend)?;
@@ -211,8 +211,8 @@ mod tests {
         let listener = UnixListener::bind(socket.path()).unwrap();
         // Fill the backlog with connections that are never accepted.
         nix::sys::socket::listen(&listener, nix::sys::socket::Backlog::new(1).unwrap()).unwrap();
-        let queued: Vec<_> = std::iter::from_fn(|| socket.open(Instant::now()).ok()).collect();
-        assert!(!queued.is_empty());
+        let queued_connections: Vec<_> = std::iter::from_fn(|| socket.open(Instant::now()).ok()).collect();
+        assert!(!queued_connections.is_empty());
         assert!(matches!(socket.execute("show info", short_deadline()), Err(Error::Timeout)));
     }
 
@@ -230,14 +230,15 @@ mod tests {
     #[test]
     fn rejects_a_name_that_injects_a_command() {
         let (_dir, socket) = fake_haproxy(b"\n");
-        let error = socket.set_server_state("b", "s;shutdown", State::Drain, short_deadline()).unwrap_err();
+        let error =
+            socket.set_server_state("b", "s;shutdown", AdminState::Drain, short_deadline()).unwrap_err();
         assert!(matches!(error, Error::Rejected(_)));
     }
 
     #[test]
     fn returns_the_error_message_of_haproxy() {
         let (_dir, socket) = fake_haproxy(b"No such server.\n\n");
-        let error = socket.set_server_state("b", "s", State::Drain, short_deadline()).unwrap_err();
+        let error = socket.set_server_state("b", "s", AdminState::Drain, short_deadline()).unwrap_err();
         assert_eq!(error.to_string(), "No such server.");
     }
 }

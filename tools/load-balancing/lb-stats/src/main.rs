@@ -81,7 +81,7 @@ use std::time::Instant;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error};
-use haproxy::{LbServer, LbWorker, Socket, State};
+use haproxy::{AdminState, LbServer, LbWorker, Socket};
 
 use crate::expression::{Expression, Snapshot};
 use crate::server_state::ServerName;
@@ -159,9 +159,15 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             haproxy.collect_metrics()?.iter().try_for_each(|metric| out.emit(metric))?;
             Answer::Yes
         }
-        Some(Command::Drain(state_args)) => server_state::set_state(&haproxy, State::Drain, state_args, out)?,
-        Some(Command::Maint(state_args)) => server_state::set_state(&haproxy, State::Maint, state_args, out)?,
-        Some(Command::Ready(state_args)) => server_state::set_state(&haproxy, State::Ready, state_args, out)?,
+        Some(Command::Drain(state_args)) => {
+            server_state::set_state(&haproxy, AdminState::Drain, state_args, out)?
+        }
+        Some(Command::Maint(state_args)) => {
+            server_state::set_state(&haproxy, AdminState::Maint, state_args, out)?
+        }
+        Some(Command::Ready(state_args)) => {
+            server_state::set_state(&haproxy, AdminState::Ready, state_args, out)?
+        }
         None if args.assertions.is_empty() && args.metrics_file.is_none() => {
             haproxy.servers(None)?.iter().try_for_each(|server| out.emit(server))?;
             Answer::Yes

@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error};
-use haproxy::{LbServer, ServerStatus, State};
+use haproxy::{AdminState, LbServer, ServerStatus};
 use process::StopSignal;
 use records::{Action, Change, Rule, Severity};
 
@@ -47,7 +47,7 @@ impl FromStr for ServerName {
 /// Sets the server's state, then waits for its sessions to end if `--wait-sessions` is given.
 pub(crate) fn set_state(
     haproxy: &Haproxy,
-    state: State,
+    state: AdminState,
     args: &SetStateArgs,
     out: &mut cli::Out,
 ) -> cli::Result {
@@ -113,19 +113,21 @@ fn fetch_server(haproxy: &Haproxy, name: &ServerName) -> cli::Result<LbServer> {
 
 /// Returns whether `status` is consistent with the state that was set. A draining server whose checks fail
 /// shows as down.
-fn has_reached(status: ServerStatus, state: State) -> bool {
+fn has_reached(status: ServerStatus, state: AdminState) -> bool {
     match state {
-        State::Drain => matches!(status, ServerStatus::Drain | ServerStatus::Down | ServerStatus::Stopping),
-        State::Maint => status == ServerStatus::Maint,
-        State::Ready => !matches!(status, ServerStatus::Drain | ServerStatus::Maint),
+        AdminState::Drain => {
+            matches!(status, ServerStatus::Drain | ServerStatus::Down | ServerStatus::Stopping)
+        }
+        AdminState::Maint => status == ServerStatus::Maint,
+        AdminState::Ready => !matches!(status, ServerStatus::Drain | ServerStatus::Maint),
     }
 }
 
 /// Whether setting the state changes a server with this status, as far as haproxy shows it.
-fn is_change(status: ServerStatus, state: State) -> bool {
+fn is_change(status: ServerStatus, state: AdminState) -> bool {
     match state {
-        State::Drain => status != ServerStatus::Drain,
-        State::Maint | State::Ready => !has_reached(status, state),
+        AdminState::Drain => status != ServerStatus::Drain,
+        AdminState::Maint | AdminState::Ready => !has_reached(status, state),
     }
 }
 
@@ -135,18 +137,22 @@ mod tests {
 
     #[test]
     fn down_counts_as_drained_or_ready_but_maintenance_does_not() {
-        for state in [State::Drain, State::Ready] {
+        for state in [AdminState::Drain, AdminState::Ready] {
             assert!(has_reached(ServerStatus::Down, state) && !has_reached(ServerStatus::Maint, state));
         }
-        assert!(!has_reached(ServerStatus::Drain, State::Ready));
+        assert!(!has_reached(ServerStatus::Drain, AdminState::Ready));
     }
 
     #[test]
     fn only_a_visible_difference_is_reported_as_a_change() {
         assert!(
-            !is_change(ServerStatus::Maint, State::Maint) && !is_change(ServerStatus::Down, State::Ready)
+            !is_change(ServerStatus::Maint, AdminState::Maint)
+                && !is_change(ServerStatus::Down, AdminState::Ready)
         );
-        assert!(is_change(ServerStatus::Up, State::Drain) && is_change(ServerStatus::Drain, State::Ready));
+        assert!(
+            is_change(ServerStatus::Up, AdminState::Drain)
+                && is_change(ServerStatus::Drain, AdminState::Ready)
+        );
     }
 
     #[test]
