@@ -29,7 +29,7 @@ pub struct Admin {
 /// The specification of a topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewTopic {
-    /// The topic name.
+    /// The name under which the topic is created.
     pub name: String,
     /// The number of partitions.
     pub partitions: u32,
@@ -42,7 +42,7 @@ pub struct NewTopic {
 /// One configuration entry of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEntry {
-    /// The value; `None` if it is sensitive.
+    /// The value of the configuration entry; `None` if the broker hides it as sensitive.
     pub value: Option<String>,
     /// The level at which the value was set.
     pub source: ConfigOrigin,
@@ -72,10 +72,10 @@ impl Admin {
     ///
     /// # Errors
     /// Fails if the topic already exists, the brokers reject it, or the request times out.
-    pub fn create(&self, topic: &NewTopic) -> Result<()> {
-        let count = i32::try_from(topic.partitions).unwrap_or(i32::MAX);
+    pub fn create_topic(&self, topic: &NewTopic) -> Result<()> {
+        let partition_count = i32::try_from(topic.partitions).unwrap_or(i32::MAX);
         let replicas = TopicReplication::Fixed(i32::from(topic.replicas));
-        let mut request = rdkafka::admin::NewTopic::new(&topic.name, count, replicas);
+        let mut request = rdkafka::admin::NewTopic::new(&topic.name, partition_count, replicas);
         for (name, value) in &topic.config {
             request = request.set(name, value);
         }
@@ -87,9 +87,9 @@ impl Admin {
     ///
     /// # Errors
     /// Fails if a topic does not exist, or the request times out.
-    pub fn delete(&self, names: &[&str]) -> Result<()> {
-        let first = names.first().copied().unwrap_or_default();
-        let results = self.wait(self.client.delete_topics(names, &self.options()), first)?;
+    pub fn delete_topics(&self, names: &[&str]) -> Result<()> {
+        let first_topic = names.first().copied().unwrap_or_default();
+        let results = self.wait(self.client.delete_topics(names, &self.options()), first_topic)?;
         self.check_results(results)
     }
 
@@ -119,7 +119,7 @@ impl Admin {
             Some(Err(code)) => return Err(Error::from_code(code, name)),
             None => return Err(Error::Other("the brokers describe no topic".to_owned())),
         };
-        let convert = |entry: rdkafka::admin::ConfigEntry| {
+        let convert_entry = |entry: rdkafka::admin::ConfigEntry| {
             let source = match entry.source {
                 ConfigSource::DynamicTopic => ConfigOrigin::Topic,
                 ConfigSource::Default | ConfigSource::Unknown => ConfigOrigin::Default,
@@ -127,7 +127,7 @@ impl Admin {
             };
             (entry.name, ConfigEntry { value: entry.value, source })
         };
-        Ok(resource.entries.into_iter().map(convert).collect())
+        Ok(resource.entries.into_iter().map(convert_entry).collect())
     }
 
     /// Alters the given configuration entries of a topic and keeps the others. `None` removes the topic's
@@ -135,7 +135,7 @@ impl Admin {
     ///
     /// # Errors
     /// Fails if the topic does not exist, the brokers reject the change, or the request times out.
-    pub fn alter(&self, name: &str, changes: &BTreeMap<String, Option<String>>) -> Result<()> {
+    pub fn alter_topic_config(&self, name: &str, changes: &BTreeMap<String, Option<String>>) -> Result<()> {
         native::alter_topic(
             self.client.inner().native_client(),
             name,
@@ -165,12 +165,13 @@ impl Admin {
     /// # Errors
     /// Fails if a partition or offset does not exist, or the request times out.
     pub fn delete_records(&self, before: &BTreeMap<TopicPartition, i64>) -> Result<()> {
-        let mut list = TopicPartitionList::with_capacity(before.len());
+        let mut partition_offsets = TopicPartitionList::with_capacity(before.len());
         for (partition, offset) in before {
-            list.add_partition_offset(&partition.topic, partition.partition, Offset::Offset(*offset))
+            partition_offsets
+                .add_partition_offset(&partition.topic, partition.partition, Offset::Offset(*offset))
                 .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
         }
-        let results = self.wait(self.client.delete_records(&list, &self.options()), "")?;
+        let results = self.wait(self.client.delete_records(&partition_offsets, &self.options()), "")?;
         results.elements().iter().try_for_each(|element| {
             element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))
         })

@@ -21,7 +21,7 @@ pub struct Cluster {
 /// The metadata of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// The topic name.
+    /// The name that identifies the topic in the cluster.
     pub name: String,
     /// The partitions, sorted by number.
     pub partitions: Vec<Partition>,
@@ -50,12 +50,12 @@ pub struct CommittedOffset {
 /// A consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// The group ID.
+    /// The consumer group's ID (`group.id`).
     pub name: String,
     /// The state reported by the broker: `Stable`, `Empty`, `PreparingRebalance`, `CompletingRebalance` or
     /// `Dead`.
     pub state: String,
-    /// The number of members.
+    /// The number of consumers that currently belong to the group.
     pub members: usize,
 }
 
@@ -149,11 +149,11 @@ impl Cluster {
         let high_watermarks = self.connection.cluster_uncommitted()?.end_offsets(partitions)?;
         let started_at = Instant::now();
         loop {
-            let ends = self.end_offsets(partitions)?;
+            let end_offsets = self.end_offsets(partitions)?;
             if started_at.elapsed() >= PROPAGATION_TIMEOUT
-                || high_watermarks.iter().all(|(partition, end)| ends[partition] >= *end)
+                || high_watermarks.iter().all(|(partition, end)| end_offsets[partition] >= *end)
             {
-                return Ok(ends);
+                return Ok(end_offsets);
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -170,11 +170,11 @@ impl Cluster {
         time_ms: i64,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         let offsets = self.list_offsets(partitions, Offset::Offset(time_ms.max(0)))?;
-        let missing: Vec<_> =
+        let missing_partitions: Vec<_> =
             partitions.iter().filter(|partition| !offsets.contains_key(partition)).cloned().collect();
         let mut offsets = offsets;
-        if !missing.is_empty() {
-            offsets.extend(self.end_offsets(&missing)?);
+        if !missing_partitions.is_empty() {
+            offsets.extend(self.end_offsets(&missing_partitions)?);
         }
         Ok(offsets)
     }
@@ -199,30 +199,31 @@ impl Cluster {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let mut list = TopicPartitionList::with_capacity(partitions.len());
+        let mut request_list = TopicPartitionList::with_capacity(partitions.len());
         for partition in partitions {
             self.explain_result(
-                list.add_partition_offset(&partition.topic, partition.partition, timestamp),
+                request_list.add_partition_offset(&partition.topic, partition.partition, timestamp),
                 &partition.topic,
             )?;
         }
         retry_without_leader(self.connection.request_timeout(), || {
-            let result = self.list_offsets_once(&list, &partitions[0].topic);
-            match result {
+            let offsets_result = self.list_offsets_once(&request_list, &partitions[0].topic);
+            match offsets_result {
                 // A partition that currently has no leader causes the same error.
                 Err(Error::NoSuchTopic(name)) if self.has_partitions(&name, partitions) => {
                     Err(Error::NoLeader(format!("no leader for topic {name}")))
                 }
-                result => result,
+                offsets_result => offsets_result,
             }
         })
     }
 
     /// Whether `topic` exists and has all the given partitions that belong to it.
     fn has_partitions(&self, topic: &str, partitions: &[TopicPartition]) -> bool {
-        let mut requested = partitions.iter().filter(|partition| partition.topic == topic);
-        self.topic(topic)
-            .is_ok_and(|topic| requested.all(|partition| topic.topic_partitions().contains(partition)))
+        let mut requested_partitions = partitions.iter().filter(|partition| partition.topic == topic);
+        self.topic(topic).is_ok_and(|topic| {
+            requested_partitions.all(|partition| topic.topic_partitions().contains(partition))
+        })
     }
 
     fn list_offsets_once(
@@ -230,10 +231,10 @@ impl Cluster {
         list: &TopicPartitionList,
         topic: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
-        let result = self.client.offsets_for_times(list.clone(), self.connection.request_timeout());
-        let list = self.explain_result(result, topic)?;
+        let offsets_result = self.client.offsets_for_times(list.clone(), self.connection.request_timeout());
+        let response_list = self.explain_result(offsets_result, topic)?;
         let mut offsets = BTreeMap::new();
-        for element in list.elements() {
+        for element in response_list.elements() {
             self.explain_result(element.error(), element.topic())?;
             if let Offset::Offset(offset) = element.offset() {
                 offsets.insert(TopicPartition::new(element.topic(), element.partition()), offset);
@@ -262,9 +263,9 @@ impl Cluster {
     /// # Errors
     /// Fails if the request times out.
     pub fn groups(&self) -> Result<Vec<Group>> {
-        let list =
+        let group_list =
             self.explain_result(self.client.fetch_group_list(None, self.connection.request_timeout()), "")?;
-        let mut groups: Vec<_> = list.groups().iter().map(convert_group).collect();
+        let mut groups: Vec<_> = group_list.groups().iter().map(convert_group).collect();
         groups.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(groups)
     }
@@ -274,18 +275,18 @@ impl Cluster {
     /// # Errors
     /// Fails if the group does not exist, or the request times out.
     pub fn group(&self, name: &str) -> Result<Group> {
-        let list = self.explain_result(
+        let group_list = self.explain_result(
             self.client.fetch_group_list(Some(name), self.connection.request_timeout()),
             name,
         )?;
-        let group = list.groups().iter().find(|group| group.name() == name).map(convert_group);
+        let group = group_list.groups().iter().find(|group| group.name() == name).map(convert_group);
         if let Some(group) = group.filter(|group| group.state != "Dead") {
             return Ok(group);
         }
         // Kafka 4 also reports groups of the new protocol (KIP-848) as dead when they are described through
         // the old API. Its group list contains only groups that exist.
-        let listed = self.groups()?.into_iter().find(|group| group.name == name);
-        listed.ok_or_else(|| Error::NoSuchGroup(name.to_owned()))
+        let listed_group = self.groups()?.into_iter().find(|group| group.name == name);
+        listed_group.ok_or_else(|| Error::NoSuchGroup(name.to_owned()))
     }
 
     fn explain_result<T>(&self, result: std::result::Result<T, KafkaError>, name: &str) -> Result<T> {
@@ -355,12 +356,12 @@ pub(crate) fn with_retries<T>(
     mut request: impl FnMut(Duration) -> Result<T>,
 ) -> Result<T> {
     let started_at = Instant::now();
-    let mut wait = Duration::from_millis(500);
+    let mut attempt_timeout = Duration::from_millis(500);
     loop {
-        let remaining = connection.request_timeout().saturating_sub(started_at.elapsed());
-        match request(if remaining < 2 * wait { remaining } else { wait }) {
-            Err(Error::Network(_) | Error::Timeout) if remaining >= 2 * wait => {
-                wait = (2 * wait).min(Duration::from_secs(2));
+        let time_left = connection.request_timeout().saturating_sub(started_at.elapsed());
+        match request(if time_left < 2 * attempt_timeout { time_left } else { attempt_timeout }) {
+            Err(Error::Network(_) | Error::Timeout) if time_left >= 2 * attempt_timeout => {
+                attempt_timeout = (2 * attempt_timeout).min(Duration::from_secs(2));
             }
             result => return result,
         }
@@ -399,7 +400,7 @@ pub(crate) fn explain_result<T>(
 fn drain_and_explain(client: &BaseConsumer<Diagnostics>, error: Error) -> Error {
     // The connection errors are already in the queue or will arrive shortly.
     let deadline = Instant::now() + Duration::from_millis(300);
-    let unexplained = |error: &Error| {
+    let is_unexplained = |error: &Error| {
         matches!(error, Error::Network(_) | Error::Timeout) && !client.context().has_failure()
     };
     loop {
@@ -408,7 +409,7 @@ fn drain_and_explain(client: &BaseConsumer<Diagnostics>, error: Error) -> Error 
                 client.context().record_error(code, &code.to_string());
             }
             Some(_) => {}
-            None if unexplained(&error) && Instant::now() < deadline => {
+            None if is_unexplained(&error) && Instant::now() < deadline => {
                 std::thread::sleep(Duration::from_millis(5));
             }
             None => return client.context().explain(error),
@@ -439,19 +440,19 @@ pub(crate) fn fetch_committed(
     if partitions.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let mut list = TopicPartitionList::with_capacity(partitions.len());
+    let mut request_list = TopicPartitionList::with_capacity(partitions.len());
     for partition in partitions {
-        list.add_partition(&partition.topic, partition.partition);
+        request_list.add_partition(&partition.topic, partition.partition);
     }
     let convert_error = |error: &KafkaError, topic: &str| explain(Error::from_rdkafka(error, topic));
     let request = || {
         client
-            .committed_offsets(list.clone(), timeout)
+            .committed_offsets(request_list.clone(), timeout)
             .map_err(|error| convert_error(&error, &partitions[0].topic))
     };
-    let list = retry_without_leader(timeout, request)?;
+    let response_list = retry_without_leader(timeout, request)?;
     let mut offsets = BTreeMap::new();
-    for element in list.elements() {
+    for element in response_list.elements() {
         // An error must not pass for a missing offset, or the group would start over.
         element.error().map_err(|error| convert_error(&error, element.topic()))?;
         if let Offset::Offset(offset) = element.offset() {
@@ -503,8 +504,8 @@ mod tests {
         let brokers = MockCluster::new(1).unwrap();
         brokers.create_topic("V", 1, 1).unwrap();
         let cluster = Connection::new(&[brokers.bootstrap_servers()]).cluster().unwrap();
-        let unavailable = RDKafkaRespErr::RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE;
-        brokers.request_errors(RDKafkaApiKey::ListOffsets, &[unavailable; 5]);
+        let unavailable_code = RDKafkaRespErr::RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE;
+        brokers.request_errors(RDKafkaApiKey::ListOffsets, &[unavailable_code; 5]);
         let partition = TopicPartition::new("V", 0);
         assert_eq!(
             cluster.end_offsets(std::slice::from_ref(&partition)),

@@ -117,11 +117,11 @@ impl Connection {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let invalid = |message: &str| Error::Invalid(format!("line {}: {message}", number + 1));
-            let (name, value) = line.split_once('=').ok_or_else(|| invalid("not name=value"))?;
+            let line_error = |message: &str| Error::Invalid(format!("line {}: {message}", number + 1));
+            let (name, value) = line.split_once('=').ok_or_else(|| line_error("not name=value"))?;
             let (name, value) = (name.trim(), value.trim());
             validate_setting(name, value).map_err(|error| match error {
-                Error::Invalid(message) => invalid(&message),
+                Error::Invalid(message) => line_error(&message),
                 other => other,
             })?;
             self.secrets.insert(name.to_owned(), value.to_owned());
@@ -180,9 +180,9 @@ fn validate_setting(name: &str, value: &str) -> Result<()> {
     match ClientConfig::new().set(name, value).create_native_config() {
         Ok(_) => Ok(()),
         Err(rdkafka::error::KafkaError::ClientConfig(kind, ..)) => {
-            let unknown = format!("{kind:?}").contains("UNKNOWN");
+            let is_unknown_setting = format!("{kind:?}").contains("UNKNOWN");
             // librdkafka's own message would quote the value.
-            let message = if unknown {
+            let message = if is_unknown_setting {
                 format!("no setting named {name}")
             } else {
                 format!("{name} does not accept this value")
@@ -195,11 +195,11 @@ fn validate_setting(name: &str, value: &str) -> Result<()> {
 
 impl fmt::Debug for Connection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let secrets: Vec<_> = self.secrets.keys().collect();
+        let secret_names: Vec<_> = self.secrets.keys().collect();
         f.debug_struct("Connection")
             .field("brokers", &self.brokers)
             .field("settings", &self.settings)
-            .field("secrets", &secrets)
+            .field("secrets", &secret_names)
             .finish_non_exhaustive()
     }
 }
@@ -234,8 +234,8 @@ mod tests {
     #[test]
     fn shortens_the_timeout_during_shutdown() {
         let stop_requested = Arc::new(AtomicBool::new(false));
-        let flag = Arc::clone(&stop_requested);
-        let connection = connection().with_stop_check(move || flag.load(Ordering::SeqCst));
+        let stop_flag = Arc::clone(&stop_requested);
+        let connection = connection().with_stop_check(move || stop_flag.load(Ordering::SeqCst));
         assert_eq!(connection.request_timeout(), Duration::from_secs(30));
         stop_requested.store(true, Ordering::SeqCst);
         assert_eq!(connection.request_timeout(), SHUTDOWN_TIMEOUT);
@@ -244,10 +244,10 @@ mod tests {
 
     #[test]
     fn keeps_secrets_out_of_messages() {
-        let secret =
+        let with_secrets =
             connection().secrets("# a comment\n\nsasl.username = me\nsasl.password=hunter2=\n").unwrap();
-        assert!(!format!("{secret:?}").contains("hunter2"));
-        assert_eq!(secret.config().get("sasl.password"), Some("hunter2="));
+        assert!(!format!("{with_secrets:?}").contains("hunter2"));
+        assert_eq!(with_secrets.config().get("sasl.password"), Some("hunter2="));
         let error = connection().secrets("\nsecurity.protocol=hunter2").unwrap_err();
         assert_eq!(error.to_string(), "line 2: security.protocol does not accept this value");
         assert_eq!(connection().secrets("hunter2").unwrap_err().to_string(), "line 1: not name=value");

@@ -51,7 +51,7 @@ impl Drop for BackgroundCloser {
 /// The result of polling a [`Consumer`].
 #[derive(Debug)]
 pub enum Event<'a> {
-    /// A consumed message.
+    /// A message read from one of the assigned partitions.
     Message(Message<'a>),
     /// The consumer has reached the current end of the partition, at this offset. The offset lies after any
     /// transaction markers.
@@ -208,8 +208,8 @@ impl Consumer {
     /// Fails if the client has had a fatal error.
     pub fn assign(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
         self.prefetch_metadata(offsets.keys().next().map(|partition| partition.topic.as_str()))?;
-        let list = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
-        self.client.assign(&list).map_err(|error| Error::from_rdkafka(&error, ""))
+        let assignment = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        self.client.assign(&assignment).map_err(|error| Error::from_rdkafka(&error, ""))
     }
 
     /// Clears the assignment until the group assigns partitions again.
@@ -225,10 +225,12 @@ impl Consumer {
     /// # Errors
     /// Fails if the client does not know the partition.
     pub fn pause(&self, partition: &TopicPartition) -> Result<()> {
-        let list = partition_list([(partition, 0)])?;
-        self.client.pause(&list).map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
+        let paused_partitions = partition_list([(partition, 0)])?;
+        self.client
+            .pause(&paused_partitions)
+            .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
         // librdkafka always returns success and stores any error in the list element.
-        list.elements().iter().try_for_each(|element| {
+        paused_partitions.elements().iter().try_for_each(|element| {
             element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))
         })
     }
@@ -275,9 +277,9 @@ impl Consumer {
         if offsets.is_empty() {
             return Ok(());
         }
-        let list = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        let commit_offsets = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
         self.client
-            .commit(&list, CommitMode::Sync)
+            .commit(&commit_offsets, CommitMode::Sync)
             .map_err(|error| self.explain(Error::from_rdkafka(&error, "")))
     }
 
@@ -305,18 +307,19 @@ impl Drop for Consumer {
 pub(crate) fn partition_list<'a>(
     partitions: impl IntoIterator<Item = (&'a TopicPartition, i64)>,
 ) -> Result<TopicPartitionList> {
-    let mut list = TopicPartitionList::new();
+    let mut partition_offsets = TopicPartitionList::new();
     for (partition, offset) in partitions {
-        list.add_partition_offset(&partition.topic, partition.partition, Offset::Offset(offset))
+        partition_offsets
+            .add_partition_offset(&partition.topic, partition.partition, Offset::Offset(offset))
             .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
     }
-    Ok(list)
+    Ok(partition_offsets)
 }
 
 /// Extracts the topic name `V` from `Subscribed topic not available: V: Broker: Unknown topic or partition`.
 fn topic_from_error(text: &str) -> String {
-    let name = text.split_once("not available: ").and_then(|(_, rest)| rest.split_once(": "));
-    name.map_or_else(|| text.to_owned(), |(name, _)| name.to_owned())
+    let name_and_cause = text.split_once("not available: ").and_then(|(_, rest)| rest.split_once(": "));
+    name_and_cause.map_or_else(|| text.to_owned(), |(name_and_cause, _)| name_and_cause.to_owned())
 }
 
 #[cfg(test)]
@@ -349,8 +352,8 @@ mod tests {
         );
         let offsets = BTreeMap::from([(TopicPartition::new("V", 0), 0)]);
         consumer.assign(&offsets).unwrap();
-        let unknown = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN_MEMBER_ID;
-        brokers.request_errors(RDKafkaApiKey::OffsetCommit, &[unknown]);
+        let unknown_member_code = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN_MEMBER_ID;
+        brokers.request_errors(RDKafkaApiKey::OffsetCommit, &[unknown_member_code]);
         assert_eq!(consumer.commit(&offsets), Err(Error::Rebalanced));
         (brokers, consumer)
     }
@@ -367,8 +370,8 @@ mod tests {
         let connection = Connection::new(&["127.0.0.1:1".to_owned()]);
         let no_offsets = BTreeMap::new();
         let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &no_offsets).unwrap();
-        let result = consumer.pause(&TopicPartition::new("V", 0));
-        assert_eq!(result, Err(Error::NoSuchTopic("V".to_owned())));
+        let pause_result = consumer.pause(&TopicPartition::new("V", 0));
+        assert_eq!(pause_result, Err(Error::NoSuchTopic("V".to_owned())));
     }
 
     #[test]

@@ -154,8 +154,8 @@ mod tests {
             ),
             "SASL authentication error: no"
         );
-        let hung_up = "[thrd:x]: x/bootstrap: Disconnected: connection closed by peer: receive 0 after POLLIN (after 1ms in state APIVERSION_QUERY)";
-        assert!(simplify_reason(hung_up).contains("may require TLS"));
+        let disconnect_message = "[thrd:x]: x/bootstrap: Disconnected: connection closed by peer: receive 0 after POLLIN (after 1ms in state APIVERSION_QUERY)";
+        assert!(simplify_reason(disconnect_message).contains("may require TLS"));
         for text in [
             "ssl://x/bootstrap: Disconnected: SSL connection closed by peer (after 2ms in state SSL_HANDSHAKE)",
             "ssl://x/bootstrap: SSL handshake failed: Disconnected: connection closed by peer: connecting to a PLAINTEXT broker listener? (after 2ms in state SSL_HANDSHAKE, 1 identical error(s) suppressed)",

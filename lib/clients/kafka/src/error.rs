@@ -82,7 +82,7 @@ impl Error {
 
     /// Converts a librdkafka error code; `name` is the affected topic or group.
     pub(crate) fn from_code(code: Code, name: &str) -> Self {
-        let text = || describe_code(code);
+        let description = || describe_code(code);
         match code {
             Code::UnknownTopicOrPartition
             | Code::UnknownTopic
@@ -102,7 +102,7 @@ impl Error {
             | Code::StaleMemberEpoch
             | Code::FencedMemberEpoch => Self::Rebalanced,
             Code::MessageSizeTooLarge | Code::InvalidMessageSize | Code::MessageBatchTooLarge => {
-                Self::TooLarge(text())
+                Self::TooLarge(description())
             }
             Code::Authentication
             | Code::SaslAuthenticationFailed
@@ -112,7 +112,7 @@ impl Error {
             | Code::TopicAuthorizationFailed
             | Code::GroupAuthorizationFailed
             | Code::ClusterAuthorizationFailed
-            | Code::TransactionalIdAuthorizationFailed => Self::Auth(text()),
+            | Code::TransactionalIdAuthorizationFailed => Self::Auth(description()),
             // The contacted broker is no longer the leader: another one leads, will lead, or has started a
             // new epoch.
             Code::DestroyBroker
@@ -127,8 +127,8 @@ impl Error {
             | Code::ISRInsufficient
             | Code::NotController
             | Code::PreferredLeaderNotAvailable
-            | Code::EligibleLeadersNotAvailable => Self::NoLeader(text()),
-            Code::ThrottlingQuotaExceeded => Self::Throttled(text()),
+            | Code::EligibleLeadersNotAvailable => Self::NoLeader(description()),
+            Code::ThrottlingQuotaExceeded => Self::Throttled(description()),
             Code::BrokerTransportFailure
             | Code::AllBrokersDown
             | Code::Resolve
@@ -137,7 +137,7 @@ impl Error {
             | Code::CoordinatorNotAvailable
             | Code::WaitingForCoordinator
             | Code::CoordinatorLoadInProgress
-            | Code::NotCoordinator => Self::Network(text()),
+            | Code::NotCoordinator => Self::Network(description()),
             Code::OperationTimedOut | Code::RequestTimedOut | Code::MessageTimedOut | Code::TimedOutQueue => {
                 Self::Timeout
             }
@@ -158,8 +158,8 @@ impl Error {
             | Code::UnsupportedFeature
             | Code::NonEmptyGroup
             | Code::InvalidRecord
-            | Code::TopicDeletionDisabled => Self::Invalid(text()),
-            _ => Self::Other(text()),
+            | Code::TopicDeletionDisabled => Self::Invalid(description()),
+            _ => Self::Other(description()),
         }
     }
 
@@ -175,10 +175,10 @@ impl Error {
             KafkaError::AdminOp(code) => Self::from_code(*code, name),
             KafkaError::Nul(_) => Self::Invalid(format!("`{}` has a zero byte", name.escape_default())),
             KafkaError::Transaction(error) => {
-                let converted = Self::from_code(error.code(), name);
-                match converted {
+                let converted_error = Self::from_code(error.code(), name);
+                match converted_error {
                     Self::Other(_) => Self::Other(error.string()),
-                    converted => converted,
+                    converted_error => converted_error,
                 }
             }
             _ => match error.rdkafka_error_code() {
@@ -191,11 +191,14 @@ impl Error {
 
 /// Returns librdkafka's description of an error code, without its prefix.
 pub(crate) fn describe_code(code: Code) -> String {
-    let text = code.to_string();
+    let code_text = code.to_string();
     // "BrokerTransportFailure (Local: Broker transport failure)": the part in parentheses.
-    let inner = text.split_once(" (").and_then(|(_, rest)| rest.strip_suffix(')')).unwrap_or(&text);
-    let description =
-        inner.strip_prefix("Local: ").or_else(|| inner.strip_prefix("Broker: ")).unwrap_or(inner);
+    let parenthesized_text =
+        code_text.split_once(" (").and_then(|(_, rest)| rest.strip_suffix(')')).unwrap_or(&code_text);
+    let description = parenthesized_text
+        .strip_prefix("Local: ")
+        .or_else(|| parenthesized_text.strip_prefix("Broker: "))
+        .unwrap_or(parenthesized_text);
     let mut chars = description.chars();
     chars.next().map(|first| first.to_lowercase().collect::<String>() + chars.as_str()).unwrap_or_default()
 }
@@ -231,15 +234,21 @@ mod tests {
 
     #[test]
     fn a_dead_broker_is_retryable_and_a_missing_topic_is_not() {
-        let dead = Error::from_code(Code::BrokerTransportFailure, "V");
-        assert_eq!((dead.kind(), dead.code()), (FaultKind::Unavailable, "network"));
-        assert_eq!(dead.to_string(), "broker transport failure");
-        let removed = Error::from_code(Code::DestroyBroker, "V");
-        assert_eq!((removed.kind(), removed.code()), (FaultKind::Unavailable, "no_leader"));
+        let transport_error = Error::from_code(Code::BrokerTransportFailure, "V");
+        assert_eq!((transport_error.kind(), transport_error.code()), (FaultKind::Unavailable, "network"));
+        assert_eq!(transport_error.to_string(), "broker transport failure");
+        let removed_broker_error = Error::from_code(Code::DestroyBroker, "V");
+        assert_eq!(
+            (removed_broker_error.kind(), removed_broker_error.code()),
+            (FaultKind::Unavailable, "no_leader")
+        );
         let new_epoch = Error::from_code(Code::FencedLeaderEpoch, "V");
         assert_eq!((new_epoch.kind(), new_epoch.code()), (FaultKind::Unavailable, "no_leader"));
-        let missing = Error::from_code(Code::UnknownTopicOrPartition, "V");
-        assert_eq!((missing.kind(), missing.to_string().as_str()), (FaultKind::Invalid, "no topic V"));
+        let missing_topic_error = Error::from_code(Code::UnknownTopicOrPartition, "V");
+        assert_eq!(
+            (missing_topic_error.kind(), missing_topic_error.to_string().as_str()),
+            (FaultKind::Invalid, "no topic V")
+        );
     }
 
     #[test]

@@ -38,7 +38,7 @@ pub const BATCH_GROUP_PREFIX: &str = "bareplane-batches.";
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
-    /// The topic name.
+    /// The name of the topic that the partition belongs to.
     pub topic: String,
     /// The partition number, starting at 0.
     pub partition: i32,

@@ -21,7 +21,7 @@ const NO_ERROR: Code = Code::RD_KAFKA_RESP_ERR_NO_ERROR;
 /// Iterator over the headers of a message, in order.
 #[derive(Clone, Debug)]
 pub struct Headers<'a> {
-    list: *const c::rd_kafka_headers_t,
+    header_list: *const c::rd_kafka_headers_t,
     index: usize,
     message: PhantomData<&'a ()>,
 }
@@ -31,14 +31,14 @@ impl<'a> Iterator for Headers<'a> {
     type Item = (&'a [u8], Option<&'a [u8]>);
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.list.is_null() {
+        if self.header_list.is_null() {
             return None;
         }
         let (mut name, mut value, mut size) = (ptr::null(), ptr::null(), 0);
         // SAFETY: the headers live for 'a; librdkafka returns an error for an index past the last one.
         unsafe {
             let status = c::rd_kafka_header_get_all(
-                self.list,
+                self.header_list,
                 self.index,
                 &raw mut name,
                 &raw mut value,
@@ -69,13 +69,13 @@ impl Message<'_> {
         unsafe { self.raw.as_ref() }
     }
 
-    /// Returns the topic name.
+    /// Returns the name of the topic that the message was read from.
     pub fn topic(&self) -> &str {
         // SAFETY: the topic lives as long as the message; its name is ASCII.
         unsafe { CStr::from_ptr(c::rd_kafka_topic_name(self.raw().rkt)) }.to_str().unwrap_or_default()
     }
 
-    /// Returns the partition number.
+    /// Returns the number of the partition that the message was read from.
     pub fn partition(&self) -> i32 {
         self.raw().partition
     }
@@ -86,12 +86,12 @@ impl Message<'_> {
         (self.raw().rkt.addr(), self.raw().partition)
     }
 
-    /// Returns the offset.
+    /// Returns the message's offset in its partition.
     pub fn offset(&self) -> i64 {
         self.raw().offset
     }
 
-    /// Returns the key, if any.
+    /// Returns the message key, or `None` if the message has none.
     pub fn key(&self) -> Option<&[u8]> {
         // SAFETY: the pointer and length belong to this live message.
         unsafe { slice(self.raw().key, self.raw().key_len) }
@@ -106,8 +106,8 @@ impl Message<'_> {
     /// Returns the timestamp in milliseconds since the Unix epoch, if any.
     pub fn time_ms(&self) -> Option<i64> {
         // SAFETY: the message is alive, and librdkafka accepts null for the timestamp type.
-        let time = unsafe { c::rd_kafka_message_timestamp(self.raw.as_ptr(), ptr::null_mut()) };
-        Some(time).filter(|time| *time >= 0)
+        let timestamp_ms = unsafe { c::rd_kafka_message_timestamp(self.raw.as_ptr(), ptr::null_mut()) };
+        Some(timestamp_ms).filter(|timestamp_ms| *timestamp_ms >= 0)
     }
 
     /// Returns the headers in order; a name may occur several times.
@@ -116,7 +116,7 @@ impl Message<'_> {
         // SAFETY: the message is alive and owns the headers.
         let status = unsafe { c::rd_kafka_message_headers(self.raw.as_ptr(), &raw mut headers) };
         Headers {
-            list: if status == NO_ERROR { headers } else { ptr::null_mut() },
+            header_list: if status == NO_ERROR { headers } else { ptr::null_mut() },
             index: 0,
             message: PhantomData,
         }
@@ -205,8 +205,8 @@ impl Queue {
                     }
                 }
                 c::RD_KAFKA_EVENT_REBALANCE => {
-                    let list = c::rd_kafka_event_topic_partition_list(ptr);
-                    let partitions = read_partitions(list);
+                    let partition_list = c::rd_kafka_event_topic_partition_list(ptr);
+                    let partitions = read_partitions(partition_list);
                     if c::rd_kafka_event_error(ptr) == Code::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS {
                         QueueEvent::Assign(partitions)
                     } else {
@@ -215,9 +215,9 @@ impl Queue {
                 }
                 c::RD_KAFKA_EVENT_DR => QueueEvent::Delivered(DeliveryReports(event)),
                 c::RD_KAFKA_EVENT_LOG => {
-                    let (mut facility, mut text, mut level) = (ptr::null(), ptr::null(), 0);
-                    c::rd_kafka_event_log(ptr, &raw mut facility, &raw mut text, &raw mut level);
-                    QueueEvent::Log(string_from_c(facility), string_from_c(text))
+                    let (mut facility, mut log_message, mut level) = (ptr::null(), ptr::null(), 0);
+                    c::rd_kafka_event_log(ptr, &raw mut facility, &raw mut log_message, &raw mut level);
+                    QueueEvent::Log(string_from_c(facility), string_from_c(log_message))
                 }
                 _ => QueueEvent::Other,
             })
@@ -244,8 +244,9 @@ impl DeliveryReports {
                     last_handle = message.rkt;
                     topic = CStr::from_ptr(c::rd_kafka_topic_name(last_handle)).to_str().unwrap_or_default();
                 }
-                let result = if message.err == NO_ERROR { Ok(message.offset) } else { Err(message.err) };
-                visit(topic, message.partition, result);
+                let delivery_result =
+                    if message.err == NO_ERROR { Ok(message.offset) } else { Err(message.err) };
+                visit(topic, message.partition, delivery_result);
             }
         }
     }
@@ -257,11 +258,11 @@ unsafe fn read_partitions(list: *const c::rd_kafka_topic_partition_list_t) -> Ve
     // SAFETY: `elems` points to `cnt` elements.
     unsafe {
         let Some(list) = list.as_ref() else { return Vec::new() };
-        let count = usize::try_from(list.cnt).unwrap_or_default();
-        if count == 0 {
+        let partition_count = usize::try_from(list.cnt).unwrap_or_default();
+        if partition_count == 0 {
             Vec::new()
         } else {
-            std::slice::from_raw_parts(list.elems, count)
+            std::slice::from_raw_parts(list.elems, partition_count)
                 .iter()
                 .map(|partition| read_partition(partition))
                 .collect()
@@ -307,12 +308,18 @@ impl TopicHandle {
         // SAFETY: each argument has the type that its tag requires. Data that is not copied outlives the
         // call, and librdkafka takes ownership of the headers on success.
         unsafe {
-            let list =
+            let header_list =
                 if headers.len() == 0 { ptr::null_mut() } else { c::rd_kafka_headers_new(headers.len()) };
             for (name, value) in headers {
                 let (value, length) = raw_parts(value);
                 let length = isize::try_from(length).unwrap_or(isize::MAX);
-                c::rd_kafka_header_add(list, name.as_ptr().cast(), name.len().cast_signed(), value, length);
+                c::rd_kafka_header_add(
+                    header_list,
+                    name.as_ptr().cast(),
+                    name.len().cast_signed(),
+                    value,
+                    length,
+                );
             }
             let status = c::rd_kafka_producev(
                 client.ptr(),
@@ -331,14 +338,14 @@ impl TopicHandle {
                 c::rd_kafka_vtype_t::RD_KAFKA_VTYPE_TIMESTAMP,
                 time_ms,
                 c::rd_kafka_vtype_t::RD_KAFKA_VTYPE_HEADERS,
-                list,
+                header_list,
                 c::rd_kafka_vtype_t::RD_KAFKA_VTYPE_END,
             );
             if status == NO_ERROR {
                 return Ok(());
             }
-            if !list.is_null() {
-                c::rd_kafka_headers_destroy(list);
+            if !header_list.is_null() {
+                c::rd_kafka_headers_destroy(header_list);
             }
             Err(status)
         }
@@ -447,10 +454,11 @@ pub(crate) fn alter_topic(
         if code != NO_ERROR {
             return Err(error_with_message(code, c::rd_kafka_event_error_string(event.ptr()), name));
         }
-        let result = c::rd_kafka_event_IncrementalAlterConfigs_result(event.ptr());
-        let mut count = 0;
-        let resources = c::rd_kafka_IncrementalAlterConfigs_result_resources(result, &raw mut count);
-        for n in 0..count {
+        let alter_result = c::rd_kafka_event_IncrementalAlterConfigs_result(event.ptr());
+        let mut resource_count = 0;
+        let resources =
+            c::rd_kafka_IncrementalAlterConfigs_result_resources(alter_result, &raw mut resource_count);
+        for n in 0..resource_count {
             let resource = *resources.add(n);
             let code = c::rd_kafka_ConfigResource_error(resource);
             if code != NO_ERROR {
@@ -495,10 +503,10 @@ pub(crate) fn topic_id(client: &NativeClient, name: &str, timeout: Duration) -> 
         if code != NO_ERROR {
             return Err(error_with_message(code, c::rd_kafka_event_error_string(event.ptr()), name));
         }
-        let result = c::rd_kafka_event_DescribeTopics_result(event.ptr());
-        let mut count = 0;
-        let descriptions = c::rd_kafka_DescribeTopics_result_topics(result, &raw mut count);
-        if count == 0 {
+        let describe_result = c::rd_kafka_event_DescribeTopics_result(event.ptr());
+        let mut topic_count = 0;
+        let descriptions = c::rd_kafka_DescribeTopics_result_topics(describe_result, &raw mut topic_count);
+        if topic_count == 0 {
             return Err(Error::NoSuchTopic(name.to_owned()));
         }
         let error = c::rd_kafka_TopicDescription_error(*descriptions);
@@ -509,10 +517,10 @@ pub(crate) fn topic_id(client: &NativeClient, name: &str, timeout: Duration) -> 
                 name,
             ));
         }
-        let id = c::rd_kafka_TopicDescription_topic_id(*descriptions);
-        let high = c::rd_kafka_Uuid_most_significant_bits(id);
-        let low = c::rd_kafka_Uuid_least_significant_bits(id);
-        Ok(((high, low) != (0, 0)).then(|| format!("{high:016x}{low:016x}")))
+        let topic_uuid = c::rd_kafka_TopicDescription_topic_id(*descriptions);
+        let high_bits = c::rd_kafka_Uuid_most_significant_bits(topic_uuid);
+        let low_bits = c::rd_kafka_Uuid_least_significant_bits(topic_uuid);
+        Ok(((high_bits, low_bits) != (0, 0)).then(|| format!("{high_bits:016x}{low_bits:016x}")))
     }
 }
 
@@ -522,10 +530,10 @@ pub(crate) fn topic_id(client: &NativeClient, name: &str, timeout: Duration) -> 
 /// `text` must be null or a C string.
 unsafe fn error_with_message(code: c::rd_kafka_resp_err_t, text: *const c_char, name: &str) -> Error {
     // SAFETY: guaranteed by the caller.
-    let text = unsafe { string_from_c(text) };
+    let broker_message = unsafe { string_from_c(text) };
     match Error::from_code(code.into(), name) {
-        Error::Invalid(_) if !text.is_empty() => Error::Invalid(text),
-        Error::Other(_) if !text.is_empty() => Error::Other(text),
+        Error::Invalid(_) if !broker_message.is_empty() => Error::Invalid(broker_message),
+        Error::Other(_) if !broker_message.is_empty() => Error::Other(broker_message),
         error => error,
     }
 }

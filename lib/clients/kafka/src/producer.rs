@@ -28,7 +28,7 @@ pub struct Producer {
     client: Arc<BaseProducer<Diagnostics>>,
     connection: Connection,
     sent_count: Cell<u64>,
-    delivered: RefCell<DeliveredOffsets>,
+    delivered_offsets: RefCell<DeliveredOffsets>,
     /// The deliveries that were acknowledged before the current transaction began.
     delivered_before_txn: RefCell<DeliveredOffsets>,
     delivery_error: RefCell<Option<Error>>,
@@ -46,11 +46,11 @@ const ROOT_CAUSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A message to produce.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OutgoingMessage<'a> {
-    /// The topic name.
+    /// The name of the topic to produce the message to.
     pub topic: &'a str,
     /// The partition; the partitioner chooses if `None`.
     pub partition: Option<i32>,
-    /// The key, if any.
+    /// The message key, which the partitioner hashes; `None` for a message without a key.
     pub key: Option<&'a [u8]>,
     /// The value; `None` is a tombstone, which deletes the key.
     pub value: Option<&'a [u8]>,
@@ -79,11 +79,11 @@ pub struct DeliveredOffsets {
 /// The offsets of the messages delivered to one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetRange {
-    /// The first offset.
+    /// The offset of the first message delivered to the partition.
     pub first: i64,
-    /// The last offset.
+    /// The offset of the last message delivered to the partition.
     pub last: i64,
-    /// The number of messages.
+    /// The number of messages delivered to the partition.
     pub count: u64,
 }
 
@@ -108,8 +108,8 @@ impl DeliveredOffsets {
         if ranges.len() <= partition {
             ranges.resize(partition + 1, None);
         }
-        let single = OffsetRange { first: offset, last: offset, count: 1 };
-        ranges[partition].get_or_insert(OffsetRange { count: 0, ..single }).merge(single);
+        let message_range = OffsetRange { first: offset, last: offset, count: 1 };
+        ranges[partition].get_or_insert(OffsetRange { count: 0, ..message_range }).merge(message_range);
     }
 
     /// Returns the offset range of each partition that received messages.
@@ -181,7 +181,7 @@ impl Producer {
             client: Arc::new(client),
             connection,
             sent_count: Cell::new(0),
-            delivered: RefCell::default(),
+            delivered_offsets: RefCell::default(),
             delivered_before_txn: RefCell::default(),
             delivery_error: RefCell::default(),
             txn_started_at: Cell::new(None),
@@ -266,7 +266,7 @@ impl Producer {
 
     /// Returns the offsets that the brokers have acknowledged so far.
     pub fn delivered(&self) -> DeliveredOffsets {
-        self.delivered.borrow().clone()
+        self.delivered_offsets.borrow().clone()
     }
 
     /// Waits until the brokers have acknowledged all sent messages.
@@ -320,9 +320,9 @@ impl Producer {
 
     /// Records delivery reports and returns whether messages were purged because another one failed.
     fn record_deliveries(&self, reports: &DeliveryReports) -> bool {
-        let (mut delivered, mut is_purged) = (self.delivered.borrow_mut(), false);
+        let (mut delivered_offsets, mut is_purged) = (self.delivered_offsets.borrow_mut(), false);
         reports.for_each(|topic, partition, result| match result.map_err(Code::from) {
-            Ok(offset) => delivered.add(topic, partition, offset),
+            Ok(offset) => delivered_offsets.add(topic, partition, offset),
             Err(Code::PurgeQueue) => is_purged = true,
             Err(code) => {
                 let error = self.error_from_code(code, topic);
@@ -411,8 +411,9 @@ impl Producer {
     /// taken over, or the request times out. After [`Error::CoordinatorLost`], the producer must be
     /// recreated.
     pub fn send_offsets(&self, offsets: &BTreeMap<TopicPartition, i64>, group: GroupMetadata) -> Result<()> {
-        let list = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
-        self.add_offsets_to_txn(list, group)
+        let partition_offsets =
+            partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        self.add_offsets_to_txn(partition_offsets, group)
     }
 
     /// Like [`Producer::send_offsets`], with a metadata string for each offset that a resuming consumer can
@@ -425,14 +426,14 @@ impl Producer {
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
         group: GroupMetadata,
     ) -> Result<()> {
-        let list =
+        let partition_offsets =
             partition_list(offsets.iter().map(|(partition, committed)| (partition, committed.offset)))?;
         for (partition, committed) in offsets {
-            if let Some(mut entry) = list.find_partition(&partition.topic, partition.partition) {
+            if let Some(mut entry) = partition_offsets.find_partition(&partition.topic, partition.partition) {
                 entry.set_metadata(&committed.metadata);
             }
         }
-        self.add_offsets_to_txn(list, group)
+        self.add_offsets_to_txn(partition_offsets, group)
     }
 
     /// Sends the offsets on another thread, because librdkafka ignores the timeout of this call and waits
@@ -460,14 +461,14 @@ impl Producer {
     /// # Errors
     /// Fails if the request times out. After [`Error::CoordinatorLost`], the producer must be recreated.
     pub fn is_replaced(&self, partition: &TopicPartition, group: GroupMetadata) -> Result<bool> {
-        let restarted = self.abort().and_then(|()| self.begin());
-        let probe = restarted.and_then(|()| {
+        let restart_result = self.abort().and_then(|()| self.begin());
+        let probe_result = restart_result.and_then(|()| {
             match self.add_offsets_to_txn(partition_list([(partition, 0)])?, group) {
                 Ok(()) | Err(Error::Fenced | Error::Rebalanced) => self.abort(),
                 Err(error) => Err(error),
             }
         });
-        match probe {
+        match probe_result {
             Ok(()) => Ok(false),
             Err(
                 unavailable @ (Error::Network(_)
@@ -492,8 +493,8 @@ impl Producer {
     /// the request times out.
     pub fn commit(&self) -> Result<()> {
         self.flush()?;
-        let committed = self.end_transaction(BaseProducer::commit_transaction, Instant::now(), || ())?;
-        self.convert_txn_result(committed).map(|()| self.txn_started_at.set(None))
+        let commit_result = self.end_transaction(BaseProducer::commit_transaction, Instant::now(), || ())?;
+        self.convert_txn_result(commit_result).map(|()| self.txn_started_at.set(None))
     }
 
     /// Aborts the open transaction, if any. `read_committed` consumers never see its messages.
@@ -508,13 +509,13 @@ impl Producer {
         self.drain_in_flight(self.connection.request_timeout() / 2);
         // The abort blocks until the delivery reports are read.
         let discard_reports = || while self.queue.poll(Duration::ZERO).is_some() {};
-        let aborted = self.end_transaction(BaseProducer::abort_transaction, started_at, discard_reports);
+        let abort_result = self.end_transaction(BaseProducer::abort_transaction, started_at, discard_reports);
         discard_reports();
         self.delivery_error.borrow_mut().take();
-        self.delivered.replace(self.delivered_before_txn.take());
-        let aborted = aborted.and_then(|aborted| self.convert_txn_result(aborted));
+        self.delivered_offsets.replace(self.delivered_before_txn.take());
+        let abort_result = abort_result.and_then(|abort_result| self.convert_txn_result(abort_result));
         self.txn_started_at.set(None);
-        aborted
+        abort_result
     }
 
     /// Makes a commit or abort call on another thread, so that a stop signal can shorten the wait.
@@ -531,14 +532,14 @@ impl Producer {
         let (sender, receiver) = mpsc::channel();
         let (client, timeout) = (Arc::clone(&self.client), self.connection.request_timeout());
         thread::spawn(move || {
-            let result = call(&client, timeout);
+            let call_result = call(&client, timeout);
             // The caller's reference must be the last, so that it is the caller who closes the client.
             drop(client);
-            sender.send(result)
+            sender.send(call_result)
         });
         loop {
             match receiver.recv_timeout(Duration::from_millis(10)) {
-                Ok(result) => return Ok(result),
+                Ok(call_result) => return Ok(call_result),
                 Err(RecvTimeoutError::Timeout)
                     if started_at.elapsed() <= self.connection.request_timeout() =>
                 {
@@ -697,9 +698,9 @@ mod tests {
 
     #[test]
     fn an_unreported_offset_does_not_become_the_first() {
-        let mut delivered = DeliveredOffsets::default();
-        [-1001, 7, 8, -1001].into_iter().for_each(|offset| delivered.add("V", 0, offset));
+        let mut delivered_offsets = DeliveredOffsets::default();
+        [-1001, 7, 8, -1001].into_iter().for_each(|offset| delivered_offsets.add("V", 0, offset));
         let range = OffsetRange { first: 7, last: 8, count: 4 };
-        assert_eq!(delivered.ranges().collect::<Vec<_>>(), [(TopicPartition::new("V", 0), range)]);
+        assert_eq!(delivered_offsets.ranges().collect::<Vec<_>>(), [(TopicPartition::new("V", 0), range)]);
     }
 }

@@ -167,7 +167,7 @@ impl<'a> Writer<'a> {
         if let Err(kafka::Error::NoSuchTopic(_)) = cluster.topic(TOPIC) {
             let brokers = cluster.broker_count().context(&context)?;
             let config = [("cleanup.policy", "compact"), ("min.insync.replicas", "1")];
-            let created = admin.create(&NewTopic {
+            let created = admin.create_topic(&NewTopic {
                 name: TOPIC.to_owned(),
                 partitions: 1,
                 replicas: u16::try_from(brokers.clamp(1, 3)).unwrap_or(1),

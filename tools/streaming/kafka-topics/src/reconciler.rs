@@ -256,12 +256,12 @@ impl Reconciler {
                     replicas: spec.replicas,
                     config: spec.config.clone(),
                 };
-                match self.admin.create(&new) {
+                match self.admin.create_topic(&new) {
                     Err(kafka::Error::TopicExists(_)) => Ok(()),
                     result => result.context(context),
                 }
             }
-            (_, None) => match self.admin.delete(&[name]) {
+            (_, None) => match self.admin.delete_topics(&[name]) {
                 Err(kafka::Error::NoSuchTopic(_)) => Ok(()),
                 result => result.context(context),
             },
@@ -270,7 +270,11 @@ impl Reconciler {
                     self.admin.add_partitions(name, after.partitions).context(&context)?;
                 }
                 let settings = change.changed_settings();
-                if settings.is_empty() { Ok(()) } else { self.admin.alter(name, &settings).context(context) }
+                if settings.is_empty() {
+                    Ok(())
+                } else {
+                    self.admin.alter_topic_config(name, &settings).context(context)
+                }
             }
         }
     }

@@ -86,7 +86,7 @@ fn create_parts_topic(
         replicas: u16::try_from(replicas).unwrap_or(1),
         config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().collect(),
     };
-    match connection.admin().context("asking the brokers")?.create(&topic) {
+    match connection.admin().context("asking the brokers")?.create_topic(&topic) {
         Ok(()) | Err(kafka::Error::TopicExists(_)) => Ok(()),
         Err(error) => Err(error).context(format!("creating topic {name}")),
     }
