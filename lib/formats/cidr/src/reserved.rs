@@ -15,7 +15,7 @@ pub struct ReservedRange {
     pub reference: &'static str,
 }
 
-const RANGES: [(&str, &str, bool, &str); 10] = [
+const RESERVED_RANGES: [(&str, &str, bool, &str); 10] = [
     ("0.0.0.0/8", "this host", false, "RFC 6890"),
     ("127.0.0.0/8", "loopback", false, "RFC 6890"),
     ("169.254.0.0/16", "link-local", false, "RFC 3927"),
@@ -31,7 +31,7 @@ const RANGES: [(&str, &str, bool, &str); 10] = [
 
 /// Returns all reserved ranges.
 pub fn reserved_ranges() -> impl Iterator<Item = ReservedRange> {
-    RANGES.into_iter().filter_map(|(range, purpose, is_overlap_tolerable, reference)| {
+    RESERVED_RANGES.into_iter().filter_map(|(range, purpose, is_overlap_tolerable, reference)| {
         Some(ReservedRange { cidr: range.parse().ok()?, purpose, is_overlap_tolerable, reference })
     })
 }
@@ -42,6 +42,6 @@ mod tests {
 
     #[test]
     fn every_reserved_range_parses() {
-        assert_eq!(reserved_ranges().count(), RANGES.len());
+        assert_eq!(reserved_ranges().count(), RESERVED_RANGES.len());
     }
 }
