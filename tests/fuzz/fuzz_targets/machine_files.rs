@@ -9,7 +9,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     let lines = sshd::parse("/etc/ssh/sshd_config", text, &mut |_| {
         vec![("/a".to_owned(), text.chars().take(99).collect())]
     });
-    assert!(lines.iter().all(|line| line.number > 0 && line.keyword != "match"));
+    assert!(lines.iter().all(|line| line.line_number > 0 && line.keyword != "match"));
     apt_conf::parse(text);
     let sudoers = Sudoers::parse("/etc/sudoers", text, &mut |_| {
         vec![("/a".to_owned(), text.chars().take(99).collect())]

@@ -77,10 +77,12 @@ impl User {
 impl ShadowEntry {
     /// Returns the expiry state on `today`, given in days since 1970-01-01.
     pub fn expiry(&self, today: i64) -> Expiry {
-        let age = self.changed_on.map(|day| today.saturating_sub(day));
-        let overdue =
-            age.zip(self.max_age_days).map(|(age, max)| age.saturating_sub(max)).filter(|days| *days > 0);
-        match overdue {
+        let password_age_days = self.changed_on.map(|day| today.saturating_sub(day));
+        let overdue_days = password_age_days
+            .zip(self.max_age_days)
+            .map(|(password_age_days, max)| password_age_days.saturating_sub(max))
+            .filter(|days| *days > 0);
+        match overdue_days {
             _ if self.expires_on.is_some_and(|day| today >= day) => Expiry::Account,
             _ if self.changed_on == Some(0) => Expiry::Password,
             Some(days) if self.inactive_days.is_some_and(|limit| days > limit) => Expiry::Inactive,
@@ -137,15 +139,17 @@ pub fn parse_group(text: &str) -> Vec<Group> {
 pub fn parse_shadow(text: &str) -> Vec<ShadowEntry> {
     let parse_entry = |(line, fields): (u32, Vec<&str>)| {
         let [name, hash, ..] = fields[..] else { return None };
-        let days = |index: usize| fields.get(index)?.parse().ok().filter(|days: &i64| *days >= 0);
+        let parse_days_field = |index: usize| {
+            fields.get(index)?.parse().ok().filter(|parse_days_field: &i64| *parse_days_field >= 0)
+        };
         Some(ShadowEntry {
             line,
             name: name.to_owned(),
             hash: hash.to_owned(),
-            changed_on: days(2),
-            max_age_days: days(4),
-            inactive_days: days(6),
-            expires_on: days(7),
+            changed_on: parse_days_field(2),
+            max_age_days: parse_days_field(4),
+            inactive_days: parse_days_field(6),
+            expires_on: parse_days_field(7),
         })
     };
     split_fields(text).filter_map(parse_entry).collect()
@@ -193,13 +197,13 @@ mod tests {
 
     #[test]
     fn distinguishes_empty_and_locked_passwords() {
-        let text = "root:*:1::::::\nann::1::::::\nannie:$y$x:1::::::\nbob:!$6$y:1::::::\n";
-        let states: Vec<_> = parse_shadow(text)
+        let shadow_text = "root:*:1::::::\nann::1::::::\nannie:$y$x:1::::::\nbob:!$6$y:1::::::\n";
+        let states: Vec<_> = parse_shadow(shadow_text)
             .iter()
             .map(|entry| (entry.has_empty_password(), entry.allows_password_login()))
             .collect();
         assert_eq!(states, [(false, false), (true, true), (false, true), (false, false)]);
-        assert_eq!(lock_empty_password(text, "ann"), text.replace("ann::", "ann:!:"));
-        assert!(!format!("{:?}", parse_shadow(text)).contains("$y$"));
+        assert_eq!(lock_empty_password(shadow_text, "ann"), shadow_text.replace("ann::", "ann:!:"));
+        assert!(!format!("{:?}", parse_shadow(shadow_text)).contains("$y$"));
     }
 }

@@ -39,7 +39,7 @@ impl Format {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourcesFile {
     format: Format,
-    text: String,
+    contents: String,
 }
 
 /// A one-line entry or a deb822 stanza. A stanza can combine several types, URIs and suites.
@@ -74,12 +74,12 @@ impl Source {
 impl SourcesFile {
     /// Wraps the text of a file without validating it. Malformed entries are skipped when sources are listed.
     pub fn new(format: Format, text: impl Into<String>) -> Self {
-        Self { format, text: text.into() }
+        Self { format, contents: text.into() }
     }
 
     /// Returns the current text of the file.
     pub fn as_str(&self) -> &str {
-        &self.text
+        &self.contents
     }
 
     /// Returns the format of the file.
@@ -108,8 +108,8 @@ impl SourcesFile {
         match self.format {
             Format::List => {
                 let lines = self.line_ranges().into_iter().enumerate().filter(|(index, line)| {
-                    let content =
-                        &self.text[line.start..line.start + uncommented_len(&self.text[line.clone()])];
+                    let content = &self.contents
+                        [line.start..line.start + uncommented_len(&self.contents[line.clone()])];
                     let has_valid_components =
                         |source: &Source| source.suites[0].ends_with('/') == source.components.is_empty();
                     !content.trim().is_empty()
@@ -122,8 +122,8 @@ impl SourcesFile {
             Format::Deb822 => {
                 let stanzas = self.stanzas();
                 let lacks_required_field = |fields: &&Vec<Field>| {
-                    let has = |name: &str| fields.iter().any(|field| field.name == name);
-                    !(has("types") && has("uris") && has("suites"))
+                    let has_field = |name: &str| fields.iter().any(|field| field.name == name);
+                    !(has_field("types") && has_field("uris") && has_field("suites"))
                 };
                 stanzas
                     .iter()
@@ -139,7 +139,7 @@ impl SourcesFile {
         match self.format {
             Format::List => {
                 if let Some(line) = self.line_ranges().get(source.index) {
-                    self.text.insert_str(line.start, "# ");
+                    self.contents.insert_str(line.start, "# ");
                 }
             }
             Format::Deb822 => self.set_field(source.index, "Enabled", Some("no")),
@@ -158,7 +158,7 @@ impl SourcesFile {
         match self.format {
             Format::List => {
                 if let Some(entry) = self.entry_at(source.index) {
-                    self.text.replace_range(entry.uri, uri);
+                    self.contents.replace_range(entry.uri, uri);
                 }
             }
             Format::Deb822 => self.set_field(source.index, "URIs", Some(uri)),
@@ -170,12 +170,12 @@ impl SourcesFile {
         match self.format {
             Format::List => {
                 if let Some(entry) = self.entry_at(source.index) {
-                    let text = if components.is_empty() {
+                    let suites_and_components = if components.is_empty() {
                         suites.to_owned()
                     } else {
                         format!("{suites} {components}")
                     };
-                    self.text.replace_range(entry.suites, &text);
+                    self.contents.replace_range(entry.suites, &suites_and_components);
                 }
             }
             Format::Deb822 => {
@@ -199,19 +199,19 @@ impl SourcesFile {
 
     /// Appends a stanza or a one-line entry to the file.
     pub fn push(&mut self, text: &str) {
-        if !self.text.is_empty() && !self.text.ends_with('\n') {
-            self.text.push('\n');
+        if !self.contents.is_empty() && !self.contents.ends_with('\n') {
+            self.contents.push('\n');
         }
-        if self.format == Format::Deb822 && !self.text.is_empty() && !self.text.ends_with("\n\n") {
-            self.text.push('\n');
+        if self.format == Format::Deb822 && !self.contents.is_empty() && !self.contents.ends_with("\n\n") {
+            self.contents.push('\n');
         }
-        self.text.push_str(text);
+        self.contents.push_str(text);
     }
 
     /// Returns the byte range of each line, excluding the line ending.
     fn line_ranges(&self) -> Vec<Range<usize>> {
         let mut offset = 0;
-        let lines = self.text.split_inclusive('\n').map(|line| {
+        let lines = self.contents.split_inclusive('\n').map(|line| {
             let start = offset;
             offset += line.len();
             start..start + line.trim_end_matches(['\n', '\r']).len()
@@ -225,23 +225,27 @@ impl SourcesFile {
 
     /// Parses a line of the one-line format.
     fn parse_line(&self, index: usize, line: &Range<usize>) -> Option<ListEntry> {
-        let end = line.start + uncommented_len(&self.text[line.clone()]);
+        let end = line.start + uncommented_len(&self.contents[line.clone()]);
         let mut position = line.start;
         let mut next_word = || {
-            let rest = &self.text[position..end];
-            let start = position + rest.find(|c: char| !c.is_whitespace())?;
-            let rest = &self.text[start..end];
-            let length = if rest.starts_with('[') { rest.find(']')? + 1 } else { word_len(rest) };
+            let remaining_line = &self.contents[position..end];
+            let start = position + remaining_line.find(|c: char| !c.is_whitespace())?;
+            let remaining_line = &self.contents[start..end];
+            let length = if remaining_line.starts_with('[') {
+                remaining_line.find(']')? + 1
+            } else {
+                word_len(remaining_line)
+            };
             position = start + length;
             Some(start..position)
         };
-        let kind = next_word()?;
-        if !matches!(&self.text[kind.clone()], "deb" | "deb-src") {
+        let type_span = next_word()?;
+        if !matches!(&self.contents[type_span.clone()], "deb" | "deb-src") {
             return None;
         }
         let mut uri = next_word()?;
         let mut brackets = None;
-        if self.text[uri.clone()].starts_with('[') {
+        if self.contents[uri.clone()].starts_with('[') {
             brackets = Some(uri.clone());
             uri = next_word()?;
         }
@@ -249,52 +253,52 @@ impl SourcesFile {
         let (mut suites_end, mut components) = (suite.end, Vec::new());
         while let Some(component) = next_word() {
             suites_end = component.end;
-            components.push(self.text[component].to_owned());
+            components.push(self.contents[component].to_owned());
         }
         let source = Source {
             line: line_number(index),
             enabled: true,
-            types: vec![self.text[kind.clone()].to_owned()],
-            uris: vec![self.text[uri.clone()].to_owned()],
-            suites: vec![self.text[suite.clone()].to_owned()],
+            types: vec![self.contents[type_span.clone()].to_owned()],
+            uris: vec![self.contents[uri.clone()].to_owned()],
+            suites: vec![self.contents[suite.clone()].to_owned()],
             components,
             options: brackets.clone().map(|brackets| self.parse_options(brackets)).unwrap_or_default(),
             index,
         };
-        Some(ListEntry { source, kind, brackets, uri, suites: suite.start..suites_end })
+        Some(ListEntry { source, type_span, brackets, uri, suites: suite.start..suites_end })
     }
 
     /// Parses the `name=value` options between brackets.
     fn parse_options(&self, brackets: Range<usize>) -> Vec<(String, String)> {
-        let inner = self.text[brackets].trim_matches(['[', ']']);
-        let pairs = inner.split_whitespace().filter_map(|option| option.split_once('='));
-        pairs.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect()
+        let options_text = self.contents[brackets].trim_matches(['[', ']']);
+        let option_pairs = options_text.split_whitespace().filter_map(|option| option.split_once('='));
+        option_pairs.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect()
     }
 
     fn set_bracket_option(&mut self, index: usize, name: &str, value: Option<&str>) {
         let Some(entry) = self.entry_at(index) else { return };
         let Some(brackets) = entry.brackets else {
             if let Some(value) = value {
-                self.text.insert_str(entry.uri.start, &format!("[{name}={value}] "));
+                self.contents.insert_str(entry.uri.start, &format!("[{name}={value}] "));
             }
             return;
         };
-        let inner = self.text[brackets.clone()].trim_matches(['[', ']']).to_owned();
+        let options_text = self.contents[brackets.clone()].trim_matches(['[', ']']).to_owned();
         let has_name =
             |option: &&str| option.split('=').next().is_some_and(|key| key.eq_ignore_ascii_case(name));
-        let mut options: Vec<String> = inner.split_whitespace().map(str::to_owned).collect();
-        let existing = options.iter().rposition(|option| has_name(&option.as_str()));
-        match (existing, value) {
+        let mut options: Vec<String> = options_text.split_whitespace().map(str::to_owned).collect();
+        let existing_position = options.iter().rposition(|option| has_name(&option.as_str()));
+        match (existing_position, value) {
             (Some(position), Some(value)) => options[position] = format!("{name}={value}"),
             (Some(_), None) => options.retain(|option| !has_name(&option.as_str())),
             (None, Some(value)) => options.push(format!("{name}={value}")),
             (None, None) => return,
         }
         if options.is_empty() {
-            self.text.replace_range(entry.kind.end..entry.uri.start, " ");
+            self.contents.replace_range(entry.type_span.end..entry.uri.start, " ");
         } else {
-            let (open, close) = if inner.starts_with(' ') { ("[ ", " ]") } else { ("[", "]") };
-            self.text.replace_range(brackets, &format!("{open}{}{close}", options.join(" ")));
+            let (open, close) = if options_text.starts_with(' ') { ("[ ", " ]") } else { ("[", "]") };
+            self.contents.replace_range(brackets, &format!("{open}{}{close}", options.join(" ")));
         }
     }
 
@@ -303,7 +307,7 @@ impl SourcesFile {
         let mut stanzas: Vec<Vec<Field>> = Vec::new();
         let mut is_in_stanza = false;
         for (index, range) in self.line_ranges().into_iter().enumerate() {
-            let line = &self.text[range.clone()];
+            let line = &self.contents[range.clone()];
             if line.trim().is_empty() {
                 is_in_stanza = false;
             } else if line.starts_with('#') {
@@ -328,24 +332,27 @@ impl SourcesFile {
 
     /// Returns the value of a field, with continuation lines joined by newlines.
     fn field_value(&self, field: &Field) -> String {
-        let text = &self.text[field.span.clone()];
-        let lines = text.lines().filter(|line| !line.starts_with('#')).map(str::trim);
-        let value = lines.collect::<Vec<_>>().join("\n");
-        value.split_once(':').map(|(_, value)| value.trim().to_owned()).unwrap_or_default()
+        let field_text = &self.contents[field.span.clone()];
+        let lines = field_text.lines().filter(|line| !line.starts_with('#')).map(str::trim);
+        let joined_lines = lines.collect::<Vec<_>>().join("\n");
+        joined_lines
+            .split_once(':')
+            .map(|(_, joined_lines)| joined_lines.trim().to_owned())
+            .unwrap_or_default()
     }
 
     fn parse_stanza(&self, index: usize, fields: &[Field]) -> Option<Source> {
         let mut source = Source { line: fields.first()?.line, enabled: true, index, ..Source::default() };
         for field in fields {
-            let value = self.field_value(field);
-            let words = || value.split_whitespace().map(str::to_owned).collect();
+            let field_value = self.field_value(field);
+            let split_values = || field_value.split_whitespace().map(str::to_owned).collect();
             match field.name.as_str() {
-                "types" => source.types = words(),
-                "uris" => source.uris = words(),
-                "suites" => source.suites = words(),
-                "components" => source.components = words(),
-                "enabled" => source.enabled = !is_false(&value),
-                name => source.options.push((name.to_owned(), value)),
+                "types" => source.types = split_values(),
+                "uris" => source.uris = split_values(),
+                "suites" => source.suites = split_values(),
+                "components" => source.components = split_values(),
+                "enabled" => source.enabled = !is_false(&field_value),
+                name => source.options.push((name.to_owned(), field_value)),
             }
         }
         (!source.types.is_empty()).then_some(source)
@@ -355,24 +362,25 @@ impl SourcesFile {
         let stanzas = self.stanzas();
         let Some(fields) = stanzas.get(index) else { return };
         // If a field is repeated, apt uses the last one.
-        let existing = fields.iter().rfind(|field| field.name.eq_ignore_ascii_case(name));
-        match (existing, value) {
+        let existing_field = fields.iter().rfind(|field| field.name.eq_ignore_ascii_case(name));
+        match (existing_field, value) {
             (Some(field), Some(value)) => {
                 let original_name =
-                    self.text[field.span.clone()].split(':').next().unwrap_or(name).to_owned();
-                self.text.replace_range(field.span.clone(), &format!("{original_name}: {value}"));
+                    self.contents[field.span.clone()].split(':').next().unwrap_or(name).to_owned();
+                self.contents.replace_range(field.span.clone(), &format!("{original_name}: {value}"));
             }
             (Some(field), None) => {
                 let end = field.span.end;
-                let end = self.text[end..].find('\n').map_or(self.text.len(), |newline| end + newline + 1);
-                self.text.replace_range(field.span.start..end, "");
+                let end =
+                    self.contents[end..].find('\n').map_or(self.contents.len(), |newline| end + newline + 1);
+                self.contents.replace_range(field.span.start..end, "");
                 self.set_field(index, name, None);
             }
             (None, Some(value)) => {
-                let Some(last) = fields.last() else { return };
-                let line_ending = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
+                let Some(last_field) = fields.last() else { return };
+                let line_ending = if self.contents.contains("\r\n") { "\r\n" } else { "\n" };
                 let name = if name == "signed-by" { "Signed-By" } else { name };
-                self.text.insert_str(last.span.end, &format!("{line_ending}{name}: {value}"));
+                self.contents.insert_str(last_field.span.end, &format!("{line_ending}{name}: {value}"));
             }
             (None, None) => {}
         }
@@ -382,7 +390,7 @@ impl SourcesFile {
 /// A one-line entry with the byte ranges of its parts.
 struct ListEntry {
     source: Source,
-    kind: Range<usize>,
+    type_span: Range<usize>,
     brackets: Option<Range<usize>>,
     uri: Range<usize>,
     /// The byte range of the suite and the components.
@@ -442,8 +450,8 @@ mod tests {
 
     #[test]
     fn parses_the_one_line_format_like_apt() {
-        let text = "# deb http://a/ b c\n\tdeb [ arch=amd64 Signed-By=/k#1.gpg ]\thttp://a/x /  # why\r\ndeb-src http://a b c d\nrpm x\ndeb x\n";
-        let sources = list(text).sources();
+        let sources_text = "# deb http://a/ b c\n\tdeb [ arch=amd64 Signed-By=/k#1.gpg ]\thttp://a/x /  # why\r\ndeb-src http://a b c d\nrpm x\ndeb x\n";
+        let sources = list(sources_text).sources();
         assert_eq!(sources.len(), 2);
         assert_eq!(
             (sources[0].line, sources[0].uris[0].as_str(), sources[0].suites[0].as_str()),
@@ -458,9 +466,9 @@ mod tests {
 
     #[test]
     fn parses_deb822_stanzas_like_apt() {
-        let text = "# ours\nTypes: deb deb-src\nuris:\n https://a\n# not this\n https://b\nSuites: x\nSigned-By:\n -----BEGIN\n .\n x\n\n\
+        let sources_text = "# ours\nTypes: deb deb-src\nuris:\n https://a\n# not this\n https://b\nSuites: x\nSigned-By:\n -----BEGIN\n .\n x\n\n\
                     Enabled: off\nTypes: deb\nURIs: c\n\nX-Foo: bar\n";
-        let sources = deb822(text).sources();
+        let sources = deb822(sources_text).sources();
         assert_eq!(sources.len(), 2);
         assert_eq!(
             (sources[0].line, sources[0].uris.join(" "), sources[0].enabled),
@@ -472,8 +480,8 @@ mod tests {
 
     #[test]
     fn reports_malformed_lines() {
-        let text = "# x\n\ndeb http://a b c\ndeb http://a b\nrpm http://a b c\ndeb http://a / c\ndeb http://a /\ndeb [a http://a b c\n";
-        assert_eq!(list(text).malformed_lines(), [4, 5, 6, 8]);
+        let sources_text = "# x\n\ndeb http://a b c\ndeb http://a b\nrpm http://a b c\ndeb http://a / c\ndeb http://a /\ndeb [a http://a b c\n";
+        assert_eq!(list(sources_text).malformed_lines(), [4, 5, 6, 8]);
         assert_eq!(
             deb822("# x\n\nTypes: deb\nURIs: a\n\nTypes: deb\nURIs: a\nSuites: b\n").malformed_lines(),
             [3]
@@ -482,23 +490,32 @@ mod tests {
 
     #[test]
     fn edits_a_line_in_place() {
-        let edited = |text: &str, edit: &dyn Fn(&mut SourcesFile, &Source)| {
-            let mut list = list(text);
-            let source = list.sources().remove(0);
-            edit(&mut list, &source);
-            list.text
+        let apply_edit = |text: &str, edit: &dyn Fn(&mut SourcesFile, &Source)| {
+            let mut sources_file = list(text);
+            let source = sources_file.sources().remove(0);
+            edit(&mut sources_file, &source);
+            sources_file.contents
         };
-        let text = "a\n deb [ trusted=yes arch=amd64 ] http://a/ b  c # x\r\n";
-        assert_eq!(edited(text, &|l, s| l.set_uri(s, "http://z")), text.replace("http://a/", "http://z"));
-        assert_eq!(edited(text, &|l, s| l.set_suites(s, "/", "")), text.replace("b  c", "/"));
-        assert_eq!(edited(text, &|l, s| l.disable(s)), text.replace(" deb", "#  deb"));
-        assert_eq!(edited(text, &|l, s| l.set_option(s, "trusted", None)), text.replace("trusted=yes ", ""));
+        let sources_text = "a\n deb [ trusted=yes arch=amd64 ] http://a/ b  c # x\r\n";
         assert_eq!(
-            edited(text, &|l, s| l.set_option(s, "signed-by", Some("/k"))),
-            text.replace("amd64", "amd64 signed-by=/k")
+            apply_edit(sources_text, &|l, s| l.set_uri(s, "http://z")),
+            sources_text.replace("http://a/", "http://z")
         );
-        assert_eq!(edited("deb [trusted=yes] u s", &|l, s| l.set_option(s, "trusted", None)), "deb u s");
-        assert_eq!(edited("deb u s", &|l, s| l.set_option(s, "trusted", None)), "deb u s");
+        assert_eq!(
+            apply_edit(sources_text, &|l, s| l.set_suites(s, "/", "")),
+            sources_text.replace("b  c", "/")
+        );
+        assert_eq!(apply_edit(sources_text, &|l, s| l.disable(s)), sources_text.replace(" deb", "#  deb"));
+        assert_eq!(
+            apply_edit(sources_text, &|l, s| l.set_option(s, "trusted", None)),
+            sources_text.replace("trusted=yes ", "")
+        );
+        assert_eq!(
+            apply_edit(sources_text, &|l, s| l.set_option(s, "signed-by", Some("/k"))),
+            sources_text.replace("amd64", "amd64 signed-by=/k")
+        );
+        assert_eq!(apply_edit("deb [trusted=yes] u s", &|l, s| l.set_option(s, "trusted", None)), "deb u s");
+        assert_eq!(apply_edit("deb u s", &|l, s| l.set_option(s, "trusted", None)), "deb u s");
     }
 
     #[test]
@@ -509,13 +526,13 @@ mod tests {
         sources.set_option(&stanzas[0], "trusted", None);
         sources.disable(&stanzas[1]);
         sources.set_option(&stanzas[1], "signed-by", Some("/k"));
-        let text = "Types: deb\nuRIs: z\n# end\n\nTypes: deb\nURIs: c\nEnabled: no\nSigned-By: /k";
-        assert_eq!(sources.as_str(), text);
+        let expected_text = "Types: deb\nuRIs: z\n# end\n\nTypes: deb\nURIs: c\nEnabled: no\nSigned-By: /k";
+        assert_eq!(sources.as_str(), expected_text);
         sources.enable(&stanzas[1]);
         sources.push("Types: deb\n");
         assert_eq!(
             sources.as_str(),
-            format!("{}\n\nTypes: deb\n", text.replace("Enabled: no", "Enabled: yes"))
+            format!("{}\n\nTypes: deb\n", expected_text.replace("Enabled: no", "Enabled: yes"))
         );
     }
 
@@ -538,14 +555,14 @@ mod tests {
         ) {
             let format = if is_deb822 { Format::Deb822 } else { Format::List };
             let mut sources = SourcesFile::new(format, lines.concat());
-            let before = sources.sources();
-            let Some(first) = before.iter().find(|source| source.enabled) else { return Ok(()) };
-            sources.disable(first);
-            let after: Vec<_> = sources.sources().into_iter().filter(|source| source.enabled).collect();
-            let expected: Vec<_> = before.iter().filter(|source| source.enabled && source.index != first.index).collect();
-            prop_assert_eq!(after.len(), expected.len());
-            for (after, expected) in after.iter().zip(expected) {
-                prop_assert_eq!((&after.uris, &after.suites, &after.options), (&expected.uris, &expected.suites, &expected.options));
+            let sources_before = sources.sources();
+            let Some(first_enabled) = sources_before.iter().find(|source| source.enabled) else { return Ok(()) };
+            sources.disable(first_enabled);
+            let sources_after: Vec<_> = sources.sources().into_iter().filter(|source| source.enabled).collect();
+            let expected: Vec<_> = sources_before.iter().filter(|source| source.enabled && source.index != first_enabled.index).collect();
+            prop_assert_eq!(sources_after.len(), expected.len());
+            for (sources_after, expected) in sources_after.iter().zip(expected) {
+                prop_assert_eq!((&sources_after.uris, &sources_after.suites, &sources_after.options), (&expected.uris, &expected.suites, &expected.options));
             }
         }
 

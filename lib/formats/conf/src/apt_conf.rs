@@ -14,21 +14,22 @@ pub struct Setting {
 
 /// Parses the options of a file, in order. If an option is repeated, apt uses the last value.
 pub fn parse(text: &str) -> Vec<Setting> {
-    let (mut options, mut scopes, mut words) = (Vec::new(), Vec::<String>::new(), Vec::<String>::new());
+    let (mut options, mut scopes, mut statement_words) =
+        (Vec::new(), Vec::<String>::new(), Vec::<String>::new());
     let qualified_name = |scopes: &[String], name: &str| {
-        let parts = scopes.iter().map(String::as_str).chain(Some(name));
-        parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("::").to_lowercase()
+        let name_parts = scopes.iter().map(String::as_str).chain(Some(name));
+        name_parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("::").to_lowercase()
     };
     for (line, token) in tokenize(text) {
         match token {
-            Token::Word(word) => words.push(word),
-            Token::OpenBrace => scopes.push(words.drain(..).next().unwrap_or_default()),
-            Token::CloseBrace => drop((scopes.pop(), words.clear())),
+            Token::Word(word) => statement_words.push(word),
+            Token::OpenBrace => scopes.push(statement_words.drain(..).next().unwrap_or_default()),
+            Token::CloseBrace => drop((scopes.pop(), statement_words.clear())),
             Token::Semicolon => {
-                if let [name, value] = &words[..] {
+                if let [name, value] = &statement_words[..] {
                     options.push(Setting { line, name: qualified_name(&scopes, name), value: value.clone() });
                 }
-                words.clear();
+                statement_words.clear();
             }
         }
     }
@@ -46,40 +47,41 @@ fn tokenize(text: &str) -> Vec<(u32, Token)> {
     let mut tokens = Vec::new();
     let mut is_in_block_comment = false;
     for (number, line) in (1..).zip(text.lines()) {
-        let mut rest = line.trim_start();
-        while !rest.is_empty() {
+        let mut remaining_line = line.trim_start();
+        while !remaining_line.is_empty() {
             if is_in_block_comment {
-                let Some(end) = rest.find("*/") else { break };
+                let Some(end) = remaining_line.find("*/") else { break };
                 is_in_block_comment = false;
-                rest = rest[end + 2..].trim_start();
+                remaining_line = remaining_line[end + 2..].trim_start();
                 continue;
             }
             // A `#` line is a comment or a `#clear` or `#include` directive; none of them sets an option.
-            if rest.starts_with("//") || rest.starts_with('#') {
+            if remaining_line.starts_with("//") || remaining_line.starts_with('#') {
                 break;
             }
-            if let Some(after) = rest.strip_prefix("/*") {
+            if let Some(after) = remaining_line.strip_prefix("/*") {
                 is_in_block_comment = true;
-                rest = after;
+                remaining_line = after;
                 continue;
             }
-            let (token, length) = match rest.as_bytes()[0] {
+            let (token, length) = match remaining_line.as_bytes()[0] {
                 b'{' => (Token::OpenBrace, 1),
                 b'}' => (Token::CloseBrace, 1),
                 b';' => (Token::Semicolon, 1),
                 b'"' => {
-                    let inner = &rest[1..];
-                    let end = inner.find('"').unwrap_or(inner.len());
-                    (Token::Word(inner[..end].to_owned()), (end + 2).min(rest.len()))
+                    let after_quote = &remaining_line[1..];
+                    let end = after_quote.find('"').unwrap_or(after_quote.len());
+                    (Token::Word(after_quote[..end].to_owned()), (end + 2).min(remaining_line.len()))
                 }
                 _ => {
-                    let end =
-                        rest.find(|c: char| c.is_whitespace() || "{};\"".contains(c)).unwrap_or(rest.len());
-                    (Token::Word(rest[..end].to_owned()), end)
+                    let end = remaining_line
+                        .find(|c: char| c.is_whitespace() || "{};\"".contains(c))
+                        .unwrap_or(remaining_line.len());
+                    (Token::Word(remaining_line[..end].to_owned()), end)
                 }
             };
             tokens.push((number, token));
-            rest = rest[length..].trim_start();
+            remaining_line = remaining_line[length..].trim_start();
         }
     }
     tokens
@@ -92,10 +94,12 @@ mod tests {
 
     #[test]
     fn parses_qualified_and_nested_scopes() {
-        let text = "// none\nAPT::Periodic::Enable \"1\";\nAPT {\n  Get { /* a\n b */ AllowUnauthenticated \"true\"; };\n  \
+        let config_text = "// none\nAPT::Periodic::Enable \"1\";\nAPT {\n  Get { /* a\n b */ AllowUnauthenticated \"true\"; };\n  \
                     Periodic::Verbose 2;\n};\n#clear x;\nDPkg::Post-Invoke { \"rm; x\"; };\n";
-        let settings: Vec<_> =
-            parse(text).into_iter().map(|setting| (setting.line, setting.name, setting.value)).collect();
+        let settings: Vec<_> = parse(config_text)
+            .into_iter()
+            .map(|setting| (setting.line, setting.name, setting.value))
+            .collect();
         assert_eq!(
             settings,
             [

@@ -56,8 +56,9 @@ impl Options {
 
     /// Whether the session can have a terminal.
     pub fn allows_terminal(&self) -> bool {
-        let last = self.0.iter().rfind(|(name, _)| ["pty", "no-pty", "restrict"].contains(&name.as_str()));
-        last.is_none_or(|(name, _)| name == "pty")
+        let last_pty_option =
+            self.0.iter().rfind(|(name, _)| ["pty", "no-pty", "restrict"].contains(&name.as_str()));
+        last_pty_option.is_none_or(|(name, _)| name == "pty")
     }
 
     /// Reads the options at the start of a line, and returns the rest. sshd ignores a line with an
@@ -65,19 +66,20 @@ impl Options {
     fn parse(mut rest: &str) -> Option<(Self, &str)> {
         let mut options = Vec::new();
         loop {
-            let (name, after) = rest.split_at(rest.find([',', '=', ' ', '\t'])?);
+            let (name, after_name) = rest.split_at(rest.find([',', '=', ' ', '\t'])?);
             let name = name.to_lowercase();
-            let mut value = "";
-            rest = after;
+            let mut option_value = "";
+            rest = after_name;
             if VALUE_OPTIONS.contains(&name.as_str()) {
-                let quoted = rest.strip_prefix("=\"")?;
-                let (end, _) =
-                    quoted.match_indices('"').find(|(index, _)| !quoted[..*index].ends_with('\\'))?;
-                (value, rest) = (&quoted[..end], &quoted[end + 1..]);
+                let after_quote = rest.strip_prefix("=\"")?;
+                let (end, _) = after_quote
+                    .match_indices('"')
+                    .find(|(index, _)| !after_quote[..*index].ends_with('\\'))?;
+                (option_value, rest) = (&after_quote[..end], &after_quote[end + 1..]);
             } else if !FLAG_OPTIONS.contains(&name.as_str()) {
                 return None;
             }
-            options.push((name, value.to_owned()));
+            options.push((name, option_value.to_owned()));
             match rest.strip_prefix(',') {
                 Some(next) => rest = next,
                 None => return Some((Self(options), rest.strip_prefix([' ', '\t'])?)),
@@ -103,12 +105,12 @@ impl Key {
     }
 
     fn wire_fields(&self) -> Option<Vec<&[u8]>> {
-        let (mut fields, mut rest) = (Vec::new(), self.blob.as_slice());
-        while !rest.is_empty() {
-            let (length, after) = rest.split_first_chunk()?;
+        let (mut fields, mut remaining_blob) = (Vec::new(), self.blob.as_slice());
+        while !remaining_blob.is_empty() {
+            let (length, after) = remaining_blob.split_first_chunk()?;
             let (field, after) = after.split_at_checked(u32::from_be_bytes(*length) as usize)?;
             fields.push(field);
-            rest = after;
+            remaining_blob = after;
         }
         Some(fields)
     }
@@ -117,16 +119,16 @@ impl Key {
 /// Parses the keys of an `authorized_keys` file, skipping lines with unknown options or key types.
 pub fn parse_keys(text: &str) -> Vec<Key> {
     let parse_key = |options, text: &str| {
-        let mut words = text.split_whitespace();
-        let name = words.next()?;
-        let (kind, _) = KEY_TYPES.into_iter().find(|(kind, _)| *kind == name)?;
-        Some(Key { options, kind, blob: BASE64.decode(words.next()?.as_bytes()).unwrap_or_default() })
+        let mut tokens = text.split_whitespace();
+        let type_name = tokens.next()?;
+        let (kind, _) = KEY_TYPES.into_iter().find(|(kind, _)| *kind == type_name)?;
+        Some(Key { options, kind, blob: BASE64.decode(tokens.next()?.as_bytes()).unwrap_or_default() })
     };
-    let line = |line| {
-        parse_key(Options::default(), line)
-            .or_else(|| Options::parse(line).and_then(|(options, rest)| parse_key(options, rest)))
+    let parse_line = |parse_line| {
+        parse_key(Options::default(), parse_line)
+            .or_else(|| Options::parse(parse_line).and_then(|(options, rest)| parse_key(options, rest)))
     };
-    content_lines(text).filter_map(line).collect()
+    content_lines(text).filter_map(parse_line).collect()
 }
 
 /// Returns the options of each principal in an `AuthorizedPrincipalsFile`.
@@ -146,12 +148,13 @@ fn content_lines(text: &str) -> impl Iterator<Item = &str> {
 mod tests {
     use super::*;
 
-    const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
+    const PUBLIC_KEY: &str =
+        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
 
     #[test]
     fn quoted_values_may_contain_commas_spaces_and_quotes() {
         let keys = parse_keys(&format!(
-            "# a\nRestrict,command=\"echo \\\"a, b\\\"\",from=\"10.*\" {KEY} ann\n{KEY}\n"
+            "# a\nRestrict,command=\"echo \\\"a, b\\\"\",from=\"10.*\" {PUBLIC_KEY} ann\n{PUBLIC_KEY}\n"
         ));
         assert_eq!(keys[0].options.get("command"), Some("echo \\\"a, b\\\""));
         assert_eq!(keys[0].options.get("from"), Some("10.*"));
@@ -161,15 +164,18 @@ mod tests {
     #[test]
     fn skips_a_line_with_an_invalid_option() {
         for options in ["no-such-option", "from=10.0.0.1", "command=\"open", "pty,"] {
-            assert_eq!(parse_keys(&format!("{options} {KEY}")), [], "{options}");
+            assert_eq!(parse_keys(&format!("{options} {PUBLIC_KEY}")), [], "{options}");
         }
     }
 
     #[test]
     fn truncated_or_mistyped_key_is_malformed() {
         let is_well_formed = |line: &str| parse_keys(line)[0].is_well_formed();
-        assert!(is_well_formed(KEY));
-        assert!(!is_well_formed(&KEY[..KEY.len() - 8]) && !is_well_formed(&KEY.replace("ed25519 ", "rsa ")));
+        assert!(is_well_formed(PUBLIC_KEY));
+        assert!(
+            !is_well_formed(&PUBLIC_KEY[..PUBLIC_KEY.len() - 8])
+                && !is_well_formed(&PUBLIC_KEY.replace("ed25519 ", "rsa "))
+        );
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::ops::Range;
 /// An editable `.repo` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RepoFile {
-    text: String,
+    contents: String,
 }
 
 /// One repository section of a `.repo` file.
@@ -49,8 +49,8 @@ impl Repo {
 
     /// Whether dnf uses the repository. The default is true.
     pub fn is_enabled(&self) -> bool {
-        let value = self.get("enabled").unwrap_or("1");
-        !["0", "no", "false", "off"].iter().any(|spelling| value.eq_ignore_ascii_case(spelling))
+        let enabled_value = self.get("enabled").unwrap_or("1");
+        !["0", "no", "false", "off"].iter().any(|spelling| enabled_value.eq_ignore_ascii_case(spelling))
     }
 
     fn setting(&self, key: &str) -> Option<&Setting> {
@@ -62,27 +62,27 @@ impl RepoFile {
     /// Wraps the text of a file without validating it. Lines that are neither a section header nor a key are
     /// ignored.
     pub fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into() }
+        Self { contents: text.into() }
     }
 
     /// Returns the current text of the file.
     pub fn as_str(&self) -> &str {
-        &self.text
+        &self.contents
     }
 
     /// Returns the repositories in file order. Edits do not change their indices.
     pub fn repos(&self) -> Vec<Repo> {
         let mut repos: Vec<Repo> = Vec::new();
         let mut offset = 0;
-        for (line, text) in (1..).zip(self.text.split_inclusive('\n')) {
+        for (line, line_text) in (1..).zip(self.contents.split_inclusive('\n')) {
             let start = offset;
-            offset += text.len();
-            let text = text.trim_end();
-            let end = start + text.len();
-            if text.is_empty() || text.starts_with(['#', ';']) {
+            offset += line_text.len();
+            let line_text = line_text.trim_end();
+            let end = start + line_text.len();
+            if line_text.is_empty() || line_text.starts_with(['#', ';']) {
                 continue;
             }
-            if let Some(id) = text.strip_prefix('[').and_then(|text| text.split_once(']')) {
+            if let Some(id) = line_text.strip_prefix('[').and_then(|line_text| line_text.split_once(']')) {
                 repos.push(Repo {
                     line,
                     id: id.0.trim().to_owned(),
@@ -92,17 +92,17 @@ impl RepoFile {
                 continue;
             }
             let Some(repo) = repos.last_mut() else { continue };
-            if text.starts_with([' ', '\t']) {
+            if line_text.starts_with([' ', '\t']) {
                 match repo.settings.last_mut() {
                     Some(setting) => {
-                        setting.value = format!("{}\n{}", setting.value, text.trim());
+                        setting.value = format!("{}\n{}", setting.value, line_text.trim());
                         setting.value_span.end = end;
                     }
                     // Insert new keys after a stray continuation line, or it would become part of their
                     // value.
                     None => repo.insert_offset = end,
                 }
-            } else if let Some((key, value)) = text.split_once('=') {
+            } else if let Some((key, value)) = line_text.split_once('=') {
                 let leading_whitespace = value.len() - value.trim_start().len();
                 let value_span = end - value.len() + leading_whitespace..end;
                 repo.settings.push(Setting {
@@ -121,25 +121,25 @@ impl RepoFile {
         let repos = self.repos();
         let Some(repo) = repos.get(repo) else { return };
         if let Some(setting) = repo.setting(key) {
-            self.text.replace_range(setting.value_span.clone(), value);
+            self.contents.replace_range(setting.value_span.clone(), value);
         } else {
-            let after = repo
+            let insert_offset = repo
                 .settings
                 .iter()
                 .map(|setting| setting.value_span.end)
                 .max()
                 .unwrap_or(repo.insert_offset);
-            let line_ending = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
-            self.text.insert_str(after, &format!("{line_ending}{key}={value}"));
+            let line_ending = if self.contents.contains("\r\n") { "\r\n" } else { "\n" };
+            self.contents.insert_str(insert_offset, &format!("{line_ending}{key}={value}"));
         }
     }
 
     /// Appends a repository section to the file.
     pub fn push(&mut self, section: &str) {
-        if !self.text.is_empty() {
-            self.text.push_str(if self.text.ends_with('\n') { "\n" } else { "\n\n" });
+        if !self.contents.is_empty() {
+            self.contents.push_str(if self.contents.ends_with('\n') { "\n" } else { "\n\n" });
         }
-        self.text.push_str(section);
+        self.contents.push_str(section);
     }
 }
 
@@ -150,8 +150,8 @@ mod tests {
 
     #[test]
     fn parses_sections_and_keys_like_dnf() {
-        let text = "; c\nx=1\n[a] \nname = A b\nbaseurl=https://a/\n  https://b/\n# no=1\nenabled=False\nenabled=1\n[b]\nenabled = 0\n";
-        let repos = RepoFile::new(text).repos();
+        let repo_text = "; c\nx=1\n[a] \nname = A b\nbaseurl=https://a/\n  https://b/\n# no=1\nenabled=False\nenabled=1\n[b]\nenabled = 0\n";
+        let repos = RepoFile::new(repo_text).repos();
         assert_eq!((repos[0].id.as_str(), repos[0].line, repos[0].get("name")), ("a", 3, Some("A b")));
         assert_eq!(repos[0].get("baseurl"), Some("https://a/\nhttps://b/"));
         assert!(repos[0].is_enabled() && !repos[1].is_enabled());
@@ -174,17 +174,17 @@ mod tests {
             text in "((\\[[a-c]\\]|[a-c] ?= ?[x-z]{0,2}|#|;|  more|)(\r\n|\n)){0,10}", key in "[a-d]", value in "[a-z]{0,3}",
         ) {
             let mut repos = RepoFile::new(text);
-            let before = repos.repos();
-            if before.is_empty() {
+            let repos_before = repos.repos();
+            if repos_before.is_empty() {
                 return Ok(());
             }
             repos.set(0, &key, &value);
-            let after = repos.repos();
-            prop_assert_eq!(after[0].get(&key), Some(value.as_str()));
-            prop_assert_eq!(after.len(), before.len());
-            for (before, after) in before.iter().zip(&after) {
-                for setting in before.settings.iter().filter(|setting| setting.key != key) {
-                    prop_assert_eq!(after.get(&setting.key), before.get(&setting.key));
+            let repos_after = repos.repos();
+            prop_assert_eq!(repos_after[0].get(&key), Some(value.as_str()));
+            prop_assert_eq!(repos_after.len(), repos_before.len());
+            for (repos_before, repos_after) in repos_before.iter().zip(&repos_after) {
+                for setting in repos_before.settings.iter().filter(|setting| setting.key != key) {
+                    prop_assert_eq!(repos_after.get(&setting.key), repos_before.get(&setting.key));
                 }
             }
         }

@@ -22,9 +22,9 @@ pub fn parse_packages(status: &str) -> impl Iterator<Item = Package> {
                 "Package" => value.trim().clone_into(&mut package.name),
                 "Version" => value.trim().clone_into(&mut package.version),
                 "Status" => {
-                    let mut words = value.split_whitespace();
-                    package.is_held = words.next() == Some("hold");
-                    package.is_installed = words.next_back() == Some("installed");
+                    let mut status_flags = value.split_whitespace();
+                    package.is_held = status_flags.next() == Some("hold");
+                    package.is_installed = status_flags.next_back() == Some("installed");
                 }
                 _ => {}
             }
@@ -39,11 +39,11 @@ mod tests {
 
     #[test]
     fn installed_and_held_are_independent() {
-        let text = "Package: containerd\nStatus: install ok installed\nVersion: 1.6.20~ds1-1+deb12u3\nDescription: x\n\
+        let status_text = "Package: containerd\nStatus: install ok installed\nVersion: 1.6.20~ds1-1+deb12u3\nDescription: x\n\
                     \x20Version: 9\n\nPackage: kubelet\nStatus: hold ok installed\nVersion: 1.36.3-1.1\n\n\
                     Package: kubectl\nStatus: hold ok config-files\nVersion: 1.35.0-1.1\n";
         let states: Vec<_> =
-            parse_packages(text).map(|p| (p.name, p.version, p.is_installed, p.is_held)).collect();
+            parse_packages(status_text).map(|p| (p.name, p.version, p.is_installed, p.is_held)).collect();
         assert_eq!(
             states,
             [

@@ -60,9 +60,9 @@ impl Fstab {
 
     /// Comments out `entries` by inserting `prefix` at the start of their lines. Nothing else changes.
     pub fn comment_out(&mut self, entries: &[Entry], prefix: &str) {
-        let mut starts: Vec<usize> = entries.iter().map(|entry| entry.start).collect();
-        starts.sort_unstable();
-        for start in starts.into_iter().rev() {
+        let mut line_starts: Vec<usize> = entries.iter().map(|entry| entry.start).collect();
+        line_starts.sort_unstable();
+        for start in line_starts.into_iter().rev() {
             self.bytes.splice(start..start, prefix.bytes());
         }
     }
@@ -91,8 +91,9 @@ pub fn has_option(options: &str, option: &str) -> bool {
 
 /// Parses a line. Returns `None` for a blank line or a comment.
 fn parse_entry(line: &[u8], number: u32, start: usize) -> Option<Entry> {
-    let truncated = &line[..line.len().min(MAX_LINE_BYTES)];
-    let mut fields = truncated.split(|byte| matches!(byte, b' ' | b'\t')).filter(|field| !field.is_empty());
+    let truncated_line = &line[..line.len().min(MAX_LINE_BYTES)];
+    let mut fields =
+        truncated_line.split(|byte| matches!(byte, b' ' | b'\t')).filter(|field| !field.is_empty());
     let source = fields.next().filter(|field| !field.starts_with(b"#"))?;
     let mut next_field = || fields.next().map(unescape).unwrap_or_default();
     let (target, fs_type, options) = (next_field(), next_field(), next_field());
@@ -102,15 +103,15 @@ fn parse_entry(line: &[u8], number: u32, start: usize) -> Option<Entry> {
 fn unescape(field: &[u8]) -> Vec<u8> {
     const ESCAPES: [(&[u8], u8); 5] =
         [(b"\\040", b' '), (b"\\011", b'\t'), (b"\\012", b'\n'), (b"\\\\", b'\\'), (b"\\134", b'\\')];
-    let mut unescaped = Vec::with_capacity(field.len());
-    let mut rest = field;
-    while let Some(first) = rest.first() {
-        let escape = ESCAPES.iter().find(|(sequence, _)| rest.starts_with(sequence));
+    let mut unescaped_field = Vec::with_capacity(field.len());
+    let mut remaining_bytes = field;
+    while let Some(first) = remaining_bytes.first() {
+        let escape = ESCAPES.iter().find(|(sequence, _)| remaining_bytes.starts_with(sequence));
         let (length, byte) = escape.map_or((1, *first), |(sequence, byte)| (sequence.len(), *byte));
-        unescaped.push(byte);
-        rest = &rest[length..];
+        unescaped_field.push(byte);
+        remaining_bytes = &remaining_bytes[length..];
     }
-    unescaped
+    unescaped_field
 }
 
 #[cfg(test)]
@@ -119,16 +120,16 @@ mod tests {
     use proptest::prelude::*;
 
     fn swaps(text: &str) -> Vec<(u32, String)> {
-        let table = Fstab::new(text);
-        let swaps = table.entries().filter(Entry::is_swap);
+        let fstab = Fstab::new(text);
+        let swaps = fstab.entries().filter(Entry::is_swap);
         swaps.map(|entry| (entry.line, String::from_utf8(entry.source).unwrap())).collect()
     }
 
     #[test]
     fn detects_swap_by_type_alone() {
-        let text = "# swap none swap sw\n\n\t/swap.img\tnone\tswap\tsw\t0\t0\n/dev/sdb1 /var/swap ext4 defaults 0 2\n\
+        let fstab_text = "# swap none swap sw\n\n\t/swap.img\tnone\tswap\tsw\t0\t0\n/dev/sdb1 /var/swap ext4 defaults 0 2\n\
                     UUID=1 swap swap # why\n/dev/x none swap\n/dev/y swap\nsshfs#u@h:/ /mnt fuse a,b 0 0\n";
-        let swap_areas = swaps(text);
+        let swap_areas = swaps(fstab_text);
         assert_eq!(swap_areas, [(3, "/swap.img".into()), (5, "UUID=1".into()), (6, "/dev/x".into())]);
     }
 
@@ -146,14 +147,15 @@ mod tests {
 
     #[test]
     fn commenting_out_adds_only_the_prefix() {
-        let text = "UUID=x / ext4 defaults 0 1\r\n  /swapfile none swap sw 0 0\r\n/dev/sda2\tnone\tswap";
-        let mut table = Fstab::new(text);
-        let swaps: Vec<_> = table.entries().filter(Entry::is_swap).collect();
-        table.comment_out(&swaps, "#off# ");
-        let after =
+        let fstab_text =
+            "UUID=x / ext4 defaults 0 1\r\n  /swapfile none swap sw 0 0\r\n/dev/sda2\tnone\tswap";
+        let mut fstab = Fstab::new(fstab_text);
+        let swaps: Vec<_> = fstab.entries().filter(Entry::is_swap).collect();
+        fstab.comment_out(&swaps, "#off# ");
+        let expected_text =
             "UUID=x / ext4 defaults 0 1\r\n#off#   /swapfile none swap sw 0 0\r\n#off# /dev/sda2\tnone\tswap";
-        assert_eq!(str::from_utf8(table.as_bytes()).unwrap(), after);
-        assert!(!table.entries().any(|entry| entry.is_swap()));
+        assert_eq!(str::from_utf8(fstab.as_bytes()).unwrap(), expected_text);
+        assert!(!fstab.entries().any(|entry| entry.is_swap()));
     }
 
     proptest! {
@@ -161,21 +163,21 @@ mod tests {
         fn commenting_out_swap_leaves_other_entries_unchanged(
             text in "([ \t]{0,2}(#|/s|UUID=1|a\\\\040b)?([ \t]{1,2}(none|/|swap|ext4|sw|0)){0,5}(\r?\n|\n\n)){0,12}(/s none swap)?"
         ) {
-            let before = Fstab::new(text.clone());
-            let (swaps, others): (Vec<_>, Vec<_>) = before.entries().partition(Entry::is_swap);
-            let mut after = before.clone();
-            after.comment_out(&swaps, "#off# ");
-            let remaining: Vec<_> = after.entries().map(|entry| (entry.line, entry.source, entry.fs_type)).collect();
-            let expected: Vec<_> = others.into_iter().map(|entry| (entry.line, entry.source, entry.fs_type)).collect();
-            prop_assert_eq!(remaining, expected);
-            prop_assert_eq!(String::from_utf8(after.bytes).unwrap().replace("#off# ", ""), text);
+            let original_fstab = Fstab::new(text.clone());
+            let (swaps, other_entries): (Vec<_>, Vec<_>) = original_fstab.entries().partition(Entry::is_swap);
+            let mut edited_fstab = original_fstab.clone();
+            edited_fstab.comment_out(&swaps, "#off# ");
+            let remaining_entries: Vec<_> = edited_fstab.entries().map(|entry| (entry.line, entry.source, entry.fs_type)).collect();
+            let expected: Vec<_> = other_entries.into_iter().map(|entry| (entry.line, entry.source, entry.fs_type)).collect();
+            prop_assert_eq!(remaining_entries, expected);
+            prop_assert_eq!(String::from_utf8(edited_fstab.bytes).unwrap().replace("#off# ", ""), text);
         }
 
         #[test]
         fn accepts_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-            let table = Fstab::new(bytes.clone());
-            prop_assert!(table.entries().count() <= bytes.len());
-            prop_assert_eq!(table.as_bytes(), bytes);
+            let fstab = Fstab::new(bytes.clone());
+            prop_assert!(fstab.entries().count() <= bytes.len());
+            prop_assert_eq!(fstab.as_bytes(), bytes);
         }
     }
 }

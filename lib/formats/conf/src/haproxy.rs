@@ -58,18 +58,18 @@ pub struct Line {
     /// The words, each with its original spelling and leading whitespace.
     pub tokens: Vec<Word>,
     /// The text after the last word: whitespace, a comment and the line ending.
-    pub trailing: String,
+    pub trailing_text: String,
 }
 
 /// A word and the whitespace before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
     /// The whitespace before the word.
-    pub leading: String,
+    pub leading_whitespace: String,
     /// The word as written, with quotes and escapes.
-    pub raw: String,
+    pub raw_text: String,
     /// The word without quotes and escapes.
-    pub text: String,
+    pub unquoted_text: String,
 }
 
 impl Config {
@@ -123,12 +123,12 @@ impl Section {
 impl Line {
     /// Returns the unquoted words.
     pub fn words(&self) -> impl Iterator<Item = &str> {
-        self.tokens.iter().map(|word| word.text.as_str())
+        self.tokens.iter().map(|word| word.unquoted_text.as_str())
     }
 
     /// Returns the unquoted word at `index`, or an empty string if there is none.
     pub fn word(&self, index: usize) -> &str {
-        self.tokens.get(index).map_or("", |word| &word.text)
+        self.tokens.get(index).map_or("", |word| &word.unquoted_text)
     }
 
     /// Returns the first word, which is empty on a blank line.
@@ -142,7 +142,7 @@ impl Line {
     }
 
     /// Returns the word after `name`, such as `2s` for `inter` in `check inter 2s`.
-    pub fn value(&self, name: &str) -> Option<&str> {
+    pub fn value_after(&self, name: &str) -> Option<&str> {
         self.words().skip_while(|word| *word != name).nth(1)
     }
 
@@ -153,63 +153,67 @@ impl Line {
 
     /// Returns the words as written, joined by single spaces.
     pub fn statement(&self) -> String {
-        self.tokens.iter().map(|word| word.raw.as_str()).collect::<Vec<_>>().join(" ")
+        self.tokens.iter().map(|word| word.raw_text.as_str()).collect::<Vec<_>>().join(" ")
     }
 
     fn parse(number: u32, line: &str) -> Result<Self, Problem> {
         let mut tokens = Vec::new();
-        let mut rest = line;
+        let mut remaining_line = line;
         loop {
-            let whitespace_len = rest.len() - rest.trim_start_matches([' ', '\t']).len();
-            let (leading, after) = rest.split_at(whitespace_len);
-            let (length, text) = parse_word(after)?;
+            let whitespace_len = remaining_line.len() - remaining_line.trim_start_matches([' ', '\t']).len();
+            let (leading, after_whitespace) = remaining_line.split_at(whitespace_len);
+            let (length, text) = parse_word(after_whitespace)?;
             if length == 0 {
-                return Ok(Self { number, tokens, trailing: rest.to_owned() });
+                return Ok(Self { number, tokens, trailing_text: remaining_line.to_owned() });
             }
-            tokens.push(Word { leading: leading.to_owned(), raw: after[..length].to_owned(), text });
-            rest = &after[length..];
+            tokens.push(Word {
+                leading_whitespace: leading.to_owned(),
+                raw_text: after_whitespace[..length].to_owned(),
+                unquoted_text: text,
+            });
+            remaining_line = &after_whitespace[length..];
         }
     }
 }
 
 /// Parses the word at the start of `text`. Returns its length in the input and its unquoted value.
 fn parse_word(text: &str) -> Result<(usize, String), Problem> {
-    let mut unquoted = String::new();
-    let mut quote = None;
+    let mut unquoted_word = String::new();
+    let mut open_quote = None;
     let mut characters = text.char_indices();
     while let Some((offset, character)) = characters.next() {
-        match (quote, character) {
-            (None, ' ' | '\t' | '\r' | '\n' | '#') => return Ok((offset, unquoted)),
-            (None, '\'' | '"') => quote = Some(character),
-            (Some(open), _) if open == character => quote = None,
+        match (open_quote, character) {
+            (None, ' ' | '\t' | '\r' | '\n' | '#') => return Ok((offset, unquoted_word)),
+            (None, '\'' | '"') => open_quote = Some(character),
+            (Some(open), _) if open == character => open_quote = None,
             (Some(_), '\n') => return Err(Problem::UnclosedQuote),
             (None, '\\') => {
-                let escaped = characters.next().filter(|(_, c)| !matches!(c, '\r' | '\n'));
-                unquoted.push(match escaped.ok_or(Problem::InvalidEscape)?.1 {
+                let escaped_character = characters.next().filter(|(_, c)| !matches!(c, '\r' | '\n'));
+                unquoted_word.push(match escaped_character.ok_or(Problem::InvalidEscape)?.1 {
                     'n' => '\n',
                     'r' => '\r',
                     't' => '\t',
                     'x' => {
                         let digits = [characters.next(), characters.next()];
-                        let value = digits.into_iter().try_fold(0, |value, digit| {
-                            Some(value * 16 + digit.and_then(|(_, digit)| digit.to_digit(16))?)
+                        let code_point = digits.into_iter().try_fold(0, |code_point, digit| {
+                            Some(code_point * 16 + digit.and_then(|(_, digit)| digit.to_digit(16))?)
                         });
-                        value.and_then(char::from_u32).ok_or(Problem::InvalidEscape)?
+                        code_point.and_then(char::from_u32).ok_or(Problem::InvalidEscape)?
                     }
                     other => other,
                 });
             }
             (Some('"'), '\\') => match characters.clone().next() {
-                Some((_, escaped @ ('"' | '\\' | '$'))) => {
+                Some((_, escaped_character @ ('"' | '\\' | '$'))) => {
                     characters.next();
-                    unquoted.push(escaped);
+                    unquoted_word.push(escaped_character);
                 }
-                _ => unquoted.push('\\'),
+                _ => unquoted_word.push('\\'),
             },
-            (_, literal) => unquoted.push(literal),
+            (_, literal) => unquoted_word.push(literal),
         }
     }
-    if quote.is_some() { Err(Problem::UnclosedQuote) } else { Ok((text.len(), unquoted)) }
+    if open_quote.is_some() { Err(Problem::UnclosedQuote) } else { Ok((text.len(), unquoted_word)) }
 }
 
 impl Display for Config {
@@ -228,8 +232,8 @@ impl Display for Section {
 
 impl Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.tokens.iter().try_for_each(|word| write!(f, "{}{}", word.leading, word.raw))?;
-        f.write_str(&self.trailing)
+        self.tokens.iter().try_for_each(|word| write!(f, "{}{}", word.leading_whitespace, word.raw_text))?;
+        f.write_str(&self.trailing_text)
     }
 }
 
@@ -267,7 +271,7 @@ mod tests {
         assert_eq!(kinds, [("global", "", 2), ("backend", "b", 5)]);
         let server = config.sections[1].last(&["server"]).unwrap();
         assert_eq!(
-            (server.number, server.value("s"), server.has_word("check")),
+            (server.number, server.value_after("s"), server.has_word("check")),
             (6, Some("1.2.3.4:1"), true)
         );
     }

@@ -75,19 +75,19 @@ impl Hosts {
     pub fn managed_blocks(&self) -> Result<Vec<ManagedBlock>, Vec<Error>> {
         let mut blocks: Vec<ManagedBlock> = Vec::new();
         let mut errors = Vec::new();
-        let mut current: Option<ManagedBlock> = None;
+        let mut open_block: Option<ManagedBlock> = None;
         for (line, range) in (1..).zip(self.line_ranges()) {
             match parse_marker(&self.bytes[range.clone()]) {
                 None => {}
                 Some(Marker::Begin(name)) => {
-                    if current.is_some() {
+                    if open_block.is_some() {
                         errors.push(Error { line, problem: Problem::NestedManagedBlock });
                     } else if blocks.iter().any(|block| block.name == name) {
                         errors.push(Error { line, problem: Problem::DuplicateManagedBlock });
                     }
-                    current = Some(ManagedBlock { name, first_line: line, last_line: line, range });
+                    open_block = Some(ManagedBlock { name, first_line: line, last_line: line, range });
                 }
-                Some(Marker::End(name)) => match current.take() {
+                Some(Marker::End(name)) => match open_block.take() {
                     Some(mut block) if block.name == name => {
                         block.last_line = line;
                         block.range.end = range.end;
@@ -98,7 +98,7 @@ impl Hosts {
             }
         }
         errors.extend(
-            current.map(|block| Error { line: block.first_line, problem: Problem::MissingEndMarker }),
+            open_block.map(|block| Error { line: block.first_line, problem: Problem::MissingEndMarker }),
         );
         if errors.is_empty() { Ok(blocks) } else { Err(errors) }
     }
@@ -115,16 +115,16 @@ impl Hosts {
             .next()
             .is_some_and(|first| matches!(&self.bytes[first], [.., b'\r'] | [.., b'\r', b'\n']));
         let line_ending = if uses_crlf { "\r\n" } else { "\n" };
-        let text = render_block(name, lines, line_ending);
+        let block_text = render_block(name, lines, line_ending);
         if let Some(block) = blocks.into_iter().find(|block| block.name == name) {
-            self.bytes.splice(block.range, text.into_bytes());
+            self.bytes.splice(block.range, block_text.into_bytes());
             return Ok(());
         }
         if !self.bytes.is_empty() && !self.bytes.ends_with(b"\n") {
             let line_ending = if self.bytes.ends_with(b"\r") { "\n" } else { line_ending };
             self.bytes.extend(line_ending.bytes());
         }
-        self.bytes.extend(text.into_bytes());
+        self.bytes.extend(block_text.into_bytes());
         Ok(())
     }
 
@@ -141,12 +141,12 @@ impl Hosts {
 
 /// Renders the managed block `name`, with `lines` between its markers.
 pub fn render_block(name: &str, lines: &[String], line_ending: &str) -> String {
-    let mut text = format!("# BEGIN bareplane {name}{line_ending}");
+    let mut block_text = format!("# BEGIN bareplane {name}{line_ending}");
     for line in lines {
-        text.push_str(line);
-        text.push_str(line_ending);
+        block_text.push_str(line);
+        block_text.push_str(line_ending);
     }
-    text + &format!("# END bareplane {name}{line_ending}")
+    block_text + &format!("# END bareplane {name}{line_ending}")
 }
 
 fn parse_entry(line: &[u8], number: u32) -> Option<Entry> {
@@ -164,9 +164,9 @@ fn parse_entry(line: &[u8], number: u32) -> Option<Entry> {
 /// Parses a marker line. Tolerates changed whitespace, so that an edited marker is still recognized.
 fn parse_marker(line: &[u8]) -> Option<Marker> {
     let line = str::from_utf8(line).ok()?.trim().strip_prefix('#')?;
-    let mut words = line.split_whitespace();
-    let (keyword, owner) = (words.next()?, words.next()?);
-    let name = words.collect::<Vec<_>>().join(" ");
+    let mut tokens = line.split_whitespace();
+    let (keyword, owner) = (tokens.next()?, tokens.next()?);
+    let name = tokens.collect::<Vec<_>>().join(" ");
     match (keyword, owner) {
         ("BEGIN", "bareplane") => Some(Marker::Begin(name)),
         ("END", "bareplane") => Some(Marker::End(name)),
@@ -190,13 +190,13 @@ mod tests {
         errors.into_iter().map(|error| (error.line, error.problem)).collect()
     }
 
-    const BLOCK: &str = "# BEGIN bareplane lab\n10.0.0.1 cp1\n# END bareplane lab\n";
+    const LAB_BLOCK: &str = "# BEGIN bareplane lab\n10.0.0.1 cp1\n# END bareplane lab\n";
 
     #[test]
     fn parses_entries_like_glibc() {
-        let text = "127.0.0.1 localhost # home\r\n#10.0.0.1 a\n10.0.0.2\n\t::1\tip6 # x\nfe80::1%eth0 link\n\
+        let hosts_text = "127.0.0.1 localhost # home\r\n#10.0.0.1 a\n10.0.0.2\n\t::1\tip6 # x\nfe80::1%eth0 link\n\
                     10.0.0.300 b\n010.0.0.1 c\n10.0.0.4 d\x0be#f";
-        let entries: Vec<_> = Hosts::new(text)
+        let entries: Vec<_> = Hosts::new(hosts_text)
             .entries()
             .map(|e| format!("{} {} {}", e.line, e.address, e.names.join(",")))
             .collect();
@@ -205,38 +205,38 @@ mod tests {
 
     #[test]
     fn appends_a_new_block_and_replaces_an_existing_one_in_place() {
-        assert_eq!(with_lab_block("127.0.0.1 localhost\n"), format!("127.0.0.1 localhost\n{BLOCK}"));
-        assert_eq!(with_lab_block("127.0.0.1 localhost"), format!("127.0.0.1 localhost\n{BLOCK}"));
-        assert_eq!(with_lab_block(""), BLOCK);
-        let old = "a\n#BEGIN  bareplane lab\n10.9.9.9 old\n# END bareplane lab\nb";
-        assert_eq!(with_lab_block(old), format!("a\n{BLOCK}b"));
+        assert_eq!(with_lab_block("127.0.0.1 localhost\n"), format!("127.0.0.1 localhost\n{LAB_BLOCK}"));
+        assert_eq!(with_lab_block("127.0.0.1 localhost"), format!("127.0.0.1 localhost\n{LAB_BLOCK}"));
+        assert_eq!(with_lab_block(""), LAB_BLOCK);
+        let outdated_hosts = "a\n#BEGIN  bareplane lab\n10.9.9.9 old\n# END bareplane lab\nb";
+        assert_eq!(with_lab_block(outdated_hosts), format!("a\n{LAB_BLOCK}b"));
         assert_eq!(
             with_lab_block("127.0.0.1 localhost\r\n"),
-            format!("127.0.0.1 localhost\r\n{}", BLOCK.replace('\n', "\r\n"))
+            format!("127.0.0.1 localhost\r\n{}", LAB_BLOCK.replace('\n', "\r\n"))
         );
     }
 
     #[test]
     fn completes_a_trailing_carriage_return_to_crlf() {
-        assert_eq!(with_lab_block("# a\r"), format!("# a\r\n{}", BLOCK.replace('\n', "\r\n")));
+        assert_eq!(with_lab_block("# a\r"), format!("# a\r\n{}", LAB_BLOCK.replace('\n', "\r\n")));
         assert_eq!(with_lab_block(&with_lab_block("# a\r")), with_lab_block("# a\r"));
     }
 
     #[test]
     fn preserves_the_block_of_another_cluster() {
-        let other = BLOCK.replace("lab", "prod");
-        assert_eq!(with_lab_block(&other), format!("{other}{BLOCK}"));
+        let prod_block = LAB_BLOCK.replace("lab", "prod");
+        assert_eq!(with_lab_block(&prod_block), format!("{prod_block}{LAB_BLOCK}"));
     }
 
     #[test]
     fn reports_invalid_markers_with_line_numbers() {
         assert_eq!(marker_errors("\n# BEGIN bareplane lab\n10.0.0.1 a\n"), [(2, Problem::MissingEndMarker)]);
         assert_eq!(marker_errors("# END bareplane lab\n"), [(1, Problem::UnexpectedEndMarker)]);
-        assert_eq!(marker_errors(&format!("{BLOCK}{BLOCK}")), [(4, Problem::DuplicateManagedBlock)]);
-        let nested =
+        assert_eq!(marker_errors(&format!("{LAB_BLOCK}{LAB_BLOCK}")), [(4, Problem::DuplicateManagedBlock)]);
+        let nested_blocks =
             "# BEGIN bareplane lab\n# BEGIN bareplane prod\n# END bareplane prod\n# END bareplane lab\n";
         assert_eq!(
-            marker_errors(nested),
+            marker_errors(nested_blocks),
             [(2, Problem::NestedManagedBlock), (4, Problem::UnexpectedEndMarker)]
         );
         assert_eq!(
@@ -253,15 +253,15 @@ mod tests {
             after in "([a-z#]{0,4}(\r\n|\n)){0,4}[a-z]{0,4}",
         ) {
             let block = old.map(|old| format!("# BEGIN bareplane lab\n{old}# END bareplane lab\n")).unwrap_or_default();
-            let text = format!("{before}{block}{after}");
-            let mut hosts = Hosts::new(text.clone());
+            let hosts_text = format!("{before}{block}{after}");
+            let mut hosts = Hosts::new(hosts_text.clone());
             hosts.set_block("lab", &["10.0.0.1 cp1".into()]).unwrap();
             let block_range = hosts.managed_blocks().unwrap().remove(0).range;
-            let outside = [&hosts.bytes[..block_range.start], &hosts.bytes[block_range.end..]].concat();
-            let outside = String::from_utf8(outside).unwrap();
+            let outside_block = [&hosts.bytes[..block_range.start], &hosts.bytes[block_range.end..]].concat();
+            let outside_block = String::from_utf8(outside_block).unwrap();
             let expected = format!("{before}{after}");
             // Appending a block may add a line ending to the last line.
-            prop_assert!(outside == expected || outside.trim_end() == expected.trim_end() && block.is_empty());
+            prop_assert!(outside_block == expected || outside_block.trim_end() == expected.trim_end() && block.is_empty());
             let after_first_edit = hosts.clone();
             hosts.set_block("lab", &["10.0.0.1 cp1".into()]).unwrap();
             prop_assert_eq!(after_first_edit, hosts);

@@ -17,7 +17,7 @@ pub struct Config {
     /// The top-level statements.
     pub nodes: Vec<Node>,
     /// The whitespace and comments after the last statement.
-    pub trailing: String,
+    pub trailing_trivia: String,
 }
 
 /// A statement, with its block if it has one.
@@ -35,22 +35,22 @@ pub struct Node {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
     /// The whitespace, line endings and comments before the word.
-    pub leading: String,
+    pub leading_trivia: String,
     /// The word as written, with quotes.
-    pub raw: String,
+    pub raw_text: String,
     /// The word without quotes.
-    pub text: String,
+    pub unquoted_text: String,
 }
 
 /// The statements between a pair of braces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
     /// The whitespace and comments before the `{`.
-    pub leading: String,
+    pub leading_trivia: String,
     /// The statements in the block.
     pub nodes: Vec<Node>,
     /// The whitespace and comments before the `}`.
-    pub trailing: String,
+    pub trailing_trivia: String,
 }
 
 impl Config {
@@ -59,8 +59,8 @@ impl Config {
     /// # Errors
     /// Fails at the first unclosed quote or block, at the first unexpected brace, or if blocks are nested
     /// deeper than [`MAX_DEPTH`].
-    pub fn parse(text: &str) -> Result<Self, Error> {
-        let mut parser = Parser { text, offset: 0, line: 1 };
+    pub fn parse(config_text: &str) -> Result<Self, Error> {
+        let mut parser = Parser { config_text, offset: 0, line: 1 };
         let mut open_blocks: Vec<OpenBlock> = Vec::new();
         let mut nodes: Vec<Node> = Vec::new();
         let mut is_statement_complete = true;
@@ -72,7 +72,7 @@ impl Config {
             match parser.peek() {
                 None => match open_blocks.pop() {
                     Some(block) => return Err(Error { line: block.line, problem: Problem::UnclosedBlock }),
-                    None => return Ok(Self { nodes, trailing: trivia.to_owned() }),
+                    None => return Ok(Self { nodes, trailing_trivia: trivia.to_owned() }),
                 },
                 Some('{') => {
                     if nodes.last().is_none_or(|node| node.block.is_some()) {
@@ -84,20 +84,20 @@ impl Config {
                     parser.consume(1);
                     open_blocks.push(OpenBlock {
                         line,
-                        leading: trivia.to_owned(),
+                        leading_trivia: trivia.to_owned(),
                         outer_nodes: std::mem::take(&mut nodes),
                     });
                     is_statement_complete = true;
                 }
                 Some('}') => {
-                    let Some(OpenBlock { leading, outer_nodes, .. }) = open_blocks.pop() else {
+                    let Some(OpenBlock { leading_trivia, outer_nodes, .. }) = open_blocks.pop() else {
                         return fail(Problem::UnexpectedCloseBrace);
                     };
                     parser.consume(1);
                     let block = Block {
-                        leading,
+                        leading_trivia,
                         nodes: std::mem::replace(&mut nodes, outer_nodes),
-                        trailing: trivia.to_owned(),
+                        trailing_trivia: trivia.to_owned(),
                     };
                     if let Some(owner) = nodes.last_mut() {
                         owner.block = Some(block);
@@ -125,12 +125,12 @@ impl Config {
 impl Node {
     /// Returns the unquoted words.
     pub fn words(&self) -> impl Iterator<Item = &str> {
-        self.tokens.iter().map(|word| word.text.as_str())
+        self.tokens.iter().map(|word| word.unquoted_text.as_str())
     }
 
     /// Returns the unquoted word at `index`, or an empty string if there is none.
     pub fn word(&self, index: usize) -> &str {
-        self.tokens.get(index).map_or("", |word| &word.text)
+        self.tokens.get(index).map_or("", |word| &word.unquoted_text)
     }
 
     /// Returns the first word.
@@ -156,43 +156,43 @@ impl Node {
 
     /// Returns the words as written, joined by single spaces.
     pub fn statement(&self) -> String {
-        self.tokens.iter().map(|word| word.raw.as_str()).collect::<Vec<_>>().join(" ")
+        self.tokens.iter().map(|word| word.raw_text.as_str()).collect::<Vec<_>>().join(" ")
     }
 }
 
 /// A block whose closing brace the parser has not reached yet.
 struct OpenBlock {
     line: u32,
-    leading: String,
+    leading_trivia: String,
     outer_nodes: Vec<Node>,
 }
 
 struct Parser<'a> {
-    text: &'a str,
+    config_text: &'a str,
     offset: usize,
     line: u32,
 }
 
 impl<'a> Parser<'a> {
-    fn rest(&self) -> &'a str {
-        &self.text[self.offset..]
+    fn remaining_text(&self) -> &'a str {
+        &self.config_text[self.offset..]
     }
 
     fn peek(&self) -> Option<char> {
-        self.rest().chars().next()
+        self.remaining_text().chars().next()
     }
 
     fn consume(&mut self, length: usize) -> &'a str {
-        let consumed = &self.rest()[..length];
+        let consumed_text = &self.remaining_text()[..length];
         self.offset += length;
-        self.line += u32::try_from(consumed.matches('\n').count()).unwrap_or(u32::MAX);
-        consumed
+        self.line += u32::try_from(consumed_text.matches('\n').count()).unwrap_or(u32::MAX);
+        consumed_text
     }
 
     /// Consumes whitespace and comments.
     fn consume_trivia(&mut self) -> &'a str {
         let mut is_in_comment = false;
-        let end = self.rest().find(|character: char| {
+        let end = self.remaining_text().find(|character: char| {
             is_in_comment = match character {
                 '\n' => false,
                 '#' | '!' => true,
@@ -200,24 +200,25 @@ impl<'a> Parser<'a> {
             };
             !is_in_comment && !character.is_ascii_whitespace()
         });
-        self.consume(end.unwrap_or(self.rest().len()))
+        self.consume(end.unwrap_or(self.remaining_text().len()))
     }
 
     /// Consumes the word at the current offset.
     fn consume_word(&mut self, leading: &str) -> Result<Word, Error> {
-        let rest = self.rest();
-        let (mut text, mut is_quoted, mut is_in_variable, mut previous) = (String::new(), false, false, ' ');
-        let mut end = rest.len();
-        for (offset, character) in rest.char_indices() {
+        let unread_text = self.remaining_text();
+        let (mut unquoted_text, mut is_quoted, mut is_in_variable, mut previous_character) =
+            (String::new(), false, false, ' ');
+        let mut end = unread_text.len();
+        for (offset, character) in unread_text.char_indices() {
             match character {
                 '\n' if is_quoted => break,
                 '"' => {
                     is_quoted = !is_quoted;
-                    previous = character;
+                    previous_character = character;
                     continue;
                 }
                 _ if is_quoted => {}
-                '{' if previous == '$' => is_in_variable = true,
+                '{' if previous_character == '$' => is_in_variable = true,
                 '}' if is_in_variable => is_in_variable = false,
                 '{' | '}' | '#' | '!' => {
                     end = offset;
@@ -229,30 +230,30 @@ impl<'a> Parser<'a> {
                 }
                 _ => {}
             }
-            previous = character;
-            text.push(character);
+            previous_character = character;
+            unquoted_text.push(character);
         }
         if is_quoted {
             return Err(Error { line: self.line, problem: Problem::UnclosedQuote });
         }
-        Ok(Word { leading: leading.to_owned(), raw: self.consume(end).to_owned(), text })
+        Ok(Word { leading_trivia: leading.to_owned(), raw_text: self.consume(end).to_owned(), unquoted_text })
     }
 }
 
 impl Display for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.nodes.iter().try_for_each(|node| write!(f, "{node}"))?;
-        f.write_str(&self.trailing)
+        f.write_str(&self.trailing_trivia)
     }
 }
 
 impl Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.tokens.iter().try_for_each(|word| write!(f, "{}{}", word.leading, word.raw))?;
-        let Some(Block { leading, nodes, trailing }) = &self.block else { return Ok(()) };
-        write!(f, "{leading}{{")?;
+        self.tokens.iter().try_for_each(|word| write!(f, "{}{}", word.leading_trivia, word.raw_text))?;
+        let Some(Block { leading_trivia, nodes, trailing_trivia }) = &self.block else { return Ok(()) };
+        write!(f, "{leading_trivia}{{")?;
         nodes.iter().try_for_each(|node| write!(f, "{node}"))?;
-        write!(f, "{trailing}}}")
+        write!(f, "{trailing_trivia}}}")
     }
 }
 
@@ -263,22 +264,23 @@ mod tests {
 
     #[test]
     fn parses_blocks_statements_and_comments() {
-        let text = "! top\nvrrp_instance A {\n  state BACKUP # not MASTER\n  track_script { chk }\n  virtual_ipaddress\n  {\n    10.0.0.1/32 dev eth0!x\n  }\n}\n";
-        let config = Config::parse(text).unwrap();
+        let config_text = "! top\nvrrp_instance A {\n  state BACKUP # not MASTER\n  track_script { chk }\n  virtual_ipaddress\n  {\n    10.0.0.1/32 dev eth0!x\n  }\n}\n";
+        let config = Config::parse(config_text).unwrap();
         let instance = config.find("vrrp_instance").next().unwrap();
         assert_eq!((instance.line, instance.word(1)), (2, "A"));
         assert_eq!(instance.get("state").unwrap().statement(), "state BACKUP");
         assert_eq!(instance.get("track_script").unwrap().nodes()[0].keyword(), "chk");
         let address = &instance.get("virtual_ipaddress").unwrap().nodes()[0];
         assert_eq!((address.line, address.statement().as_str()), (7, "10.0.0.1/32 dev eth0"));
-        assert_eq!(config.to_string(), text);
+        assert_eq!(config.to_string(), config_text);
     }
 
     #[test]
     fn braces_separate_words_and_end_statements() {
         let config = Config::parse("a{b c}d e{\nf}g").unwrap();
-        let shape: Vec<_> = config.nodes.iter().map(|node| (node.statement(), node.nodes().len())).collect();
-        assert_eq!(shape, [("a".into(), 1), ("d e".into(), 1), ("g".into(), 0)]);
+        let statements_and_child_counts: Vec<_> =
+            config.nodes.iter().map(|node| (node.statement(), node.nodes().len())).collect();
+        assert_eq!(statements_and_child_counts, [("a".into(), 1), ("d e".into(), 1), ("g".into(), 0)]);
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub struct Script {
 }
 
 /// The address families of tables. The default is `ip`.
-const FAMILIES: [&str; 6] = ["ip", "ip6", "inet", "arp", "bridge", "netdev"];
+const ADDRESS_FAMILIES: [&str; 6] = ["ip", "ip6", "inet", "arp", "bridge", "netdev"];
 
 #[derive(Clone)]
 enum Block {
@@ -67,41 +67,41 @@ impl Script {
 
     fn add_script(&mut self, text: &str) {
         let mut blocks: Vec<Block> = Vec::new();
-        let mut words: Vec<String> = Vec::new();
+        let mut statement_tokens: Vec<String> = Vec::new();
         for word in tokenize(text) {
             match word.as_str() {
                 "{" => {
-                    let block = self.open_block(&words, blocks.last());
+                    let block = self.open_block(&statement_tokens, blocks.last());
                     // Braces around a set are part of a rule, which continues after them.
                     if !matches!(block, Block::Other) {
-                        words.clear();
+                        statement_tokens.clear();
                     }
                     blocks.push(block);
                 }
                 "}" => {
-                    self.apply_statement(&words, blocks.last());
+                    self.apply_statement(&statement_tokens, blocks.last());
                     if !matches!(blocks.pop(), Some(Block::Other)) {
-                        words.clear();
+                        statement_tokens.clear();
                     }
                 }
                 ";" | "\n" if matches!(blocks.last(), Some(Block::Other)) => {}
                 ";" | "\n" => {
-                    self.apply_statement(&words, blocks.last());
-                    words.clear();
+                    self.apply_statement(&statement_tokens, blocks.last());
+                    statement_tokens.clear();
                 }
-                _ => words.push(word),
+                _ => statement_tokens.push(word),
             }
         }
-        self.apply_statement(&words, blocks.last());
+        self.apply_statement(&statement_tokens, blocks.last());
     }
 
-    fn open_block(&mut self, words: &[String], parent: Option<&Block>) -> Block {
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let words = match words.as_slice() {
+    fn open_block(&mut self, statement_tokens: &[String], parent: Option<&Block>) -> Block {
+        let statement_tokens: Vec<&str> = statement_tokens.iter().map(String::as_str).collect();
+        let statement_tokens = match statement_tokens.as_slice() {
             ["add" | "create", rest @ ..] => rest,
             unprefixed => unprefixed,
         };
-        match (words, parent) {
+        match (statement_tokens, parent) {
             (["table", family, name], None) => Block::Table((*family).into(), (*name).into()),
             (["table", name], None) => Block::Table("ip".into(), (*name).into()),
             (["chain", name], Some(Block::Table(family, table))) => {
@@ -116,33 +116,34 @@ impl Script {
     }
 
     fn find_or_add_chain(&mut self, family: &str, table: &str, name: &str) -> usize {
-        let existing =
+        let existing_index =
             self.chains.iter().position(|c| c.family == family && c.table == table && c.name == name);
-        existing.unwrap_or_else(|| {
+        existing_index.unwrap_or_else(|| {
             let (family, table, name) = (family.into(), table.into(), name.into());
             self.chains.push(Chain { family, table, name, ..Chain::default() });
             self.chains.len() - 1
         })
     }
 
-    fn apply_statement(&mut self, words: &[String], parent: Option<&Block>) {
-        let has = |word: &str| words.iter().any(|w| w == word);
-        let first = words.first().map(String::as_str);
-        let chain_index = match (parent, first) {
+    fn apply_statement(&mut self, statement_tokens: &[String], parent: Option<&Block>) {
+        let has_token = |word: &str| statement_tokens.iter().any(|w| w == word);
+        let keyword = statement_tokens.first().map(String::as_str);
+        let chain_index = match (parent, keyword) {
             (None, Some("include")) => {
-                self.includes.extend(words.get(1).map(|path| path.trim_start_matches('"').to_owned()));
+                self.includes
+                    .extend(statement_tokens.get(1).map(|path| path.trim_start_matches('"').to_owned()));
                 return;
             }
-            (None, Some("flush")) if has("ruleset") => {
+            (None, Some("flush")) if has_token("ruleset") => {
                 self.chains.clear();
                 return;
             }
             (Some(Block::Chain(index)), _) => *index,
-            (None, Some("add" | "insert" | "rule")) if has("rule") => {
-                let after = words.iter().skip_while(|word| *word != "rule").skip(1);
-                let names: Vec<&str> = after.take(3).map(String::as_str).collect();
+            (None, Some("add" | "insert" | "rule")) if has_token("rule") => {
+                let rule_tokens = statement_tokens.iter().skip_while(|word| *word != "rule").skip(1);
+                let names: Vec<&str> = rule_tokens.take(3).map(String::as_str).collect();
                 match names[..] {
-                    [family, table, name] if FAMILIES.contains(&family) => {
+                    [family, table, name] if ADDRESS_FAMILIES.contains(&family) => {
                         self.find_or_add_chain(family, table, name)
                     }
                     [table, name, ..] => self.find_or_add_chain("ip", table, name),
@@ -152,14 +153,14 @@ impl Script {
             _ => return,
         };
         let Some(chain) = self.chains.get_mut(chain_index) else { return };
-        match first {
-            Some("type") if has("filter") => {
-                chain.hook = words.iter().skip_while(|word| *word != "hook").nth(1).cloned();
+        match keyword {
+            Some("type") if has_token("filter") => {
+                chain.hook = statement_tokens.iter().skip_while(|word| *word != "hook").nth(1).cloned();
             }
             Some("type") => {}
             _ => {
-                chain.can_block |= has("drop") || has("reject");
-                chain.has_jump |= has("jump") || has("goto") || has("vmap");
+                chain.can_block |= has_token("drop") || has_token("reject");
+                chain.has_jump |= has_token("jump") || has_token("goto") || has_token("vmap");
             }
         }
     }
@@ -167,7 +168,7 @@ impl Script {
 
 /// Splits a script into words, braces, semicolons and newlines.
 fn tokenize(text: &str) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
+    let mut tokens: Vec<String> = Vec::new();
     let mut word = String::new();
     let (mut is_quoted, mut is_in_comment, mut is_escaped) = (false, false, false);
     for character in text.chars() {
@@ -192,19 +193,19 @@ fn tokenize(text: &str) -> Vec<String> {
             '\\' => {}
             '{' | '}' | ';' | '\n' => {
                 (is_quoted, is_in_comment) = (false, false);
-                words.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
-                words.push(character.to_string());
+                tokens.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
+                tokens.push(character.to_string());
             }
             _ if character.is_whitespace() => {
-                words.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
+                tokens.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
             }
             // Separators in verdict maps, as in `{ accept, drop : …}`.
-            ',' | ':' => words.extend((!word.is_empty()).then(|| std::mem::take(&mut word))),
+            ',' | ':' => tokens.extend((!word.is_empty()).then(|| std::mem::take(&mut word))),
             _ => word.push(character),
         }
     }
-    words.extend((!word.is_empty()).then_some(word));
-    words
+    tokens.extend((!word.is_empty()).then_some(word));
+    tokens
 }
 
 #[cfg(test)]
@@ -219,24 +220,24 @@ mod tests {
 
     #[test]
     fn drop_policy_reject_verdict_and_jump_can_block() {
-        let text = "#!/usr/sbin/nft -f\nflush ruleset\n\ntable inet filter {\n\tchain input {\n\t\ttype filter hook input priority filter; policy drop;\n\t\ttcp dport { 22, 80 } accept\n\t}\n\tchain forward {\n\t\ttype filter hook forward priority 0\n\t\tjump last\n\t}\n\tchain last { counter reject with icmp type admin-prohibited; }\n\tchain output { type filter hook output priority 0; }\n}\n";
-        assert_eq!(blocking_chains(text, "input"), ["inet filter input"]);
-        assert_eq!(blocking_chains(text, "forward"), ["inet filter forward"]);
-        assert!(blocking_chains(text, "output").is_empty());
+        let script_text = "#!/usr/sbin/nft -f\nflush ruleset\n\ntable inet filter {\n\tchain input {\n\t\ttype filter hook input priority filter; policy drop;\n\t\ttcp dport { 22, 80 } accept\n\t}\n\tchain forward {\n\t\ttype filter hook forward priority 0\n\t\tjump last\n\t}\n\tchain last { counter reject with icmp type admin-prohibited; }\n\tchain output { type filter hook output priority 0; }\n}\n";
+        assert_eq!(blocking_chains(script_text, "input"), ["inet filter input"]);
+        assert_eq!(blocking_chains(script_text, "forward"), ["inet filter forward"]);
+        assert!(blocking_chains(script_text, "output").is_empty());
     }
 
     #[test]
     fn accepting_script_has_no_blocking_chains() {
-        let text = "table inet filter {\n chain input {\n  type filter hook input priority 0; policy accept; # drop\n  tcp dport 1 accept comment \"drop\"\n }\n}\ntable ip nat { chain pre { type nat hook prerouting priority 0; } }\n";
-        assert!(blocking_chains(text, "input").is_empty(), "{:?}", Script::parse([text]));
+        let script_text = "table inet filter {\n chain input {\n  type filter hook input priority 0; policy accept; # drop\n  tcp dport 1 accept comment \"drop\"\n }\n}\ntable ip nat { chain pre { type nat hook prerouting priority 0; } }\n";
+        assert!(blocking_chains(script_text, "input").is_empty(), "{:?}", Script::parse([script_text]));
     }
 
     #[test]
     fn add_commands_are_equivalent_to_blocks() {
-        let text = "add table inet t\nadd chain inet t in { type filter hook input priority 0; }\nadd rule inet t in tcp dport 25 drop\ninclude \"/etc/nftables.d/*.nft\"\n";
-        assert_eq!(blocking_chains(text, "input"), ["inet t in"]);
-        assert_eq!(Script::parse([text]).includes, ["/etc/nftables.d/*.nft"]);
-        assert_eq!(blocking_chains(&text.replace("inet ", ""), "input"), ["ip t in"]);
+        let script_text = "add table inet t\nadd chain inet t in { type filter hook input priority 0; }\nadd rule inet t in tcp dport 25 drop\ninclude \"/etc/nftables.d/*.nft\"\n";
+        assert_eq!(blocking_chains(script_text, "input"), ["inet t in"]);
+        assert_eq!(Script::parse([script_text]).includes, ["/etc/nftables.d/*.nft"]);
+        assert_eq!(blocking_chains(&script_text.replace("inet ", ""), "input"), ["ip t in"]);
     }
 
     #[test]

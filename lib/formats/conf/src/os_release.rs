@@ -50,10 +50,10 @@ impl OsRelease {
 
     /// Returns the distribution family, based on `ID` and `ID_LIKE`.
     pub fn family(&self) -> Family {
-        let names = || std::iter::once(&self.id).chain(&self.id_like).map(String::as_str);
-        if names().any(|name| matches!(name, "debian" | "ubuntu")) {
+        let distribution_ids = || std::iter::once(&self.id).chain(&self.id_like).map(String::as_str);
+        if distribution_ids().any(|name| matches!(name, "debian" | "ubuntu")) {
             Family::Debian
-        } else if names().any(|name| matches!(name, "rhel" | "fedora" | "centos")) {
+        } else if distribution_ids().any(|name| matches!(name, "rhel" | "fedora" | "centos")) {
             Family::RedHat
         } else {
             Family::Other
@@ -73,12 +73,12 @@ fn unquote(value: &str) -> String {
 }
 
 fn unescape(text: &str) -> String {
-    let mut unescaped = String::with_capacity(text.len());
+    let mut unescaped_text = String::with_capacity(text.len());
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
-        unescaped.extend(if character == '\\' { characters.next() } else { Some(character) });
+        unescaped_text.extend(if character == '\\' { characters.next() } else { Some(character) });
     }
-    unescaped
+    unescaped_text
 }
 
 #[cfg(test)]
@@ -87,8 +87,9 @@ mod tests {
 
     #[test]
     fn detects_the_family_from_id_and_id_like() {
-        let text = "NAME=\"Rocky Linux\"\nID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\nVERSION_ID=\"9.6\"\n";
-        let rocky = OsRelease::parse(text);
+        let release_text =
+            "NAME=\"Rocky Linux\"\nID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\nVERSION_ID=\"9.6\"\n";
+        let rocky = OsRelease::parse(release_text);
         assert_eq!((rocky.id.as_str(), rocky.version.as_deref()), ("rocky", Some("9.6")));
         assert_eq!((rocky.family(), rocky.codename), (Family::RedHat, None));
         let mint = OsRelease::parse("ID=linuxmint\nID_LIKE='ubuntu debian'\nVERSION_CODENAME=wilma\n");
@@ -98,8 +99,8 @@ mod tests {
 
     #[test]
     fn handles_quotes_escapes_comments_and_invalid_lines() {
-        let text = "# comment\nID=a\\b\n\nnoise\nVERSION_ID=\"1\\\"2\"\nID_LIKE=\n";
-        let release = OsRelease::parse(text);
+        let release_text = "# comment\nID=a\\b\n\nnoise\nVERSION_ID=\"1\\\"2\"\nID_LIKE=\n";
+        let release = OsRelease::parse(release_text);
         assert_eq!(
             (release.id.as_str(), release.version.as_deref(), release.id_like.len()),
             ("ab", Some("1\"2"), 0)

@@ -24,7 +24,7 @@ pub struct Directive {
     /// The path of the file that contains the directive.
     pub file: String,
     /// The 1-based line number.
-    pub number: u32,
+    pub line_number: u32,
     /// The keyword in lowercase. A deprecated alias is replaced by the current name.
     pub keyword: String,
     /// The unquoted arguments, joined by single spaces.
@@ -50,9 +50,9 @@ pub fn parse(
     text: &str,
     resolve_include: &mut dyn FnMut(&str) -> Vec<(String, String)>,
 ) -> Vec<Directive> {
-    let mut lines = Vec::new();
-    parse_file(path, text, None, MAX_INCLUDE_DEPTH, resolve_include, &mut lines);
-    lines
+    let mut directives = Vec::new();
+    parse_file(path, text, None, MAX_INCLUDE_DEPTH, resolve_include, &mut directives);
+    directives
 }
 
 fn parse_file(
@@ -61,23 +61,23 @@ fn parse_file(
     outer_criteria: Option<&str>,
     remaining_depth: usize,
     resolve_include: &mut dyn FnMut(&str) -> Vec<(String, String)>,
-    lines: &mut Vec<Directive>,
+    directives: &mut Vec<Directive>,
 ) {
     let mut match_criteria = outer_criteria.map(str::to_owned);
     for (number, line) in (1..).zip(text.lines()) {
-        let words = split_words(line);
-        let Some((keyword, rest)) = words.split_first() else { continue };
+        let tokens = split_words(line);
+        let Some((keyword, arguments)) = tokens.split_first() else { continue };
         let keyword = canonical_keyword(&keyword.to_lowercase());
         match keyword.as_str() {
             "match" => {
-                let criteria = rest.join(" ");
+                let criteria = arguments.join(" ");
                 match_criteria = Some(outer_criteria.map_or_else(
                     || criteria.clone(),
                     |outer_criteria| format!("{outer_criteria}, {criteria}"),
                 ));
             }
             "include" => {
-                for pattern in rest.iter().filter(|_| remaining_depth > 0) {
+                for pattern in arguments.iter().filter(|_| remaining_depth > 0) {
                     let pattern = if pattern.starts_with('/') {
                         pattern.clone()
                     } else {
@@ -90,16 +90,16 @@ fn parse_file(
                             match_criteria.as_deref(),
                             remaining_depth - 1,
                             resolve_include,
-                            lines,
+                            directives,
                         );
                     }
                 }
             }
-            _ => lines.push(Directive {
+            _ => directives.push(Directive {
                 file: path.to_owned(),
-                number,
+                line_number: number,
                 keyword,
-                value: rest.join(" "),
+                value: arguments.join(" "),
                 match_criteria: match_criteria.clone(),
             }),
         }
@@ -108,7 +108,7 @@ fn parse_file(
 
 /// Returns the directive that sets `keyword` for all connections. A directive under `Match all` takes
 /// precedence if `Match` can override the keyword.
-pub fn effective<'a>(lines: &'a [Directive], keyword: &str) -> Option<&'a Directive> {
+pub fn effective<'a>(directives: &'a [Directive], keyword: &str) -> Option<&'a Directive> {
     const GLOBAL_ONLY_KEYWORDS: [&str; 7] = [
         "ciphers",
         "kexalgorithms",
@@ -119,7 +119,7 @@ pub fn effective<'a>(lines: &'a [Directive], keyword: &str) -> Option<&'a Direct
         "usepam",
     ];
     let keyword = canonical_keyword(keyword);
-    let mut candidates = lines.iter().filter(|line| line.is_global() && line.keyword == keyword);
+    let mut candidates = directives.iter().filter(|line| line.is_global() && line.keyword == keyword);
     let from_match_all = candidates
         .clone()
         .find(|line| line.match_criteria.is_some() && !GLOBAL_ONLY_KEYWORDS.contains(&keyword.as_str()));
@@ -134,25 +134,27 @@ pub fn matches_pattern(pattern: &str, text: &str) -> bool {
 /// Splits a line into words. An `=` may follow the keyword, words may be quoted, and a `#` at the start of a
 /// word starts a comment.
 fn split_words(line: &str) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
-    let mut rest = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
-    while !rest.is_empty() && !rest.starts_with('#') {
-        let end = if let Some(quoted) = rest.strip_prefix('"') {
+    let mut tokens: Vec<String> = Vec::new();
+    let mut remaining_line = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+    while !remaining_line.is_empty() && !remaining_line.starts_with('#') {
+        let end = if let Some(quoted) = remaining_line.strip_prefix('"') {
             let end = quoted.find('"').unwrap_or(quoted.len());
-            words.push(quoted[..end].to_owned());
-            (end + 2).min(rest.len())
+            tokens.push(quoted[..end].to_owned());
+            (end + 2).min(remaining_line.len())
         } else {
-            let is_first = words.is_empty();
-            let end = rest.find(|c: char| c.is_whitespace() || (is_first && c == '=')).unwrap_or(rest.len());
-            words.push(rest[..end].to_owned());
+            let is_keyword = tokens.is_empty();
+            let end = remaining_line
+                .find(|c: char| c.is_whitespace() || (is_keyword && c == '='))
+                .unwrap_or(remaining_line.len());
+            tokens.push(remaining_line[..end].to_owned());
             end
         };
-        rest = rest[end..].trim_start();
-        if words.len() == 1 {
-            rest = rest.strip_prefix('=').unwrap_or(rest).trim_start();
+        remaining_line = remaining_line[end..].trim_start();
+        if tokens.len() == 1 {
+            remaining_line = remaining_line.strip_prefix('=').unwrap_or(remaining_line).trim_start();
         }
     }
-    words
+    tokens
 }
 
 /// Maps a deprecated keyword alias to its current name.
@@ -224,13 +226,13 @@ pub fn default_value(keyword: &str, version: (u32, u32)) -> Option<&'static str>
 
 /// Parses a duration such as `2m` or `1h30m` into seconds. A number without a unit is in seconds.
 pub fn parse_seconds(text: &str) -> Option<u64> {
-    let (mut total, mut number) = (0_u64, None);
+    let (mut total_seconds, mut number) = (0_u64, None);
     for character in text.chars() {
         if let Some(digit) = character.to_digit(10) {
             number = Some(number.unwrap_or(0_u64).checked_mul(10)?.checked_add(digit.into())?);
             continue;
         }
-        let unit = match character.to_ascii_lowercase() {
+        let unit_seconds = match character.to_ascii_lowercase() {
             's' => 1,
             'm' => 60,
             'h' => 3600,
@@ -238,9 +240,9 @@ pub fn parse_seconds(text: &str) -> Option<u64> {
             'w' => 604_800,
             _ => return None,
         };
-        total = total.checked_add(number.take()?.checked_mul(unit)?)?;
+        total_seconds = total_seconds.checked_add(number.take()?.checked_mul(unit_seconds)?)?;
     }
-    total.checked_add(number.unwrap_or(0)).filter(|_| !text.is_empty())
+    total_seconds.checked_add(number.unwrap_or(0)).filter(|_| !text.is_empty())
 }
 
 #[cfg(test)]
@@ -248,38 +250,39 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn included(text: &str) -> Vec<(String, String)> {
+    fn included_files(text: &str) -> Vec<(String, String)> {
         vec![("/etc/ssh/sshd_config.d/a.conf".to_owned(), text.to_owned())]
     }
 
     #[test]
     fn expands_includes_in_place() {
-        let text = "Port 1\nInclude /etc/ssh/sshd_config.d/*.conf\nPermitRootLogin no\nPort 3\n";
-        let lines = parse("/c", text, &mut |_| included("permitrootlogin yes\nMatch User x\n"));
-        let first = effective(&lines, "permitrootlogin").unwrap();
-        assert_eq!((first.value.as_str(), first.number), ("yes", 1));
+        let config_text = "Port 1\nInclude /etc/ssh/sshd_config.d/*.conf\nPermitRootLogin no\nPort 3\n";
+        let directives =
+            parse("/c", config_text, &mut |_| included_files("permitrootlogin yes\nMatch User x\n"));
+        let directive = effective(&directives, "permitrootlogin").unwrap();
+        assert_eq!((directive.value.as_str(), directive.line_number), ("yes", 1));
         assert!(
-            lines.iter().all(|line| line.match_criteria.is_none()),
-            "a Match ends with its file: {lines:?}"
+            directives.iter().all(|line| line.match_criteria.is_none()),
+            "a Match ends with its file: {directives:?}"
         );
     }
 
     #[test]
     fn included_file_inherits_the_match_criteria() {
-        let text = "Match Group ops\nInclude a.conf\n";
+        let config_text = "Match Group ops\nInclude a.conf\n";
         let mut requested_patterns = Vec::new();
-        let lines = parse("/c", text, &mut |pattern| {
+        let directives = parse("/c", config_text, &mut |pattern| {
             requested_patterns.push(pattern.to_owned());
-            included("Match User ann\nX11Forwarding yes\n")
+            included_files("Match User ann\nX11Forwarding yes\n")
         });
-        assert_eq!(lines[0].match_criteria.as_deref(), Some("Group ops, User ann"));
+        assert_eq!(directives[0].match_criteria.as_deref(), Some("Group ops, User ann"));
         assert_eq!(requested_patterns, ["/etc/ssh/a.conf"]);
     }
 
     #[test]
     fn recursive_include_stops_at_the_depth_limit() {
         assert_eq!(
-            parse("/c", "Include c\nPort 1\n", &mut |_| included("Include c\nPort 2\n")).len(),
+            parse("/c", "Include c\nPort 1\n", &mut |_| included_files("Include c\nPort 2\n")).len(),
             MAX_INCLUDE_DEPTH + 1
         );
     }
@@ -287,16 +290,20 @@ mod tests {
     #[test]
     fn keywords_ignore_case_and_values_may_be_quoted_or_assigned() {
         for line in ["Banner /a b", "  bANNER=/a   b # why", "Banner = \"/a\" b\r", "Banner \"/a\" \"b\""] {
-            let lines = parse("/c", line, &mut |_| Vec::new());
-            assert_eq!((lines[0].keyword.as_str(), lines[0].value.as_str()), ("banner", "/a b"), "{line}");
+            let directives = parse("/c", line, &mut |_| Vec::new());
+            assert_eq!(
+                (directives[0].keyword.as_str(), directives[0].value.as_str()),
+                ("banner", "/a b"),
+                "{line}"
+            );
         }
         assert!(parse("/c", "#Banner x\n\n  # y\n", &mut |_| Vec::new()).is_empty());
     }
 
     #[test]
     fn parses_durations_with_units() {
-        let parsed = ["90", "2m", "1h30m", "", "1x", "m"].map(parse_seconds);
-        assert_eq!(parsed, [Some(90), Some(120), Some(5400), None, None, None]);
+        let parsed_seconds = ["90", "2m", "1h30m", "", "1x", "m"].map(parse_seconds);
+        assert_eq!(parsed_seconds, [Some(90), Some(120), Some(5400), None, None, None]);
     }
 
     proptest! {
@@ -308,10 +315,10 @@ mod tests {
 
     #[test]
     fn match_all_applies_to_every_connection() {
-        let text = "X11Forwarding no\nUsePAM no\nMatch User a\nBanner /a\nMatch All\nX11Forwarding yes\nUsePAM yes\n";
-        let lines = parse("/c", text, &mut |_| Vec::new());
-        let line_numbers =
-            ["x11forwarding", "usepam", "banner"].map(|keyword| Some(effective(&lines, keyword)?.number));
+        let config_text = "X11Forwarding no\nUsePAM no\nMatch User a\nBanner /a\nMatch All\nX11Forwarding yes\nUsePAM yes\n";
+        let directives = parse("/c", config_text, &mut |_| Vec::new());
+        let line_numbers = ["x11forwarding", "usepam", "banner"]
+            .map(|keyword| Some(effective(&directives, keyword)?.line_number));
         assert_eq!(line_numbers, [Some(6), Some(2), None]);
     }
 }

@@ -27,7 +27,7 @@ const SHELL_ARGUMENTS: [&str; 8] = ["", "\"\"", "*", "-", "-i", "-l", "root", "-
 /// The rules of a sudoers file and of the files that it includes.
 #[derive(Debug, Default)]
 pub struct Sudoers {
-    aliases: BTreeMap<(ListKind, String), Vec<Item>>,
+    aliases: BTreeMap<(ListKind, String), Vec<ListItem>>,
     rules: Vec<Rule>,
     defaults: Vec<Defaults>,
 }
@@ -56,7 +56,7 @@ pub struct Caller<'a> {
     pub now: &'a str,
     /// Whether to assume a match for entries that the files alone cannot resolve: netgroups, addresses, and
     /// hosts if the host name is unknown.
-    pub matches_unknown: bool,
+    pub should_match_unresolved: bool,
 }
 
 /// The conditions under which sudo gives a root shell.
@@ -88,7 +88,7 @@ enum ListKind {
 }
 
 #[derive(Clone, Debug)]
-struct Item {
+struct ListItem {
     is_negated: bool,
     name: String,
 }
@@ -97,21 +97,21 @@ struct Item {
 /// commands.
 #[derive(Clone, Debug, Default)]
 struct Rule {
-    users: Vec<Item>,
-    hosts: Vec<Item>,
+    users: Vec<ListItem>,
+    hosts: Vec<ListItem>,
     /// The run-as users. `None` means root.
-    runas: Option<Vec<Item>>,
+    runas: Option<Vec<ListItem>>,
     needs_password: Option<bool>,
     not_before: Option<String>,
     not_after: Option<String>,
-    command: Vec<Item>,
+    command: Vec<ListItem>,
 }
 
 #[derive(Debug)]
 struct Defaults {
-    scope: Option<(ListKind, Vec<Item>)>,
+    scope: Option<(ListKind, Vec<ListItem>)>,
     /// Flags, and options as `name=value`.
-    settings: Vec<Item>,
+    settings: Vec<ListItem>,
 }
 
 impl Sudoers {
@@ -125,22 +125,23 @@ impl Sudoers {
 
     /// Returns the groups that rules and user aliases name.
     pub fn groups(&self) -> BTreeSet<&str> {
-        let aliased = self.aliases.iter().filter(|((kind, _), _)| *kind == ListKind::User);
-        let lists = self.rules.iter().map(|rule| &rule.users).chain(aliased.map(|(_, items)| items));
-        let items = lists.flatten().filter(|item| !item.is_negated);
+        let user_aliases = self.aliases.iter().filter(|((kind, _), _)| *kind == ListKind::User);
+        let user_lists =
+            self.rules.iter().map(|rule| &rule.users).chain(user_aliases.map(|(_, items)| items));
+        let items = user_lists.flatten().filter(|item| !item.is_negated);
         items.filter_map(|item| Some(item.name.strip_prefix('%')?.trim_start_matches(':'))).collect()
     }
 
     /// Returns the easiest way for the caller to get a root shell, if there is one.
     pub fn root_access(&self, caller: &Caller) -> Option<Grant> {
-        let applies = |rule: &&Rule| {
+        let applies_to_caller = |rule: &&Rule| {
             self.list_matches(ListKind::User, &rule.users, caller)
                 && self.list_matches(ListKind::Host, &rule.hosts, caller)
                 && rule.runas.as_ref().is_none_or(|runas| self.list_matches(ListKind::Runas, runas, caller))
                 && rule.not_before.as_deref().is_none_or(|time| time <= caller.now)
                 && rule.not_after.as_deref().is_none_or(|time| time >= caller.now)
         };
-        let rules: Vec<_> = self.rules.iter().filter(applies).collect();
+        let rules: Vec<_> = self.rules.iter().filter(applies_to_caller).collect();
         let passwords = ROOT_COMMANDS.iter().filter_map(|command| {
             let is_match = |name: &str| matches_command(name, command);
             let (rule, is_allowed) = rules.iter().rev().find_map(|rule| {
@@ -153,34 +154,39 @@ impl Sudoers {
         });
         Some(Grant {
             password: passwords.min()?,
-            needs_terminal: self.flag("requiretty", caller) == Some(true),
+            needs_terminal: self.flag_value("requiretty", caller) == Some(true),
         })
     }
 
     fn required_password(&self, rule: &Rule, caller: &Caller) -> Password {
-        let exempt = self.settings(caller).filter_map(|item| item.name.strip_prefix("exempt_group=")).last();
-        let is_exempt = caller.groups.iter().any(|(name, _)| Some(name.as_str()) == exempt);
-        if is_exempt || rule.needs_password.or_else(|| self.flag("authenticate", caller)) == Some(false) {
+        let exempt_group =
+            self.settings(caller).filter_map(|item| item.name.strip_prefix("exempt_group=")).last();
+        let is_exempt = caller.groups.iter().any(|(name, _)| Some(name.as_str()) == exempt_group);
+        if is_exempt || rule.needs_password.or_else(|| self.flag_value("authenticate", caller)) == Some(false)
+        {
             Password::None
-        } else if ["rootpw", "targetpw", "runaspw"].iter().any(|flag| self.flag(flag, caller) == Some(true)) {
+        } else if ["rootpw", "targetpw", "runaspw"]
+            .iter()
+            .any(|flag| self.flag_value(flag, caller) == Some(true))
+        {
             Password::Root
         } else {
             Password::Own
         }
     }
 
-    fn settings(&self, caller: &Caller) -> impl Iterator<Item = &Item> {
-        let applies = |defaults: &&Defaults| {
+    fn settings(&self, caller: &Caller) -> impl Iterator<Item = &ListItem> {
+        let applies_to_caller = |defaults: &&Defaults| {
             defaults.scope.as_ref().is_none_or(|(kind, items)| self.list_matches(*kind, items, caller))
         };
-        self.defaults.iter().filter(applies).flat_map(|defaults| &defaults.settings)
+        self.defaults.iter().filter(applies_to_caller).flat_map(|defaults| &defaults.settings)
     }
 
-    fn flag(&self, name: &str, caller: &Caller) -> Option<bool> {
+    fn flag_value(&self, name: &str, caller: &Caller) -> Option<bool> {
         self.settings(caller).filter(|item| item.name == name).last().map(|item| !item.is_negated)
     }
 
-    fn list_matches(&self, kind: ListKind, items: &[Item], caller: &Caller) -> bool {
+    fn list_matches(&self, kind: ListKind, items: &[ListItem], caller: &Caller) -> bool {
         let is_match = |name: &str| match kind {
             ListKind::User => matches_user(name, caller),
             ListKind::Host => matches_host(name, caller),
@@ -195,7 +201,7 @@ impl Sudoers {
     fn evaluate_list<'a>(
         &'a self,
         kind: ListKind,
-        items: &'a [Item],
+        items: &'a [ListItem],
         is_match: &dyn Fn(&str) -> bool,
         visited: &mut BTreeSet<&'a str>,
     ) -> Option<bool> {
@@ -216,7 +222,7 @@ fn matches_user(name: &str, caller: &Caller) -> bool {
         None => pattern.eq_ignore_ascii_case(name),
     };
     match name.strip_prefix('%') {
-        _ if name.starts_with('+') || name.starts_with("%:") => caller.matches_unknown,
+        _ if name.starts_with('+') || name.starts_with("%:") => caller.should_match_unresolved,
         Some(group) => caller.groups.iter().any(|(name, id)| matches_name_or_id(group, name, *id)),
         None => matches_name_or_id(name, caller.name, caller.id),
     }
@@ -229,7 +235,7 @@ fn matches_host(name: &str, caller: &Caller) -> bool {
             let host = if name.contains('.') { host } else { host.split('.').next().unwrap_or(host) };
             matches_pattern(&name.to_lowercase(), &host.to_lowercase())
         }
-        None => caller.matches_unknown,
+        None => caller.should_match_unresolved,
     }
 }
 
@@ -256,7 +262,7 @@ mod tests {
             groups: &groups,
             host,
             now: "20300101000000",
-            matches_unknown: false,
+            should_match_unresolved: false,
         };
         let mut include = |include: Include| match include {
             Include::File("/etc/extra") | Include::Directory("/etc/sudoers.d") => {

@@ -41,14 +41,17 @@ pub enum Loader {
 /// Returns the paths of the `.conf` files in load order, without the hidden ones. Each input is an index into
 /// [`DIRECTORIES`] and a file name.
 pub fn load_order(files: impl IntoIterator<Item = (usize, String)>) -> Vec<String> {
-    let mut by_name: BTreeMap<String, usize> = BTreeMap::new();
+    let mut directory_by_file_name: BTreeMap<String, usize> = BTreeMap::new();
     for (directory, name) in files {
         if name.strip_suffix(".conf").is_some() {
-            let first = by_name.entry(name).or_insert(directory);
-            *first = (*first).min(directory);
+            let first_directory = directory_by_file_name.entry(name).or_insert(directory);
+            *first_directory = (*first_directory).min(directory);
         }
     }
-    by_name.into_iter().map(|(name, directory)| format!("{}/{name}", DIRECTORIES[directory])).collect()
+    directory_by_file_name
+        .into_iter()
+        .map(|(name, directory)| format!("{}/{name}", DIRECTORIES[directory]))
+        .collect()
 }
 
 /// Parses the assignments of one file.
@@ -91,7 +94,7 @@ pub fn normalize_key(key: &str) -> String {
 }
 
 /// Pairs of names for the same kernel parameter (ip-sysctl: `conf/all/forwarding` is `ip_forward`).
-const ALIASES: [(&str, &str); 1] = [("net/ipv4/ip_forward", "net/ipv4/conf/all/forwarding")];
+const KEY_ALIASES: [(&str, &str); 1] = [("net/ipv4/ip_forward", "net/ipv4/conf/all/forwarding")];
 
 /// Returns the assignment that takes effect for `key` or its alias, or `None` if no assignment matches.
 /// `assignments` must be in load order. A result without a value leaves the kernel's value unchanged.
@@ -100,16 +103,17 @@ pub fn effective_assignment<'a>(
     key: &str,
     loader: Loader,
 ) -> Option<&'a Assignment> {
-    let alias = ALIASES.iter().find_map(|&(first, second)| match key {
+    let alias = KEY_ALIASES.iter().find_map(|&(first, second)| match key {
         _ if key == first => Some(second),
         _ if key == second => Some(first),
         _ => None,
     });
-    let names = [Some(key), alias];
-    let is_exact = |assignment: &Assignment| names.contains(&Some(assignment.key.as_str()));
+    let key_names = [Some(key), alias];
+    let is_exact = |assignment: &Assignment| key_names.contains(&Some(assignment.key.as_str()));
     let last_with_value = || {
-        let is_glob_match =
-            |assignment: &Assignment| names.iter().flatten().any(|name| matches_key(&assignment.key, name));
+        let is_glob_match = |assignment: &Assignment| {
+            key_names.iter().flatten().any(|name| matches_key(&assignment.key, name))
+        };
         assignments.iter().rfind(|assignment| {
             assignment.value.is_some() && (is_exact(assignment) || is_glob_match(assignment))
         })
@@ -168,7 +172,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const FORWARD: &str = "net/ipv4/ip_forward";
+    const IP_FORWARD_KEY: &str = "net/ipv4/ip_forward";
 
     #[test]
     fn last_assignment_wins_across_aliases() {
@@ -185,22 +189,22 @@ mod tests {
     #[test]
     fn earlier_directory_hides_a_file_with_the_same_name() {
         let files = [(3, "50-a.conf"), (0, "99-b.conf"), (1, "50-a.conf"), (3, "10-c.conf"), (0, "README")];
-        let order = load_order(files.map(|(directory, name)| (directory, name.to_owned())));
+        let ordered_paths = load_order(files.map(|(directory, name)| (directory, name.to_owned())));
         assert_eq!(
-            order,
+            ordered_paths,
             ["/usr/lib/sysctl.d/10-c.conf", "/run/sysctl.d/50-a.conf", "/etc/sysctl.d/99-b.conf"]
         );
     }
 
     #[test]
     fn parses_lines_as_sysctl_d_specifies() {
-        let text = "# a\n; b\nnet.ipv4.ip_forward=0\n-kernel.panic = 10 \n-net.ipv4.conf.eth0.rp_filter\nnoise\n=1\nkernel/domainname=a.b\n";
-        let keys: Vec<_> = parse("f", text)
+        let conf_text = "# a\n; b\nnet.ipv4.ip_forward=0\n-kernel.panic = 10 \n-net.ipv4.conf.eth0.rp_filter\nnoise\n=1\nkernel/domainname=a.b\n";
+        let keys: Vec<_> = parse("f", conf_text)
             .into_iter()
             .map(|assignment| (assignment.line, assignment.key, assignment.value))
             .collect();
         let expected = [
-            (3, FORWARD.to_owned(), Some("0".to_owned())),
+            (3, IP_FORWARD_KEY.to_owned(), Some("0".to_owned())),
             (4, "kernel/panic".into(), Some("10".into())),
             (5, "net/ipv4/conf/eth0/rp_filter".into(), None),
             (8, "kernel/domainname".into(), Some("a.b".into())),
@@ -213,25 +217,32 @@ mod tests {
     fn pattern_overrides_an_explicit_key_only_with_procps() {
         let key = "net/ipv4/conf/eth0/rp_filter";
         let assignments = parse("f", "net.ipv4.conf.eth0.rp_filter=1\nnet.ipv4.conf.*.rp_filter=2\n");
-        let value = |loader| effective_assignment(&assignments, key, loader).unwrap().value.clone().unwrap();
-        assert_eq!((value(Loader::Systemd), value(Loader::Procps)), ("1".into(), "2".into()));
-        let other =
+        let effective_value =
+            |loader| effective_assignment(&assignments, key, loader).unwrap().value.clone().unwrap();
+        assert_eq!(
+            (effective_value(Loader::Systemd), effective_value(Loader::Procps)),
+            ("1".into(), "2".into())
+        );
+        let eth1_assignment =
             effective_assignment(&assignments, "net/ipv4/conf/eth1/rp_filter", Loader::Systemd).unwrap();
-        assert_eq!(other.line, 2);
+        assert_eq!(eth1_assignment.line, 2);
     }
 
     #[test]
     fn bare_key_cancels_earlier_values_only_with_systemd() {
         let key = "net/ipv4/conf/eth0/rp_filter";
-        let value =
+        let effective_value =
             |text: &str, loader| effective_assignment(&parse("f", text), key, loader).unwrap().value.clone();
-        let bare = "-net.ipv4.conf.eth0.rp_filter\n";
+        let bare_key_line = "-net.ipv4.conf.eth0.rp_filter\n";
         for assignment in ["net.ipv4.conf.*.rp_filter=2\n", "net.ipv4.conf.eth0.rp_filter=2\n"] {
-            assert_eq!(value(&format!("{assignment}{bare}"), Loader::Systemd), None);
-            assert_eq!(value(&format!("{assignment}{bare}"), Loader::Procps), Some("2".into()));
+            assert_eq!(effective_value(&format!("{assignment}{bare_key_line}"), Loader::Systemd), None);
+            assert_eq!(
+                effective_value(&format!("{assignment}{bare_key_line}"), Loader::Procps),
+                Some("2".into())
+            );
         }
-        let reassigned = format!("{bare}net.ipv4.conf.eth0.rp_filter=1\n");
-        assert_eq!(value(&reassigned, Loader::Systemd), Some("1".into()));
+        let reassigning_text = format!("{bare_key_line}net.ipv4.conf.eth0.rp_filter=1\n");
+        assert_eq!(effective_value(&reassigning_text, Loader::Systemd), Some("1".into()));
     }
 
     #[test]

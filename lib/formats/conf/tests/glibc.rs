@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 /// The host names to resolve.
-const NAMES: [&str; 4] = ["alpha", "beta", "Gamma", "alpha.example"];
+const HOST_NAMES: [&str; 4] = ["alpha", "beta", "Gamma", "alpha.example"];
 
 /// A regular expression that generates realistic lines of a hosts file.
 const LINE_REGEX: &str = "([ \t]{0,2}(#|# |10\\.0\\.0\\.[1-4]|10\\.0\\.0\\.300|010\\.0\\.0\\.1|10\\.0\\.1|::2|x)([ \t\x0b]{1,2}(alpha|ALPHA|beta|gamma|alpha\\.example|#beta|b#eta|al\\\\pha)){0,4}[ \t]{0,1}(# c)?)?(\r\n|\n)";
@@ -23,24 +23,25 @@ fn glibc_finds_the_same_addresses() {
     if !can_override_hosts_file() {
         return;
     }
-    let tables = proptest::collection::vec(LINE_REGEX, 0..8).prop_map(|lines| lines.concat());
+    let hosts_files = proptest::collection::vec(LINE_REGEX, 0..8).prop_map(|lines| lines.concat());
     let mut runner = TestRunner::new(Config { cases: 60, failure_persistence: None, ..Config::default() });
-    let outcome = runner.run(&(tables, any::<bool>()), |(text, omit_final_newline)| {
-        let text = if omit_final_newline { text.trim_end_matches(['\r', '\n']).to_owned() } else { text };
+    let outcome = runner.run(&(hosts_files, any::<bool>()), |(text, omit_final_newline)| {
+        let hosts_text =
+            if omit_final_newline { text.trim_end_matches(['\r', '\n']).to_owned() } else { text };
         // glibc 2.36 ignores a last line that starts with whitespace and has no newline.
-        let last = text.rsplit('\n').next().unwrap_or_default();
-        prop_assume!(!last.starts_with([' ', '\t']));
-        let entries: Vec<_> = Hosts::new(text.as_bytes()).entries().collect();
-        let resolved = resolve_with_glibc(&text);
-        for (name, glibc_addresses) in NAMES.iter().zip(resolved) {
-            let matching = entries
+        let last_line = hosts_text.rsplit('\n').next().unwrap_or_default();
+        prop_assume!(!last_line.starts_with([' ', '\t']));
+        let entries: Vec<_> = Hosts::new(hosts_text.as_bytes()).entries().collect();
+        let resolved_addresses = resolve_with_glibc(&hosts_text);
+        for (name, glibc_addresses) in HOST_NAMES.iter().zip(resolved_addresses) {
+            let matching_entries = entries
                 .iter()
                 .filter(|entry| entry.names.iter().any(|entry_name| entry_name.eq_ignore_ascii_case(name)));
-            let parsed_addresses: BTreeSet<String> = matching
+            let parsed_addresses: BTreeSet<String> = matching_entries
                 .map(|entry| entry.address.to_string())
                 .filter(|a| a.parse::<Ipv4Addr>().is_ok())
                 .collect();
-            prop_assert_eq!(parsed_addresses, glibc_addresses, "{} in {:?}", name, text);
+            prop_assert_eq!(parsed_addresses, glibc_addresses, "{} in {:?}", name, hosts_text);
         }
         Ok(())
     });
@@ -57,20 +58,20 @@ fn resolve_with_glibc(table: &str) -> Vec<BTreeSet<String>> {
     let output = Command::new("unshare")
         .args(["-m", "sh", "-c", script])
         .arg(file.path())
-        .args(NAMES)
+        .args(HOST_NAMES)
         .output()
         .expect("it runs");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let parts = text.split("= ").skip(1);
+    let getent_output = String::from_utf8_lossy(&output.stdout).into_owned();
+    let lookup_outputs = getent_output.split("= ").skip(1);
     let first_field = |line: &str| line.split_whitespace().next().map(str::to_owned);
-    parts.map(|part| part.lines().skip(1).filter_map(first_field).collect()).collect()
+    lookup_outputs.map(|part| part.lines().skip(1).filter_map(first_field).collect()).collect()
 }
 
 /// Whether this environment can bind-mount over `/etc/hosts`. Reports the test as skipped if not.
 fn can_override_hosts_file() -> bool {
     let is_supported = Path::new("/usr/bin/getent").exists() && Path::new("/usr/bin/unshare").exists() && {
-        let resolved = resolve_with_glibc("10.0.0.9 alpha\n");
-        resolved.first().is_some_and(|addresses| addresses.contains("10.0.0.9"))
+        let resolved_addresses = resolve_with_glibc("10.0.0.9 alpha\n");
+        resolved_addresses.first().is_some_and(|addresses| addresses.contains("10.0.0.9"))
     };
     if !is_supported {
         test_support::skip("bind-mounting over /etc/hosts needs root, unshare and getent");

@@ -172,7 +172,7 @@ fn set_sshd_keyword(
     loop {
         match sshd::effective(&hardening::sshd::read(tree)?, &lowercase_keyword) {
             Some(line) if !requirement.accepts(&line.value) => {
-                tree.edit(&line.file, 0o600, |text| edit::comment_out(text, line.number))?;
+                tree.edit(&line.file, 0o600, |text| edit::comment_out(text, line.line_number))?;
             }
             _ => return Ok(()),
         }

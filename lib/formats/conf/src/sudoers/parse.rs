@@ -1,14 +1,14 @@
 //! Parser for the sudoers(5) grammar.
 
-use super::{Defaults, Include, Item, ListKind, Rule, Sudoers};
+use super::{Defaults, Include, ListItem, ListKind, Rule, Sudoers};
 
 /// sudo's limit on nested includes.
 const MAX_INCLUDE_DEPTH: usize = 128;
-const TAGS: [&str; 8] =
+const COMMAND_TAGS: [&str; 8] =
     ["PASSWD", "EXEC", "SETENV", "FOLLOW", "LOG_INPUT", "LOG_OUTPUT", "MAIL", "INTERCEPT"];
-const OPTIONS: [&str; 8] =
+const COMMAND_OPTIONS: [&str; 8] =
     ["NOTBEFORE", "NOTAFTER", "TIMEOUT", "CWD", "CHROOT", "ROLE", "TYPE", "APPARMOR_PROFILE"];
-const DIGESTS: [&str; 4] = ["sha224:", "sha256:", "sha384:", "sha512:"];
+const DIGEST_PREFIXES: [&str; 4] = ["sha224:", "sha256:", "sha384:", "sha512:"];
 
 /// Parses a file into `sudoers`. `include_stack` lists the files being parsed, to detect include cycles.
 pub(super) fn parse_file(
@@ -39,7 +39,7 @@ pub(super) fn parse_file(
             statement.push(' ');
         } else {
             statement += line;
-            Cursor(statement.trim()).statement(sudoers);
+            Cursor(statement.trim()).parse_statement(sudoers);
             statement.clear();
         }
     }
@@ -47,18 +47,18 @@ pub(super) fn parse_file(
 
 /// Parses an include directive. Returns whether it names a directory, and its path.
 fn parse_include(line: &str) -> Option<(bool, String)> {
-    let rest = line.trim().strip_prefix(['#', '@'])?.strip_prefix("include")?;
-    let (kind, path) = rest.split_once(char::is_whitespace)?;
+    let after_include = line.trim().strip_prefix(['#', '@'])?.strip_prefix("include")?;
+    let (kind, path) = after_include.split_once(char::is_whitespace)?;
     ["", "dir"].contains(&kind).then(|| (kind == "dir", Cursor(path).read_until(char::is_whitespace)))
 }
 
 /// Strips the comment from a line. A `#` before a digit introduces a user or group ID instead.
 fn without_comment(line: &str) -> &str {
     let is_comment = |index: &usize| {
-        let before = &line[..*index];
+        let preceding_text = &line[..*index];
         !line[index + 1..].starts_with(|c: char| c.is_ascii_digit())
-            && !before.ends_with('\\')
-            && before.matches('"').count().is_multiple_of(2)
+            && !preceding_text.ends_with('\\')
+            && preceding_text.matches('"').count().is_multiple_of(2)
     };
     line.match_indices('#').map(|(index, _)| index).find(is_comment).map_or(line, |index| &line[..index])
 }
@@ -68,9 +68,9 @@ struct Cursor<'a>(&'a str);
 
 impl Cursor<'_> {
     fn eat(&mut self, prefix: &str) -> bool {
-        let rest = self.0.trim_start().strip_prefix(prefix);
-        self.0 = rest.unwrap_or(self.0);
-        rest.is_some()
+        let after_prefix = self.0.trim_start().strip_prefix(prefix);
+        self.0 = after_prefix.unwrap_or(self.0);
+        after_prefix.is_some()
     }
 
     /// Consumes `keyword` and `separator`, or nothing.
@@ -98,36 +98,36 @@ impl Cursor<'_> {
         }
     }
 
-    fn word(&mut self) -> String {
+    fn parse_word(&mut self) -> String {
         let prefix = if self.eat("%:") { "%:" } else { "" };
         prefix.to_owned() + &self.read_until(|c| c.is_whitespace() || ",=:()".contains(c))
     }
 
-    fn command(&mut self) -> String {
-        if DIGESTS.iter().any(|digest| self.eat(digest)) {
+    fn parse_command(&mut self) -> String {
+        if DIGEST_PREFIXES.iter().any(|digest| self.eat(digest)) {
             self.read_until(char::is_whitespace);
         }
         self.read_until(|c| ",:".contains(c))
     }
 
-    fn item(&mut self, read_name: fn(&mut Self) -> String) -> Item {
+    fn parse_list_item(&mut self, read_name: fn(&mut Self) -> String) -> ListItem {
         let mut is_negated = false;
         while self.eat("!") {
             is_negated = !is_negated;
         }
-        Item { is_negated, name: read_name(self) }
+        ListItem { is_negated, name: read_name(self) }
     }
 
-    fn list(&mut self, read_name: fn(&mut Self) -> String) -> Vec<Item> {
-        let mut items = vec![self.item(read_name)];
+    fn parse_list(&mut self, read_name: fn(&mut Self) -> String) -> Vec<ListItem> {
+        let mut items = vec![self.parse_list_item(read_name)];
         while self.eat(",") {
-            items.push(self.item(read_name));
+            items.push(self.parse_list_item(read_name));
         }
         items
     }
 
-    fn statement(&mut self, sudoers: &mut Sudoers) {
-        let aliases = [
+    fn parse_statement(&mut self, sudoers: &mut Sudoers) {
+        let alias_keywords = [
             ("User_Alias", ListKind::User),
             ("Host_Alias", ListKind::Host),
             ("Runas_Alias", ListKind::Runas),
@@ -135,42 +135,50 @@ impl Cursor<'_> {
             ("Cmd_Alias", ListKind::Command),
         ];
         if self.eat("Defaults") {
-            sudoers.defaults.push(self.defaults());
-        } else if let Some((_, kind)) = aliases.into_iter().find(|(keyword, _)| self.eat(keyword)) {
+            sudoers.defaults.push(self.parse_defaults());
+        } else if let Some((_, kind)) = alias_keywords.into_iter().find(|(keyword, _)| self.eat(keyword)) {
             loop {
-                let name = self.word();
+                let name = self.parse_word();
                 if !self.eat("=") {
                     return;
                 }
-                let members = self.list(if kind == ListKind::Command { Self::command } else { Self::word });
+                let members = self.parse_list(if kind == ListKind::Command {
+                    Self::parse_command
+                } else {
+                    Self::parse_word
+                });
                 sudoers.aliases.entry((kind, name)).or_insert(members);
                 if !self.eat(":") {
                     return;
                 }
             }
         } else {
-            sudoers.rules.extend(self.user_specification().unwrap_or_default());
+            sudoers.rules.extend(self.parse_user_specification().unwrap_or_default());
         }
     }
 
-    fn defaults(&mut self) -> Defaults {
+    fn parse_defaults(&mut self) -> Defaults {
         let scopes =
             [(':', ListKind::User), ('@', ListKind::Host), ('>', ListKind::Runas), ('!', ListKind::Command)];
         let scope = scopes.into_iter().find_map(|(prefix, kind)| {
             self.0 = self.0.strip_prefix(prefix)?;
-            Some((kind, self.list(Self::word)))
+            Some((kind, self.parse_list(Self::parse_word)))
         });
-        Defaults { scope, settings: self.list(|cursor| cursor.read_until(|c| c == ',').replace(' ', "")) }
+        Defaults {
+            scope,
+            settings: self.parse_list(|cursor| cursor.read_until(|c| c == ',').replace(' ', "")),
+        }
     }
 
-    fn user_specification(&mut self) -> Option<Vec<Rule>> {
-        let users = self.list(Self::word);
+    fn parse_user_specification(&mut self) -> Option<Vec<Rule>> {
+        let users = self.parse_list(Self::parse_word);
         let mut rules = Vec::new();
         loop {
-            let mut rule = Rule { users: users.clone(), hosts: self.list(Self::word), ..Rule::default() };
+            let mut rule =
+                Rule { users: users.clone(), hosts: self.parse_list(Self::parse_word), ..Rule::default() };
             let mut has_more = self.eat("=").then_some(true)?;
             while has_more {
-                self.command_specification(&mut rule)?;
+                self.parse_command_specification(&mut rule)?;
                 rules.push(rule.clone());
                 has_more = self.eat(",");
             }
@@ -180,12 +188,12 @@ impl Cursor<'_> {
         }
     }
 
-    fn command_specification(&mut self, rule: &mut Rule) -> Option<()> {
+    fn parse_command_specification(&mut self, rule: &mut Rule) -> Option<()> {
         if self.eat("(") {
-            rule.runas = Some(self.list(Self::word));
+            rule.runas = Some(self.parse_list(Self::parse_word));
             self.0 = self.0.split_once(')')?.1;
         }
-        while let Some(option) = OPTIONS.into_iter().find(|option| self.eat_keyword(option, "=")) {
+        while let Some(option) = COMMAND_OPTIONS.into_iter().find(|option| self.eat_keyword(option, "=")) {
             let time: String =
                 self.read_until(char::is_whitespace).chars().take_while(char::is_ascii_digit).collect();
             match option {
@@ -194,13 +202,13 @@ impl Cursor<'_> {
                 _ => {}
             }
         }
-        let tags = TAGS.map(|tag| [tag.to_owned(), format!("NO{tag}")]).concat();
+        let tags = COMMAND_TAGS.map(|tag| [tag.to_owned(), format!("NO{tag}")]).concat();
         while let Some(tag) = tags.iter().find(|tag| self.eat_keyword(tag, ":")) {
             if tag.ends_with("PASSWD") {
                 rule.needs_password = Some(tag == "PASSWD");
             }
         }
-        rule.command = vec![self.item(Self::command)];
+        rule.command = vec![self.parse_list_item(Self::parse_command)];
         Some(())
     }
 }

@@ -44,7 +44,7 @@ pub(super) fn check(keyword: &str, expected: &Expected, facts: &Facts) -> Result
         {
             outcome = Outcome::pass_if(true).with_current("0").with_expected(expected.describe());
         }
-        outcome = outcome.at(&line.file, Some(line.number));
+        outcome = outcome.at(&line.file, Some(line.line_number));
     }
     let mut outcomes = vec![outcome];
     // An exception in a `Match` block is deliberate, so it gets a warning and no remedy.
@@ -54,7 +54,8 @@ pub(super) fn check(keyword: &str, expected: &Expected, facts: &Facts) -> Result
         .filter(|line| line.keyword == lowercase_keyword && !expected.accepts(&line.value));
     outcomes.extend(exceptions.filter_map(|line| {
         let criteria = line.match_criteria.as_ref().filter(|_| !line.is_global())?;
-        let warning = Outcome::new(Status::Warn).at(&line.file, Some(line.number)).with_current(&line.value);
+        let warning =
+            Outcome::new(Status::Warn).at(&line.file, Some(line.line_number)).with_current(&line.value);
         Some(warning.with_expected(expected.describe()).with_note(format!("this applies to: {criteria}")))
     }));
     Ok(outcomes)

@@ -111,11 +111,14 @@ fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
         groups: &account.groups,
         host: host.name.as_deref(),
         now: &host.now,
-        matches_unknown: false,
+        should_match_unresolved: false,
     };
     let certain = sudoers.root_access(&caller).map(|grant| (grant, Confidence::Certain));
     certain.or_else(|| {
-        Some((sudoers.root_access(&Caller { matches_unknown: true, ..caller })?, Confidence::Doubtful))
+        Some((
+            sudoers.root_access(&Caller { should_match_unresolved: true, ..caller })?,
+            Confidence::Doubtful,
+        ))
     })
 }
 

@@ -139,7 +139,7 @@ fn lint_health_check(proxy: &Proxy, report: &mut Report) {
     let Some(httpchk) = httpchk else { return };
     let send_line = proxy.last_line(&["http-check", "send"]);
     let path = send_line
-        .and_then(|line| Some((line, line.value("uri")?)))
+        .and_then(|line| Some((line, line.value_after("uri")?)))
         .or_else(|| httpchk.words().skip(2).find(|word| word.starts_with('/')).map(|path| (httpchk, path)));
     let (line, path) = path.unwrap_or((httpchk, "/"));
     if !path.starts_with("/readyz") {

@@ -20,7 +20,7 @@ impl<'a> Proxy<'a> {
             match section.kind() {
                 "defaults" => last_defaults = Some(section),
                 "frontend" | "backend" | "listen" => {
-                    let named = section.header.value("from");
+                    let named = section.header.value_after("from");
                     let named = named.and_then(|name| config.sections("defaults").find(|d| d.name() == name));
                     let defaults = named.or(last_defaults);
                     let lines = defaults.into_iter().chain([section]).flat_map(|section| &section.lines);
@@ -124,8 +124,8 @@ impl<'a> Proxy<'a> {
     /// Returns a keyword's value from a server's line, or else from the last `default-server` that sets it.
     pub(in crate::lint) fn server_value(&self, server: &'a Line, keyword: &str) -> Option<&'a str> {
         server
-            .value(keyword)
-            .or_else(|| self.default_servers.iter().rev().find_map(|line| line.value(keyword)))
+            .value_after(keyword)
+            .or_else(|| self.default_servers.iter().rev().find_map(|line| line.value_after(keyword)))
     }
 }
 
