@@ -27,7 +27,7 @@ pub struct Identity {
     /// is not in the file.
     pub boundary: Option<Option<usize>>,
     /// The attached policies that the file does not contain.
-    pub missing: Vec<MissingPolicy>,
+    pub missing_policies: Vec<MissingPolicy>,
 }
 
 /// A managed policy that is attached to an identity but absent from the file.
@@ -43,29 +43,31 @@ impl Account {
     /// Builds the account from authorization details. Returns `None` if the file has no user, role or group
     /// list.
     pub(crate) fn from_details(tree: &Node, policies: &[Policy]) -> Option<Self> {
-        let lists = [
+        let identity_lists = [
             ("UserDetailList", "user", "UserName"),
             ("RoleDetailList", "role", "RoleName"),
             ("GroupDetailList", "group", "GroupName"),
         ];
-        if lists.iter().all(|(list, ..)| tree.get(list).is_none()) {
+        if identity_lists.iter().all(|(list, ..)| tree.get(list).is_none()) {
             return None;
         }
-        let by_pointer: PolicyIndex =
+        let policies_by_pointer: PolicyIndex =
             policies.iter().enumerate().map(|(index, policy)| (&*policy.pointer, index)).collect();
-        let managed = index_managed_policies(tree, &by_pointer);
-        let groups: BTreeMap<_, _> = parse_identities(tree, lists[2], &by_pointer, &managed)
-            .into_iter()
-            .map(|(node, group)| (node.get_str("GroupName").unwrap_or_default(), (node, group)))
-            .collect();
+        let managed_policies = index_managed_policies(tree, &policies_by_pointer);
+        let groups: BTreeMap<_, _> =
+            parse_identities(tree, identity_lists[2], &policies_by_pointer, &managed_policies)
+                .into_iter()
+                .map(|(node, group)| (node.get_str("GroupName").unwrap_or_default(), (node, group)))
+                .collect();
         let mut identities = Vec::new();
-        for list in &lists[..2] {
-            for (node, mut identity) in parse_identities(tree, *list, &by_pointer, &managed) {
+        for list in &identity_lists[..2] {
+            for (node, mut identity) in parse_identities(tree, *list, &policies_by_pointer, &managed_policies)
+            {
                 let group_names = node.get("GroupList").map(Node::items).unwrap_or_default();
                 for name in group_names.iter().filter_map(Node::as_str) {
                     if let Some((_, group)) = groups.get(name) {
                         identity.policies.extend(&group.policies);
-                        identity.missing.extend(group.missing.iter().cloned());
+                        identity.missing_policies.extend(group.missing_policies.iter().cloned());
                     }
                 }
                 identities.push(identity);
@@ -99,7 +101,7 @@ fn parse_identities<'a>(
     tree: &'a Node,
     (list, label, name_field): (&str, &str, &str),
     by_pointer: &PolicyIndex,
-    managed: &BTreeMap<&str, usize>,
+    managed_policies: &BTreeMap<&str, usize>,
 ) -> Vec<(&'a Node, Identity)> {
     let nodes = tree.get(list).map(Node::items).unwrap_or_default();
     let parse_identity = |(index, node): (usize, &'a Node)| {
@@ -109,9 +111,9 @@ fn parse_identities<'a>(
             line: node.line,
             policies: Vec::new(),
             boundary: node.get("PermissionsBoundary").map(|boundary| {
-                boundary.get_str("PermissionsBoundaryArn").and_then(|arn| managed.get(arn).copied())
+                boundary.get_str("PermissionsBoundaryArn").and_then(|arn| managed_policies.get(arn).copied())
             }),
-            missing: Vec::new(),
+            missing_policies: Vec::new(),
         };
         // Inline policies are in `UserPolicyList`, `RolePolicyList` or `GroupPolicyList`.
         let inline_field = list.replace("DetailList", "PolicyList");
@@ -120,11 +122,13 @@ fn parse_identities<'a>(
             by_pointer.get(&*format!("/{list}/{index}/{inline_field}/{position}/PolicyDocument"))
         });
         identity.policies.extend(inline_policies);
-        for attached in node.get("AttachedManagedPolicies").map(Node::items).unwrap_or_default() {
-            let arn = attached.get_str("PolicyArn").unwrap_or_default();
-            match managed.get(arn) {
+        for attachment in node.get("AttachedManagedPolicies").map(Node::items).unwrap_or_default() {
+            let arn = attachment.get_str("PolicyArn").unwrap_or_default();
+            match managed_policies.get(arn) {
                 Some(policy_index) => identity.policies.push(*policy_index),
-                None => identity.missing.push(MissingPolicy { arn: arn.to_owned(), line: attached.line }),
+                None => identity
+                    .missing_policies
+                    .push(MissingPolicy { arn: arn.to_owned(), line: attachment.line }),
             }
         }
         (node, identity)
@@ -137,18 +141,18 @@ mod tests {
     #[test]
     fn user_inherits_group_policies_and_missing_ones_are_reported() {
         let policy = r#"{"Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*"}}"#;
-        let text = format!(
+        let details_json = format!(
             r#"{{"UserDetailList":[{{"UserName":"u","GroupList":["g"],"AttachedManagedPolicies":[{{"PolicyArn":"arn:gone"}}]}}],
             "GroupDetailList":[{{"GroupName":"g","GroupPolicyList":[{{"PolicyName":"p","PolicyDocument":{policy}}}],
               "AttachedManagedPolicies":[{{"PolicyArn":"arn:m"}}]}}],
             "RoleDetailList":[{{"RoleName":"r","AssumeRolePolicyDocument":{policy},"RolePolicyList":[]}}],
             "Policies":[{{"Arn":"arn:m","PolicyVersionList":[{{"VersionId":"v1","IsDefaultVersion":true,"Document":{policy}}}]}}]}}"#
         );
-        let file = crate::find_policies(&text).unwrap();
+        let file = crate::find_policies(&details_json).unwrap();
         let identities = file.account.unwrap().identities;
         let summary: Vec<_> = identities
             .iter()
-            .map(|identity| (&*identity.name, identity.policies.len(), identity.missing.len()))
+            .map(|identity| (&*identity.name, identity.policies.len(), identity.missing_policies.len()))
             .collect();
         assert_eq!(summary, [("user u", 2, 1), ("role r", 0, 0)]);
     }

@@ -25,7 +25,7 @@ pub struct PolicyFile {
 /// Fails if the text is not JSON or contains no policy.
 pub fn find_policies(text: &str) -> Result<PolicyFile, Error> {
     let tree = Node::parse(text)?;
-    let mut finder = Finder::default();
+    let mut finder = PolicyFinder::default();
     finder.visit(&tree, "", &PolicyContext::default(), 0);
     let account = Account::from_details(&tree, &finder.policies);
     if finder.policies.is_empty() {
@@ -35,7 +35,7 @@ pub fn find_policies(text: &str) -> Result<PolicyFile, Error> {
 }
 
 #[derive(Default)]
-struct Finder {
+struct PolicyFinder {
     policies: Vec<Policy>,
 }
 
@@ -49,12 +49,13 @@ struct PolicyContext {
 impl PolicyContext {
     /// Returns the context for the children of `node`, based on its fields such as `RoleName`.
     fn enter_object(&self, node: &Node) -> Self {
-        let inline = [
+        let inline_owner_fields = [
             ("RoleName", PolicyKind::Role),
             ("UserName", PolicyKind::User),
             ("GroupName", PolicyKind::Group),
         ];
-        let kind = inline.iter().find(|(name, _)| node.get(name).is_some()).map(|(_, kind)| *kind);
+        let kind =
+            inline_owner_fields.iter().find(|(name, _)| node.get(name).is_some()).map(|(_, kind)| *kind);
         // Fall back to the Terraform resource type.
         let kind = kind.or_else(|| match node.get_str("type")? {
             "aws_iam_role_policy" => Some(PolicyKind::Role),
@@ -77,7 +78,7 @@ impl PolicyContext {
     }
 }
 
-impl Finder {
+impl PolicyFinder {
     fn visit(&mut self, node: &Node, pointer: &str, context: &PolicyContext, quoting_depth: usize) {
         match &node.value {
             Value::Object(_) if is_policy(node) => {
@@ -97,8 +98,8 @@ impl Finder {
                 }
             }
             Value::Text(text) if quoting_depth < MAX_QUOTING_DEPTH => {
-                if let Some(inner) = parse_embedded(text) {
-                    self.visit(&inner.with_line(node.line), pointer, context, quoting_depth + 1);
+                if let Some(embedded_json) = parse_embedded(text) {
+                    self.visit(&embedded_json.with_line(node.line), pointer, context, quoting_depth + 1);
                 }
             }
             _ => {}
@@ -120,10 +121,10 @@ fn is_policy(node: &Node) -> bool {
 }
 
 fn is_non_default_version(node: &Node) -> bool {
-    let default = node.get("IsDefaultVersion").map(|field| &field.value);
+    let default_version_flag = node.get("IsDefaultVersion").map(|field| &field.value);
     node.get("Document").is_some()
         && node.get("VersionId").is_some()
-        && default == Some(&Value::Literal("false".into()))
+        && default_version_flag == Some(&Value::Literal("false".into()))
 }
 
 /// Parses JSON that is embedded in a string, either directly or URL-encoded.
@@ -154,13 +155,14 @@ mod tests {
 
     #[test]
     fn finds_nested_quoted_and_url_encoded_policies() {
-        let quoted = serde_json::to_string(POLICY).unwrap();
-        let encoded = percent_encoding::utf8_percent_encode(POLICY, percent_encoding::NON_ALPHANUMERIC);
+        let quoted_policy = serde_json::to_string(POLICY).unwrap();
+        let encoded_policy =
+            percent_encoding::utf8_percent_encode(POLICY, percent_encoding::NON_ALPHANUMERIC);
         for (text, pointer, kind) in [
             (POLICY.to_owned(), "", PolicyKind::Managed),
             // As printed by `terraform output`, and by `terraform console` with `jsonencode`.
-            (quoted.clone(), "", PolicyKind::Managed),
-            (serde_json::to_string(&quoted).unwrap(), "", PolicyKind::Managed),
+            (quoted_policy.clone(), "", PolicyKind::Managed),
+            (serde_json::to_string(&quoted_policy).unwrap(), "", PolicyKind::Managed),
             (
                 format!(
                     r#"{{"PolicyVersion":{{"Document":{POLICY},"VersionId":"v2","IsDefaultVersion":true}}}}"#
@@ -169,7 +171,7 @@ mod tests {
                 PolicyKind::Managed,
             ),
             (
-                format!(r#"{{"PolicyVersion":{{"Document":"{encoded}"}}}}"#),
+                format!(r#"{{"PolicyVersion":{{"Document":"{encoded_policy}"}}}}"#),
                 "/PolicyVersion/Document",
                 PolicyKind::Managed,
             ),
@@ -179,7 +181,7 @@ mod tests {
                 PolicyKind::Role,
             ),
             (
-                format!(r#"{{"values":{{"name":"x","policy":{quoted}}}}}"#),
+                format!(r#"{{"values":{{"name":"x","policy":{quoted_policy}}}}}"#),
                 "/values/policy",
                 PolicyKind::Managed,
             ),
@@ -196,11 +198,11 @@ mod tests {
 
     #[test]
     fn ignores_non_default_policy_versions() {
-        let list = format!(
+        let version_list = format!(
             r#"{{"PolicyVersionList":[{{"Document":{POLICY},"VersionId":"v1","IsDefaultVersion":false}},{{"Document":{POLICY},"VersionId":"v2","IsDefaultVersion":true}}]}}"#
         );
         assert_eq!(
-            pointers_and_kinds(&list),
+            pointers_and_kinds(&version_list),
             [("/PolicyVersionList/1/Document".to_owned(), PolicyKind::Managed)]
         );
     }

@@ -17,7 +17,7 @@ pub fn covers(pattern: &str, other: &str) -> bool {
 }
 
 /// Whether some text matches both patterns, ignoring case.
-pub fn overlap(left: &str, right: &str) -> bool {
+pub fn overlaps(left: &str, right: &str) -> bool {
     let (left, right) = (left.as_bytes(), right.as_bytes());
     // Dynamic programming: `row[j]` is true if `left[i..]` and `right[j..]` can match the same text.
     let mut row = vec![false; right.len() + 1];
@@ -89,8 +89,8 @@ mod tests {
 
     #[test]
     fn patterns_overlap_if_one_text_matches_both() {
-        assert!(overlap("s3:Get*", "s3:*object") && overlap("*", "iam:PassRole") && overlap("a?c", "ab*"));
-        assert!(!overlap("s3:Get*", "s3:Put*") && !overlap("s3:*", "ec2:*") && !overlap("a?", "a"));
-        assert!(overlap("", "*") && !overlap("", "?"));
+        assert!(overlaps("s3:Get*", "s3:*object") && overlaps("*", "iam:PassRole") && overlaps("a?c", "ab*"));
+        assert!(!overlaps("s3:Get*", "s3:Put*") && !overlaps("s3:*", "ec2:*") && !overlaps("a?", "a"));
+        assert!(overlaps("", "*") && !overlaps("", "?"));
     }
 }

@@ -29,13 +29,13 @@ pub struct Policy {
     pub pointer: String,
     /// The 1-based line number.
     pub line: u32,
-    /// The policy type.
+    /// Whether this is a managed, inline, trust or resource-based policy.
     pub kind: PolicyKind,
     /// The name, if the surrounding JSON provides one.
     pub name: Option<String>,
     /// The JSON of the policy document.
     pub document: Node,
-    /// The parsed statements.
+    /// The policy's `Allow` and `Deny` statements, in document order.
     pub statements: Vec<Statement>,
     /// The errors that AWS would reject, or that would make it misinterpret the policy.
     pub errors: Vec<ValidationError>,
@@ -76,7 +76,7 @@ pub struct Statement {
 pub struct PatternList {
     /// Whether the element is `NotAction` or `NotResource`, which matches everything except the patterns.
     pub is_negated: bool,
-    /// The wildcard patterns.
+    /// The action or resource patterns, which may contain the wildcards `*` and `?`.
     pub patterns: Vec<Pattern>,
     /// The JSON pointer of the element.
     pub pointer: String,
@@ -87,7 +87,7 @@ pub struct PatternList {
 /// An action, resource or principal pattern and its location in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
-    /// The pattern text.
+    /// The pattern as written in the policy, such as `s3:Get*`.
     pub text: String,
     /// The JSON pointer of the pattern.
     pub pointer: String,
@@ -190,8 +190,9 @@ impl Policy {
             errors.extend(parser.iam_only_errors);
         }
         if !matches!(kind, PolicyKind::Trust | PolicyKind::Resource) {
-            let with_principals = statements.iter().filter(|statement| statement.principals.is_some());
-            errors.extend(with_principals.map(|statement| ValidationError {
+            let statements_with_principals =
+                statements.iter().filter(|statement| statement.principals.is_some());
+            errors.extend(statements_with_principals.map(|statement| ValidationError {
                 pointer: statement.pointer.clone(),
                 line: statement.line,
                 message: "an identity policy must not have a Principal".to_owned(),
@@ -234,8 +235,8 @@ impl PolicyParser {
                         self.add_error(item, &format!("{pointer}/{index}/Sid"), message);
                     }
                 }
-                let members = template::possible_items(node, pointer).into_iter();
-                members.map(|(item, pointer)| self.parse_statement(item, &pointer)).collect()
+                let statement_nodes = template::possible_items(node, pointer).into_iter();
+                statement_nodes.map(|(item, pointer)| self.parse_statement(item, &pointer)).collect()
             }
             _ => {
                 self.add_error(node, pointer, "no statement");
@@ -265,35 +266,47 @@ impl PolicyParser {
         let effect = node.get_str("Effect");
         if !matches!(effect, Some("Allow" | "Deny")) && !node.get("Effect").is_some_and(template::is_function)
         {
-            let actual = effect.map_or_else(|| "none".to_owned(), |effect| format!("`{effect}`"));
-            self.add_error(node, pointer, format!("Effect must be Allow or Deny, not {actual}"));
+            let actual_effect = effect.map_or_else(|| "none".to_owned(), |effect| format!("`{effect}`"));
+            self.add_error(node, pointer, format!("Effect must be Allow or Deny, not {actual_effect}"));
         }
         let principals = self.parse_principals(node, pointer);
         let actions = self.parse_pattern_list(node, pointer, ["Action", "NotAction"], true);
-        for term in &actions.patterns {
-            let has_service_and_name = is_full_wildcard(&term.text)
-                || term
+        for action in &actions.patterns {
+            let has_service_and_name = is_full_wildcard(&action.text)
+                || action
                     .text
                     .split_once(':')
                     .is_some_and(|(service, name)| !service.is_empty() && !name.is_empty());
             // Terraform and CloudFormation substitute `${…}` at deployment.
-            if !has_service_and_name && !term.text.contains("${") {
+            if !has_service_and_name && !action.text.contains("${") {
                 let message =
-                    format!("`{}` is not an action: its service is missing, as in s3:GetObject", term.text);
-                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
-            } else if template::mask_variables(&term.text).matches(':').count() > 1 {
-                let message = format!("`{}` is not an action: it has more than one colon", term.text);
-                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
+                    format!("`{}` is not an action: its service is missing, as in s3:GetObject", action.text);
+                self.errors.push(ValidationError {
+                    pointer: action.pointer.clone(),
+                    line: action.line,
+                    message,
+                });
+            } else if template::mask_variables(&action.text).matches(':').count() > 1 {
+                let message = format!("`{}` is not an action: it has more than one colon", action.text);
+                self.errors.push(ValidationError {
+                    pointer: action.pointer.clone(),
+                    line: action.line,
+                    message,
+                });
             }
         }
         let resources =
             self.parse_pattern_list(node, pointer, ["Resource", "NotResource"], principals.is_none());
-        for term in &resources.patterns {
+        for resource in &resources.patterns {
             // A template variable may expand to the entire ARN.
-            if !term.text.starts_with("arn:") && !term.text.contains(['*', '$', '{']) {
+            if !resource.text.starts_with("arn:") && !resource.text.contains(['*', '$', '{']) {
                 let message =
-                    format!("`{}` is not a resource: it must begin with arn:, or be `*`", term.text);
-                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
+                    format!("`{}` is not a resource: it must begin with arn:, or be `*`", resource.text);
+                self.errors.push(ValidationError {
+                    pointer: resource.pointer.clone(),
+                    line: resource.line,
+                    message,
+                });
             }
         }
         // Treat an invalid effect as Allow, which is the cautious assumption.
@@ -387,12 +400,17 @@ impl PolicyParser {
         let mut principals = Vec::new();
         for (kind, value) in value.fields() {
             let identifiers = self.parse_patterns(value, &format!("{pointer}/{kind}"));
-            for term in
-                identifiers.iter().filter(|term| kind == "AWS" && is_malformed_principal_arn(&term.text))
+            for identifier in identifiers
+                .iter()
+                .filter(|identifier| kind == "AWS" && is_malformed_principal_arn(&identifier.text))
             {
                 let message =
-                    format!("`{}` is not a principal: expected arn:aws:iam::ACCOUNT:NAME", term.text);
-                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
+                    format!("`{}` is not a principal: expected arn:aws:iam::ACCOUNT:NAME", identifier.text);
+                self.errors.push(ValidationError {
+                    pointer: identifier.pointer.clone(),
+                    line: identifier.line,
+                    message,
+                });
             }
             principals.extend(identifiers.into_iter().map(|identifier| Principal {
                 kind: kind.clone(),
@@ -417,12 +435,12 @@ impl PolicyParser {
                     Value::Array(items) => items.iter().collect(),
                     _ => vec![values],
                 };
-                let strings = values.into_iter().map(|node| match &node.value {
+                let value_strings = values.into_iter().map(|node| match &node.value {
                     Value::Text(text) | Value::Literal(text) => text.clone(),
                     _ => "${}".to_owned(),
                 });
                 let (operator, key) = (operator.clone(), key.to_ascii_lowercase());
-                conditions.push(Condition { operator, key, values: strings.collect() });
+                conditions.push(Condition { operator, key, values: value_strings.collect() });
             }
         }
         conditions
@@ -445,8 +463,8 @@ impl PolicyParser {
 /// Whether a principal starts like an ARN but is not a well-formed IAM or STS ARN.
 fn is_malformed_principal_arn(principal: &str) -> bool {
     let principal = template::mask_variables(principal);
-    let parts: Vec<_> = principal.splitn(6, ':').collect();
-    principal.starts_with("arn:") && !matches!(parts[..], [_, _, "iam" | "sts", _, _, _])
+    let arn_parts: Vec<_> = principal.splitn(6, ':').collect();
+    principal.starts_with("arn:") && !matches!(arn_parts[..], [_, _, "iam" | "sts", _, _, _])
 }
 
 fn has_variable(node: &Node) -> bool {
@@ -501,10 +519,12 @@ mod tests {
 
     #[test]
     fn single_values_and_lists_are_equivalent() {
-        let single = policy(r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}"#);
-        let listed = policy(r#"{"Statement": [{"Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"]}]}"#);
-        assert!(single.errors.is_empty() && listed.errors.is_empty());
-        for policy in [single, listed] {
+        let single_value_policy =
+            policy(r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}"#);
+        let list_policy =
+            policy(r#"{"Statement": [{"Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"]}]}"#);
+        assert!(single_value_policy.errors.is_empty() && list_policy.errors.is_empty());
+        for policy in [single_value_policy, list_policy] {
             assert!(
                 policy.statements[0].actions.matches("s3:x") && policy.statements[0].resources.matches_all()
             );
@@ -544,17 +564,20 @@ mod tests {
 
     #[test]
     fn reports_variables_without_version_2012_10_17() {
-        let text = r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "arn:aws:s3:::x/${aws:username}"}}"#;
-        assert!(validation_errors(text)[0].contains("2012-10-17"));
-        assert!(validation_errors(&text.replacen('{', r#"{"Version": "2012-10-17", "#, 1)).is_empty());
+        let policy_json = r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "arn:aws:s3:::x/${aws:username}"}}"#;
+        assert!(validation_errors(policy_json)[0].contains("2012-10-17"));
+        assert!(validation_errors(&policy_json.replacen('{', r#"{"Version": "2012-10-17", "#, 1)).is_empty());
     }
 
     #[test]
     fn infers_the_policy_kind_from_its_statements() {
-        let trust = r#"{"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": "ec2.amazonaws.com"}}}"#;
-        assert_eq!(policy(trust).kind, PolicyKind::Trust);
-        assert_eq!(policy(&trust.replace("sts:AssumeRole", "sqs:SendMessage")).kind, PolicyKind::Resource);
-        assert!(validation_errors(trust).is_empty());
+        let trust_policy_json = r#"{"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": "ec2.amazonaws.com"}}}"#;
+        assert_eq!(policy(trust_policy_json).kind, PolicyKind::Trust);
+        assert_eq!(
+            policy(&trust_policy_json.replace("sts:AssumeRole", "sqs:SendMessage")).kind,
+            PolicyKind::Resource
+        );
+        assert!(validation_errors(trust_policy_json).is_empty());
     }
 
     #[test]
@@ -574,18 +597,23 @@ mod tests {
     // aws-cloudformation/cfn-lint#249, #948, #4022
     #[test]
     fn both_branches_of_a_template_are_read() {
-        let parsed = policy(
+        let template_policy = policy(
             r#"{"Statement": [
                 {"Effect": {"Ref": "E"}, "Action": [{"Fn::If": ["C", "iam:*", {"Ref": "AWS::NoValue"}]}],
                  "Resource": {"Fn::Sub": "arn:${AWS::Partition}:iam::${Id}:user/${!name}"}},
                 {"Fn::If": ["C", {"Effect": "Deny", "Action": "*", "Resource": "*"}, {"Ref": "AWS::NoValue"}]}]}"#,
         );
-        assert!(parsed.errors.is_empty() && parsed.has_branches(), "{:?}", parsed.errors);
-        let (allows, denies) = (&parsed.statements[0], &parsed.statements[1]);
-        assert!(allows.is_allow && allows.actions.matches("iam:PassRole"));
-        assert_eq!(allows.resources.patterns[0].text, "arn:${}:iam::${}:user/${name}");
-        assert_eq!(denies.pointer, "/Statement/1/Fn::If/1");
-        assert!(!denies.is_allow && !denies.conditions.is_empty());
+        assert!(
+            template_policy.errors.is_empty() && template_policy.has_branches(),
+            "{:?}",
+            template_policy.errors
+        );
+        let (allow_statement, deny_statement) =
+            (&template_policy.statements[0], &template_policy.statements[1]);
+        assert!(allow_statement.is_allow && allow_statement.actions.matches("iam:PassRole"));
+        assert_eq!(allow_statement.resources.patterns[0].text, "arn:${}:iam::${}:user/${name}");
+        assert_eq!(deny_statement.pointer, "/Statement/1/Fn::If/1");
+        assert!(!deny_statement.is_allow && !deny_statement.conditions.is_empty());
     }
 
     // aws-cloudformation/cfn-lint#708, #935, #2412
@@ -602,8 +630,9 @@ mod tests {
             let principal = format!(r#""Principal": {{"AWS": "{arn}"}}, "Effect""#);
             validation_errors(&statement.replace("s3:s3:", "s3:").replace(r#""Effect""#, &principal)).len()
         };
-        let good = ["arn:aws:iam::1:root", "arn:aws:sts::${AWS::AccountId}:assumed-role/a/b", "111111111111"];
-        assert_eq!(good.map(error_count), [0; 3]);
+        let valid_principals =
+            ["arn:aws:iam::1:root", "arn:aws:sts::${AWS::AccountId}:assumed-role/a/b", "111111111111"];
+        assert_eq!(valid_principals.map(error_count), [0; 3]);
         assert_eq!(["arn:aws:iam::1/role/a", "arn:aws::iam::1:root"].map(error_count), [1; 2]);
     }
 }

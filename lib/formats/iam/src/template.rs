@@ -31,17 +31,17 @@ fn branches<'a>(node: &'a Node, pointer: &str) -> Vec<(&'a Node, String)> {
 
 /// Returns the items of a list, or a single value, from all `Fn::If` branches, each with its JSON pointer.
 pub(crate) fn possible_items<'a>(node: &'a Node, pointer: &str) -> Vec<(&'a Node, String)> {
-    let mut expanded = Vec::new();
+    let mut expanded_items = Vec::new();
     for (node, pointer) in branches(node, pointer) {
         if let Value::Array(items) = &node.value {
             for (index, item) in items.iter().enumerate() {
-                expanded.extend(branches(item, &format!("{pointer}/{index}")));
+                expanded_items.extend(branches(item, &format!("{pointer}/{index}")));
             }
         } else {
-            expanded.push((node, pointer));
+            expanded_items.push((node, pointer));
         }
     }
-    expanded
+    expanded_items
 }
 
 /// Returns the statically known text of a function's result, with `${}` for each unknown part.
@@ -54,9 +54,9 @@ pub(crate) fn placeholder_text(node: &Node) -> String {
 /// Replaces each template variable with `${}`, since variable names can contain colons. `${!name}` is an
 /// escaped IAM policy variable and becomes `${name}`.
 pub(crate) fn mask_variables(text: &str) -> String {
-    let mut parts = text.split("${");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |masked, part| match part.strip_prefix('!') {
+    let mut segments = text.split("${");
+    let literal_prefix = segments.next().unwrap_or_default().to_owned();
+    segments.fold(literal_prefix, |masked, part| match part.strip_prefix('!') {
         Some(literal) => masked + "${" + literal,
         None => masked + "${}" + part.split_once('}').map_or("", |(_, rest)| rest),
     })

@@ -34,18 +34,18 @@ impl Fault for Error {
 pub struct Node {
     /// The 1-based line number.
     pub line: u32,
-    /// The JSON value.
+    /// The content of the node: an object, an array, a string or another literal.
     pub value: Value,
 }
 
 /// A JSON value. Objects preserve field order and duplicate keys.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// An object.
+    /// The names and values of an object's fields, in source order.
     Object(Vec<(String, Node)>),
-    /// An array.
+    /// The elements of a JSON array.
     Array(Vec<Node>),
-    /// A string.
+    /// A JSON string, with its escapes decoded.
     Text(String),
     /// A number, boolean or null, as written in the source.
     Literal(String),
@@ -57,10 +57,10 @@ impl Node {
     /// # Errors
     /// Fails if the text is not valid JSON or is nested too deeply.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let raw: &RawValue = serde_json::from_str(text)?;
+        let raw_value: &RawValue = serde_json::from_str(text)?;
         let newline_offsets: Vec<_> =
             text.bytes().enumerate().filter(|(_, byte)| *byte == b'\n').map(|(offset, _)| offset).collect();
-        parse_node(raw, &LineIndex { base_address: text.as_ptr() as usize, newline_offsets }, 0)
+        parse_node(raw_value, &LineIndex { base_address: text.as_ptr() as usize, newline_offsets }, 0)
     }
 
     /// Returns the first field with this name.
@@ -100,15 +100,15 @@ impl Node {
     /// Sets the line of this node and all descendants. JSON embedded in a string is reported on that string's
     /// line.
     pub(crate) fn with_line(mut self, line: u32) -> Self {
-        fn set(node: &mut Node, line: u32) {
+        fn set_line(node: &mut Node, line: u32) {
             node.line = line;
             match &mut node.value {
-                Value::Object(fields) => fields.iter_mut().for_each(|(_, node)| set(node, line)),
-                Value::Array(items) => items.iter_mut().for_each(|node| set(node, line)),
+                Value::Object(fields) => fields.iter_mut().for_each(|(_, node)| set_line(node, line)),
+                Value::Array(items) => items.iter_mut().for_each(|node| set_line(node, line)),
                 Value::Text(_) | Value::Literal(_) => {}
             }
         }
-        set(&mut self, line);
+        set_line(&mut self, line);
         self
     }
 }
@@ -142,25 +142,25 @@ impl LineIndex {
 }
 
 fn parse_node(raw: &RawValue, lines: &LineIndex, depth: usize) -> Result<Node, Error> {
-    let text = raw.get();
-    let line = lines.line_of(text);
+    let json_text = raw.get();
+    let line = lines.line_of(json_text);
     if depth > MAX_DEPTH {
         return Err(Error::TooDeep(line));
     }
-    let value = match text.as_bytes().first() {
+    let value = match json_text.as_bytes().first() {
         Some(b'{') => {
-            let OrderedFields(fields) = serde_json::from_str(text)?;
+            let OrderedFields(fields) = serde_json::from_str(json_text)?;
             let fields = fields.into_iter().map(|(name, raw)| Ok((name, parse_node(raw, lines, depth + 1)?)));
             Value::Object(fields.collect::<Result<_, Error>>()?)
         }
         Some(b'[') => {
-            let items: Vec<&RawValue> = serde_json::from_str(text)?;
+            let items: Vec<&RawValue> = serde_json::from_str(json_text)?;
             Value::Array(
                 items.into_iter().map(|raw| parse_node(raw, lines, depth + 1)).collect::<Result<_, _>>()?,
             )
         }
-        Some(b'"') => Value::Text(serde_json::from_str(text)?),
-        _ => Value::Literal(text.to_owned()),
+        Some(b'"') => Value::Text(serde_json::from_str(json_text)?),
+        _ => Value::Literal(json_text.to_owned()),
     };
     Ok(Node { line, value })
 }
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn rejects_excessive_nesting() {
-        let deep = format!("{}{}", "[".repeat(20_000), "]".repeat(20_000));
-        assert!(Node::parse(&deep).is_err());
+        let nested_json = format!("{}{}", "[".repeat(20_000), "]".repeat(20_000));
+        assert!(Node::parse(&nested_json).is_err());
     }
 }

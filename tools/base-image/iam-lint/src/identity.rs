@@ -264,7 +264,7 @@ impl<'a> Identity<'a> {
                     vec![(format!("* but {}", join_terms(actions)), actions.line, &actions.pointer)]
                 }
             } else {
-                let terms = actions.patterns.iter().filter(|term| pattern::overlap(&term.text, query));
+                let terms = actions.patterns.iter().filter(|term| pattern::overlaps(&term.text, query));
                 terms.map(|term| (term.text.clone(), term.line, &term.pointer)).collect()
             };
             let resources: Vec<_> =

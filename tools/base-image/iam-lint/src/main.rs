@@ -257,7 +257,7 @@ fn check_file(
         }
     }
     for identity in identities {
-        for missing in &identity.missing {
+        for missing in &identity.missing_policies {
             let is_admin = missing.arn.ends_with(":aws:policy/AdministratorAccess");
             let rule = if is_admin { &rules::FULL_ACCESS } else { &rules::NOT_READ };
             let status = if is_admin { Status::Fail } else { Status::Unknown };

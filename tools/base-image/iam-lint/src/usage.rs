@@ -86,7 +86,7 @@ fn usage(term: &Pattern, trail: &Trail) -> Usage {
 /// split.
 fn unrecorded(term: &Pattern) -> Vec<String> {
     let overlapping: Vec<_> =
-        UNRECORDED_ACTIONS.into_iter().filter(|action| pattern::overlap(&term.text, action)).collect();
+        UNRECORDED_ACTIONS.into_iter().filter(|action| pattern::overlaps(&term.text, action)).collect();
     if overlapping.iter().all(|action| pattern::covers(&term.text, action)) {
         overlapping.into_iter().map(str::to_owned).collect()
     } else {
