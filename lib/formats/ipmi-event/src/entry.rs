@@ -12,7 +12,7 @@ pub struct SelEntry {
     /// Seconds since the Unix epoch by the BMC's clock. `None` if the clock was not set or the record has no
     /// timestamp.
     pub time: Option<u32>,
-    /// The content of the entry.
+    /// The sensor event or OEM data that the entry records.
     pub record: SelRecord,
 }
 
@@ -21,7 +21,7 @@ pub struct SelEntry {
 pub enum SelRecord {
     /// A system event record, which reports a sensor event.
     Sensor {
-        /// The state change.
+        /// The sensor state that was asserted or deasserted.
         event: Event,
         /// The sensor that generated the event.
         source: SensorAddress,
@@ -30,7 +30,7 @@ pub enum SelRecord {
     },
     /// An OEM record in a manufacturer-specific format.
     Oem {
-        /// The record type.
+        /// The SEL record type, which is 0xC0 to 0xFF for OEM records.
         record_type: u8,
         /// The manufacturer's IANA enterprise number, if the record has one.
         manufacturer_id: Option<u32>,
@@ -56,8 +56,8 @@ const MIN_ABSOLUTE_TIMESTAMP: u32 = 0x2000_0000;
 impl SelEntry {
     /// Decodes a 16-byte SEL record.
     pub fn parse(bytes: &[u8; 16]) -> Self {
-        let [id_low, id_high, record_type, rest @ ..] = bytes;
-        let [t0, t1, t2, t3, rest @ ..] = rest;
+        let [id_low, id_high, record_type, record_body @ ..] = bytes;
+        let [t0, t1, t2, t3, record_body @ ..] = record_body;
         let time = u32::from_le_bytes([*t0, *t1, *t2, *t3]);
         let time = (MIN_ABSOLUTE_TIMESTAMP..u32::MAX).contains(&time).then_some(time);
         let id = u16::from_le_bytes([*id_low, *id_high]);
@@ -72,19 +72,19 @@ impl SelEntry {
                 },
             },
             0xc0.. => {
-                let manufacturer_id = u32::from_le_bytes([rest[0], rest[1], rest[2], 0]);
+                let manufacturer_id = u32::from_le_bytes([record_body[0], record_body[1], record_body[2], 0]);
                 Self {
                     id,
                     time,
                     record: SelRecord::Oem {
                         record_type: *record_type,
                         manufacturer_id: Some(manufacturer_id),
-                        data: rest[3..].to_vec(),
+                        data: record_body[3..].to_vec(),
                     },
                 }
             }
             _ => {
-                let [owner, lun, _, sensor_type, number, event, data @ ..] = *rest;
+                let [owner, lun, _, sensor_type, number, event, data @ ..] = *record_body;
                 let event = Event::new(sensor_type, event, data[0]);
                 let source = SensorAddress { owner, lun: lun & 0x03, number };
                 Self { id, time, record: SelRecord::Sensor { event, source, data } }
@@ -111,9 +111,9 @@ impl SelEntry {
             SelRecord::Oem { record_type, manufacturer_id, data } => {
                 let manufacturer = manufacturer_id
                     .map_or_else(String::new, |manufacturer| format!(" of maker {manufacturer}"));
-                let data: String = data.iter().map(|byte| format!("{byte:02x}")).collect();
+                let hex_data: String = data.iter().map(|byte| format!("{byte:02x}")).collect();
                 HardwareEvent {
-                    message: format!("entry of type {record_type:#04x}{manufacturer}: {data}"),
+                    message: format!("entry of type {record_type:#04x}{manufacturer}: {hex_data}"),
                     ..event
                 }
             }
@@ -123,9 +123,9 @@ impl SelEntry {
 
 /// Formats seconds since the Unix epoch as the timestamp of an output record.
 pub(crate) fn format_timestamp(seconds: i64) -> String {
-    let mut text = String::new();
-    values::time::write_rfc3339(seconds * 1_000_000, &mut text);
-    text
+    let mut timestamp = String::new();
+    values::time::write_rfc3339(seconds * 1_000_000, &mut timestamp);
+    timestamp
 }
 
 #[cfg(test)]
@@ -151,9 +151,9 @@ mod tests {
     #[test]
     fn unset_clock_gives_no_time() {
         let mut bytes = [0x02; 16];
-        for unset in [[0, 0, 0, 0], [0x10, 0x0e, 0, 0], [0xff; 4]] {
-            bytes[3..7].copy_from_slice(&unset);
-            assert_eq!(SelEntry::parse(&bytes).time, None, "{unset:?}");
+        for unset_timestamp in [[0, 0, 0, 0], [0x10, 0x0e, 0, 0], [0xff; 4]] {
+            bytes[3..7].copy_from_slice(&unset_timestamp);
+            assert_eq!(SelEntry::parse(&bytes).time, None, "{unset_timestamp:?}");
         }
     }
 

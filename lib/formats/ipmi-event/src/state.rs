@@ -348,8 +348,8 @@ mod tests {
 
     #[test]
     fn lost_redundancy_is_a_warning() {
-        let lost = lookup_state(0x08, 0x0b, 1).unwrap();
-        assert_eq!((lost.name, lost.health), ("redundancy_lost", Some(W)));
+        let redundancy_lost = lookup_state(0x08, 0x0b, 1).unwrap();
+        assert_eq!((redundancy_lost.name, redundancy_lost.health), ("redundancy_lost", Some(W)));
     }
 
     #[test]

@@ -12,7 +12,7 @@ pub const ENTERPRISE_OID: &str = "1.3.6.1.4.1.3183.1.1";
 /// A platform event trap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trap {
-    /// The sensor event.
+    /// The sensor state change that the trap reports, decoded from the specific trap number.
     pub event: Event,
     /// The system GUID, with its bytes in wire order. `None` if it is unset.
     pub guid: Option<String>,
@@ -53,26 +53,27 @@ impl Trap {
     /// # Errors
     /// Fails if there are too few octets.
     pub fn parse(specific: u32, octets: &[u8]) -> Result<Self, TrapTooShort> {
-        let fixed: &[u8; FIXED_FIELDS_BYTES] = octets.first_chunk().ok_or(TrapTooShort(octets.len()))?;
-        let u16_at = |offset: usize| u16::from_be_bytes([fixed[offset], fixed[offset + 1]]);
+        let fixed_fields: &[u8; FIXED_FIELDS_BYTES] =
+            octets.first_chunk().ok_or(TrapTooShort(octets.len()))?;
+        let u16_at = |offset: usize| u16::from_be_bytes([fixed_fields[offset], fixed_fields[offset + 1]]);
         let u32_at = |offset: usize| (u32::from(u16_at(offset)) << 16) | u32::from(u16_at(offset + 2));
-        let mut data = [0; 8];
-        data.copy_from_slice(&fixed[31..39]);
-        let guid = &fixed[..16];
+        let mut event_data = [0; 8];
+        event_data.copy_from_slice(&fixed_fields[31..39]);
+        let guid = &fixed_fields[..16];
         let has_guid = guid.iter().any(|&octet| octet != 0) && guid.iter().any(|&octet| octet != 0xff);
         Ok(Self {
             event: Event::from_trap_number(specific),
             guid: has_guid.then(|| format_uuid(guid)),
             sequence: u16_at(16),
             time: unix_time(u32_at(18), u16_at(22)),
-            severity: match fixed[26] {
+            severity: match fixed_fields[26] {
                 0x01 | 0x02 | 0x04 => Some(Health::Ok),
                 0x08 => Some(Health::Warning),
                 0x10 | 0x20 => Some(Health::Critical),
                 _ => None,
             },
-            sensor: Some(fixed[28]).filter(|&number| number != 0 && number != 0xff),
-            data,
+            sensor: Some(fixed_fields[28]).filter(|&number| number != 0 && number != 0xff),
+            data: event_data,
             manufacturer_id: u32_at(40),
         })
     }
@@ -99,20 +100,20 @@ impl Trap {
 /// Converts a trap's local timestamp and UTC offset to Unix time. Returns `None` if the timestamp is
 /// unspecified.
 fn unix_time(local: u32, utc_offset_minutes: u16) -> Option<i64> {
-    let minutes =
+    let offset_minutes =
         if utc_offset_minutes == u16::MAX { 0 } else { i64::from(utc_offset_minutes.cast_signed()) };
-    (local != 0).then(|| PET_EPOCH + i64::from(local) - 60 * minutes)
+    (local != 0).then(|| PET_EPOCH + i64::from(local) - 60 * offset_minutes)
 }
 
 fn format_uuid(octets: &[u8]) -> String {
-    let mut text = String::with_capacity(36);
+    let mut uuid = String::with_capacity(36);
     for (index, octet) in octets.iter().enumerate() {
         if matches!(index, 4 | 6 | 8 | 10) {
-            text.push('-');
+            uuid.push('-');
         }
-        text += &format!("{octet:02x}");
+        uuid += &format!("{octet:02x}");
     }
-    text
+    uuid
 }
 
 #[cfg(test)]
