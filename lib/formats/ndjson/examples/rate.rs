@@ -7,34 +7,36 @@ use std::io::{Read, Write};
 use ndjson::{FieldSelector, LineReader};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let mut text = Vec::new();
+    let mut ndjson_bytes = Vec::new();
     match std::env::args().nth(1) {
         Some(path) => {
-            std::fs::File::open(path)?.read_to_end(&mut text)?;
+            std::fs::File::open(path)?.read_to_end(&mut ndjson_bytes)?;
         }
-        None => (0..1_000_000).for_each(|number| text.extend_from_slice(sample_line(number).as_bytes())),
+        None => {
+            (0..1_000_000).for_each(|number| ndjson_bytes.extend_from_slice(sample_line(number).as_bytes()));
+        }
     }
-    let mut fields = FieldSelector::new();
+    let mut selector = FieldSelector::new();
     for path in ["ts", "amount", "country"] {
-        fields.select(path)?;
+        selector.select(path)?;
     }
     for _ in 0..5 {
-        let before = cpu_ns()?;
-        let mut lines = LineReader::new(&text[..], 1 << 20);
-        let (mut records, mut invalid) = (0_u64, 0_u64);
+        let start_cpu_ns = cpu_ns()?;
+        let mut lines = LineReader::new(&ndjson_bytes[..], 1 << 20);
+        let (mut record_count, mut invalid_count) = (0_u64, 0_u64);
         while lines.fill()? {
-            let mut slots = fields.empty_slots();
+            let mut slots = selector.empty_slots();
             while let Some(line) = lines.next_line() {
                 let mut line_slots = ndjson::recycle_slots(slots);
-                records += 1;
-                invalid += u64::from(fields.extract(line.bytes, &mut line_slots).is_err());
+                record_count += 1;
+                invalid_count += u64::from(selector.extract(line.bytes, &mut line_slots).is_err());
                 slots = ndjson::recycle_slots(line_slots);
             }
         }
-        let elapsed_ns = cpu_ns()? - before;
+        let elapsed_ns = cpu_ns()? - start_cpu_ns;
         let report = serde_json::json!({
-            "records": records, "broken": invalid, "bytes": text.len(),
-            "cpu_ns_per_record": elapsed_ns / records.max(1), "records_per_cpu_s": records * 1_000_000_000 / elapsed_ns.max(1),
+            "records": record_count, "broken": invalid_count, "bytes": ndjson_bytes.len(),
+            "cpu_ns_per_record": elapsed_ns / record_count.max(1), "records_per_cpu_s": record_count * 1_000_000_000 / elapsed_ns.max(1),
         });
         writeln!(std::io::stdout(), "{report}")?;
     }
@@ -43,8 +45,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 /// Returns the CPU time that this thread has used, in nanoseconds.
 fn cpu_ns() -> Result<u64, Box<dyn std::error::Error>> {
-    let text = std::fs::read_to_string("/proc/thread-self/schedstat")?;
-    Ok(text.split(' ').next().unwrap_or_default().parse()?)
+    let schedstat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
+    Ok(schedstat.split(' ').next().unwrap_or_default().parse()?)
 }
 
 fn sample_line(number: u64) -> String {

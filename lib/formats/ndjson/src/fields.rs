@@ -104,14 +104,14 @@ impl FieldSelector {
         if matched_len == 0 {
             slots.fill(Value::Missing);
         }
-        let result = Scanner::from_text(line).scan_from(matched_len, &self.root, slots);
-        if result.is_ok()
+        let scan_result = Scanner::from_text(line).scan_from(matched_len, &self.root, slots);
+        if scan_result.is_ok()
             && cache.record_miss()
             && let Some(shape) = Scanner::from_text(line).learn_shape(&self.root)
         {
             cache.shape = Some(shape);
         }
-        (length, result)
+        (length, scan_result)
     }
 }
 
@@ -181,12 +181,12 @@ mod tests {
 
     #[test]
     fn dotted_paths_and_json_pointers_share_a_slot() {
-        let mut fields = FieldSelector::new();
-        assert_eq!(fields.select("meta.country"), Ok(0));
-        assert_eq!(fields.select("/meta/country"), Ok(0));
-        assert_eq!(fields.select("/a.b/c~1d"), Ok(1));
-        let mut slots = fields.empty_slots();
-        fields.extract(br#"{"a.b":{"c/d":7}}"#, &mut slots).unwrap();
+        let mut selector = FieldSelector::new();
+        assert_eq!(selector.select("meta.country"), Ok(0));
+        assert_eq!(selector.select("/meta/country"), Ok(0));
+        assert_eq!(selector.select("/a.b/c~1d"), Ok(1));
+        let mut slots = selector.empty_slots();
+        selector.extract(br#"{"a.b":{"c/d":7}}"#, &mut slots).unwrap();
         assert_eq!(slots, [Value::Missing, Value::Number("7")]);
     }
 
@@ -200,20 +200,20 @@ mod tests {
 
     #[test]
     fn extracts_an_object_and_a_field_inside_it() {
-        let mut fields = FieldSelector::new();
-        let (object_slot, nested_slot) = (fields.select("m").unwrap(), fields.select("m.x").unwrap());
-        let mut slots = fields.empty_slots();
-        fields.extract(br#"{"m": {"x": "1"} }"#, &mut slots).unwrap();
+        let mut selector = FieldSelector::new();
+        let (object_slot, nested_slot) = (selector.select("m").unwrap(), selector.select("m.x").unwrap());
+        let mut slots = selector.empty_slots();
+        selector.extract(br#"{"m": {"x": "1"} }"#, &mut slots).unwrap();
         assert_eq!(slots[object_slot], Value::Object(r#"{"x": "1"}"#));
         assert_eq!(slots[nested_slot].text().as_deref(), Some("1"));
     }
 
     #[test]
     fn the_last_duplicate_key_replaces_the_value_and_its_nested_fields() {
-        let mut fields = FieldSelector::new();
-        let (x, y) = (fields.select("m.x").unwrap(), fields.select("y").unwrap());
-        let mut slots = fields.empty_slots();
-        fields.extract(br#"{"y":1,"m":{"x":1},"\u0079":2,"m":{"z":3}}"#, &mut slots).unwrap();
+        let mut selector = FieldSelector::new();
+        let (x, y) = (selector.select("m.x").unwrap(), selector.select("y").unwrap());
+        let mut slots = selector.empty_slots();
+        selector.extract(br#"{"y":1,"m":{"x":1},"\u0079":2,"m":{"z":3}}"#, &mut slots).unwrap();
         assert_eq!((slots[x], slots[y]), (Value::Missing, Value::Number("2")));
     }
 }

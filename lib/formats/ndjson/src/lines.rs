@@ -138,7 +138,7 @@ impl<R: Read> LineReader<R> {
         Self { name_checker, ..self }
     }
 
-    /// Returns the checker, which knows the fields that no row has had so far.
+    /// Returns the field name checker, which tracks the user-specified fields that no row has had so far.
     pub fn name_checker(&self) -> &FieldNameChecker {
         &self.name_checker
     }
@@ -160,8 +160,8 @@ impl<R: Read> LineReader<R> {
     /// Returns all complete lines in the buffer, reusing the allocation of `recycled`. Returns `None` if
     /// there is no complete line or if a line is being truncated; call [`LineReader::next_line`] then.
     pub fn next_block(&mut self, recycled: LineBlock) -> Option<LineBlock> {
-        let buffered = &self.buffer[self.start..self.end];
-        let length = memchr::memrchr(b'\n', buffered).filter(|_| self.dropped_bytes == 0)? + 1;
+        let buffered_bytes = &self.buffer[self.start..self.end];
+        let length = memchr::memrchr(b'\n', buffered_bytes).filter(|_| self.dropped_bytes == 0)? + 1;
         // The block takes over the buffer, and the trailing partial line moves to the recycled one.
         let (start, end) = (self.start, self.start + length);
         let partial_len = self.end - end;
@@ -204,9 +204,9 @@ impl<R: Read> LineReader<R> {
                         0
                     };
                     self.end += bytes_read;
-                    let checked =
+                    let name_check =
                         self.name_checker.check_lines(&self.buffer[check_start..self.end], bytes_read == 0);
-                    checked.map_err(|error| {
+                    name_check.map_err(|error| {
                         io::Error::new(ErrorKind::InvalidData, HintedError::from_fault(&error))
                     })?;
                     return Ok(bytes_read > 0);
@@ -287,43 +287,43 @@ mod tests {
     }
 
     fn read_all_lines(text: &[u8], step: usize, limit: usize) -> Vec<(u64, u64, u64, Vec<u8>)> {
-        let mut lines = LineReader::new(ChunkedReader(text, step), limit);
-        let mut collected = Vec::new();
+        let mut reader = LineReader::new(ChunkedReader(text, step), limit);
+        let mut collected_lines = Vec::new();
         let mut collect = |line: Line| {
-            collected.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
+            collected_lines.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
         };
         loop {
-            while let Some(line) = lines.next_line() {
+            while let Some(line) = reader.next_line() {
                 collect(line);
             }
-            if !lines.fill().unwrap() {
+            if !reader.fill().unwrap() {
                 break;
             }
         }
-        if let Some(line) = lines.unterminated_line() {
+        if let Some(line) = reader.unterminated_line() {
             collect(line);
         }
-        assert_eq!(lines.offset(), text.len() as u64);
-        collected
+        assert_eq!(reader.offset(), text.len() as u64);
+        collected_lines
     }
 
     #[test]
     fn lines_do_not_depend_on_the_read_size() {
-        let text = b"one\n\nthree\r\nfour";
+        let input_bytes = b"one\n\nthree\r\nfour";
         let expected: Vec<_> = [(1, 0, "one"), (2, 4, ""), (3, 5, "three\r"), (4, 12, "four")]
             .map(|(number, offset, line)| (number, offset, line.len() as u64, line.as_bytes().to_vec()))
             .to_vec();
         for step in [1, 2, 3, 5, 100] {
-            assert_eq!(read_all_lines(text, step, 1 << 20), expected, "{step} bytes at a time");
+            assert_eq!(read_all_lines(input_bytes, step, 1 << 20), expected, "{step} bytes at a time");
         }
     }
 
     #[test]
     fn truncates_a_long_line_and_keeps_the_next_line_intact() {
-        let mut text = vec![b'x'; 3_000_000];
-        text.extend_from_slice(b"\nnext\n");
+        let mut input_bytes = vec![b'x'; 3_000_000];
+        input_bytes.extend_from_slice(b"\nnext\n");
         for step in [1000, 4096, 10_000_000] {
-            let lines = read_all_lines(&text, step, 2000);
+            let lines = read_all_lines(&input_bytes, step, 2000);
             assert_eq!((lines[0].2, lines[0].3.len()), (3_000_000, 1024));
             assert_eq!(lines[1], (2, 3_000_001, 4, b"next".to_vec()));
         }
@@ -331,46 +331,46 @@ mod tests {
 
     #[test]
     fn blocks_yield_the_same_lines_as_single_reads() {
-        let mut text = b"one\n\nthree\r\n".to_vec();
-        text.extend_from_slice(&[b'x'; 5000]);
-        text.extend_from_slice(b"\nfive\nsix");
+        let mut input_bytes = b"one\n\nthree\r\n".to_vec();
+        input_bytes.extend_from_slice(&[b'x'; 5000]);
+        input_bytes.extend_from_slice(b"\nfive\nsix");
         for step in [1, 2, 3, 5, 100, 6000] {
-            let mut lines = LineReader::new(ChunkedReader(&text, step), 2000);
-            let (mut collected, mut recycled) = (Vec::new(), LineBlock::default());
+            let mut reader = LineReader::new(ChunkedReader(&input_bytes, step), 2000);
+            let (mut collected_lines, mut recycled_block) = (Vec::new(), LineBlock::default());
             let mut collect = |line: Line| {
-                collected.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
+                collected_lines.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
             };
             loop {
-                if let Some(block) = lines.next_block(recycled) {
+                if let Some(block) = reader.next_block(recycled_block) {
                     block.lines().for_each(&mut collect);
                     assert_eq!(
                         block.end_position(block.lines().count() as u64),
-                        (lines.offset(), lines.line_count())
+                        (reader.offset(), reader.line_count())
                     );
-                    recycled = block;
+                    recycled_block = block;
                 } else {
-                    recycled = LineBlock::default();
+                    recycled_block = LineBlock::default();
                 }
-                while let Some(line) = lines.next_line() {
+                while let Some(line) = reader.next_line() {
                     collect(line);
                 }
-                if !lines.fill().unwrap() {
+                if !reader.fill().unwrap() {
                     break;
                 }
             }
-            lines.unterminated_line().map(collect);
-            assert_eq!(collected, read_all_lines(&text, step, 2000), "{step} bytes at a time");
+            reader.unterminated_line().map(collect);
+            assert_eq!(collected_lines, read_all_lines(&input_bytes, step, 2000), "{step} bytes at a time");
         }
     }
 
     #[test]
     fn memory_stays_bounded_without_a_newline() {
-        let mut lines = LineReader::new(io::repeat(b'x').take(50 << 20), 1 << 20);
-        while lines.fill().unwrap() {
-            assert!(lines.next_line().is_none());
+        let mut reader = LineReader::new(io::repeat(b'x').take(50 << 20), 1 << 20);
+        while reader.fill().unwrap() {
+            assert!(reader.next_line().is_none());
         }
-        assert!(lines.buffer.len() <= 2 << 20, "{}", lines.buffer.len());
-        assert!(lines.unterminated_line().unwrap().is_too_long());
+        assert!(reader.buffer.len() <= 2 << 20, "{}", reader.buffer.len());
+        assert!(reader.unterminated_line().unwrap().is_too_long());
     }
 
     #[test]

@@ -69,7 +69,7 @@ enum FieldLookup {
 }
 
 impl FieldNameChecker {
-    /// Creates a checker without any fields.
+    /// Creates a field name checker that expects no fields yet.
     pub fn new() -> Self {
         Self::default()
     }
@@ -80,8 +80,8 @@ impl FieldNameChecker {
     /// Fails if the path is invalid.
     pub fn add_field(&mut self, origin: &str, path: &str) -> Result<(), PathError> {
         let segments = path_segments(path)?;
-        let last = segments.last().map(String::as_str).unwrap_or_default();
-        let key_finder = Finder::new(&format!("\"{last}\"")).into_owned();
+        let last_segment = segments.last().map(String::as_str).unwrap_or_default();
+        let key_finder = Finder::new(&format!("\"{last_segment}\"")).into_owned();
         self.fields.push(ExpectedField {
             origin: origin.to_owned(),
             path: path.to_owned(),
@@ -119,8 +119,8 @@ impl FieldNameChecker {
         }
         if self.has_checked_rows {
             // A string value equal to the name also matches. At worst, that suppresses one final warning.
-            let unseen = self.fields.iter_mut().filter(|field| !field.is_seen);
-            unseen.for_each(|field| field.is_seen = field.key_finder.find(lines).is_some());
+            let unseen_fields = self.fields.iter_mut().filter(|field| !field.is_seen);
+            unseen_fields.for_each(|field| field.is_seen = field.key_finder.find(lines).is_some());
             return Ok(());
         }
         let end = if is_eof { Some(lines.len()) } else { memchr::memrchr(b'\n', lines) };
@@ -135,7 +135,7 @@ impl FieldNameChecker {
         let rows = rows.filter(|row| !row.trim_ascii().is_empty());
         self.has_checked_rows = rows.clone().any(|row| for_each_field(row, |_, _| ()).is_ok());
         for index in 0..self.fields.len() {
-            let mut similar = None;
+            let mut similar_path = None;
             for row in rows.clone() {
                 match self.fields[index].lookup_in(row) {
                     FieldLookup::Present => self.fields[index].is_seen = true,
@@ -143,7 +143,7 @@ impl FieldNameChecker {
                     FieldLookup::Similar(segments)
                         if !self.fields.iter().any(|field| field.segments == segments) =>
                     {
-                        similar = Some(segments);
+                        similar_path = Some(segments);
                     }
                     _ => {}
                 }
@@ -152,11 +152,13 @@ impl FieldNameChecker {
                 }
             }
             let field = &mut self.fields[index];
-            if let Some(similar) = similar.filter(|_| !field.is_seen && !field.path.starts_with('/')) {
+            if let Some(similar_path) =
+                similar_path.filter(|_| !field.is_seen && !field.path.starts_with('/'))
+            {
                 return Err(MisspelledField {
                     origin: field.origin.clone(),
                     path: field.path.clone(),
-                    suggestion: format_path(&similar, false),
+                    suggestion: format_path(&similar_path, false),
                 });
             }
             // Producers may write such a name with escapes, which the substring search would miss.
@@ -191,8 +193,8 @@ impl FieldNameChecker {
 
     /// Returns the origin and path of each field that no row had. Empty if there were no rows.
     pub fn missing_fields(&self) -> impl Iterator<Item = (&str, &str)> {
-        let missing = self.fields.iter().filter(|field| self.has_checked_rows && !field.is_seen);
-        missing.map(|field| (field.origin.as_str(), field.path.as_str()))
+        let missing_fields = self.fields.iter().filter(|field| self.has_checked_rows && !field.is_seen);
+        missing_fields.map(|field| (field.origin.as_str(), field.path.as_str()))
     }
 }
 
@@ -200,16 +202,17 @@ impl ExpectedField {
     fn lookup_in(&self, row: &[u8]) -> FieldLookup {
         let mut object = row;
         for (depth, name) in self.segments.iter().enumerate() {
-            let (mut matched, mut similar) = (Value::Missing, None);
+            let (mut matched_value, mut similar_name) = (Value::Missing, None);
             let scan_result = for_each_field(object, |key, value| match &*key.decode() {
-                key if key == name => matched = value,
-                key if is_likely_typo(name, key) => similar = Some(key.to_owned()),
+                key if key == name => matched_value = value,
+                key if is_likely_typo(name, key) => similar_name = Some(key.to_owned()),
                 _ => {}
             });
-            match (scan_result, matched) {
+            match (scan_result, matched_value) {
                 (Ok(()), Value::Missing) => {
-                    let similar = similar.map(|similar| [&self.segments[..depth], &[similar]].concat());
-                    return similar.map_or(FieldLookup::Absent, FieldLookup::Similar);
+                    let similar_name =
+                        similar_name.map(|similar_name| [&self.segments[..depth], &[similar_name]].concat());
+                    return similar_name.map_or(FieldLookup::Absent, FieldLookup::Similar);
                 }
                 (Ok(()), _) if depth + 1 == self.segments.len() => return FieldLookup::Present,
                 (Ok(()), Value::Object(nested)) => object = nested.as_bytes(),
@@ -241,19 +244,22 @@ fn is_likely_typo(left: &str, right: &str) -> bool {
     if left == right {
         return true;
     }
-    let (short, long) = if left.len() <= right.len() { (left, right) } else { (right, left) };
-    let prefix_len = short.iter().zip(&long).take_while(|(a, b)| a == b).count();
-    let (short, long) = (&short[prefix_len..], &long[prefix_len..]);
-    let differs_at_digit = [short, long].iter().any(|rest| rest.first().is_some_and(char::is_ascii_digit));
-    let longer_len = prefix_len + long.len();
-    match long.len() - short.len() {
+    let (shorter_name, longer_name) = if left.len() <= right.len() { (left, right) } else { (right, left) };
+    let prefix_len = shorter_name.iter().zip(&longer_name).take_while(|(a, b)| a == b).count();
+    let (shorter_tail, longer_tail) = (&shorter_name[prefix_len..], &longer_name[prefix_len..]);
+    let differs_at_digit =
+        [shorter_tail, longer_tail].iter().any(|rest| rest.first().is_some_and(char::is_ascii_digit));
+    let longer_len = prefix_len + longer_tail.len();
+    match longer_tail.len() - shorter_tail.len() {
         _ if differs_at_digit || longer_len < 4 => false,
         0 => {
-            let swapped =
-                short.len() > 1 && short[0] == long[1] && short[1] == long[0] && short[2..] == long[2..];
-            swapped || (longer_len > 4 && short[1..] == long[1..])
+            let is_transposition = shorter_tail.len() > 1
+                && shorter_tail[0] == longer_tail[1]
+                && shorter_tail[1] == longer_tail[0]
+                && shorter_tail[2..] == longer_tail[2..];
+            is_transposition || (longer_len > 4 && shorter_tail[1..] == longer_tail[1..])
         }
-        1 => short == &long[1..],
+        1 => shorter_tail == &longer_tail[1..],
         _ => false,
     }
 }

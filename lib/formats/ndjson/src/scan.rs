@@ -10,11 +10,11 @@ use crate::value::{RawString, Value};
 pub struct ScanError {
     /// The byte position in the line, starting at 1.
     pub column: usize,
-    /// The kind of error.
+    /// The syntax problem that the scanner found at `column`.
     pub kind: ScanErrorKind,
 }
 
-/// The kind of a [`ScanError`].
+/// The syntax problem that makes a line invalid as a JSON object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScanErrorKind {
     /// The line is not valid UTF-8.
@@ -65,7 +65,7 @@ pub enum ScanErrorKind {
 }
 
 /// The path node for an object in which no field is selected.
-static UNSELECTED: PathNode = PathNode::EMPTY;
+static UNSELECTED_NODE: PathNode = PathNode::EMPTY;
 
 /// The nesting limit, the same as in `serde_json`.
 const MAX_DEPTH: u32 = 127;
@@ -164,10 +164,10 @@ impl<'a> Scanner<'a> {
             self.pos += step.prefix.len();
             if let Some(end) = simple_value_end(self.bytes, self.pos) {
                 if let Some(target) = step.slot.and_then(|slot| slots.get_mut(slot)) {
-                    let raw = &self.text[self.pos..end];
-                    *target = match raw.as_bytes().first() {
-                        Some(b'"') => Value::Text(RawString { quoted: raw, has_escapes: false }),
-                        _ => Value::Number(raw),
+                    let raw_value = &self.text[self.pos..end];
+                    *target = match raw_value.as_bytes().first() {
+                        Some(b'"') => Value::Text(RawString { quoted: raw_value, has_escapes: false }),
+                        _ => Value::Number(raw_value),
                     };
                 }
                 self.pos = end;
@@ -178,8 +178,8 @@ impl<'a> Scanner<'a> {
                 matched_len = self.pos;
             }
         }
-        let rest = &self.bytes[self.pos..];
-        if shape.suffix.is_prefix_of(rest) || shape.suffix.equals_without_last_byte(rest) {
+        let unread_bytes = &self.bytes[self.pos..];
+        if shape.suffix.is_prefix_of(unread_bytes) || shape.suffix.equals_without_last_byte(unread_bytes) {
             Ok(self.pos + shape.suffix.len() - 1)
         } else {
             Err(matched_len)
@@ -189,18 +189,18 @@ impl<'a> Scanner<'a> {
     /// Scans a value that the fast path cannot handle. Returns whether the line still matches the shape.
     fn match_step_value(&mut self, step: &ShapeStep, slots: &mut [Value<'a>]) -> bool {
         let start = self.pos;
-        let first = self.peek();
-        if first == Some(b'{') {
+        let first_byte = self.peek();
+        if first_byte == Some(b'{') {
             return false;
         }
-        let result = match step.slot.and_then(|slot| slots.get_mut(slot)) {
+        let scan_result = match step.slot.and_then(|slot| slots.get_mut(slot)) {
             None => self.skip_value(step.level),
             Some(target) => self.scan_value(step.level).map(|value| *target = value),
         };
         // Skipping an array treats a newline as whitespace, so it may have run into the next line.
         let crosses_newline =
-            || first == Some(b'[') && memchr::memchr(b'\n', &self.bytes[start..self.pos]).is_some();
-        result.is_ok() && !crosses_newline()
+            || first_byte == Some(b'[') && memchr::memchr(b'\n', &self.bytes[start..self.pos]).is_some();
+        scan_result.is_ok() && !crosses_newline()
     }
 
     /// Scans the rest of a line whose first `matched_len` bytes are already processed.
@@ -240,7 +240,7 @@ impl<'a> Scanner<'a> {
         mut prev_end: usize,
         shape: &mut Shape,
     ) -> Option<usize> {
-        let mut visited: Vec<*const PathNode> = Vec::new();
+        let mut visited_nodes: Vec<*const PathNode> = Vec::new();
         self.skip_whitespace();
         if self.consume_if(b'}') {
             return Some(prev_end);
@@ -254,10 +254,10 @@ impl<'a> Scanner<'a> {
             let child = node.child(&self.text[start..self.pos - 1], has_escapes);
             self.expect_colon().ok()?;
             if let Some(child) = child {
-                if visited.contains(&std::ptr::from_ref(child)) {
+                if visited_nodes.contains(&std::ptr::from_ref(child)) {
                     return None;
                 }
-                visited.push(child);
+                visited_nodes.push(child);
             }
             let slot = child.and_then(|child| child.slot);
             if self.peek() == Some(b'{') {
@@ -266,7 +266,7 @@ impl<'a> Scanner<'a> {
                 }
                 self.pos += 1;
                 prev_end =
-                    self.learn_object_shape(child.unwrap_or(&UNSELECTED), level + 1, prev_end, shape)?;
+                    self.learn_object_shape(child.unwrap_or(&UNSELECTED_NODE), level + 1, prev_end, shape)?;
             } else {
                 let prefix = Literal::new(&self.bytes[prev_end..self.pos]);
                 shape.steps.push(ShapeStep { prefix, slot, level });
@@ -391,16 +391,16 @@ impl<'a> Scanner<'a> {
             let has_escapes = self.scan_string()?;
             return Ok(Value::Text(RawString { quoted: &self.text[start..self.pos], has_escapes }));
         }
-        let first = self.peek();
+        let first_byte = self.peek();
         self.skip_value(level)?;
-        let raw = &self.text[start..self.pos];
-        Ok(match first {
-            Some(b'{') => Value::Object(raw),
-            Some(b'[') => Value::Array(raw),
+        let raw_value = &self.text[start..self.pos];
+        Ok(match first_byte {
+            Some(b'{') => Value::Object(raw_value),
+            Some(b'[') => Value::Array(raw_value),
             Some(b't') => Value::Bool(true),
             Some(b'f') => Value::Bool(false),
             Some(b'n') => Value::Null,
-            _ => Value::Number(raw),
+            _ => Value::Number(raw_value),
         })
     }
 
@@ -468,29 +468,29 @@ impl<'a> Scanner<'a> {
 
     fn skip_container(&mut self, level: u32) -> Result<(), ScanFailed> {
         // A bit stack of the open containers, the innermost in the lowest bit: 1 is an object, 0 an array.
-        let mut stack = 0_u128;
+        let mut container_stack = 0_u128;
         let mut depth = 0;
         loop {
             // At the start of a value.
-            let Some(first) = self.peek() else { return self.fail(ScanErrorKind::UnexpectedEnd) };
-            if first == b'{' || first == b'[' {
+            let Some(first_byte) = self.peek() else { return self.fail(ScanErrorKind::UnexpectedEnd) };
+            if first_byte == b'{' || first_byte == b'[' {
                 if level + depth == MAX_DEPTH {
                     return self.fail(ScanErrorKind::TooDeep);
                 }
                 self.pos += 1;
                 depth += 1;
-                stack = stack << 1 | u128::from(first == b'{');
+                container_stack = container_stack << 1 | u128::from(first_byte == b'{');
                 self.skip_whitespace();
-                if !self.consume_if(if first == b'{' { b'}' } else { b']' }) {
-                    if first == b'{' {
+                if !self.consume_if(if first_byte == b'{' { b'}' } else { b']' }) {
+                    if first_byte == b'{' {
                         self.skip_key()?;
                     }
                     continue;
                 }
-                stack >>= 1;
+                container_stack >>= 1;
                 depth -= 1;
             } else {
-                self.skip_scalar(first)?;
+                self.skip_scalar(first_byte)?;
             }
             // At the end of a value.
             loop {
@@ -498,7 +498,7 @@ impl<'a> Scanner<'a> {
                     return Ok(());
                 }
                 self.skip_whitespace();
-                let is_object = stack & 1 == 1;
+                let is_object = container_stack & 1 == 1;
                 if self.consume_if(b',') {
                     self.skip_whitespace();
                     if is_object {
@@ -513,7 +513,7 @@ impl<'a> Scanner<'a> {
                         ScanErrorKind::ExpectedCommaInArray
                     });
                 }
-                stack >>= 1;
+                container_stack >>= 1;
                 depth -= 1;
             }
         }
@@ -535,12 +535,12 @@ impl<'a> Scanner<'a> {
     }
 
     #[inline]
-    fn expect_keyword(&mut self, expect_keyword: &str) -> Result<(), ScanFailed> {
-        if self.bytes[self.pos..].starts_with(expect_keyword.as_bytes()) {
-            self.pos += expect_keyword.len();
+    fn expect_keyword(&mut self, keyword: &str) -> Result<(), ScanFailed> {
+        if self.bytes[self.pos..].starts_with(keyword.as_bytes()) {
+            self.pos += keyword.len();
             return Ok(());
         }
-        for expected in expect_keyword.bytes() {
+        for expected in keyword.bytes() {
             if !self.consume_if(expected) {
                 return self.fail_expected(ScanErrorKind::ExpectedValue);
             }
@@ -587,9 +587,9 @@ impl<'a> Scanner<'a> {
     fn skip_digits(&mut self) -> Result<(), ScanFailed> {
         let start = self.pos;
         while let Some(word) = self.peek_word() {
-            let count = leading_digits(word);
-            self.pos += count;
-            if count < 8 {
+            let digit_count = leading_digits(word);
+            self.pos += digit_count;
+            if digit_count < 8 {
                 return if self.pos == start {
                     self.fail_expected(ScanErrorKind::ExpectedDigit)
                 } else {
@@ -674,15 +674,15 @@ impl<'a> Scanner<'a> {
     }
 
     fn scan_hex4(&mut self) -> Result<u32, ScanFailed> {
-        let mut value = 0;
+        let mut code_unit = 0;
         for _ in 0..4 {
             let Some(digit) = self.peek().and_then(|byte| char::from(byte).to_digit(16)) else {
                 return self.fail_expected(ScanErrorKind::InvalidEscape);
             };
-            value = value << 4 | digit;
+            code_unit = code_unit << 4 | digit;
             self.pos += 1;
         }
-        Ok(value)
+        Ok(code_unit)
     }
 
     #[inline]
@@ -731,7 +731,7 @@ impl<'a> Scanner<'a> {
 /// without sign or exponent. `None` only means that the caller must use the general scanner.
 #[inline]
 fn simple_value_end(bytes: &[u8], start: usize) -> Option<usize> {
-    let first = load_word(bytes, start)?;
+    let first_word = load_word(bytes, start)?;
     if bytes[start] == b'"' {
         let mut pos = start + 1;
         loop {
@@ -743,7 +743,7 @@ fn simple_value_end(bytes: &[u8], start: usize) -> Option<usize> {
             pos += 8;
         }
     }
-    let integer_digits = leading_digits(first);
+    let integer_digits = leading_digits(first_word);
     if integer_digits == 0 || integer_digits == 8 || (bytes[start] == b'0' && integer_digits > 1) {
         return None;
     }
@@ -791,8 +791,8 @@ pub(crate) fn find_special_byte(bytes: &[u8]) -> Option<usize> {
         return None;
     }
     // Check the last eight bytes. The overlap is safe, because no byte before `pos` is special.
-    if let Some(last) = bytes.last_chunk() {
-        let mask = special_byte_mask(u64::from_le_bytes(*last));
+    if let Some(last_word) = bytes.last_chunk() {
+        let mask = special_byte_mask(u64::from_le_bytes(*last_word));
         return (mask != 0).then(|| bytes.len() - 8 + (mask.trailing_zeros() / 8) as usize);
     }
     bytes.iter().position(|byte| *byte < 0x20 || matches!(byte, b'"' | b'\\'))
@@ -875,23 +875,24 @@ mod tests {
         let numbers = ["0", "7", "12.5", "1234567", "12345678", "0.25", "3.1234567", "3.12345678"];
         let strings =
             [r#""""#, r#""SE""#, r#""2026-01-01T00:00:00.000Z""#, r#""a\"b""#, "\"\u{1}\"", r#""é""#];
-        let others = ["00", "01.5", "1.", "1.x", ".5", "-1", "1e5", "1.5E3", "true", "null", "[1]", "{}", ""];
+        let slow_path_values =
+            ["00", "01.5", "1.", "1.x", ".5", "-1", "1e5", "1.5E3", "true", "null", "[1]", "{}", ""];
         for (value, is_simple) in numbers
             .iter()
             .chain(&strings)
             .map(|value| (value, true))
-            .chain(others.iter().map(|value| (value, false)))
+            .chain(slow_path_values.iter().map(|value| (value, false)))
         {
-            for after in [",\"b\":12345678", "}\n{\"a\":1234567", " ,\"b\":12345678", "x1234567890", ""] {
-                let text = [*value, after].concat();
-                let mut scanner = Scanner::from_text(&text);
+            for suffix in [",\"b\":12345678", "}\n{\"a\":1234567", " ,\"b\":12345678", "x1234567890", ""] {
+                let json_text = [*value, suffix].concat();
+                let mut scanner = Scanner::from_text(&json_text);
                 let general_end = scanner.scan_value(1).is_ok().then_some(scanner.pos);
-                let fast_end = simple_value_end(text.as_bytes(), 0);
-                assert!(fast_end.is_none() || fast_end == general_end, "{text}");
+                let fast_end = simple_value_end(json_text.as_bytes(), 0);
+                assert!(fast_end.is_none() || fast_end == general_end, "{json_text}");
                 let fits_fast_path = !value.contains(['\\', '\u{1}']) && !value.contains("12345678");
                 assert!(
-                    fast_end.is_some() || !is_simple || !fits_fast_path || after.is_empty(),
-                    "{text} misses the fast path"
+                    fast_end.is_some() || !is_simple || !fits_fast_path || suffix.is_empty(),
+                    "{json_text} misses the fast path"
                 );
             }
         }
@@ -912,15 +913,16 @@ mod tests {
 
     #[test]
     fn visits_every_field_as_written() {
-        let mut visited = Vec::new();
+        let mut visited_fields = Vec::new();
         let line = br#" { "a" : 1 , "\u0062":"x\ty","a":[ {} ] } "#;
-        for_each_field(line, |name, value| visited.push(format!("{} {value:?}", name.decode()))).unwrap();
-        assert_eq!(visited.len(), 3);
-        assert_eq!((&*visited[0], &*visited[2]), ("a Number(\"1\")", "a Array(\"[ {} ]\")"));
-        assert!(visited[1].starts_with("b Text"));
-        for invalid in ["", "[1]", "{\"a\":1} x", "{\"a\":1,}", "{\"a\":}", "{\"a\":[1}"] {
-            let expected = FieldSelector::new().extract(invalid.as_bytes(), &mut []);
-            assert_eq!(for_each_field(invalid.as_bytes(), |_, _| ()), expected, "{invalid}");
+        for_each_field(line, |name, value| visited_fields.push(format!("{} {value:?}", name.decode())))
+            .unwrap();
+        assert_eq!(visited_fields.len(), 3);
+        assert_eq!((&*visited_fields[0], &*visited_fields[2]), ("a Number(\"1\")", "a Array(\"[ {} ]\")"));
+        assert!(visited_fields[1].starts_with("b Text"));
+        for invalid_line in ["", "[1]", "{\"a\":1} x", "{\"a\":1,}", "{\"a\":}", "{\"a\":[1}"] {
+            let expected = FieldSelector::new().extract(invalid_line.as_bytes(), &mut []);
+            assert_eq!(for_each_field(invalid_line.as_bytes(), |_, _| ()), expected, "{invalid_line}");
         }
     }
 
@@ -928,11 +930,11 @@ mod tests {
     fn has_the_same_depth_limit_as_serde_json() {
         for (levels, is_accepted) in [(127, true), (128, false), (100_000, false)] {
             let line = format!("{{\"a\":{}{}}}", "[".repeat(levels - 1), "]".repeat(levels - 1));
-            let mut with_path = FieldSelector::new();
-            with_path.select("a").unwrap();
-            for fields in [FieldSelector::new(), with_path] {
+            let mut selector_with_path = FieldSelector::new();
+            selector_with_path.select("a").unwrap();
+            for selector in [FieldSelector::new(), selector_with_path] {
                 assert_eq!(
-                    fields.extract(line.as_bytes(), &mut fields.empty_slots()).is_ok(),
+                    selector.extract(line.as_bytes(), &mut selector.empty_slots()).is_ok(),
                     is_accepted,
                     "{levels}"
                 );

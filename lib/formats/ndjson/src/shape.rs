@@ -44,7 +44,7 @@ pub(crate) struct ShapeStep {
 pub(crate) struct Literal {
     bytes: Vec<u8>,
     /// The bytes as two `(value, mask)` words, if there are at most 32.
-    words: Option<[(u128, u128); 2]>,
+    masked_words: Option<[(u128, u128); 2]>,
 }
 
 impl Literal {
@@ -56,8 +56,11 @@ impl Literal {
                 .for_each(|(target, source)| *target = map_byte(*source));
             u128::from_le_bytes(word)
         };
-        let masked = |start| (word(start, |map_byte| map_byte), word(start, |_| u8::MAX));
-        Self { bytes: bytes.to_vec(), words: (bytes.len() <= 32).then(|| [masked(0), masked(16)]) }
+        let masked_word = |start| (word(start, |map_byte| map_byte), word(start, |_| u8::MAX));
+        Self {
+            bytes: bytes.to_vec(),
+            masked_words: (bytes.len() <= 32).then(|| [masked_word(0), masked_word(16)]),
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -73,7 +76,8 @@ impl Literal {
     #[inline]
     pub(crate) fn is_prefix_of(&self, text: &[u8]) -> bool {
         let word_matches = |word: &[u8; 16], (expected, mask)| u128::from_le_bytes(*word) & mask == expected;
-        let (Some([low_pattern, high_pattern]), Some((low, rest))) = (self.words, text.split_first_chunk())
+        let (Some([low_pattern, high_pattern]), Some((low, rest))) =
+            (self.masked_words, text.split_first_chunk())
         else {
             return text.starts_with(&self.bytes);
         };
@@ -93,15 +97,15 @@ mod tests {
 
     #[test]
     fn a_literal_matches_exactly_the_texts_that_start_with_it() {
-        let text: Vec<u8> = (b'0'..b'~').collect();
+        let sample_bytes: Vec<u8> = (b'0'..b'~').collect();
         for length in 0..50 {
-            let literal = Literal::new(&text[..length]);
-            assert!((length..60).all(|end| literal.is_prefix_of(&text[..end])), "{length}");
-            assert!((0..length).all(|end| !literal.is_prefix_of(&text[..end])), "{length}");
+            let literal = Literal::new(&sample_bytes[..length]);
+            assert!((length..60).all(|end| literal.is_prefix_of(&sample_bytes[..end])), "{length}");
+            assert!((0..length).all(|end| !literal.is_prefix_of(&sample_bytes[..end])), "{length}");
             for index in 0..60 {
-                let mut changed = text.clone();
-                changed[index] = b' ';
-                assert_eq!(literal.is_prefix_of(&changed), index >= length, "{length} {index}");
+                let mut changed_bytes = sample_bytes.clone();
+                changed_bytes[index] = b' ';
+                assert_eq!(literal.is_prefix_of(&changed_bytes), index >= length, "{length} {index}");
             }
         }
     }

@@ -8,13 +8,13 @@ pub enum Value<'a> {
     /// The line has no such field.
     #[default]
     Missing,
-    /// `null`.
+    /// The field is present with the JSON value `null`.
     Null,
-    /// `true` or `false`.
+    /// A JSON boolean.
     Bool(bool),
     /// A number, as raw JSON text.
     Number(&'a str),
-    /// A string.
+    /// A JSON string, still in its quoted and escaped form.
     Text(RawString<'a>),
     /// An array, as raw JSON text.
     Array(&'a str),
@@ -86,16 +86,16 @@ impl<'a> RawString<'a> {
 
 /// Resolves the escapes of a string that the scanner has validated.
 pub(crate) fn unescape(raw: &str) -> String {
-    let mut text = String::with_capacity(raw.len());
-    let mut rest = raw;
-    while let Some(backslash) = rest.find('\\') {
-        text.push_str(&rest[..backslash]);
-        let (decoded, length) = decode_escape(&rest[backslash + 1..]);
-        text.push(decoded);
-        rest = &rest[backslash + 1 + length..];
+    let mut unescaped_text = String::with_capacity(raw.len());
+    let mut remaining_text = raw;
+    while let Some(backslash) = remaining_text.find('\\') {
+        unescaped_text.push_str(&remaining_text[..backslash]);
+        let (decoded_char, length) = decode_escape(&remaining_text[backslash + 1..]);
+        unescaped_text.push(decoded_char);
+        remaining_text = &remaining_text[backslash + 1 + length..];
     }
-    text.push_str(rest);
-    text
+    unescaped_text.push_str(remaining_text);
+    unescaped_text
 }
 
 /// Decodes the escape that follows a backslash. Returns the character and the length without the backslash.
@@ -104,10 +104,10 @@ fn decode_escape(sequence: &str) -> (char, usize) {
         |offset: usize| sequence.get(offset..offset + 4).and_then(|hex| u16::from_str_radix(hex, 16).ok());
     match sequence.as_bytes().first() {
         Some(b'u') => {
-            let units = [code_unit(1).unwrap_or_default(), code_unit(7).unwrap_or_default()];
-            let decoded = char::decode_utf16(units).next().and_then(Result::ok);
-            let decoded = decoded.unwrap_or(char::REPLACEMENT_CHARACTER);
-            (decoded, if decoded.len_utf16() == 2 { 11 } else { 5 })
+            let code_units = [code_unit(1).unwrap_or_default(), code_unit(7).unwrap_or_default()];
+            let decoded_char = char::decode_utf16(code_units).next().and_then(Result::ok);
+            let decoded_char = decoded_char.unwrap_or(char::REPLACEMENT_CHARACTER);
+            (decoded_char, if decoded_char.len_utf16() == 2 { 11 } else { 5 })
         }
         Some(b'n') => ('\n', 1),
         Some(b't') => ('\t', 1),
@@ -130,10 +130,10 @@ pub fn quote(text: &str, line: &mut Vec<u8>) {
 /// Appends `text` to `line` with JSON escapes, but without the surrounding quotes.
 #[inline]
 pub fn escape(text: &str, line: &mut Vec<u8>) {
-    let mut rest = text.as_bytes();
-    while let Some(index) = crate::scan::find_special_byte(rest) {
-        line.extend_from_slice(&rest[..index]);
-        let letter = match rest[index] {
+    let mut remaining_bytes = text.as_bytes();
+    while let Some(index) = crate::scan::find_special_byte(remaining_bytes) {
+        line.extend_from_slice(&remaining_bytes[..index]);
+        let escape_letter = match remaining_bytes[index] {
             b'\n' => b'n',
             b'\r' => b'r',
             b'\t' => b't',
@@ -142,15 +142,20 @@ pub fn escape(text: &str, line: &mut Vec<u8>) {
             0..0x20 => b'u',
             byte => byte,
         };
-        line.extend_from_slice(&[b'\\', letter]);
-        if letter == b'u' {
-            let hex = b"0123456789abcdef";
-            let byte = rest[index];
-            line.extend_from_slice(&[b'0', b'0', hex[usize::from(byte >> 4)], hex[usize::from(byte & 15)]]);
+        line.extend_from_slice(&[b'\\', escape_letter]);
+        if escape_letter == b'u' {
+            let hex_digits = b"0123456789abcdef";
+            let byte = remaining_bytes[index];
+            line.extend_from_slice(&[
+                b'0',
+                b'0',
+                hex_digits[usize::from(byte >> 4)],
+                hex_digits[usize::from(byte & 15)],
+            ]);
         }
-        rest = &rest[index + 1..];
+        remaining_bytes = &remaining_bytes[index + 1..];
     }
-    line.extend_from_slice(rest);
+    line.extend_from_slice(remaining_bytes);
 }
 
 #[cfg(test)]

@@ -3,27 +3,27 @@
 use ndjson::{FieldSelector, ShapeCache, Value};
 use proptest::prelude::*;
 
-const PATHS: [&str; 6] = ["ts", "meta", "meta.country", "meta.a.b", "é", "amount"];
+const SELECTED_PATHS: [&str; 6] = ["ts", "meta", "meta.country", "meta.a.b", "é", "amount"];
 
 fn check_against_serde_json(line: &[u8]) -> Result<(), TestCaseError> {
-    let mut fields = FieldSelector::new();
-    let slots = PATHS.map(|path| fields.select(path).expect("a path"));
-    let mut values = fields.empty_slots();
-    let actual = fields.extract(line, &mut values);
+    let mut selector = FieldSelector::new();
+    let slots = SELECTED_PATHS.map(|path| selector.select(path).expect("a path"));
+    let mut field_values = selector.empty_slots();
+    let actual = selector.extract(line, &mut field_values);
     let expected = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
     let line_text = String::from_utf8_lossy(line);
     prop_assert_eq!(actual.is_ok(), expected.is_ok(), "{} {:?} {:?}", line_text, actual, expected);
     let Ok(object) = expected else { return Ok(()) };
     let object = serde_json::Value::Object(object);
-    for (path, slot) in PATHS.iter().zip(slots) {
+    for (path, slot) in SELECTED_PATHS.iter().zip(slots) {
         let expected = object.pointer(&format!("/{}", path.replace('.', "/")));
-        let parsed = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("checked JSON");
-        let actual = match values[slot] {
+        let parse_value = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("checked JSON");
+        let actual = match field_values[slot] {
             Value::Missing => None,
             Value::Null => Some(serde_json::Value::Null),
             Value::Bool(flag) => Some(flag.into()),
             Value::Text(text) => Some(text.decode().into_owned().into()),
-            Value::Number(text) | Value::Array(text) | Value::Object(text) => Some(parsed(text)),
+            Value::Number(text) | Value::Array(text) | Value::Object(text) => Some(parse_value(text)),
         };
         prop_assert_eq!(actual.as_ref(), expected, "{} in {}", path, line_text);
     }
@@ -98,11 +98,11 @@ fn valid_value() -> impl Strategy<Value = String> {
         any::<String>().prop_map(|text| serde_json::to_string(&text).expect("text is JSON")),
         Just("\"\\ud83d\\ude00 \\u0041\"".to_owned()),
     ];
-    let spaced = |text: String| format!(" {text}\t");
+    let pad_with_whitespace = |text: String| format!(" {text}\t");
     leaf.prop_recursive(5, 40, 6, move |inner| {
         prop_oneof![
             prop::collection::vec(inner.clone(), 0..4)
-                .prop_map(move |items| spaced(format!("[{}]", items.join(" , ")))),
+                .prop_map(move |items| pad_with_whitespace(format!("[{}]", items.join(" , ")))),
             prop::collection::vec((name(), inner), 0..6).prop_map(move |entries| {
                 let fields: Vec<_> =
                     entries.iter().map(|(name, value)| format!("\"{name}\":{value}")).collect();
@@ -131,29 +131,36 @@ fn corrupted_object() -> impl Strategy<Value = Vec<u8>> {
 
 /// Checks that scanning consecutive lines with a shape cache gives the same results as scanning each alone.
 fn check_cached_against_uncached(text: &str) -> Result<(), TestCaseError> {
-    let mut fields = FieldSelector::new();
+    let mut selector = FieldSelector::new();
     // A shape is not cached if an entire object is selected.
-    for path in PATHS.into_iter().filter(|path| *path != "meta") {
-        fields.select(path).expect("a path");
+    for path in SELECTED_PATHS.into_iter().filter(|path| *path != "meta") {
+        selector.select(path).expect("a path");
     }
-    let (mut stream_cache, mut uncached, mut from_stream) =
-        (ShapeCache::default(), fields.empty_slots(), fields.empty_slots());
-    let (mut line_cache, mut from_line) = (ShapeCache::default(), fields.empty_slots());
-    let mut rest = text;
+    let (mut stream_cache, mut uncached_slots, mut stream_slots) =
+        (ShapeCache::default(), selector.empty_slots(), selector.empty_slots());
+    let (mut line_cache, mut line_slots) = (ShapeCache::default(), selector.empty_slots());
+    let mut remaining_text = text;
     for line in text.split('\n') {
-        let (length, result) = fields.extract_first_line(rest, &mut stream_cache, &mut from_stream);
+        let (length, result) =
+            selector.extract_first_line(remaining_text, &mut stream_cache, &mut stream_slots);
         prop_assert_eq!(length, line.len(), "{}", text);
-        prop_assert_eq!(result, fields.extract(line.as_bytes(), &mut uncached), "{} in {}", line, text);
+        prop_assert_eq!(
+            result,
+            selector.extract(line.as_bytes(), &mut uncached_slots),
+            "{} in {}",
+            line,
+            text
+        );
         if result.is_ok() {
-            prop_assert_eq!(&from_stream, &uncached, "{} in {}", line, text);
+            prop_assert_eq!(&stream_slots, &uncached_slots, "{} in {}", line, text);
         }
         // Repeat with only this line as the input.
-        let line_result = fields.extract_first_line(line, &mut line_cache, &mut from_line);
+        let line_result = selector.extract_first_line(line, &mut line_cache, &mut line_slots);
         prop_assert_eq!(&line_result, &(length, result), "{} in {}", line, text);
         if line_result.1.is_ok() {
-            prop_assert_eq!(&from_line, &uncached, "{} in {}", line, text);
+            prop_assert_eq!(&line_slots, &uncached_slots, "{} in {}", line, text);
         }
-        rest = rest.get(length + 1..).unwrap_or_default();
+        remaining_text = remaining_text.get(length + 1..).unwrap_or_default();
     }
     Ok(())
 }
@@ -171,7 +178,7 @@ fn similar_lines() -> impl Strategy<Value = String> {
     ]);
     let values = prop::collection::vec((maybe_invalid_value(), any::<prop::sample::Index>(), 0..12), 12..40);
     (shape, values).prop_map(|(shape, values)| {
-        let mut text = String::new();
+        let mut ndjson_text = String::new();
         for values in values.chunks(4) {
             let mut line: String = String::new();
             for (index, literal) in shape.split('*').enumerate() {
@@ -191,11 +198,11 @@ fn similar_lines() -> impl Strategy<Value = String> {
                     _ => {}
                 }
             }
-            text.push_str(&line);
-            text.push('\n');
+            ndjson_text.push_str(&line);
+            ndjson_text.push('\n');
         }
-        text.pop();
-        text
+        ndjson_text.pop();
+        ndjson_text
     })
 }
 
