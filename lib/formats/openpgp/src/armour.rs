@@ -10,8 +10,8 @@ const BEGIN_PRIVATE_KEY: &str = "-----BEGIN PGP PRIVATE KEY BLOCK-----";
 
 /// Decodes every armoured block, ignoring the text around them.
 pub(crate) fn decode_blocks(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
-    let text = str::from_utf8(bytes).map_err(|_| Error::NotAKey)?.trim_start_matches('\u{feff}');
-    let mut lines = (1..).zip(text.lines().map(str::trim_end));
+    let armoured_text = str::from_utf8(bytes).map_err(|_| Error::NotAKey)?.trim_start_matches('\u{feff}');
+    let mut lines = (1..).zip(armoured_text.lines().map(str::trim_end));
     let mut blocks = Vec::new();
     while let Some((line_number, line)) = lines.next() {
         match line {
@@ -25,8 +25,9 @@ pub(crate) fn decode_blocks(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
 
 /// Encodes packets as one armoured block.
 pub(crate) fn encode_block(content: &[u8]) -> String {
-    let text = BASE64.encode(content);
-    let lines: Vec<&str> = text.as_bytes().chunks(64).filter_map(|line| str::from_utf8(line).ok()).collect();
+    let base64_text = BASE64.encode(content);
+    let lines: Vec<&str> =
+        base64_text.as_bytes().chunks(64).filter_map(|line| str::from_utf8(line).ok()).collect();
     let checksum = BASE64.encode(&crc24(content).to_be_bytes()[1..]);
     format!("{BEGIN_PUBLIC_KEY}\n\n{}\n={checksum}\n{END_PUBLIC_KEY}\n", lines.join("\n"))
 }
@@ -36,18 +37,18 @@ fn decode_block<'a>(
     begin_line: u32,
     lines: &mut impl Iterator<Item = (u32, &'a str)>,
 ) -> Result<Vec<u8>, Error> {
-    let malformed = |line, reason| Err(Error::Armour { line, reason });
+    let armour_error = |line, reason| Err(Error::Armour { line, reason });
     let mut in_headers = true;
-    let mut text = String::new();
+    let mut base64_text = String::new();
     let mut checksum = None;
     for (line_number, line) in lines {
         if line == END_PUBLIC_KEY {
-            let Ok(content) = BASE64.decode(text.as_bytes()) else {
-                return malformed(line_number, "not base64");
+            let Ok(content) = BASE64.decode(base64_text.as_bytes()) else {
+                return armour_error(line_number, "not base64");
             };
             return match checksum {
                 Some((line_number, expected)) if expected != crc24(&content) => {
-                    malformed(line_number, "the checksum does not match")
+                    armour_error(line_number, "the checksum does not match")
                 }
                 _ => Ok(content),
             };
@@ -56,27 +57,28 @@ fn decode_block<'a>(
             if line.is_empty() {
                 in_headers = false;
             } else if !line.contains(": ") && !line.ends_with(':') {
-                return malformed(line_number, "an empty line is missing before the data");
+                return armour_error(line_number, "an empty line is missing before the data");
             }
         } else if let Some(crc) = line.strip_prefix('=') {
             let crc = BASE64.decode(crc.as_bytes()).ok().and_then(|crc| <[u8; 3]>::try_from(crc).ok());
-            let Some(crc) = crc else { return malformed(line_number, "the checksum is invalid") };
+            let Some(crc) = crc else { return armour_error(line_number, "the checksum is invalid") };
             checksum = Some((line_number, u32::from_be_bytes([0, crc[0], crc[1], crc[2]])));
         } else if checksum.is_some() && !line.is_empty() {
-            return malformed(line_number, "data after the checksum");
+            return armour_error(line_number, "data after the checksum");
         } else {
-            text.push_str(line);
+            base64_text.push_str(line);
         }
     }
-    malformed(begin_line, "the block has no end")
+    armour_error(begin_line, "the block has no end")
 }
 
 /// Computes the armour checksum (RFC 9580, section 6.1).
 fn crc24(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x00B7_04CE, |crc, byte| {
         (0..8).fold(crc ^ (u32::from(*byte) << 16), |crc, _| {
-            let shifted = crc << 1;
-            (if shifted & 0x0100_0000 == 0 { shifted } else { shifted ^ 0x0186_4CFB }) & 0x00FF_FFFF
+            let shifted_crc = crc << 1;
+            (if shifted_crc & 0x0100_0000 == 0 { shifted_crc } else { shifted_crc ^ 0x0186_4CFB })
+                & 0x00FF_FFFF
         })
     })
 }
@@ -92,11 +94,11 @@ mod tests {
     #[test]
     fn decodes_the_content_between_the_markers() {
         assert_eq!(decode_blocks(armour_block("\naGVs\nbG8=").as_bytes()).unwrap(), [b"hello"]);
-        let text = format!(
+        let armoured_text = format!(
             "Release.key\r\n{}",
             armour_block("Version: x\nComment:\n\naGVsbG8=\n=R/WK").replace('\n', "\r\n")
         );
-        assert_eq!(decode_blocks(text.as_bytes()).unwrap(), [b"hello"]);
+        assert_eq!(decode_blocks(armoured_text.as_bytes()).unwrap(), [b"hello"]);
         assert_eq!(decode_blocks(armour_block("\naGVsbG8=").repeat(2).as_bytes()).unwrap().len(), 2);
     }
 
@@ -104,8 +106,8 @@ mod tests {
     fn armour_round_trips() {
         let content: Vec<u8> = (0..=255).collect();
         assert_eq!(decode_blocks(encode_block(&content).as_bytes()).unwrap(), [content]);
-        let text = include_str!("../tests/key.asc");
-        assert_eq!(encode_block(&decode_blocks(text.as_bytes()).unwrap()[0]), text);
+        let armoured_text = include_str!("../tests/key.asc");
+        assert_eq!(encode_block(&decode_blocks(armoured_text.as_bytes()).unwrap()[0]), armoured_text);
     }
 
     #[test]

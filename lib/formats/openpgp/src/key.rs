@@ -7,12 +7,12 @@ use sha2::{Digest, Sha256};
 
 use crate::Error;
 use crate::packet::{
-    PUBLIC_KEY, PUBLIC_SUBKEY, Packet, SECRET_KEY, SECRET_SUBKEY, SIGNATURE, USER_ATTRIBUTE, USER_ID,
-    parse_packets,
+    PUBLIC_KEY_TAG, PUBLIC_SUBKEY_TAG, Packet, SECRET_KEY_TAG, SECRET_SUBKEY_TAG, SIGNATURE_TAG,
+    USER_ATTRIBUTE_TAG, USER_ID_TAG, parse_packets,
 };
 use crate::signature::{
-    CERTIFICATION_REVOCATION, CERTIFICATIONS, DIRECT_KEY, KEY_REVOCATION, SUBKEY_BINDING, SUBKEY_REVOCATION,
-    Signature, read_big_endian,
+    CERTIFICATION_REVOCATION, CERTIFICATION_TYPES, DIRECT_KEY_SIGNATURE, KEY_REVOCATION, SUBKEY_BINDING,
+    SUBKEY_REVOCATION, Signature, read_big_endian,
 };
 
 /// A public key with its user ids and subkeys.
@@ -59,17 +59,17 @@ impl Key {
     /// never. With signing subkeys, this is when the last of them expires, or the primary key if that is
     /// earlier.
     pub fn signing_expires_at(&self) -> Option<u64> {
-        let signing = self.subkeys.iter().filter(|subkey| subkey.can_sign && !subkey.is_revoked);
-        let last_expiry = signing.map(|subkey| subkey.expires_at.unwrap_or(u64::MAX)).max();
+        let signing_subkeys = self.subkeys.iter().filter(|subkey| subkey.can_sign && !subkey.is_revoked);
+        let last_expiry = signing_subkeys.map(|subkey| subkey.expires_at.unwrap_or(u64::MAX)).max();
         let expires_at = last_expiry.unwrap_or(u64::MAX).min(self.expires_at.unwrap_or(u64::MAX));
         Some(expires_at).filter(|time| *time < u64::MAX)
     }
 
     /// Returns whether the key has this fingerprint, ignoring case, whitespace, colons and a `0x` prefix.
     pub fn has_fingerprint(&self, fingerprint: &str) -> bool {
-        let normalized = fingerprint.chars().filter(|c| !c.is_whitespace() && *c != ':');
-        let normalized: String = normalized.map(|c| c.to_ascii_uppercase()).collect();
-        normalized.strip_prefix("0X").unwrap_or(&normalized) == self.fingerprint
+        let normalized_fingerprint = fingerprint.chars().filter(|c| !c.is_whitespace() && *c != ':');
+        let normalized_fingerprint: String = normalized_fingerprint.map(|c| c.to_ascii_uppercase()).collect();
+        normalized_fingerprint.strip_prefix("0X").unwrap_or(&normalized_fingerprint) == self.fingerprint
     }
 }
 
@@ -92,24 +92,25 @@ enum Component {
 /// Parses every key in a sequence of packets.
 pub(crate) fn parse_keys(bytes: &[u8]) -> Result<Vec<Key>, Error> {
     let packets = parse_packets(bytes)?;
-    if packets.iter().any(|packet| matches!(packet.tag, SECRET_KEY | SECRET_SUBKEY)) {
+    if packets.iter().any(|packet| matches!(packet.tag, SECRET_KEY_TAG | SECRET_SUBKEY_TAG)) {
         return Err(Error::SecretKey);
     }
-    if packets.first().is_none_or(|first| first.tag != PUBLIC_KEY) {
+    if packets.first().is_none_or(|first| first.tag != PUBLIC_KEY_TAG) {
         return Err(Error::NotAKey);
     }
     // The first packet is a public key, so every chunk starts with one.
-    packets.chunk_by(|_, next| next.tag != PUBLIC_KEY).map(parse_key).collect()
+    packets.chunk_by(|_, next| next.tag != PUBLIC_KEY_TAG).map(parse_key).collect()
 }
 
 fn parse_key(packets: &[Packet]) -> Result<Key, Error> {
-    let primary = parse_key_packet(&packets[0])?;
+    let primary_key = parse_key_packet(&packets[0])?;
     let mut components: Vec<(Component, Vec<Signature>)> = vec![(Component::Primary, Vec::new())];
     for packet in &packets[1..] {
         let component = match packet.tag {
-            SIGNATURE => {
-                let is_self_signature =
-                    |signature: &Signature| signature.is_issued_by(&primary.fingerprint, primary.key_id);
+            SIGNATURE_TAG => {
+                let is_self_signature = |signature: &Signature| {
+                    signature.is_issued_by(&primary_key.fingerprint, primary_key.key_id)
+                };
                 if let (Some(signature), Some(last)) =
                     (Signature::parse(packet.body).filter(is_self_signature), components.last_mut())
                 {
@@ -117,15 +118,15 @@ fn parse_key(packets: &[Packet]) -> Result<Key, Error> {
                 }
                 continue;
             }
-            USER_ID => Component::UserId(String::from_utf8_lossy(packet.body).into_owned()),
-            USER_ATTRIBUTE => Component::UserAttribute,
-            PUBLIC_SUBKEY => Component::Subkey(parse_key_packet(packet)?),
+            USER_ID_TAG => Component::UserId(String::from_utf8_lossy(packet.body).into_owned()),
+            USER_ATTRIBUTE_TAG => Component::UserAttribute,
+            PUBLIC_SUBKEY_TAG => Component::Subkey(parse_key_packet(packet)?),
             // Ignore trust, padding and unknown packets.
             _ => continue,
         };
         components.push((component, Vec::new()));
     }
-    Ok(assemble_key(&primary, components))
+    Ok(assemble_key(&primary_key, components))
 }
 
 /// Builds a key from its components and their self-signatures.
@@ -148,18 +149,21 @@ fn assemble_key(primary: &KeyPacket, components: Vec<(Component, Vec<Signature>)
         match component {
             Component::Primary => {
                 key.is_revoked = signatures.iter().any(|signature| signature.kind == KEY_REVOCATION);
-                direct_validity = newest_signature(&signatures, |kind| kind == DIRECT_KEY)
+                direct_validity = newest_signature(&signatures, |kind| kind == DIRECT_KEY_SIGNATURE)
                     .and_then(|newest| newest.key_validity_secs);
             }
             Component::UserId(name) => {
                 let is_certification =
-                    |kind| CERTIFICATIONS.contains(&kind) || kind == CERTIFICATION_REVOCATION;
-                let newest = newest_signature(&signatures, is_certification);
-                if newest.is_some_and(|newest| newest.kind == CERTIFICATION_REVOCATION) {
+                    |kind| CERTIFICATION_TYPES.contains(&kind) || kind == CERTIFICATION_REVOCATION;
+                let newest_certification = newest_signature(&signatures, is_certification);
+                if newest_certification
+                    .is_some_and(|newest_certification| newest_certification.kind == CERTIFICATION_REVOCATION)
+                {
                     continue;
                 }
                 key.user_ids.push(name);
-                if let Some(Signature { created_at, key_validity_secs: Some(validity), .. }) = newest
+                if let Some(Signature { created_at, key_validity_secs: Some(validity), .. }) =
+                    newest_certification
                     && user_id_validity.is_none_or(|(newest_at, _)| *created_at > newest_at)
                 {
                     user_id_validity = Some((*created_at, *validity));
@@ -195,13 +199,13 @@ fn newest_signature(signatures: &[Signature], has_kind: impl Fn(u8) -> bool) -> 
 
 fn parse_key_packet(packet: &Packet) -> Result<KeyPacket, Error> {
     let body = packet.body;
-    let truncated = Error::Packet { offset: packet.offset, reason: "the key is cut off" };
-    let version = *body.first().ok_or(truncated.clone())?;
-    let created_at = read_big_endian(body.get(1..5).ok_or(truncated.clone())?);
-    let length = u32::try_from(body.len()).map_err(|_| truncated.clone())?;
+    let truncated_error = Error::Packet { offset: packet.offset, reason: "the key is cut off" };
+    let version = *body.first().ok_or(truncated_error.clone())?;
+    let created_at = read_big_endian(body.get(1..5).ok_or(truncated_error.clone())?);
+    let length = u32::try_from(body.len()).map_err(|_| truncated_error.clone())?;
     let fingerprint = match version {
         4 => {
-            let length = u16::try_from(length).map_err(|_| truncated.clone())?;
+            let length = u16::try_from(length).map_err(|_| truncated_error.clone())?;
             Sha1::new()
                 .chain_update([0x99])
                 .chain_update(length.to_be_bytes())
@@ -217,7 +221,7 @@ fn parse_key_packet(packet: &Packet) -> Result<KeyPacket, Error> {
         other => return Err(Error::UnsupportedVersion(other)),
     };
     let key_id = if version == 4 { &fingerprint[12..] } else { &fingerprint[..8] };
-    let key_id = key_id.try_into().map_err(|_| truncated)?;
+    let key_id = key_id.try_into().map_err(|_| truncated_error)?;
     Ok(KeyPacket { version, created_at, fingerprint, key_id })
 }
 
@@ -253,7 +257,7 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
         let mut body = vec![4];
         body.extend(created_at.to_be_bytes());
         body.extend([22, 1, 2, 3]);
-        packet(PUBLIC_KEY, &body)
+        packet(PUBLIC_KEY_TAG, &body)
     }
 
     fn packet(tag: u8, body: &[u8]) -> Vec<u8> {
@@ -262,14 +266,14 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
 
     /// Builds a signature packet with this type, creation time and key validity period.
     fn signature(kind: u8, created_at: u32, validity_secs: u32) -> Vec<u8> {
-        let mut hashed = vec![5, 2];
-        hashed.extend(created_at.to_be_bytes());
-        hashed.extend([5, 9]);
-        hashed.extend(validity_secs.to_be_bytes());
-        let mut body = vec![4, kind, 22, 8, 0, u8::try_from(hashed.len()).unwrap()];
-        body.extend(hashed);
+        let mut hashed_subpackets = vec![5, 2];
+        hashed_subpackets.extend(created_at.to_be_bytes());
+        hashed_subpackets.extend([5, 9]);
+        hashed_subpackets.extend(validity_secs.to_be_bytes());
+        let mut body = vec![4, kind, 22, 8, 0, u8::try_from(hashed_subpackets.len()).unwrap()];
+        body.extend(hashed_subpackets);
         body.extend([0, 0, 1, 2]);
-        packet(SIGNATURE, &body)
+        packet(SIGNATURE_TAG, &body)
     }
 
     fn expiration(packets: &[Vec<u8>]) -> Option<u64> {
@@ -291,17 +295,19 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
     #[test]
     fn the_newest_self_signature_sets_the_expiration() {
         let key = public_key(1000);
-        let user = packet(USER_ID, b"a");
+        let user = packet(USER_ID_TAG, b"a");
         assert_eq!(expiration(std::slice::from_ref(&key)), None);
         assert_eq!(expiration(&[key.clone(), user.clone(), signature(0x13, 1000, 60)]), Some(1060));
-        let extended = [key.clone(), user.clone(), signature(0x13, 2000, 5000), signature(0x13, 1000, 60)];
-        assert_eq!(expiration(&extended), Some(6000));
+        let extended_key_packets =
+            [key.clone(), user.clone(), signature(0x13, 2000, 5000), signature(0x13, 1000, 60)];
+        assert_eq!(expiration(&extended_key_packets), Some(6000));
         assert_eq!(
             expiration(&[key.clone(), user.clone(), signature(0x13, 1000, 60), signature(0x13, 2000, 0)]),
             None
         );
-        let direct = [key, signature(DIRECT_KEY, 1500, 99), user, signature(0x13, 2000, 0)];
-        assert_eq!(expiration(&direct), Some(1099));
+        let directly_signed_packets =
+            [key, signature(DIRECT_KEY_SIGNATURE, 1500, 99), user, signature(0x13, 2000, 0)];
+        assert_eq!(expiration(&directly_signed_packets), Some(1099));
     }
 
     #[test]
@@ -324,7 +330,7 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
 
     #[test]
     fn reports_revoked_keys_and_omits_revoked_user_ids() {
-        let user = |name: &[u8]| packet(USER_ID, name);
+        let user = |name: &[u8]| packet(USER_ID_TAG, name);
         let packets = [
             public_key(1),
             signature(KEY_REVOCATION, 5, 0),
@@ -342,19 +348,22 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
     #[test]
     fn rejects_input_that_is_not_a_public_key() {
         assert_eq!(parse_keys(&[]), Err(Error::NotAKey));
-        assert_eq!(parse_keys(&packet(USER_ID, b"a")), Err(Error::NotAKey));
-        assert_eq!(parse_keys(&[public_key(1), packet(SECRET_SUBKEY, b"x")].concat()), Err(Error::SecretKey));
-        assert_eq!(parse_keys(&packet(PUBLIC_KEY, &[3, 0, 0, 0, 0])), Err(Error::UnsupportedVersion(3)));
-        assert!(matches!(parse_keys(&packet(PUBLIC_KEY, &[4, 0])), Err(Error::Packet { .. })));
+        assert_eq!(parse_keys(&packet(USER_ID_TAG, b"a")), Err(Error::NotAKey));
+        assert_eq!(
+            parse_keys(&[public_key(1), packet(SECRET_SUBKEY_TAG, b"x")].concat()),
+            Err(Error::SecretKey)
+        );
+        assert_eq!(parse_keys(&packet(PUBLIC_KEY_TAG, &[3, 0, 0, 0, 0])), Err(Error::UnsupportedVersion(3)));
+        assert!(matches!(parse_keys(&packet(PUBLIC_KEY_TAG, &[4, 0])), Err(Error::Packet { .. })));
     }
 
     #[test]
     fn matches_a_fingerprint_in_any_notation() {
         let key = parse_keys(&public_key(1)).unwrap().remove(0);
-        let spaced: Vec<_> =
+        let digit_groups: Vec<_> =
             key.fingerprint.as_bytes().chunks(4).map(|group| str::from_utf8(group).unwrap()).collect();
         assert!(
-            key.has_fingerprint(&spaced.join(" ").to_lowercase())
+            key.has_fingerprint(&digit_groups.join(" ").to_lowercase())
                 && key.has_fingerprint(&format!("0x{}", key.fingerprint))
         );
         assert!(!key.has_fingerprint(&key.fingerprint[1..]) && !key.has_fingerprint(""));
@@ -371,7 +380,7 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
 
         #[test]
         fn an_arbitrary_signature_is_parsed_or_skipped(body in proptest::collection::vec(any::<u8>(), 0..120)) {
-            let key = [public_key(1), packet(SIGNATURE, &body)].concat();
+            let key = [public_key(1), packet(SIGNATURE_TAG, &body)].concat();
             prop_assert_eq!(parse_keys(&key).unwrap().len(), 1);
         }
     }

@@ -33,7 +33,7 @@ pub const MAX_KEYRING_BYTES: u64 = 1 << 20;
 /// A parsed keyring of public keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyring {
-    /// The encoding of the input.
+    /// Whether the keyring file was ASCII-armoured or binary.
     pub encoding: Encoding,
     /// The number of armoured blocks in the input. apt reads only the first.
     pub block_count: usize,
@@ -107,8 +107,8 @@ pub fn parse(bytes: &[u8]) -> Result<Keyring, Error> {
     let (encoding, block_count, bytes) = if is_binary {
         (Encoding::Binary, 0, bytes.to_vec())
     } else {
-        let block_count = armour::decode_blocks(bytes)?;
-        (Encoding::Armoured, block_count.len(), block_count.concat())
+        let blocks = armour::decode_blocks(bytes)?;
+        (Encoding::Armoured, blocks.len(), blocks.concat())
     };
     let keys = key::parse_keys(&bytes)?;
     Ok(Keyring { encoding, block_count, keys, bytes })

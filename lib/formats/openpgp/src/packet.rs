@@ -10,13 +10,13 @@ pub(crate) struct Packet<'a> {
     pub(crate) body: &'a [u8],
 }
 
-pub(crate) const SIGNATURE: u8 = 2;
-pub(crate) const SECRET_KEY: u8 = 5;
-pub(crate) const PUBLIC_KEY: u8 = 6;
-pub(crate) const SECRET_SUBKEY: u8 = 7;
-pub(crate) const USER_ID: u8 = 13;
-pub(crate) const PUBLIC_SUBKEY: u8 = 14;
-pub(crate) const USER_ATTRIBUTE: u8 = 17;
+pub(crate) const SIGNATURE_TAG: u8 = 2;
+pub(crate) const SECRET_KEY_TAG: u8 = 5;
+pub(crate) const PUBLIC_KEY_TAG: u8 = 6;
+pub(crate) const SECRET_SUBKEY_TAG: u8 = 7;
+pub(crate) const USER_ID_TAG: u8 = 13;
+pub(crate) const PUBLIC_SUBKEY_TAG: u8 = 14;
+pub(crate) const USER_ATTRIBUTE_TAG: u8 = 17;
 
 /// Splits a binary keyring into its packets.
 pub(crate) fn parse_packets(bytes: &[u8]) -> Result<Vec<Packet<'_>>, Error> {
@@ -37,24 +37,24 @@ pub(crate) fn parse_packets(bytes: &[u8]) -> Result<Vec<Packet<'_>>, Error> {
 /// Parses a packet header into the tag, body offset and body length. Rejects partial and indeterminate
 /// lengths, which only data packets use.
 fn parse_header(bytes: &[u8]) -> Option<(u8, usize, usize)> {
-    let first = *bytes.first()?;
-    if first & 0x80 == 0 {
+    let first_octet = *bytes.first()?;
+    if first_octet & 0x80 == 0 {
         return None;
     }
-    if first & 0x40 == 0 {
-        let octets = match first & 3 {
+    if first_octet & 0x40 == 0 {
+        let length_octets = match first_octet & 3 {
             0 => 1,
             1 => 2,
             2 => 4,
             _ => return None,
         };
-        let length = bytes.get(1..=octets)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
-        return Some(((first >> 2) & 0xF, 1 + octets, length));
+        let length = bytes.get(1..=length_octets)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
+        return Some(((first_octet >> 2) & 0xF, 1 + length_octets, length));
     }
-    let (octets, length) = parse_length(&bytes[1..])?;
+    let (length_octets, length) = parse_length(&bytes[1..])?;
     // A first octet from 224 to 254 marks a partial body length.
     let is_partial = (224..255).contains(bytes.get(1)?);
-    (!is_partial).then_some((first & 0x3F, 1 + octets, length))
+    (!is_partial).then_some((first_octet & 0x3F, 1 + length_octets, length))
 }
 
 /// Parses a packet or subpacket length of one, two or five octets. Returns the octet count and the length.
@@ -82,8 +82,8 @@ mod tests {
             (&[0xC6, 255, 0, 0, 1, 0], 256),
         ] {
             let bytes = [header, &vec![7; length]].concat();
-            let parsed = parse_packets(&bytes).unwrap();
-            assert_eq!((parsed[0].tag, parsed[0].body.len()), (PUBLIC_KEY, length), "{header:x?}");
+            let packets = parse_packets(&bytes).unwrap();
+            assert_eq!((packets[0].tag, packets[0].body.len()), (PUBLIC_KEY_TAG, length), "{header:x?}");
         }
     }
 

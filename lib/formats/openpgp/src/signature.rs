@@ -16,9 +16,9 @@ pub(crate) struct Signature {
     issuer_fingerprint: Option<Vec<u8>>,
 }
 
-pub(crate) const CERTIFICATIONS: std::ops::RangeInclusive<u8> = 0x10..=0x13;
+pub(crate) const CERTIFICATION_TYPES: std::ops::RangeInclusive<u8> = 0x10..=0x13;
 pub(crate) const SUBKEY_BINDING: u8 = 0x18;
-pub(crate) const DIRECT_KEY: u8 = 0x1F;
+pub(crate) const DIRECT_KEY_SIGNATURE: u8 = 0x1F;
 pub(crate) const KEY_REVOCATION: u8 = 0x20;
 pub(crate) const SUBKEY_REVOCATION: u8 = 0x28;
 pub(crate) const CERTIFICATION_REVOCATION: u8 = 0x30;
@@ -37,16 +37,16 @@ impl Signature {
             });
         }
         // Version 6 uses four octets for the length of a subpacket area.
-        let octets = match version {
+        let length_octets = match version {
             4 | 5 => 2,
             6 => 4,
             _ => return None,
         };
-        let (hashed, rest) = split_length_prefixed(body.get(4..)?, octets)?;
-        let (unhashed, _) = split_length_prefixed(rest, octets)?;
+        let (hashed_subpackets, after_hashed) = split_length_prefixed(body.get(4..)?, length_octets)?;
+        let (unhashed_subpackets, _) = split_length_prefixed(after_hashed, length_octets)?;
         let mut signature = Self { kind: *body.get(1)?, ..Self::default() };
-        signature.apply_subpackets(hashed, true)?;
-        signature.apply_subpackets(unhashed, false)?;
+        signature.apply_subpackets(hashed_subpackets, true)?;
+        signature.apply_subpackets(unhashed_subpackets, false)?;
         Some(signature)
     }
 
@@ -84,8 +84,8 @@ impl Signature {
 
 /// Splits off a field with a length prefix of `octets` bytes. Returns the field and the rest.
 fn split_length_prefixed(bytes: &[u8], octets: usize) -> Option<(&[u8], &[u8])> {
-    let count = usize::try_from(read_big_endian(bytes.get(..octets)?)).ok()?;
-    bytes[octets..].split_at_checked(count)
+    let field_len = usize::try_from(read_big_endian(bytes.get(..octets)?)).ok()?;
+    bytes[octets..].split_at_checked(field_len)
 }
 
 pub(crate) fn read_big_endian(bytes: &[u8]) -> u64 {

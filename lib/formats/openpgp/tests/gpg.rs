@@ -44,17 +44,18 @@ fn agrees_with_gpg_on_edited_keys() {
     {
         let home = GpgHome::new();
         // Run each step one second later, so that no two signatures have the same time.
-        let mut second = 0;
-        home.gpg(second, &["--quick-gen-key", "First <one@example.org>", "ed25519", "sign", expire]);
-        let fingerprint = summarize_with_gpg(&home.gpg(second, &["--export"]).stdout)[0].fingerprint.clone();
+        let mut clock_second = 0;
+        home.gpg(clock_second, &["--quick-gen-key", "First <one@example.org>", "ed25519", "sign", expire]);
+        let fingerprint =
+            summarize_with_gpg(&home.gpg(clock_second, &["--export"]).stdout)[0].fingerprint.clone();
         for step in edits {
-            second += 1;
+            clock_second += 1;
             let step: Vec<_> =
                 step.iter().map(|arg| if *arg == "FPR" { fingerprint.as_str() } else { arg }).collect();
-            home.gpg(second, &step);
+            home.gpg(clock_second, &step);
         }
         for export in [&["--export"][..], &["--armor", "--export"]] {
-            let keyring = home.gpg(second, export).stdout;
+            let keyring = home.gpg(clock_second, export).stdout;
             assert_eq!(
                 summarize_with_parser(&keyring),
                 summarize_with_gpg(&keyring),
@@ -78,17 +79,17 @@ fn agrees_with_gpg_on_several_keys_and_a_revoked_key() {
     assert_eq!(summaries, summarize_with_gpg(&keyring));
     // gpg pre-generates a revocation certificate and disables it with a colon before the armour.
     let revocation = home.path().join(format!("openpgp-revocs.d/{}.rev", summaries[0].fingerprint));
-    let text = std::fs::read_to_string(&revocation)
+    let certificate_text = std::fs::read_to_string(&revocation)
         .expect("gpg wrote a revocation certificate")
         .replace(":-----BEGIN", "-----BEGIN");
-    std::fs::write(&revocation, text).expect("the certificate is written");
+    std::fs::write(&revocation, certificate_text).expect("the certificate is written");
     home.gpg(1, &["--import", &revocation.display().to_string()]);
     let keyring = home.gpg(1, &["--export"]).stdout;
     let summaries = summarize_with_parser(&keyring);
     assert!(summaries[0].is_revoked && !summaries[1].is_revoked);
     assert_eq!(summaries, summarize_with_gpg(&keyring));
-    let secret = home.gpg(1, &["--export-secret-keys"]).stdout;
-    assert_eq!(openpgp::parse(&secret), Err(openpgp::Error::SecretKey));
+    let secret_keyring = home.gpg(1, &["--export-secret-keys"]).stdout;
+    assert_eq!(openpgp::parse(&secret_keyring), Err(openpgp::Error::SecretKey));
 }
 
 fn summarize_with_parser(keyring: &[u8]) -> Vec<KeySummary> {
@@ -115,19 +116,20 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
     std::fs::write(&file, keyring).expect("a keyring is written");
     let output =
         home.gpg(2, &["--show-keys", "--with-colons", "--fixed-list-mode", &file.display().to_string()]);
-    let text = String::from_utf8(output.stdout).expect("UTF-8");
+    let colon_listing = String::from_utf8(output.stdout).expect("UTF-8");
     let mut keys: Vec<KeySummary> = Vec::new();
     let mut in_subkey = false;
-    for line in text.lines() {
-        let fields: Vec<_> = line.split(':').collect();
-        let (created_at, expires_at) = (fields[5].parse().unwrap_or_default(), fields[6].parse().ok());
-        match fields[0] {
+    for line in colon_listing.lines() {
+        let colon_fields: Vec<_> = line.split(':').collect();
+        let (created_at, expires_at) =
+            (colon_fields[5].parse().unwrap_or_default(), colon_fields[6].parse().ok());
+        match colon_fields[0] {
             "pub" => {
                 in_subkey = false;
                 keys.push(KeySummary {
                     created_at,
                     expires_at,
-                    is_revoked: fields[1] == "r",
+                    is_revoked: colon_fields[1] == "r",
                     ..KeySummary::default()
                 });
             }
@@ -137,8 +139,8 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
                     String::new(),
                     created_at,
                     expires_at,
-                    fields[1] == "r",
-                    fields[11].contains('s'),
+                    colon_fields[1] == "r",
+                    colon_fields[11].contains('s'),
                 ));
             }
             "fpr" => {
@@ -148,10 +150,10 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
                 } else {
                     &mut key.fingerprint
                 };
-                fields[9].clone_into(fingerprint);
+                colon_fields[9].clone_into(fingerprint);
             }
-            "uid" if keys.last().expect("a key").is_revoked || fields[1] != "r" => {
-                keys.last_mut().expect("a key").user_ids.push(fields[9].to_owned());
+            "uid" if keys.last().expect("a key").is_revoked || colon_fields[1] != "r" => {
+                keys.last_mut().expect("a key").user_ids.push(colon_fields[9].to_owned());
             }
             _ => {}
         }
@@ -183,8 +185,8 @@ struct GpgHome(tempfile::TempDir);
 impl GpgHome {
     fn new() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory is created");
-        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-        std::fs::set_permissions(dir.path(), private).expect("its mode is set");
+        let owner_only = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        std::fs::set_permissions(dir.path(), owner_only).expect("its mode is set");
         Self(dir)
     }
 
