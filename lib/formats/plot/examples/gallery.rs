@@ -13,13 +13,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     };
     let columns =
         |names: &[(&str, ColumnKind)]| names.iter().map(|(name, kind)| Column::new(*name, *kind)).collect();
-    let text = |text: &str| Value::Text(text.to_owned());
+    let text_value = |text_value: &str| Value::Text(text_value.to_owned());
     let minute = |index: i32| Value::Time((1_767_225_600 + i64::from(index) * 60) * 1_000_000);
     let wave = |step: i32, phase: f64| {
         900.0 + 500.0 * (f64::from(step) / 23.0 + phase).sin() + 90.0 * (f64::from(step * 7919 % 13) / 6.0)
     };
 
-    let mut rows = ChartData::new(
+    let mut chart_data = ChartData::new(
         "Orders a minute, by country",
         columns(&[
             ("window_start", ColumnKind::Time),
@@ -34,20 +34,20 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             } else {
                 Value::Number(wave(step, country_index as f64) * (1.0 + country_index as f64 / 3.0))
             };
-            rows.push(vec![minute(step), text(country), value]);
+            chart_data.push(vec![minute(step), text_value(country), value]);
         }
     }
-    save("line-many", &rows, ChartType::Line)?;
-    let mut rows = ChartData::new(
+    save("line-many", &chart_data, ChartType::Line)?;
+    let mut chart_data = ChartData::new(
         "Revenue",
         columns(&[("day", ColumnKind::Time), ("revenue, EUR", ColumnKind::Number)]),
     );
     for day in 0..31 {
-        rows.push(vec![minute(day * 1440), Value::Number(wave(day, 0.0) * 1234.5)]);
+        chart_data.push(vec![minute(day * 1440), Value::Number(wave(day, 0.0) * 1234.5)]);
     }
-    save("line-days", &rows, ChartType::Line)?;
-    save("bar-days", &rows, ChartType::Bar)?;
-    let mut rows = ChartData::new(
+    save("line-days", &chart_data, ChartType::Line)?;
+    save("bar-days", &chart_data, ChartType::Bar)?;
+    let mut chart_data = ChartData::new(
         "Orders by country",
         columns(&[("country", ColumnKind::Text), ("orders", ColumnKind::Number)]),
     );
@@ -60,10 +60,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ("日本", 900.0),
         ("Island", 15.0),
     ] {
-        rows.push(vec![text(name), Value::Number(value)]);
+        chart_data.push(vec![text_value(name), Value::Number(value)]);
     }
-    save("bar-lying", &rows, ChartType::Bar)?;
-    let mut rows = ChartData::new(
+    save("bar-lying", &chart_data, ChartType::Bar)?;
+    let mut chart_data = ChartData::new(
         "",
         columns(&[
             ("country", ColumnKind::Text),
@@ -73,29 +73,29 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ]),
     );
     for (index, name) in ["SE", "DE", "FR", "US", "JP", "IS"].iter().enumerate() {
-        rows.push(vec![
-            text(name),
+        chart_data.push(vec![
+            text_value(name),
             Value::Number(40.0 - 5.0 * index as f64),
             Value::Number(3.0 * index as f64),
             Value::Number(10.0 - 6.0 * index as f64),
         ]);
     }
-    save("bar-groups", &rows, ChartType::Bar)?;
-    let mut rows = ChartData::new(
+    save("bar-groups", &chart_data, ChartType::Bar)?;
+    let mut chart_data = ChartData::new(
         "Orders by hour and country",
         columns(&[("hour", ColumnKind::Time), ("country", ColumnKind::Text), ("orders", ColumnKind::Number)]),
     );
     for hour in (0..48).filter(|hour| *hour != 17) {
         for (country_index, country) in ["SE", "DE", "FR", "US", "JP", "United Kingdom"].iter().enumerate() {
-            rows.push(vec![
+            chart_data.push(vec![
                 minute(hour * 60),
-                text(country),
+                text_value(country),
                 Value::Number(wave(hour * 5, country_index as f64)),
             ]);
         }
     }
-    save("heat-time", &rows, ChartType::Heat)?;
-    let mut rows = ChartData::new(
+    save("heat-time", &chart_data, ChartType::Heat)?;
+    let mut chart_data = ChartData::new(
         "Clicks by weekday and hour",
         columns(&[
             ("hour", ColumnKind::Number),
@@ -105,13 +105,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     );
     for hour in 0..12 {
         for day in 1..=7 {
-            rows.push(vec![
+            chart_data.push(vec![
                 Value::Number(f64::from(hour)),
                 Value::Number(f64::from(day)),
                 Value::Number((wave(hour * 9 + day * 4, 0.0)).round()),
             ]);
         }
     }
-    save("heat-few", &rows, ChartType::Heat)?;
+    save("heat-few", &chart_data, ChartType::Heat)?;
     Ok(())
 }

@@ -4,12 +4,12 @@
 use std::collections::HashMap;
 use std::fmt::Write;
 
-use crate::frame::{Frame, WIDTH, divide_evenly, ellipsize, escape_xml, text_width};
+use crate::frame::{CHART_WIDTH, Frame, divide_evenly, ellipsize, escape_xml, text_width};
 use crate::scale::{self, Scale, to_f64};
 use crate::series::SeriesSet;
 use crate::{ChartData, ColumnKind, Error, Result, Value};
 
-const HEIGHT: f64 = 380.0;
+const PLOT_HEIGHT: f64 = 380.0;
 /// The maximum number of categories in a readable chart.
 const MAX_CATEGORIES: usize = 100;
 /// The minimum row height of a horizontal bar, in pixels.
@@ -17,44 +17,51 @@ const ROW_HEIGHT: f64 = 26.0;
 
 /// The bars of one category, one for each series.
 struct BarGroup {
-    value: Value,
+    category: Value,
     label: String,
-    bars: Vec<Option<f64>>,
+    bar_values: Vec<Option<f64>>,
 }
 
 pub(crate) fn draw(data: &ChartData) -> Result<String> {
     let series_set = data.split_series()?;
     let Some((min, max)) = series_set.value_range() else { return Err(Error::Empty) };
     let groups = group_bars(&series_set)?;
-    let names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
+    let series_names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
     let (x_name, kind) = &series_set.x_column;
     let y_name = series_set.y_name.as_deref().unwrap_or_default();
     let (scale, ticks) = Scale::numeric(min, max, true, 6);
-    let description = format!("{y_name} by {x_name}: {} bars", groups.len() * names.len());
+    let description = format!("{y_name} by {x_name}: {} bars", groups.len() * series_names.len());
     if *kind == ColumnKind::Time {
-        let mut frame = Frame::new(&data.title, &names, y_name);
-        let y_scale = frame.draw_y_axis(scale, &ticks, HEIGHT);
-        draw_time_bars(&mut frame, &groups, &names, y_scale, x_name);
+        let mut frame = Frame::new(&data.title, &series_names, y_name);
+        let y_scale = frame.draw_y_axis(scale, &ticks, PLOT_HEIGHT);
+        draw_time_bars(&mut frame, &groups, &series_names, y_scale, x_name);
         return Ok(frame.finish(&data.title, &description));
     }
     if groups.len() > MAX_CATEGORIES {
         return Err(Error::TooMany { items: "names of bars", count: groups.len(), max: MAX_CATEGORIES });
     }
-    let widest = groups.iter().map(|group| text_width(&group.label, 13.0)).fold(0.0, f64::max);
-    let is_horizontal = widest + 8.0 > divide_evenly(WIDTH - 110.0, groups.len());
+    let max_label_width = groups.iter().map(|group| text_width(&group.label, 13.0)).fold(0.0, f64::max);
+    let is_horizontal = max_label_width + 8.0 > divide_evenly(CHART_WIDTH - 110.0, groups.len());
     if is_horizontal {
-        let mut frame = Frame::new(&data.title, &names, x_name);
-        draw_horizontal_bars(&mut frame, &groups, &names, scale, &ticks, widest);
+        let mut frame = Frame::new(&data.title, &series_names, x_name);
+        draw_horizontal_bars(&mut frame, &groups, &series_names, scale, &ticks, max_label_width);
         frame.draw_x_name(y_name);
         return Ok(frame.finish(&data.title, &description));
     }
-    let mut frame = Frame::new(&data.title, &names, y_name);
-    let y_scale = frame.draw_y_axis(scale, &ticks, HEIGHT);
+    let mut frame = Frame::new(&data.title, &series_names, y_name);
+    let y_scale = frame.draw_y_axis(scale, &ticks, PLOT_HEIGHT);
     let group_width = divide_evenly(frame.right - frame.left, groups.len());
     let mut x_labels = Vec::new();
     for (index, group) in groups.iter().enumerate() {
         let center = frame.left + group_width * (to_f64(index) + 0.5);
-        draw_vertical_group(&mut frame, group, &names, center, (group_width * 0.76).min(120.0), y_scale);
+        draw_vertical_group(
+            &mut frame,
+            group,
+            &series_names,
+            center,
+            (group_width * 0.76).min(120.0),
+            y_scale,
+        );
         x_labels.push((center, &*group.label, None));
     }
     frame.draw_x_axis(x_name, &x_labels);
@@ -81,22 +88,22 @@ fn group_bars(series_set: &SeriesSet) -> Result<Vec<BarGroup>> {
             let group_index = *group_indexes.entry(hash_key(value)).or_insert_with(|| {
                 let bars = vec![None; series_set.series.len()];
                 groups.push(BarGroup {
-                    value: value.clone(),
+                    category: value.clone(),
                     label: ellipsize(&value.label(), 260.0, 13.0),
-                    bars,
+                    bar_values: bars,
                 });
                 groups.len() - 1
             });
             let group = &mut groups[group_index];
-            if group.bars[series_index].is_some() && height.is_some() {
+            if group.bar_values[series_index].is_some() && height.is_some() {
                 return Err(Error::DuplicateValue(format!("{}, {}", group.label, series.name)));
             }
-            group.bars[series_index] = group.bars[series_index].or(*height);
+            group.bar_values[series_index] = group.bar_values[series_index].or(*height);
         }
     }
     if series_set.x_column.1 != ColumnKind::Text {
         groups.sort_by(|a, b| {
-            let sort_key = |group: &BarGroup| group.value.axis_value().unwrap_or(f64::MAX);
+            let sort_key = |group: &BarGroup| group.category.axis_value().unwrap_or(f64::MAX);
             sort_key(a).total_cmp(&sort_key(b))
         });
     }
@@ -105,16 +112,16 @@ fn group_bars(series_set: &SeriesSet) -> Result<Vec<BarGroup>> {
 
 /// Draws bars on a time axis. Their width follows from the shortest interval between two groups.
 fn draw_time_bars(frame: &mut Frame, groups: &[BarGroup], names: &[&str], y_scale: Scale, x_name: &str) {
-    let times: Vec<_> = groups.iter().filter_map(|group| group.value.axis_value()).collect();
+    let times: Vec<_> = groups.iter().filter_map(|group| group.category.axis_value()).collect();
     let (min, max) = (times.first().copied().unwrap_or_default(), times.last().copied().unwrap_or_default());
-    let shortest =
+    let shortest_interval =
         times.windows(2).map(|pair| pair[1] - pair[0]).filter(|gap| *gap > 0.0).fold(f64::MAX, f64::min);
-    let interval = if shortest >= f64::MAX { 3.6e9 } else { shortest };
+    let interval = if shortest_interval >= f64::MAX { 3.6e9 } else { shortest_interval };
     let x_scale =
         Scale { min: min - interval / 2.0, max: max + interval / 2.0, start: frame.left, end: frame.right };
     let group_width = (x_scale.position(min + interval) - x_scale.position(min)).min(120.0);
     for group in groups {
-        if let Some(time) = group.value.axis_value() {
+        if let Some(time) = group.category.axis_value() {
             draw_vertical_group(
                 frame,
                 group,
@@ -143,7 +150,7 @@ fn draw_vertical_group(
 ) {
     let bar_width = divide_evenly(group_width, names.len());
     let mut x = center - group_width / 2.0;
-    for (series_index, (bar, name)) in group.bars.iter().zip(names).enumerate() {
+    for (series_index, (bar, name)) in group.bar_values.iter().zip(names).enumerate() {
         if let Some(value) = bar {
             let (baseline, tip) = (y_scale.position(0.0), y_scale.position(*value));
             let (y, bar_height) = (baseline.min(tip), (baseline - tip).abs());
@@ -165,10 +172,10 @@ fn draw_horizontal_bars(
     names: &[&str],
     scale: Scale,
     ticks: &[scale::Tick],
-    widest: f64,
+    max_label_width: f64,
 ) {
     let row_height = (ROW_HEIGHT * 0.55 * to_f64(names.len())).max(ROW_HEIGHT);
-    frame.left += widest + 10.0;
+    frame.left += max_label_width + 10.0;
     frame.bottom = frame.top + row_height * to_f64(groups.len()) + 4.0;
     // Leave space for the value label after the longest bar.
     let x_scale = scale.with_pixel_range(frame.left, frame.right - 70.0);
@@ -182,7 +189,7 @@ fn draw_horizontal_bars(
             &group.label,
         );
         let mut y = top + row_height * 0.14;
-        for (series_index, (bar, name)) in group.bars.iter().zip(names).enumerate() {
+        for (series_index, (bar, name)) in group.bar_values.iter().zip(names).enumerate() {
             if let Some(value) = bar {
                 let (baseline, tip) = (x_scale.position(0.0), x_scale.position(*value));
                 draw_bar(
@@ -215,7 +222,7 @@ fn draw_bar(
     let _ = write!(
         frame.svg,
         r#"<rect class="f{series_index}" x="{x:.1}" y="{y:.1}" width="{bar_width:.1}" height="{bar_height:.1}"><title>{}, {}: {}</title></rect>"#,
-        escape_xml(&group.value.label()),
+        escape_xml(&group.category.label()),
         escape_xml(name),
         scale::format_number(value)
     );
@@ -229,23 +236,27 @@ mod tests {
     #[test]
     fn groups_and_draws_many_bars_quickly() {
         let columns = [("at", ColumnKind::Time), ("host", ColumnKind::Text), ("n", ColumnKind::Number)];
-        let mut rows = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
+        let mut chart_data = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
         for index in 0..100_000 {
             let host = if index % 2 == 0 { "a" } else { "b" };
-            rows.push(vec![Value::Time(index / 2 * 1_000_000), Value::Text(host.into()), Value::Number(1.0)]);
+            chart_data.push(vec![
+                Value::Time(index / 2 * 1_000_000),
+                Value::Text(host.into()),
+                Value::Number(1.0),
+            ]);
         }
-        assert_eq!(group_bars(&rows.split_series().unwrap()).unwrap().len(), 50_000);
-        assert!(rows.to_svg(ChartType::Bar).is_ok());
+        assert_eq!(group_bars(&chart_data.split_series().unwrap()).unwrap().len(), 50_000);
+        assert!(chart_data.to_svg(ChartType::Bar).is_ok());
     }
 
     #[test]
     fn rejects_several_values_for_one_bar() {
         let columns = [("country", ColumnKind::Text), ("n", ColumnKind::Number)];
-        let mut rows = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
-        rows.push(vec![Value::Text("SE".into()), Value::Number(3.0)]);
-        rows.push(vec![Value::Text("SE".into()), Value::Null]);
-        assert!(rows.to_svg(ChartType::Bar).unwrap().contains("SE, n: 3<"));
-        rows.push(vec![Value::Text("SE".into()), Value::Number(1.0)]);
-        assert_eq!(rows.to_svg(ChartType::Bar), Err(Error::DuplicateValue("SE, n".into())));
+        let mut chart_data = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
+        chart_data.push(vec![Value::Text("SE".into()), Value::Number(3.0)]);
+        chart_data.push(vec![Value::Text("SE".into()), Value::Null]);
+        assert!(chart_data.to_svg(ChartType::Bar).unwrap().contains("SE, n: 3<"));
+        chart_data.push(vec![Value::Text("SE".into()), Value::Number(1.0)]);
+        assert_eq!(chart_data.to_svg(ChartType::Bar), Err(Error::DuplicateValue("SE, n".into())));
     }
 }

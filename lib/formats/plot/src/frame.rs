@@ -5,14 +5,14 @@ use std::fmt::Write;
 use crate::scale::{Scale, Tick, to_f64};
 
 /// The width of a chart, in pixels.
-pub(crate) const WIDTH: f64 = 960.0;
+pub(crate) const CHART_WIDTH: f64 = 960.0;
 const MARGIN: f64 = 24.0;
 const LINE_HEIGHT: f64 = 20.0;
 
 /// The series colours for light and dark backgrounds, based on Okabe and Ito. Any two of the first seven stay
 /// distinguishable with red, green or blue colour blindness (CIE 76 distance of at least 12), and all
 /// contrast with the background (WCAG 2 ratio of at least 3:1).
-const COLOURS: [(&str, &str); 8] = [
+const SERIES_COLOURS: [(&str, &str); 8] = [
     ("#0072b2", "#56b4e9"),
     ("#d55e00", "#ff9248"),
     ("#009e73", "#2fd0a0"),
@@ -38,12 +38,12 @@ impl Frame {
     /// Starts a chart with a title, a legend if there are several series, and a name above the y axis.
     pub(crate) fn new(title: &str, legend: &[&str], y_name: &str) -> Self {
         let mut frame =
-            Self { svg: String::new(), left: MARGIN, right: WIDTH - MARGIN, top: MARGIN, bottom: 0.0 };
+            Self { svg: String::new(), left: MARGIN, right: CHART_WIDTH - MARGIN, top: MARGIN, bottom: 0.0 };
         if !title.is_empty() {
             frame.draw_text(
                 (MARGIN, MARGIN + 14.0),
                 "class=\"title\"",
-                &ellipsize(title, WIDTH - 2.0 * MARGIN, 18.0),
+                &ellipsize(title, CHART_WIDTH - 2.0 * MARGIN, 18.0),
             );
             frame.top += 30.0;
         }
@@ -51,7 +51,7 @@ impl Frame {
         for (series_index, name) in legend.iter().enumerate().filter(|_| legend.len() > 1) {
             let name = ellipsize(name, 260.0, 13.0);
             let item_width = 20.0 + text_width(&name, 13.0) + 18.0;
-            if x + item_width > WIDTH - MARGIN && x > MARGIN {
+            if x + item_width > CHART_WIDTH - MARGIN && x > MARGIN {
                 (x, frame.top) = (MARGIN, frame.top + LINE_HEIGHT);
             }
             let _ = write!(
@@ -64,7 +64,11 @@ impl Frame {
         }
         frame.top += if legend.len() > 1 { LINE_HEIGHT + 6.0 } else { 0.0 };
         if !y_name.is_empty() {
-            frame.draw_text((MARGIN, frame.top + 10.0), "", &ellipsize(y_name, WIDTH - 2.0 * MARGIN, 13.0));
+            frame.draw_text(
+                (MARGIN, frame.top + 10.0),
+                "",
+                &ellipsize(y_name, CHART_WIDTH - 2.0 * MARGIN, 13.0),
+            );
             frame.top += LINE_HEIGHT;
         }
         frame
@@ -113,14 +117,14 @@ impl Frame {
         let mut sublabel_height = 0.0;
         for (x, label, sublabel) in labels {
             let half_width = text_width(label, 13.0) / 2.0;
-            if x - half_width >= next_free_x && x + half_width <= WIDTH {
+            if x - half_width >= next_free_x && x + half_width <= CHART_WIDTH {
                 self.draw_line("axis", (*x, self.bottom), (*x, self.bottom + 5.0));
                 self.draw_text((*x, self.bottom + 20.0), r#"text-anchor="middle""#, label);
                 next_free_x = x + half_width + 10.0;
             }
             if let Some(sublabel) = sublabel {
                 let half_width = text_width(sublabel, 13.0) / 2.0;
-                let x = x.clamp(half_width + 4.0, WIDTH - half_width - 4.0);
+                let x = x.clamp(half_width + 4.0, CHART_WIDTH - half_width - 4.0);
                 if x - half_width >= next_free_sublabel_x {
                     self.draw_text((x, self.bottom + 36.0), r#"class="name" text-anchor="middle""#, sublabel);
                     next_free_sublabel_x = x + half_width + 10.0;
@@ -147,22 +151,22 @@ impl Frame {
     /// Returns the complete SVG document.
     pub(crate) fn finish(self, title: &str, description: &str) -> String {
         let height = self.bottom + MARGIN - 6.0;
-        let (mut light, mut dark) = (String::new(), String::new());
-        for (series_index, (on_light, on_dark)) in COLOURS.iter().enumerate() {
-            for (style, colour) in [(&mut light, on_light), (&mut dark, on_dark)] {
+        let (mut light_css, mut dark_css) = (String::new(), String::new());
+        for (series_index, (on_light, on_dark)) in SERIES_COLOURS.iter().enumerate() {
+            for (style, colour) in [(&mut light_css, on_light), (&mut dark_css, on_dark)] {
                 let _ = write!(style, ".f{series_index}{{fill:{colour}}}.l{series_index}{{stroke:{colour}}}");
             }
         }
         let title = escape_xml(if title.is_empty() { description } else { title });
         format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height:.0}\" width=\"{WIDTH}\" height=\"{height:.0}\" role=\"img\">\
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {CHART_WIDTH} {height:.0}\" width=\"{CHART_WIDTH}\" height=\"{height:.0}\" role=\"img\">\
              <title>{title}</title><desc>{}</desc><style>\
              text{{font:13px system-ui,-apple-system,'Segoe UI',Roboto,'Helvetica Neue','Noto Sans',Arial,sans-serif;fill:#59636e}}\
              .title{{font-size:18px;font-weight:600;fill:#1f2328}}.name{{fill:#1f2328}}.paper{{fill:#fff}}\
              .grid,.axis{{stroke:#e1e4e8;fill:none}}.axis{{stroke:#8c959f}}.line{{fill:none;stroke-width:2;stroke-linejoin:round;stroke-linecap:round}}\
-             .l4,.l5,.l6,.l7{{stroke-dasharray:7 4}}.ring{{stroke:#fff;stroke-width:1.5}}{light}\
+             .l4,.l5,.l6,.l7{{stroke-dasharray:7 4}}.ring{{stroke:#fff;stroke-width:1.5}}{light_css}\
              @media(prefers-color-scheme:dark){{text{{fill:#a5adb7}}.title,.name{{fill:#f0f3f6}}.paper{{fill:#14171c}}\
-             .grid{{stroke:#2b3138}}.axis{{stroke:#6e7681}}.ring{{stroke:#14171c}}{dark}}}</style>\
+             .grid{{stroke:#2b3138}}.axis{{stroke:#6e7681}}.ring{{stroke:#14171c}}{dark_css}}}</style>\
              <rect class=\"paper\" width=\"100%\" height=\"100%\"/>{}</svg>\n",
             escape_xml(description),
             self.svg
@@ -207,21 +211,21 @@ pub(crate) fn ellipsize(text: &str, max_width: f64, font_size: f64) -> String {
 
 /// Escapes a text for XML and HTML, and drops characters that XML does not allow.
 pub fn escape_xml(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
+    let mut escaped_text = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            '\'' => escaped.push_str("&#39;"),
-            '\t' | '\n' | '\r' => escaped.push(' '),
+            '&' => escaped_text.push_str("&amp;"),
+            '<' => escaped_text.push_str("&lt;"),
+            '>' => escaped_text.push_str("&gt;"),
+            '"' => escaped_text.push_str("&quot;"),
+            '\'' => escaped_text.push_str("&#39;"),
+            '\t' | '\n' | '\r' => escaped_text.push(' '),
             '\u{fffe}' | '\u{ffff}' => {}
             c if c.is_control() => {}
-            c => escaped.push(c),
+            c => escaped_text.push(c),
         }
     }
-    escaped
+    escaped_text
 }
 
 /// Returns the length of one of `parts` equal parts.
@@ -244,7 +248,10 @@ mod tests {
     #[test]
     fn ellipsizes_long_text() {
         assert_eq!(ellipsize("short", 100.0, 13.0), "short");
-        let long = ellipsize(&"word ".repeat(50), 100.0, 13.0);
-        assert!(long.ends_with('…') && text_width(&long, 13.0) <= 110.0, "{long}");
+        let truncated_text = ellipsize(&"word ".repeat(50), 100.0, 13.0);
+        assert!(
+            truncated_text.ends_with('…') && text_width(&truncated_text, 13.0) <= 110.0,
+            "{truncated_text}"
+        );
     }
 }

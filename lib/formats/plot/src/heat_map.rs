@@ -14,7 +14,7 @@ const MAX_ROWS: usize = 60;
 
 /// The gradient stops from low to high, based on viridis: brightness increases with the value, also for
 /// colour-blind readers.
-const COLOURS: [[f64; 3]; 6] = [
+const GRADIENT_STOPS: [[f64; 3]; 6] = [
     [68.0, 1.0, 84.0],
     [65.0, 68.0, 135.0],
     [42.0, 120.0, 142.0],
@@ -40,9 +40,9 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             return Err(Error::TooMany { items: "values of a side", count: categories.len(), max: limit });
         }
     }
-    let values = || data.rows.iter().filter_map(|row| row[value_column].axis_value());
+    let cell_values = || data.rows.iter().filter_map(|row| row[value_column].axis_value());
     let (min, max) =
-        values().fold((f64::MAX, f64::MIN), |(min, max), value| (min.min(value), max.max(value)));
+        cell_values().fold((f64::MAX, f64::MIN), |(min, max), value| (min.min(value), max.max(value)));
     if min > max {
         return Err(Error::Empty);
     }
@@ -147,10 +147,10 @@ fn axis_categories(mut values: Vec<&Value>, kind: ColumnKind) -> Vec<Value> {
         interval > 0 && times.windows(2).all(|pair| pair[1].saturating_sub(pair[0]) % interval == 0);
     match (times.first(), times.last()) {
         (Some(first), Some(last)) if is_regular && times.len() == values.len() => {
-            let filled = std::iter::successors(Some(*first), |time| {
+            let filled_times = std::iter::successors(Some(*first), |time| {
                 time.checked_add(interval).filter(|next| next <= last)
             });
-            filled.take(MAX_COLUMNS + 1).map(Value::Time).collect()
+            filled_times.take(MAX_COLUMNS + 1).map(Value::Time).collect()
         }
         _ => values.into_iter().cloned().collect(),
     }
@@ -159,16 +159,16 @@ fn axis_categories(mut values: Vec<&Value>, kind: ColumnKind) -> Vec<Value> {
 /// Draws the colour legend.
 fn draw_colour_legend(frame: &mut Frame, name: &str, min: f64, max: f64) {
     let label = ellipsize(name, 300.0, 13.0);
-    let (low, high) = (scale::format_number(min), scale::format_number(max));
+    let (min_label, max_label) = (scale::format_number(min), scale::format_number(max));
     let mut x = 24.0;
-    for text in [&*label, &*low] {
+    for text in [&*label, &*min_label] {
         frame.draw_text((x, frame.top + 12.0), if text == label { r#"class="name""# } else { "" }, text);
         x += text_width(text, 13.0) + 12.0;
     }
     let gradient_width = 200.0;
     frame.svg.push_str(r#"<linearGradient id="scale">"#);
-    for index in 0..COLOURS.len() {
-        let fraction = to_f64(index) / to_f64(COLOURS.len() - 1);
+    for index in 0..GRADIENT_STOPS.len() {
+        let fraction = to_f64(index) / to_f64(GRADIENT_STOPS.len() - 1);
         let _ =
             write!(frame.svg, r#"<stop offset="{fraction}" stop-color="{}"/>"#, gradient_colour(fraction));
     }
@@ -177,17 +177,18 @@ fn draw_colour_legend(frame: &mut Frame, name: &str, min: f64, max: f64) {
         r#"</linearGradient><rect fill="url(#scale)" x="{x:.1}" y="{:.1}" width="{gradient_width}" height="12"/>"#,
         frame.top + 2.0
     );
-    frame.draw_text((x + gradient_width + 10.0, frame.top + 12.0), "", &high);
+    frame.draw_text((x + gradient_width + 10.0, frame.top + 12.0), "", &max_label);
     frame.top += 28.0;
 }
 
 /// Interpolates the gradient at `fraction`, from 0 to 1.
 fn gradient_colour(fraction: f64) -> String {
-    let position = fraction.clamp(0.0, 1.0) * to_f64(COLOURS.len() - 1);
-    let lower_stop = (1..COLOURS.len() - 1).rev().find(|index| to_f64(*index) <= position).unwrap_or(0);
+    let position = fraction.clamp(0.0, 1.0) * to_f64(GRADIENT_STOPS.len() - 1);
+    let lower_stop =
+        (1..GRADIENT_STOPS.len() - 1).rev().find(|index| to_f64(*index) <= position).unwrap_or(0);
     let weight = position - to_f64(lower_stop);
     let [red, green, blue] = [0, 1, 2].map(|channel| {
-        let (low, high) = (COLOURS[lower_stop][channel], COLOURS[lower_stop + 1][channel]);
+        let (low, high) = (GRADIENT_STOPS[lower_stop][channel], GRADIENT_STOPS[lower_stop + 1][channel]);
         low + (high - low) * weight
     });
     format!("rgb({red:.0},{green:.0},{blue:.0})")
@@ -209,12 +210,12 @@ mod tests {
     #[test]
     fn rejects_several_values_for_one_cell() {
         let columns = [("x", ColumnKind::Text), ("y", ColumnKind::Text), ("n", ColumnKind::Number)];
-        let mut rows = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
+        let mut chart_data = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
         let row = |n| vec![Value::Text("a".into()), Value::Text("b".into()), Value::Number(n)];
-        rows.push(row(1.0));
-        assert!(draw(&rows).is_ok());
-        rows.push(row(2.0));
-        assert_eq!(draw(&rows), Err(Error::DuplicateValue("a, b".into())));
+        chart_data.push(row(1.0));
+        assert!(draw(&chart_data).is_ok());
+        chart_data.push(row(2.0));
+        assert_eq!(draw(&chart_data), Err(Error::DuplicateValue("a, b".into())));
     }
 
     #[test]

@@ -51,11 +51,11 @@ pub enum ChartType {
 /// The type of the values in a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnKind {
-    /// Numbers.
+    /// Numeric values, which are plotted or form a continuous axis.
     Number,
-    /// Times.
+    /// Timestamps, which form a time axis.
     Time,
-    /// Anything else.
+    /// Values that are neither numbers nor times; they label categories and series.
     Text,
 }
 
@@ -81,11 +81,11 @@ const SUPPORTED_TIMES_US: std::ops::Range<i64> = -62_135_596_800_000_000..253_40
 pub enum Value {
     /// A missing value, drawn as a gap.
     Null,
-    /// A number.
+    /// A numeric value. Infinity and NaN are not plotted.
     Number(f64),
     /// A time, in microseconds since the Unix epoch.
     Time(i64),
-    /// A text.
+    /// A string, shown as the label of a category or series.
     Text(String),
 }
 
@@ -151,7 +151,7 @@ pub enum Error {
     },
 }
 
-/// The result type of this crate.
+/// The result of rendering a chart.
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl ChartData {
@@ -206,34 +206,34 @@ mod tests {
 
     use super::*;
 
-    fn value(kind: ColumnKind) -> BoxedStrategy<Value> {
-        let non_null = match kind {
+    fn arbitrary_value(kind: ColumnKind) -> BoxedStrategy<Value> {
+        let non_null_value = match kind {
             ColumnKind::Number => prop_oneof![any::<f64>(), -9.0..9.0].prop_map(Value::Number).boxed(),
             ColumnKind::Time => {
                 prop_oneof![any::<i64>(), 0..1_000_000_000_000_i64].prop_map(Value::Time).boxed()
             }
             ColumnKind::Text => prop_oneof![any::<String>(), "[ab]"].prop_map(Value::Text).boxed(),
         };
-        prop_oneof![9 => non_null, 1 => Just(Value::Null)].boxed()
+        prop_oneof![9 => non_null_value, 1 => Just(Value::Null)].boxed()
     }
 
-    fn rows() -> impl Strategy<Value = ChartData> {
+    fn arbitrary_chart_data() -> impl Strategy<Value = ChartData> {
         let kind = prop_oneof![Just(ColumnKind::Number), Just(ColumnKind::Time), Just(ColumnKind::Text)];
         let columns = prop::collection::vec((any::<String>(), kind), 1..4);
         columns.prop_flat_map(|columns| {
-            let row: Vec<_> = columns.iter().map(|(_, kind)| value(*kind)).collect();
+            let row: Vec<_> = columns.iter().map(|(_, kind)| arbitrary_value(*kind)).collect();
             prop::collection::vec(row, 0..12).prop_map(move |generated| {
                 let columns = columns.iter().map(|(name, kind)| Column::new(&**name, *kind)).collect();
-                let mut rows = ChartData::new("<&>", columns);
-                generated.into_iter().for_each(|row| rows.push(row));
-                rows
+                let mut chart_data = ChartData::new("<&>", columns);
+                generated.into_iter().for_each(|row| chart_data.push(row));
+                chart_data
             })
         })
     }
 
     proptest! {
         #[test]
-        fn any_rows_give_a_well_formed_chart_or_an_error(rows in rows()) {
+        fn any_rows_give_a_well_formed_chart_or_an_error(rows in arbitrary_chart_data()) {
             for chart_type in [ChartType::Line, ChartType::Bar, ChartType::Heat, ChartType::Span] {
                 let Ok(page) = rows.to_html(chart_type) else { continue };
                 let svg = &page[page.find("<svg").unwrap()..page.find("</svg>").unwrap()];

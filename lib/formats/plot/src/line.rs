@@ -7,7 +7,7 @@ use crate::scale::{self, Scale};
 use crate::series::Series;
 use crate::{ChartData, ColumnKind, Error, Result};
 
-const HEIGHT: f64 = 380.0;
+const PLOT_HEIGHT: f64 = 380.0;
 /// The maximum number of points for which each gets a marker with a tooltip.
 const MAX_MARKED_POINTS: usize = 150;
 
@@ -18,23 +18,24 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         return Err(Error::TextAxis(x_name.clone()));
     }
     let Some((y_min, y_max)) = series_set.value_range() else { return Err(Error::Empty) };
-    let names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
-    let mut frame = Frame::new(&data.title, &names, series_set.y_name.as_deref().unwrap_or_default());
+    let series_names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
+    let mut frame = Frame::new(&data.title, &series_names, series_set.y_name.as_deref().unwrap_or_default());
     let (scale, ticks) = Scale::numeric(y_min, y_max, false, 6);
-    let y_scale = frame.draw_y_axis(scale, &ticks, HEIGHT);
+    let y_scale = frame.draw_y_axis(scale, &ticks, PLOT_HEIGHT);
     let x_values = || {
         series_set.series.iter().flat_map(|series| series.points.iter().filter_map(|(x, _)| x.axis_value()))
     };
-    let (first, last) = x_values().fold((f64::MAX, f64::MIN), |(first, last), x| (first.min(x), last.max(x)));
-    if first > last {
+    let (x_min, x_max) =
+        x_values().fold((f64::MAX, f64::MIN), |(x_min, x_max), x| (x_min.min(x), x_max.max(x)));
+    if x_min > x_max {
         return Err(Error::Empty);
     }
-    let x_scale = Scale { min: first, max: last, start: frame.left + 8.0, end: frame.right - 12.0 };
+    let x_scale = Scale { min: x_min, max: x_max, start: frame.left + 8.0, end: frame.right - 12.0 };
     let ticks = match kind {
-        ColumnKind::Time => scale::time_ticks(first, last, 9),
-        _ => Scale::numeric(first, last, false, 9).1,
+        ColumnKind::Time => scale::time_ticks(x_min, x_max, 9),
+        _ => Scale::numeric(x_min, x_max, false, 9).1,
     };
-    let x_labels = ticks.iter().filter(|tick| (first..=last).contains(&tick.value));
+    let x_labels = ticks.iter().filter(|tick| (x_min..=x_max).contains(&tick.value));
     let x_labels: Vec<_> =
         x_labels.map(|tick| (x_scale.position(tick.value), &*tick.label, tick.sublabel.as_deref())).collect();
     let has_markers = x_values().count() <= MAX_MARKED_POINTS;
@@ -46,7 +47,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     let description = format!(
         "{} over {x_name}: {} lines, {} rows",
         series_set.y_name.as_deref().unwrap_or("values"),
-        names.len(),
+        series_names.len(),
         data.len()
     );
     Ok(frame.finish(&data.title, &description))
@@ -99,19 +100,19 @@ fn draw_series(
 /// Keeps only the first, lowest, highest and last point of each pixel column. The line looks the same, and no
 /// peak is lost.
 fn downsample(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
-    let mut sampled = Vec::new();
+    let mut sampled_points = Vec::new();
     for column in points.chunk_by(|a, b| (a.0.floor() - b.0.floor()).abs() < 0.5) {
         let by_height = |a: &&(f64, f64), b: &&(f64, f64)| a.1.total_cmp(&b.1);
         let extremes =
             [column.first(), column.iter().min_by(by_height), column.iter().max_by(by_height), column.last()];
-        let start = sampled.len();
+        let start = sampled_points.len();
         for point in extremes.into_iter().flatten() {
-            if !sampled[start..].contains(point) {
-                sampled.push(*point);
+            if !sampled_points[start..].contains(point) {
+                sampled_points.push(*point);
             }
         }
     }
-    sampled
+    sampled_points
 }
 
 #[cfg(test)]
@@ -122,8 +123,12 @@ mod tests {
     fn downsampling_keeps_peaks() {
         let mut points: Vec<_> = (0..100_000).map(|index| (f64::from(index) / 100.0, 5.0)).collect();
         points[50_017].1 = 99.0;
-        let sampled = downsample(&points);
-        assert!(sampled.len() <= 4000 && sampled.contains(&(500.17, 99.0)), "{}", sampled.len());
+        let sampled_points = downsample(&points);
+        assert!(
+            sampled_points.len() <= 4000 && sampled_points.contains(&(500.17, 99.0)),
+            "{}",
+            sampled_points.len()
+        );
         assert_eq!(downsample(&points[..1]), points[..1]);
     }
 }

@@ -40,11 +40,11 @@ impl Scale {
                 if include_zero { (min.min(0.0), max.max(padding)) } else { (min - padding, max + padding) };
         }
         let step = nice_step((max - min) / to_f64(tick_count));
-        let (first, last) = ((min / step + 1e-9).floor(), (max / step - 1e-9).ceil());
-        let scale = Self { min: first * step, max: last * step, start: 0.0, end: 1.0 };
+        let (first_multiple, last_multiple) = ((min / step + 1e-9).floor(), (max / step - 1e-9).ceil());
+        let scale = Self { min: first_multiple * step, max: last_multiple * step, start: 0.0, end: 1.0 };
         let mut ticks = Vec::new();
-        let mut multiple = first;
-        while multiple <= last && ticks.len() < 100 {
+        let mut multiple = first_multiple;
+        while multiple <= last_multiple && ticks.len() < 100 {
             ticks.push(multiple * step);
             multiple += 1.0;
         }
@@ -70,7 +70,7 @@ fn nice_step(min_step: f64) -> f64 {
     (factor.unwrap_or(10.0) * magnitude).max(f64::MIN_POSITIVE)
 }
 
-const UNITS: [(f64, &str); 4] = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
+const SI_PREFIXES: [(f64, &str); 4] = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
 
 /// Formats the ticks of an axis with one common SI prefix, and with enough decimals to distinguish them.
 fn format_tick_labels(ticks: &[f64], step: f64) -> Vec<String> {
@@ -82,16 +82,17 @@ fn format_tick_labels(ticks: &[f64], step: f64) -> Vec<String> {
             .collect();
     }
     // Numbers of up to four digits get no prefix.
-    let fits = |unit: f64| max_abs >= if unit > 1e3 { unit } else { 1e4 };
-    let (unit, prefix) = UNITS.into_iter().find(|(unit, _)| fits(*unit)).unwrap_or((1.0, ""));
-    let digits = (0..12).find(|digits| {
-        let shifted = step / unit * 10_f64.powi(*digits);
-        (shifted - shifted.round()).abs() < 1e-6 * shifted
+    let is_unit_suitable = |unit: f64| max_abs >= if unit > 1e3 { unit } else { 1e4 };
+    let (unit, prefix) =
+        SI_PREFIXES.into_iter().find(|(unit, _)| is_unit_suitable(*unit)).unwrap_or((1.0, ""));
+    let decimal_places = (0..12).find(|decimal_places| {
+        let scaled_step = step / unit * 10_f64.powi(*decimal_places);
+        (scaled_step - scaled_step.round()).abs() < 1e-6 * scaled_step
     });
-    let digits = usize::try_from(digits.unwrap_or(12)).unwrap_or_default();
+    let decimal_places = usize::try_from(decimal_places.unwrap_or(12)).unwrap_or_default();
     let format_tick = |tick: &f64| {
-        let text = group_thousands(&format!("{:.digits$}", tick / unit));
-        if *tick == 0.0 || prefix.is_empty() { text } else { format!("{text} {prefix}") }
+        let number_text = group_thousands(&format!("{:.decimal_places$}", tick / unit));
+        if *tick == 0.0 || prefix.is_empty() { number_text } else { format!("{number_text} {prefix}") }
     };
     ticks.iter().map(format_tick).collect()
 }
@@ -102,9 +103,9 @@ pub(crate) fn format_number(value: f64) -> String {
     if magnitude != 0.0 && !(1e-4..1e15).contains(&magnitude) {
         return format!("{value:e}");
     }
-    let text = format!("{value:.*}", if magnitude >= 100.0 { 2 } else { 4 });
-    let text = text.trim_end_matches('0').trim_end_matches('.');
-    group_thousands(if text == "-0" { "0" } else { text })
+    let number_text = format!("{value:.*}", if magnitude >= 100.0 { 2 } else { 4 });
+    let number_text = number_text.trim_end_matches('0').trim_end_matches('.');
+    group_thousands(if number_text == "-0" { "0" } else { number_text })
 }
 
 /// Separates the thousands of a decimal number with narrow spaces (ISO 80000-1). The digits of other
@@ -112,24 +113,24 @@ pub(crate) fn format_number(value: f64) -> String {
 pub fn group_thousands(text: &str) -> String {
     let (sign, text) = text.strip_prefix('-').map_or(("", text), |rest| ("−", rest));
     let (integer, fraction) = text.find('.').map_or((text, ""), |point| text.split_at(point));
-    let is_long = integer.len() > 4 && integer.bytes().all(|byte| byte.is_ascii_digit());
-    let mut grouped = String::from(sign);
+    let should_group = integer.len() > 4 && integer.bytes().all(|byte| byte.is_ascii_digit());
+    let mut grouped_digits = String::from(sign);
     for (index, digit) in integer.chars().enumerate() {
-        if index > 0 && is_long && (integer.len() - index).is_multiple_of(3) {
-            grouped.push('\u{202f}');
+        if index > 0 && should_group && (integer.len() - index).is_multiple_of(3) {
+            grouped_digits.push('\u{202f}');
         }
-        grouped.push(digit);
+        grouped_digits.push(digit);
     }
-    grouped + fraction
+    grouped_digits + fraction
 }
 
 /// Formats a time, omitting the seconds and the time of day if they are zero.
 pub(crate) fn format_time(time_us: i64) -> String {
-    let mut text = String::new();
-    time::write_rfc3339(time_us, &mut text);
-    let text = text.trim_end_matches('Z').replace('T', " ");
-    let text = text.strip_suffix(":00").unwrap_or(&text);
-    text.strip_suffix(" 00:00").unwrap_or(text).to_owned()
+    let mut timestamp = String::new();
+    time::write_rfc3339(time_us, &mut timestamp);
+    let timestamp = timestamp.trim_end_matches('Z').replace('T', " ");
+    let timestamp = timestamp.strip_suffix(":00").unwrap_or(&timestamp);
+    timestamp.strip_suffix(" 00:00").unwrap_or(timestamp).to_owned()
 }
 
 const SECOND_US: i64 = 1_000_000;
@@ -142,14 +143,18 @@ const TICK_INTERVALS_SECS: [i64; 15] =
 pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
     let (start, end) = (start as i64, end as i64);
     let min_step = (end - start) / i64::try_from(max_ticks.max(1)).unwrap_or(1);
-    let days = [1, 2, 7, 14].map(|days| days * 86_400);
-    let fixed_steps =
-        TICK_INTERVALS_SECS.into_iter().chain([12 * 3600]).chain(days).map(|seconds| seconds * SECOND_US);
+    let day_intervals_secs = [1, 2, 7, 14].map(|day_intervals_secs| day_intervals_secs * 86_400);
+    let fixed_steps = TICK_INTERVALS_SECS
+        .into_iter()
+        .chain([12 * 3600])
+        .chain(day_intervals_secs)
+        .map(|seconds| seconds * SECOND_US);
     let mut tick_times = Vec::new();
     if let Some(step) = fixed_steps.into_iter().find(|step| *step >= min_step) {
         // Weeks start on Monday, but the Unix epoch was a Thursday.
-        let shift = if step % (7 * time::MICROS_PER_DAY) == 0 { 4 * time::MICROS_PER_DAY } else { 0 };
-        let mut tick_time = (start - shift).div_euclid(step) * step + shift;
+        let week_offset_us =
+            if step % (7 * time::MICROS_PER_DAY) == 0 { 4 * time::MICROS_PER_DAY } else { 0 };
+        let mut tick_time = (start - week_offset_us).div_euclid(step) * step + week_offset_us;
         while tick_time <= end {
             if tick_time >= start {
                 tick_times.push(tick_time);
@@ -169,19 +174,21 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
             |text| if step < time::MICROS_PER_DAY { text[..10].to_owned() } else { text[..4].to_owned() },
         );
     }
-    let months = (min_step / (30 * time::MICROS_PER_DAY)).max(1);
-    let months = [1, 3, 6, 12, 24, 60, 120, 240, 600, 1200, 6000]
+    let step_months = (min_step / (30 * time::MICROS_PER_DAY)).max(1);
+    let step_months = [1, 3, 6, 12, 24, 60, 120, 240, 600, 1200, 6000]
         .into_iter()
-        .find(|step| *step >= months)
+        .find(|step| *step >= step_months)
         .unwrap_or(12_000);
-    let mut text = String::new();
-    time::write_rfc3339(start, &mut text);
-    let first = text[..4].parse::<i64>().unwrap_or(1970) * 12 / months * months;
-    for month in (first..first + 12 * 10_000).step_by(usize::try_from(months).unwrap_or(1)) {
-        let Some(days) = time::parse_days(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1)) else {
+    let mut start_timestamp = String::new();
+    time::write_rfc3339(start, &mut start_timestamp);
+    let first_month = start_timestamp[..4].parse::<i64>().unwrap_or(1970) * 12 / step_months * step_months;
+    for month in (first_month..first_month + 12 * 10_000).step_by(usize::try_from(step_months).unwrap_or(1)) {
+        let Some(day_intervals_secs) =
+            time::parse_days(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1))
+        else {
             break;
         };
-        let tick_time = i64::from(days) * time::MICROS_PER_DAY;
+        let tick_time = i64::from(day_intervals_secs) * time::MICROS_PER_DAY;
         if tick_time > end {
             break;
         }
@@ -191,7 +198,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
     }
     label_time_ticks(
         &tick_times,
-        |text| text[..if months < 12 { 7 } else { 4 }].to_owned(),
+        |start_timestamp| start_timestamp[..if step_months < 12 { 7 } else { 4 }].to_owned(),
         |_| String::new(),
     )
 }
@@ -204,13 +211,13 @@ fn label_time_ticks(
 ) -> Vec<Tick> {
     let mut previous_sublabel = String::new();
     let tick = |tick_time: &i64| {
-        let mut text = String::new();
-        time::write_rfc3339(*tick_time, &mut text);
-        let current_sublabel = sublabel(&text);
+        let mut timestamp = String::new();
+        time::write_rfc3339(*tick_time, &mut timestamp);
+        let current_sublabel = sublabel(&timestamp);
         let changed_sublabel = (!current_sublabel.is_empty() && current_sublabel != previous_sublabel)
             .then(|| current_sublabel.clone());
         previous_sublabel = current_sublabel;
-        Tick { value: *tick_time as f64, label: label(&text), sublabel: changed_sublabel }
+        Tick { value: *tick_time as f64, label: label(&timestamp), sublabel: changed_sublabel }
     };
     tick_times.iter().map(tick).collect()
 }
