@@ -14,30 +14,30 @@ pub(crate) const SEQUENCE: u8 = 0x30;
 #[derive(Clone, Debug)]
 pub(crate) struct Reader<'a> {
     message: &'a [u8],
-    remaining: Range<usize>,
+    unread_range: Range<usize>,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(message: &'a [u8]) -> Self {
-        Self { message, remaining: 0..message.len() }
+        Self { message, unread_range: 0..message.len() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.remaining.is_empty()
+        self.unread_range.is_empty()
     }
 
     /// Returns the unread bytes. `range` gives their offsets in the message.
     pub(crate) fn bytes(&self) -> &'a [u8] {
-        &self.message[self.remaining.clone()]
+        &self.message[self.unread_range.clone()]
     }
 
     pub(crate) fn range(&self) -> Range<usize> {
-        self.remaining.clone()
+        self.unread_range.clone()
     }
 
     fn read_byte(&mut self) -> Result<u8> {
         let byte = self.bytes().first().copied().ok_or(Error("it ends in the middle of a value"))?;
-        self.remaining.start += 1;
+        self.unread_range.start += 1;
         Ok(byte)
     }
 
@@ -45,19 +45,19 @@ impl<'a> Reader<'a> {
     pub(crate) fn read_any(&mut self) -> Result<(u8, Self)> {
         let tag = self.read_byte()?;
         let length = match self.read_byte()? {
-            short @ 0..=0x7f => usize::from(short),
-            long @ 0x81..=0x84 => {
-                (0x80..long).try_fold(0, |length, _| Ok(length << 8 | usize::from(self.read_byte()?)))?
+            short_form @ 0..=0x7f => usize::from(short_form),
+            long_form @ 0x81..=0x84 => {
+                (0x80..long_form).try_fold(0, |length, _| Ok(length << 8 | usize::from(self.read_byte()?)))?
             }
             _ => return Err(Error("a value has no length")),
         };
-        if length > self.remaining.len() {
+        if length > self.unread_range.len() {
             return Err(Error("a value is longer than the message"));
         }
-        let end = self.remaining.start + length;
-        let value = Self { message: self.message, remaining: self.remaining.start..end };
-        self.remaining.start = end;
-        Ok((tag, value))
+        let end = self.unread_range.start + length;
+        let content_reader = Self { message: self.message, unread_range: self.unread_range.start..end };
+        self.unread_range.start = end;
+        Ok((tag, content_reader))
     }
 
     /// Reads the next value, which must have the given tag.

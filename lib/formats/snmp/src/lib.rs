@@ -32,5 +32,5 @@ pub use value::Value;
 #[error("{0}")]
 pub struct Error(pub(crate) &'static str);
 
-/// The result of decoding.
+/// The result of decoding an SNMP message or one of its BER values.
 pub type Result<T> = std::result::Result<T, Error>;

@@ -44,9 +44,9 @@ impl Message {
     /// # Errors
     /// Fails if the message is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let mut fields = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
-        let (version, community) = (fields.read_integer()?, fields.read_octet_string()?);
-        let body = match fields.read_any()? {
+        let mut message_reader = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
+        let (version, community) = (message_reader.read_integer()?, message_reader.read_octet_string()?);
+        let body = match message_reader.read_any()? {
             (V1Trap::TAG, trap) => Body::V1Trap(V1Trap::decode(trap)?),
             (tag, pdu) => Body::Pdu(Pdu::decode(tag, pdu)?),
         };

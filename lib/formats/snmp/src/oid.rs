@@ -45,12 +45,12 @@ impl Oid {
             }
             if arcs.is_empty() {
                 // BER packs the first two arcs into one number.
-                let first = (arc / 40).min(2);
-                arcs.push(u32::try_from(first).unwrap_or_default());
-                arc -= first * 40;
+                let first_arc = (arc / 40).min(2);
+                arcs.push(u32::try_from(first_arc).unwrap_or_default());
+                arc -= first_arc * 40;
             }
-            let narrowed = u32::try_from(arc);
-            arcs.push(narrowed.map_err(|_| Error("an object identifier has a number that is too large"))?);
+            let arc_u32 = u32::try_from(arc);
+            arcs.push(arc_u32.map_err(|_| Error("an object identifier has a number that is too large"))?);
             arc = 0;
         }
         if bytes.is_empty() {
@@ -65,12 +65,14 @@ impl Oid {
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.0.len() + 8);
-        let (first, rest) = match self.0.as_slice() {
-            [first, second, rest @ ..] => (u64::from(*first) * 40 + u64::from(*second), rest),
-            [first] => (u64::from(*first) * 40, &[][..]),
+        let (packed_first_arcs, remaining_arcs) = match self.0.as_slice() {
+            [packed_first_arcs, second, remaining_arcs @ ..] => {
+                (u64::from(*packed_first_arcs) * 40 + u64::from(*second), remaining_arcs)
+            }
+            [packed_first_arcs] => (u64::from(*packed_first_arcs) * 40, &[][..]),
             [] => (0, &[][..]),
         };
-        for arc in [first].into_iter().chain(rest.iter().map(|arc| u64::from(*arc))) {
+        for arc in [packed_first_arcs].into_iter().chain(remaining_arcs.iter().map(|arc| u64::from(*arc))) {
             let groups = (1..5).take_while(|group| arc >> (7 * group) != 0).count();
             for group in (0..=groups).rev() {
                 let continuation_bit = if group > 0 { 0x80 } else { 0 };
@@ -117,8 +119,8 @@ mod tests {
 
     #[test]
     fn rejects_symbolic_names_and_out_of_range_arcs() {
-        for bad in ["", ".", "1..3", "sysUpTime", "1.3.6.4294967296", "3.1", "1.40", "1.+3", " 1.3"] {
-            assert!(bad.parse::<Oid>().is_err(), "{bad}");
+        for invalid_oid in ["", ".", "1..3", "sysUpTime", "1.3.6.4294967296", "3.1", "1.40", "1.+3", " 1.3"] {
+            assert!(invalid_oid.parse::<Oid>().is_err(), "{invalid_oid}");
         }
         assert_eq!(".1.3.6".parse::<Oid>().unwrap().to_string(), "1.3.6");
     }

@@ -46,7 +46,7 @@ pub struct VarBind {
 /// A request, response or notification.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pdu {
-    /// The PDU type.
+    /// The operation that the PDU performs, encoded as its BER tag.
     pub kind: PduType,
     /// Matches a response to its request.
     pub request_id: i32,
@@ -54,7 +54,7 @@ pub struct Pdu {
     pub error_status: u32,
     /// The 1-based index of the binding that caused the error. In `GetBulk` this field is `max-repetitions`.
     pub error_index: u32,
-    /// The variable bindings.
+    /// The OIDs that are requested, or the OIDs and values that are reported.
     pub bindings: Vec<VarBind>,
 }
 
@@ -71,7 +71,7 @@ pub struct V1Trap {
     pub specific: u32,
     /// The agent's uptime in hundredths of a second.
     pub uptime_ticks: u32,
-    /// The variable bindings.
+    /// The OIDs and values that the trap reports.
     pub bindings: Vec<VarBind>,
 }
 
@@ -161,17 +161,17 @@ fn encode_integer(number: i64) -> Vec<u8> {
 }
 
 fn encode_bindings(bindings: &[VarBind]) -> Vec<u8> {
-    let encoded = bindings
+    let encoded_bindings = bindings
         .iter()
         .map(|binding| ber::encode(ber::SEQUENCE, &[&binding.oid.encode(), &binding.value.encode()]));
-    ber::encode(ber::SEQUENCE, &[&encoded.collect::<Vec<_>>().concat()])
+    ber::encode(ber::SEQUENCE, &[&encoded_bindings.collect::<Vec<_>>().concat()])
 }
 
 fn decode_bindings(fields: &mut Reader) -> Result<Vec<VarBind>> {
-    let mut list = fields.read_tagged(ber::SEQUENCE)?;
+    let mut bindings_reader = fields.read_tagged(ber::SEQUENCE)?;
     let mut bindings = Vec::new();
-    while !list.is_empty() {
-        let mut binding = list.read_tagged(ber::SEQUENCE)?;
+    while !bindings_reader.is_empty() {
+        let mut binding = bindings_reader.read_tagged(ber::SEQUENCE)?;
         let oid = Oid::decode(&binding.read_tagged(ber::OID)?)?;
         let (tag, content) = binding.read_any()?;
         bindings.push(VarBind { oid, value: Value::decode(tag, &content)? });

@@ -65,8 +65,8 @@ const PRIVACY_PROTOCOLS: [(&str, PrivacyProtocol); 7] = [
 ];
 
 fn parse_protocol<T: Copy>(text: &str, protocols: &[(&str, T)]) -> Result<T, String> {
-    let normalized = text.replace('-', "").to_ascii_lowercase();
-    let protocol = protocols.iter().find(|(name, _)| *name == normalized).map(|(_, protocol)| *protocol);
+    let normalized_name = text.replace('-', "").to_ascii_lowercase();
+    let protocol = protocols.iter().find(|(name, _)| *name == normalized_name).map(|(_, protocol)| *protocol);
     let names = || protocols.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
     protocol.ok_or_else(|| format!("it must be one of: {}", names()))
 }
@@ -129,18 +129,18 @@ impl UsmUser {
     pub fn localize(&self, engine_id: &[u8]) -> Option<LocalizedKeys> {
         let (auth, master) = self.auth.as_ref()?;
         let privacy = self.privacy.as_ref().map(|(cipher, master)| {
-            let mut key = auth.localize_key(master, engine_id);
-            if key.len() < cipher.key_len() {
+            let mut privacy_key = auth.localize_key(master, engine_id);
+            if privacy_key.len() < cipher.key_len() {
                 let extension = match cipher {
                     PrivacyProtocol::Aes192Cisco | PrivacyProtocol::Aes256Cisco => {
-                        auth.localize_key(&auth.master_key(&key), engine_id)
+                        auth.localize_key(&auth.master_key(&privacy_key), engine_id)
                     }
-                    _ => auth.hash(&[&key]),
+                    _ => auth.hash(&[&privacy_key]),
                 };
-                key.extend(extension);
+                privacy_key.extend(extension);
             }
-            key.truncate(cipher.key_len());
-            (*cipher, key)
+            privacy_key.truncate(cipher.key_len());
+            (*cipher, privacy_key)
         });
         Some(LocalizedKeys { auth: *auth, auth_key: auth.localize_key(master, engine_id), privacy })
     }
@@ -178,8 +178,8 @@ impl AuthProtocol {
     /// Derives the master key by hashing the password repeated to 1 MiB, which slows down guessing.
     fn master_key(self, password: &[u8]) -> Vec<u8> {
         const EXPANDED_BYTES: usize = 1 << 20;
-        let expanded = password.repeat(EXPANDED_BYTES / password.len().max(1) + 1);
-        self.hash(&[&expanded[..EXPANDED_BYTES.min(expanded.len())]])
+        let expanded_password = password.repeat(EXPANDED_BYTES / password.len().max(1) + 1);
+        self.hash(&[&expanded_password[..EXPANDED_BYTES.min(expanded_password.len())]])
     }
 
     fn localize_key(self, master: &[u8], engine_id: &[u8]) -> Vec<u8> {
@@ -206,8 +206,8 @@ impl AuthProtocol {
             pad.iter_mut().zip(key).for_each(|(pad, key)| *pad ^= key);
             pad
         };
-        let inner = self.hash(&[&[&pad(0x36)[..]], parts].concat());
-        let mut mac = self.hash(&[&pad(0x5c), &inner]);
+        let inner_hash = self.hash(&[&[&pad(0x36)[..]], parts].concat());
+        let mut mac = self.hash(&[&pad(0x5c), &inner_hash]);
         mac.truncate(self.mac_len());
         mac
     }
@@ -318,11 +318,11 @@ mod tests {
     #[test]
     fn derives_the_keys_of_rfc_3414() {
         let engine = HEXLOWER.decode(b"000000000000000000000002").unwrap();
-        let key = |auth: AuthProtocol| {
+        let localized_key_hex = |auth: AuthProtocol| {
             HEXLOWER.encode(&auth.localize_key(&auth.master_key(b"maplesyrup"), &engine))
         };
-        assert_eq!(key(AuthProtocol::Md5), "526f5eed9fcce26f8964c2930787d82b");
-        assert_eq!(key(AuthProtocol::Sha1), "6695febc9288e36282235fc7151f128497b38f3f");
+        assert_eq!(localized_key_hex(AuthProtocol::Md5), "526f5eed9fcce26f8964c2930787d82b");
+        assert_eq!(localized_key_hex(AuthProtocol::Sha1), "6695febc9288e36282235fc7151f128497b38f3f");
     }
 
     #[test]
@@ -339,11 +339,11 @@ mod tests {
                 let user = UsmUser::new("u", Some((auth, "authpass")), Some((cipher, "privpass")));
                 let keys = user.localize(b"engine").unwrap();
                 let plaintext = b"a text of some twenty-nine bytes".to_vec();
-                let mut data = plaintext.clone();
-                keys.apply_cipher([3, 4], [7; 8], &mut data, false).unwrap();
-                assert_ne!(data, plaintext);
-                keys.apply_cipher([3, 4], [7; 8], &mut data, true).unwrap();
-                assert_eq!(data[..plaintext.len()], plaintext, "{auth:?} {cipher:?}");
+                let mut payload = plaintext.clone();
+                keys.apply_cipher([3, 4], [7; 8], &mut payload, false).unwrap();
+                assert_ne!(payload, plaintext);
+                keys.apply_cipher([3, 4], [7; 8], &mut payload, true).unwrap();
+                assert_eq!(payload[..plaintext.len()], plaintext, "{auth:?} {cipher:?}");
             }
         }
     }

@@ -77,25 +77,31 @@ impl V3Message {
     /// # Errors
     /// Fails if the message is malformed, is not v3, or does not use USM.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let mut fields = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
-        if fields.read_integer::<u8>()? != V3 {
+        let mut message_reader = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
+        if message_reader.read_integer::<u8>()? != V3 {
             return Err(Error("it has another version"));
         }
-        let mut global_data = fields.read_tagged(ber::SEQUENCE)?;
+        let mut global_data = message_reader.read_tagged(ber::SEQUENCE)?;
         let (id, _max_size) = (global_data.read_integer()?, global_data.read_integer::<i64>()?);
         let flags = global_data.read_tagged(ber::OCTET_STRING)?.bytes().first().copied().unwrap_or_default();
         if global_data.read_integer::<i64>()? != USM_SECURITY_MODEL {
             return Err(Error("unsupported security model"));
         }
-        let mut security = fields.read_tagged(ber::OCTET_STRING)?.read_tagged(ber::SEQUENCE)?;
-        let (engine, boots, time) =
-            (security.read_octet_string()?, security.read_integer()?, security.read_integer()?);
-        let user = security.read_octet_string()?;
-        let (mac_range, salt) =
-            (security.read_tagged(ber::OCTET_STRING)?.range(), security.read_octet_string()?);
+        let mut security_parameters =
+            message_reader.read_tagged(ber::OCTET_STRING)?.read_tagged(ber::SEQUENCE)?;
+        let (engine, boots, time) = (
+            security_parameters.read_octet_string()?,
+            security_parameters.read_integer()?,
+            security_parameters.read_integer()?,
+        );
+        let user = security_parameters.read_octet_string()?;
+        let (mac_range, salt) = (
+            security_parameters.read_tagged(ber::OCTET_STRING)?.range(),
+            security_parameters.read_octet_string()?,
+        );
         let payload_range = match flags & PRIV_FLAG {
-            0 => fields.range(),
-            _ => fields.read_tagged(ber::OCTET_STRING)?.range(),
+            0 => message_reader.range(),
+            _ => message_reader.read_tagged(ber::OCTET_STRING)?.range(),
         };
         let header =
             V3Header { message_id: id, engine_id: engine, engine_boots: boots, engine_time: time, user };
@@ -137,12 +143,12 @@ impl V3Message {
         if !self.is_signed() || keys.has_privacy() && !self.is_encrypted() {
             return Err(SecurityError::LevelTooLow);
         }
-        let (before, after) = (&bytes[..self.mac_range.start], &bytes[self.mac_range.end..]);
-        let expected = keys.sign(&[before, &keys.mac_placeholder(), after]);
+        let (before_mac, after_mac) = (&bytes[..self.mac_range.start], &bytes[self.mac_range.end..]);
+        let expected_mac = keys.sign(&[before_mac, &keys.mac_placeholder(), after_mac]);
         let mac = &bytes[self.mac_range.clone()];
         // Compare in constant time.
-        let difference = expected.iter().zip(mac).fold(0, |bits, (a, b)| bits | (a ^ b));
-        if expected.len() != mac.len() || difference != 0 {
+        let difference = expected_mac.iter().zip(mac).fold(0, |bits, (a, b)| bits | (a ^ b));
+        if expected_mac.len() != mac.len() || difference != 0 {
             return Err(SecurityError::WrongDigest);
         }
         let payload = &bytes[self.payload_range.clone()];
@@ -162,9 +168,9 @@ impl V3Message {
 
 impl ScopedPdu {
     fn decode(bytes: &[u8]) -> Result<Self> {
-        let mut fields = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
-        let (engine, context) = (fields.read_octet_string()?, fields.read_octet_string()?);
-        let (tag, pdu) = fields.read_any()?;
+        let mut pdu_reader = Reader::new(bytes).read_tagged(ber::SEQUENCE)?;
+        let (engine, context) = (pdu_reader.read_octet_string()?, pdu_reader.read_octet_string()?);
+        let (tag, pdu) = pdu_reader.read_any()?;
         Ok(Self { context_engine_id: engine, context_name: context, pdu: Pdu::decode(tag, pdu)? })
     }
 
@@ -246,19 +252,19 @@ mod tests {
             (message.header.message_id, message.header.engine_time, message.is_encrypted()),
             (5, 99, true)
         );
-        let open = |keys: Option<LocalizedKeys>| message.open(&bytes, keys.as_ref());
-        assert_eq!(open(Some(correct_keys.clone())), Ok(scoped_pdu()));
-        assert_eq!(open(Some(keys("authpasz", Some("privpass")))), Err(SecurityError::WrongDigest));
-        assert_eq!(open(Some(keys("authpass", Some("privpasz")))), Err(SecurityError::DecryptionFailed));
-        assert_eq!(open(Some(keys("authpass", None))), Err(SecurityError::MissingKey));
-        assert_eq!(open(None), Err(SecurityError::MissingKey));
+        let open_with = |keys: Option<LocalizedKeys>| message.open(&bytes, keys.as_ref());
+        assert_eq!(open_with(Some(correct_keys.clone())), Ok(scoped_pdu()));
+        assert_eq!(open_with(Some(keys("authpasz", Some("privpass")))), Err(SecurityError::WrongDigest));
+        assert_eq!(open_with(Some(keys("authpass", Some("privpasz")))), Err(SecurityError::DecryptionFailed));
+        assert_eq!(open_with(Some(keys("authpass", None))), Err(SecurityError::MissingKey));
+        assert_eq!(open_with(None), Err(SecurityError::MissingKey));
     }
 
     #[test]
     fn rejects_a_security_level_below_the_users() {
         let (auth_priv, auth_only) = (keys("authpass", Some("privpass")), keys("authpass", None));
-        for weaker in [None, Some(&auth_only)] {
-            let bytes = scoped_pdu().seal(&header(), weaker, [1; 8]);
+        for weaker_keys in [None, Some(&auth_only)] {
+            let bytes = scoped_pdu().seal(&header(), weaker_keys, [1; 8]);
             assert_eq!(
                 V3Message::decode(&bytes).unwrap().open(&bytes, Some(&auth_priv)),
                 Err(SecurityError::LevelTooLow)

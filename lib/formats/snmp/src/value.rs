@@ -42,14 +42,14 @@ pub enum Value {
     EndOfMibView,
 }
 
-const IP_ADDRESS: u8 = 0x40;
-const COUNTER32: u8 = 0x41;
-const GAUGE32: u8 = 0x42;
-const TIME_TICKS: u8 = 0x43;
-const OPAQUE: u8 = 0x44;
-const COUNTER64: u8 = 0x46;
+const IP_ADDRESS_TAG: u8 = 0x40;
+const COUNTER32_TAG: u8 = 0x41;
+const GAUGE32_TAG: u8 = 0x42;
+const TIME_TICKS_TAG: u8 = 0x43;
+const OPAQUE_TAG: u8 = 0x44;
+const COUNTER64_TAG: u8 = 0x46;
 /// The `UInteger32` type of RFC 1442, which old agents still send.
-const UINTEGER32: u8 = 0x47;
+const UINTEGER32_TAG: u8 = 0x47;
 
 impl Value {
     /// Returns whether this is an actual value, not null or an exception such as `NoSuchObject`.
@@ -93,16 +93,16 @@ impl Value {
             ber::OCTET_STRING => Self::OctetString(value.bytes().to_vec()),
             ber::NULL => Self::Null,
             ber::OID => Self::Oid(Oid::decode(value)?),
-            IP_ADDRESS => {
+            IP_ADDRESS_TAG => {
                 let bytes: [u8; 4] =
                     value.bytes().try_into().map_err(|_| Error("an address is not of four bytes"))?;
                 Self::IpAddress(bytes.into())
             }
-            COUNTER32 => Self::Counter32(read_u32()?),
-            GAUGE32 | UINTEGER32 => Self::Gauge32(read_u32()?),
-            TIME_TICKS => Self::TimeTicks(read_u32()?),
-            COUNTER64 => Self::Counter64(value.decode_unsigned()?),
-            OPAQUE => decode_opaque(value.bytes()),
+            COUNTER32_TAG => Self::Counter32(read_u32()?),
+            GAUGE32_TAG | UINTEGER32_TAG => Self::Gauge32(read_u32()?),
+            TIME_TICKS_TAG => Self::TimeTicks(read_u32()?),
+            COUNTER64_TAG => Self::Counter64(value.decode_unsigned()?),
+            OPAQUE_TAG => decode_opaque(value.bytes()),
             0x80 => Self::NoSuchObject,
             0x81 => Self::NoSuchInstance,
             0x82 => Self::EndOfMibView,
@@ -119,13 +119,13 @@ impl Value {
             Self::OctetString(bytes) => ber::encode(ber::OCTET_STRING, &[bytes]),
             Self::Null => ber::encode(ber::NULL, &[]),
             Self::Oid(oid) => oid.encode(),
-            Self::IpAddress(address) => ber::encode(IP_ADDRESS, &[&address.octets()]),
-            Self::Counter32(number) => ber::encode_unsigned(COUNTER32, (*number).into()),
-            Self::Gauge32(number) => ber::encode_unsigned(GAUGE32, (*number).into()),
-            Self::TimeTicks(number) => ber::encode_unsigned(TIME_TICKS, (*number).into()),
-            Self::Counter64(number) => ber::encode_unsigned(COUNTER64, *number),
-            Self::Float(number) => ber::encode(OPAQUE, &[&[0x9f, 0x79, 8], &number.to_be_bytes()]),
-            Self::Opaque(bytes) => ber::encode(OPAQUE, &[bytes]),
+            Self::IpAddress(address) => ber::encode(IP_ADDRESS_TAG, &[&address.octets()]),
+            Self::Counter32(number) => ber::encode_unsigned(COUNTER32_TAG, (*number).into()),
+            Self::Gauge32(number) => ber::encode_unsigned(GAUGE32_TAG, (*number).into()),
+            Self::TimeTicks(number) => ber::encode_unsigned(TIME_TICKS_TAG, (*number).into()),
+            Self::Counter64(number) => ber::encode_unsigned(COUNTER64_TAG, *number),
+            Self::Float(number) => ber::encode(OPAQUE_TAG, &[&[0x9f, 0x79, 8], &number.to_be_bytes()]),
+            Self::Opaque(bytes) => ber::encode(OPAQUE_TAG, &[bytes]),
             Self::NoSuchObject => ber::encode(0x80, &[]),
             Self::NoSuchInstance => ber::encode(0x81, &[]),
             Self::EndOfMibView => ber::encode(0x82, &[]),
@@ -207,8 +207,8 @@ mod tests {
 
     #[test]
     fn decodes_floats_wrapped_in_opaque() {
-        let value = Value::Float(0.25).encode();
-        let (tag, bytes) = Reader::new(&value).read_any().unwrap();
+        let encoded_float = Value::Float(0.25).encode();
+        let (tag, bytes) = Reader::new(&encoded_float).read_any().unwrap();
         assert_eq!(Value::decode(tag, &bytes), Ok(Value::Float(0.25)));
         assert_eq!(decode_opaque(&[0x9f, 0x78, 4, 0x3e, 0x80, 0, 0]), Value::Float(0.25));
         assert_eq!(decode_opaque(&[0x9f, 0x78, 4, 0]), Value::Opaque(vec![0x9f, 0x78, 4, 0]));
