@@ -128,8 +128,8 @@ mod tests {
             assert_eq!((span.ms, span.to_string().as_str()), (ms, formatted));
         }
         assert_eq!("1h 30m".parse(), "1.5h".parse::<Span>());
-        for bad in ["", "5", "s", "-5s", "5S", "1us", "99999999999999999999s", "999999d"] {
-            assert!(bad.parse::<Span>().is_err(), "{bad}");
+        for invalid_duration in ["", "5", "s", "-5s", "5S", "1us", "99999999999999999999s", "999999d"] {
+            assert!(invalid_duration.parse::<Span>().is_err(), "{invalid_duration}");
         }
     }
 
@@ -137,8 +137,8 @@ mod tests {
     fn sizes_require_binary_units() {
         assert_eq!("128MiB".parse::<Size>().unwrap().bytes, 128 << 20);
         assert_eq!("2048KiB".parse::<Size>().unwrap().to_string(), "2MiB");
-        for bad in ["128MB", "128", "1.5GiB", "9999999GiB"] {
-            assert!(bad.parse::<Size>().is_err(), "{bad}");
+        for invalid_size in ["128MB", "128", "1.5GiB", "9999999GiB"] {
+            assert!(invalid_size.parse::<Size>().is_err(), "{invalid_size}");
         }
     }
 }
