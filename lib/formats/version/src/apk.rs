@@ -38,26 +38,27 @@ pub(crate) fn compare(a: &str, b: &str) -> Ordering {
 }
 
 fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
-    let (first, mut rest) = split_while(text, |c| c.is_ascii_digit());
-    let first = if first.is_empty() { Token::Missing } else { Token::Number(Number::new(first)) };
-    let next = move |last: &Token<'_>| {
+    let (first_token, mut remaining_text) = split_while(text, |c| c.is_ascii_digit());
+    let first_token =
+        if first_token.is_empty() { Token::Missing } else { Token::Number(Number::new(first_token)) };
+    let next_after = move |last: &Token<'_>| {
         let token;
-        (token, rest) = match last {
+        (token, remaining_text) = match last {
             Token::Invalid | Token::End => return None,
-            _ => next_token(*last, rest).unwrap_or((Token::Invalid, "")),
+            _ => next_token(*last, remaining_text).unwrap_or((Token::Invalid, "")),
         };
         Some(token)
     };
-    std::iter::successors(Some(first), next)
+    std::iter::successors(Some(first_token), next_after)
 }
 
 /// Parses the token that follows `last`, and returns it with the remaining text. Returns `None` if it is not
 /// allowed there.
 fn next_token<'a>(last: Token<'_>, text: &'a str) -> Option<(Token<'a>, &'a str)> {
-    let Some(first) = text.chars().next() else {
+    let Some(first_char) = text.chars().next() else {
         return Some((Token::End, ""));
     };
-    let rest = &text[first.len_utf8()..];
+    let remaining_text = &text[first_char.len_utf8()..];
     let digits = |text| split_while(text, |c| c.is_ascii_digit());
     let in_numbers = matches!(last, Token::Number(_) | Token::Fraction(_) | Token::Missing);
     let in_suffixes = in_numbers
@@ -65,43 +66,44 @@ fn next_token<'a>(last: Token<'_>, text: &'a str) -> Option<(Token<'a>, &'a str)
             last,
             Token::Letter(_) | Token::PreSuffix(_) | Token::PostSuffix(_) | Token::SuffixNumber(_)
         );
-    match first {
-        'a'..='z' if in_numbers => Some((Token::Letter(first), rest)),
+    match first_char {
+        'a'..='z' if in_numbers => Some((Token::Letter(first_char), remaining_text)),
         '.' if in_numbers => {
-            let (digits, rest) = digits(rest);
+            let (digits, remaining_text) = digits(remaining_text);
             let token = match digits.chars().next() {
                 None => Token::Missing,
                 Some('0') => Token::Fraction(digits),
                 Some(_) => Token::Number(Number::new(digits)),
             };
-            Some((token, rest))
+            Some((token, remaining_text))
         }
         '0'..='9' => {
-            let (digits, rest) = digits(text);
+            let (digits, remaining_text) = digits(text);
             match last {
-                Token::Letter(_) => Some((Token::Number(Number::new(digits)), rest)),
+                Token::Letter(_) => Some((Token::Number(Number::new(digits)), remaining_text)),
                 Token::PreSuffix(_) | Token::PostSuffix(_) => {
-                    Some((Token::SuffixNumber(Number::new(digits)), rest))
+                    Some((Token::SuffixNumber(Number::new(digits)), remaining_text))
                 }
                 _ => None,
             }
         }
         '_' if in_suffixes => {
-            let (suffix, rest) = split_while(rest, |c| c.is_ascii_lowercase());
+            let (suffix, remaining_text) = split_while(remaining_text, |c| c.is_ascii_lowercase());
             let rank = |names: &[&str]| names.iter().position(|name| *name == suffix);
             let token = rank(&PRE_SUFFIXES)
                 .map(Token::PreSuffix)
                 .or_else(|| rank(&POST_SUFFIXES).map(Token::PostSuffix))?;
-            Some((token, rest))
+            Some((token, remaining_text))
         }
         '~' if in_suffixes => {
-            let (commit, rest) = split_while(rest, |c| matches!(c, '0'..='9' | 'a'..='f'));
-            (!commit.is_empty()).then_some((Token::Commit(commit), rest))
+            let (commit, remaining_text) =
+                split_while(remaining_text, |c| matches!(c, '0'..='9' | 'a'..='f'));
+            (!commit.is_empty()).then_some((Token::Commit(commit), remaining_text))
         }
         '-' if !matches!(last, Token::Revision(_)) => {
-            let (digits, rest) = digits(rest.strip_prefix('r')?);
-            let is_number = !digits.is_empty() || rest.is_empty();
-            is_number.then(|| (Token::Revision(Number::new(digits)), rest))
+            let (digits, remaining_text) = digits(remaining_text.strip_prefix('r')?);
+            let is_number = !digits.is_empty() || remaining_text.is_empty();
+            is_number.then(|| (Token::Revision(Number::new(digits)), remaining_text))
         }
         _ => None,
     }

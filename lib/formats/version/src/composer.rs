@@ -47,13 +47,14 @@ fn compare_wildcard_to(other: Part<'_>) -> Ordering {
 
 /// Splits a version into numbers and words. Build metadata (after `+`) is ignored.
 fn parts(text: &str) -> impl Iterator<Item = Part<'_>> {
-    let mut rest = text.split('+').next().unwrap_or_default();
+    let mut remaining_text = text.split('+').next().unwrap_or_default();
     std::iter::from_fn(move || {
         let is_separator = |c| matches!(c, '.' | '-' | '_');
-        (_, rest) = split_while(rest, is_separator);
-        let is_digit = rest.chars().next()?.is_ascii_digit();
+        (_, remaining_text) = split_while(remaining_text, is_separator);
+        let is_digit = remaining_text.chars().next()?.is_ascii_digit();
         let part;
-        (part, rest) = split_while(rest, |c| c.is_ascii_digit() == is_digit && !is_separator(c));
+        (part, remaining_text) =
+            split_while(remaining_text, |c| c.is_ascii_digit() == is_digit && !is_separator(c));
         Some(if is_digit { Part::Number(Number::new(part)) } else { classify_word(part) })
     })
 }
@@ -64,15 +65,15 @@ fn pad_numbers<'a>(
     min_numbers: usize,
 ) -> impl Iterator<Item = Part<'a>> {
     let mut parts = parts.peekable();
-    let mut count = 0;
+    let mut number_count = 0;
     std::iter::from_fn(move || {
         if matches!(parts.peek(), Some(Part::Number(_) | Part::AnyNumber)) {
-            count += 1;
-        } else if (1..min_numbers).contains(&count) {
-            count += 1;
+            number_count += 1;
+        } else if (1..min_numbers).contains(&number_count) {
+            number_count += 1;
             return Some(Part::Number(Number::ZERO));
         } else {
-            count = min_numbers;
+            number_count = min_numbers;
         }
         parts.next()
     })

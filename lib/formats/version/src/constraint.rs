@@ -43,7 +43,7 @@ enum Operator {
 }
 
 /// Two-character operators come first, so that the first match is the longest.
-const OPERATORS: [(&str, Operator); 11] = [
+const CONSTRAINT_OPERATORS: [(&str, Operator); 11] = [
     ("!=", Operator::NotEqual),
     (">=", Operator::GreaterOrEqual),
     ("=>", Operator::GreaterOrEqual),
@@ -122,35 +122,36 @@ impl FromStr for Constraint {
 
 /// Parses comparators separated by whitespace or commas.
 fn parse_conjunction(text: &str) -> Result<Conjunction, ParseError> {
-    let (mut terms, mut rest) = (Vec::new(), text.trim());
+    let (mut terms, mut remaining_text) = (Vec::new(), text.trim());
     loop {
-        let prefixed =
-            OPERATORS.iter().find_map(|(text, operator)| Some((*operator, rest.strip_prefix(text)?)));
-        let (operator, operand) = prefixed.unwrap_or((Operator::Equal, rest));
+        let operator_match = CONSTRAINT_OPERATORS
+            .iter()
+            .find_map(|(text, operator)| Some((*operator, remaining_text.strip_prefix(text)?)));
+        let (operator, operand) = operator_match.unwrap_or((Operator::Equal, remaining_text));
         let (version, mut tail) = parse_version(operand)?;
-        if let Some(upper) = range_upper_bound(tail).filter(|_| prefixed.is_none()) {
+        if let Some(upper) = range_upper_bound(tail).filter(|_| operator_match.is_none()) {
             terms.push(Comparator { operator: Operator::GreaterOrEqual, version });
-            let (version, after) = self::parse_version(upper)?;
+            let (version, after_upper_bound) = self::parse_version(upper)?;
             terms.push(Comparator { operator: Operator::LessOrEqual, version });
-            tail = after;
+            tail = after_upper_bound;
         } else {
             terms.push(Comparator { operator, version });
         }
-        rest = tail.trim_start();
-        if rest.is_empty() {
+        remaining_text = tail.trim_start();
+        if remaining_text.is_empty() {
             return Ok(terms);
         }
-        rest = rest.strip_prefix(',').map_or(rest, str::trim_start);
+        remaining_text = remaining_text.strip_prefix(',').map_or(remaining_text, str::trim_start);
     }
 }
 
 /// Parses the version at the start of `text`, and returns it with the remaining text.
 fn parse_version(text: &str) -> Result<(SemanticVersion, &str), ParseError> {
-    let (token, rest) = split_while(text.trim_start(), |c| !c.is_whitespace() && c != ',');
+    let (token, remaining_text) = split_while(text.trim_start(), |c| !c.is_whitespace() && c != ',');
     if token.is_empty() {
         return Err(ParseError::new(text, "a version is missing"));
     }
-    Ok((SemanticVersion::parse_with_wildcards(token)?, rest))
+    Ok((SemanticVersion::parse_with_wildcards(token)?, remaining_text))
 }
 
 /// Returns the text after the hyphen of a range such as `1.1 - 2`. A hyphen without surrounding spaces starts

@@ -14,15 +14,15 @@ pub(crate) struct DebVersion<'a> {
 }
 
 pub(crate) fn parse(text: &str) -> Result<DebVersion<'_>, ParseError> {
-    let (epoch, rest) = text.split_once(':').unwrap_or(("0", text));
+    let (epoch, without_epoch) = text.split_once(':').unwrap_or(("0", text));
     if !is_number(epoch) {
         return Err(ParseError::new(text, "its epoch is not a number"));
     }
-    let (upstream, revision) = rest.rsplit_once('-').unwrap_or((rest, ""));
+    let (upstream, revision) = without_epoch.rsplit_once('-').unwrap_or((without_epoch, ""));
     if upstream.is_empty() {
         return Err(ParseError::new(text, "it is empty"));
     }
-    if rest.contains(char::is_whitespace) {
+    if without_epoch.contains(char::is_whitespace) {
         return Err(ParseError::new(text, "it has a space"));
     }
     Ok(DebVersion { epoch: Number::new(epoch), upstream: Part(upstream), revision: Part(revision) })

@@ -18,22 +18,22 @@ const ZERO: Segment<'static> = Segment::Number(Number::ZERO);
 pub(crate) fn parse(text: &str) -> Result<Vec<Segment<'_>>, ParseError> {
     let mut segments = Vec::new();
     let mut has_word = false;
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let segment = match first {
+    let mut remaining_text = text;
+    while let Some(first_char) = remaining_text.chars().next() {
+        let segment = match first_char {
             '0'..='9' => {
                 let digits;
-                (digits, rest) = split_while(rest, |c| c.is_ascii_digit());
+                (digits, remaining_text) = split_while(remaining_text, |c| c.is_ascii_digit());
                 Segment::Number(Number::new(digits))
             }
             'a'..='z' | 'A'..='Z' => {
                 let word;
-                (word, rest) = split_while(rest, |c| c.is_ascii_alphabetic());
+                (word, remaining_text) = split_while(remaining_text, |c| c.is_ascii_alphabetic());
                 Segment::Word(word)
             }
             '.' | '-' => {
-                rest = &rest[1..];
-                if first == '.' {
+                remaining_text = &remaining_text[1..];
+                if first_char == '.' {
                     continue;
                 }
                 Segment::Word("pre") // `Gem::Version` treats `-` as `.pre.`

@@ -104,7 +104,7 @@ impl ParseError {
 #[derive(Clone, Debug)]
 pub struct Version<'a> {
     scheme: Scheme,
-    parsed: ParsedVersion<'a>,
+    parsed_version: ParsedVersion<'a>,
 }
 
 #[derive(Clone, Debug)]
@@ -147,7 +147,7 @@ impl Scheme {
         if text.len() > MAX_VERSION_BYTES {
             return Err(ParseError::new(text, "it is too long"));
         }
-        let parsed = match self {
+        let parsed_version = match self {
             Self::Apk => ParsedVersion::Apk(text),
             Self::Composer => ParsedVersion::Composer(text.strip_prefix(['v', 'V']).unwrap_or(text), 0),
             Self::Cran | Self::Hackage => ParsedVersion::Numbers(number::validate_numeric(text)?),
@@ -159,7 +159,7 @@ impl Scheme {
             Self::Pypi => ParsedVersion::Pypi(pypi::parse(text)),
             Self::Rpm => ParsedVersion::Rpm(rpm::parse(text)),
         };
-        Ok(Version { scheme: self, parsed })
+        Ok(Version { scheme: self, parsed_version })
     }
 
     /// Parses and compares two versions. Returns `Less` if the first is older.
@@ -179,7 +179,7 @@ impl Version<'_> {
     /// ```
     #[must_use]
     pub fn without_epoch(mut self) -> Self {
-        if let ParsedVersion::Rpm(rpm) = &mut self.parsed {
+        if let ParsedVersion::Rpm(rpm) = &mut self.parsed_version {
             rpm.epoch = None;
         }
         self
@@ -195,7 +195,7 @@ impl Version<'_> {
     /// ```
     #[must_use]
     pub fn normalized(mut self) -> Self {
-        if let ParsedVersion::Composer(_, min_numbers) = &mut self.parsed {
+        if let ParsedVersion::Composer(_, min_numbers) = &mut self.parsed_version {
             *min_numbers = composer::NORMALIZED_NUMBERS;
         }
         self
@@ -204,7 +204,7 @@ impl Version<'_> {
     /// Compares two versions of the same scheme. Returns `Less` if `self` is older. Versions of different
     /// schemes are ordered by scheme.
     pub fn compare(&self, other: &Version<'_>) -> Ordering {
-        match (&self.parsed, &other.parsed) {
+        match (&self.parsed_version, &other.parsed_version) {
             _ if self.scheme != other.scheme => self.scheme.cmp(&other.scheme),
             (ParsedVersion::Apk(a), ParsedVersion::Apk(b)) => apk::compare(a, b),
             (ParsedVersion::Composer(a, min_left), ParsedVersion::Composer(b, min_right)) => {

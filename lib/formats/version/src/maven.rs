@@ -42,16 +42,19 @@ pub(crate) fn parse(text: &str) -> Vec<Token<'_>> {
 
 /// Splits the text between two separators into runs of digits and of letters.
 fn push_runs<'a>(tokens: &mut Vec<Token<'a>>, segment: &'a str, mut after_hyphen: bool) {
-    let mut rest = segment;
+    let mut remaining_text = segment;
     loop {
-        let is_digit = rest.chars().next().is_none_or(|c| c.is_ascii_digit());
+        let is_digit = remaining_text.chars().next().is_none_or(|c| c.is_ascii_digit());
         let run;
-        (run, rest) = split_while(rest, |c| c.is_ascii_digit() == is_digit);
-        let value =
-            if is_digit { Value::Number(Number::new(run)) } else { parse_qualifier(run, !rest.is_empty()) };
+        (run, remaining_text) = split_while(remaining_text, |c| c.is_ascii_digit() == is_digit);
+        let value = if is_digit {
+            Value::Number(Number::new(run))
+        } else {
+            parse_qualifier(run, !remaining_text.is_empty())
+        };
         tokens.push(Token { after_hyphen, value });
         after_hyphen = true;
-        if rest.is_empty() {
+        if remaining_text.is_empty() {
             return;
         }
     }

@@ -52,25 +52,26 @@ pub(crate) fn parse(text: &str) -> PypiVersion<'_> {
 
 /// Parses the syntax of PEP 440, appendix B.
 pub(crate) fn parse_pep440(text: &str) -> Option<Pep440<'_>> {
-    let bare = text.strip_prefix(['v', 'V']).unwrap_or(text);
-    let (epoch, bare) = match bare.split_once('!') {
+    let bare_version = text.strip_prefix(['v', 'V']).unwrap_or(text);
+    let (epoch, bare_version) = match bare_version.split_once('!') {
         Some((epoch, rest)) => (Number::parse(epoch)?, rest),
-        None => (Number::ZERO, bare),
+        None => (Number::ZERO, bare_version),
     };
-    let (version, local) = bare.split_once('+').map_or((bare, ""), |(version, local)| (version, local));
+    let (version, local) =
+        bare_version.split_once('+').map_or((bare_version, ""), |(version, local)| (version, local));
     let is_valid_local = local
         .split(is_separator)
         .all(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric()));
-    if !is_valid_local && bare.contains('+') {
+    if !is_valid_local && bare_version.contains('+') {
         return None;
     }
     let end = release_length(version)?;
-    let mut rest = &version[end..];
-    let pre = take_labeled_number(&mut rest, &["alpha", "a", "beta", "b", "preview", "pre", "rc", "c"]);
-    let post = take_implicit_post(&mut rest)
-        .or_else(|| take_labeled_number(&mut rest, &["post", "rev", "r"]).map(|(_, n)| n));
-    let dev = take_labeled_number(&mut rest, &["dev"]).map(|(_, number)| number);
-    if !rest.is_empty() {
+    let mut suffixes = &version[end..];
+    let pre = take_labeled_number(&mut suffixes, &["alpha", "a", "beta", "b", "preview", "pre", "rc", "c"]);
+    let post = take_implicit_post(&mut suffixes)
+        .or_else(|| take_labeled_number(&mut suffixes, &["post", "rev", "r"]).map(|(_, n)| n));
+    let dev = take_labeled_number(&mut suffixes, &["dev"]).map(|(_, number)| number);
+    if !suffixes.is_empty() {
         return None;
     }
     let pre = match pre {
@@ -103,11 +104,11 @@ fn is_separator(c: char) -> bool {
 /// Consumes one of `labels`, with optional separators around it and an optional number after it. Returns the
 /// label's index and the number.
 fn take_labeled_number<'a>(text: &mut &'a str, labels: &[&str]) -> Option<(usize, Number<'a>)> {
-    let bare = text.strip_prefix(is_separator).unwrap_or(text);
+    let label_text = text.strip_prefix(is_separator).unwrap_or(text);
     let has_prefix =
-        |label: &str| bare.get(..label.len()).is_some_and(|start| start.eq_ignore_ascii_case(label));
+        |label: &str| label_text.get(..label.len()).is_some_and(|start| start.eq_ignore_ascii_case(label));
     let index = labels.iter().position(|label| has_prefix(label))?;
-    let rest = &bare[labels[index].len()..];
+    let rest = &label_text[labels[index].len()..];
     let (digits, rest) = split_while(rest.strip_prefix(is_separator).unwrap_or(rest), |c| c.is_ascii_digit());
     *text = rest;
     Some((index, Number::new(digits)))
@@ -125,16 +126,16 @@ fn take_implicit_post<'a>(text: &mut &'a str) -> Option<Number<'a>> {
 fn legacy_sort_key(text: &str) -> Vec<String> {
     let text = text.to_lowercase();
     let mut parts: Vec<String> = Vec::new();
-    let mut rest = text.as_str();
-    while let Some(first) = rest.chars().next() {
+    let mut remaining_text = text.as_str();
+    while let Some(first_char) = remaining_text.chars().next() {
         let token;
-        (token, rest) = match first {
-            '0'..='9' => split_while(rest, |c| c.is_ascii_digit()),
-            'a'..='z' => split_while(rest, |c| c.is_ascii_lowercase()),
-            '.' | '-' => rest.split_at(1),
-            _ => {
-                split_while(rest, |c| !c.is_ascii_lowercase() && !c.is_ascii_digit() && c != '.' && c != '-')
-            }
+        (token, remaining_text) = match first_char {
+            '0'..='9' => split_while(remaining_text, |c| c.is_ascii_digit()),
+            'a'..='z' => split_while(remaining_text, |c| c.is_ascii_lowercase()),
+            '.' | '-' => remaining_text.split_at(1),
+            _ => split_while(remaining_text, |c| {
+                !c.is_ascii_lowercase() && !c.is_ascii_digit() && c != '.' && c != '-'
+            }),
         };
         match token {
             "." => {}

@@ -18,11 +18,12 @@ pub(crate) struct RpmVersion<'a> {
 
 /// Parses an RPM version. Only digits before a colon are an epoch; any other colon is part of the version.
 pub(crate) fn parse(text: &str) -> RpmVersion<'_> {
-    let (digits, after) = split_while(text, |c| c.is_ascii_digit());
-    let (epoch, rest) = after.strip_prefix(':').map_or(("", text), |rest| (digits, rest));
-    let (version, release) = match rest.rsplit_once('-') {
+    let (digits, after_digits) = split_while(text, |c| c.is_ascii_digit());
+    let (epoch, without_epoch) =
+        after_digits.strip_prefix(':').map_or(("", text), |without_epoch| (digits, without_epoch));
+    let (version, release) = match without_epoch.rsplit_once('-') {
         Some((version, release)) => (version, Some(Part(release))),
-        None => (rest, None),
+        None => (without_epoch, None),
     };
     RpmVersion { epoch: Some(Number::new(epoch)), version: Part(version), release }
 }
@@ -49,9 +50,10 @@ enum Run<'a> {
 
 impl<'a> Part<'a> {
     fn runs(self) -> impl Iterator<Item = Run<'a>> {
-        let mut rest = Some(self.0);
+        let mut remaining_text = Some(self.0);
         std::iter::from_fn(move || {
-            let (_, text) = split_while(rest?, |c| !c.is_ascii_alphanumeric() && !matches!(c, '~' | '^'));
+            let (_, text) =
+                split_while(remaining_text?, |c| !c.is_ascii_alphanumeric() && !matches!(c, '~' | '^'));
             let (run, after) = match text.chars().next() {
                 None => (Run::End, None),
                 Some('~') => (Run::Tilde, Some(&text[1..])),
@@ -65,7 +67,7 @@ impl<'a> Part<'a> {
                     (Run::Letters(letters), Some(after))
                 }
             };
-            rest = after;
+            remaining_text = after;
             Some(run)
         })
     }

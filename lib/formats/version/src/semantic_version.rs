@@ -35,9 +35,9 @@ impl SemanticVersion {
 
     fn parse_with(text: &str, is_wildcard: impl Fn(&str) -> bool) -> Result<Self, ParseError> {
         let parse_error = |reason| ParseError::new(text, reason);
-        let bare = text.strip_prefix(['v', 'V']).unwrap_or(text);
-        let (bare, build) = split_first(bare, b'+');
-        let (parts, prerelease) = split_first(bare, b'-');
+        let bare_version = text.strip_prefix(['v', 'V']).unwrap_or(text);
+        let (bare_version, build) = split_first(bare_version, b'+');
+        let (parts, prerelease) = split_first(bare_version, b'-');
         if !prerelease.into_iter().chain(build).all(is_identifier_list) {
             return Err(parse_error("only letters, digits, dashes and dots may follow the numbers"));
         }

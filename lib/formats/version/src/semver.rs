@@ -28,13 +28,13 @@ enum Identifier<'a, Text> {
 
 impl<'a> Semver<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<Self, ParseError> {
-        let bare = text.strip_prefix('=').unwrap_or(text).trim_start();
-        let bare = bare.strip_prefix(['v', 'V']).unwrap_or(bare);
-        let (numbers, rest) = split_while(bare, |c| c.is_ascii_digit() || c == '.');
+        let bare_version = text.strip_prefix('=').unwrap_or(text).trim_start();
+        let bare_version = bare_version.strip_prefix(['v', 'V']).unwrap_or(bare_version);
+        let (numbers, suffix) = split_while(bare_version, |c| c.is_ascii_digit() || c == '.');
         if !numbers.starts_with(|c: char| c.is_ascii_digit()) {
             return Err(ParseError::new(text, "it does not begin with a number"));
         }
-        let (prerelease, build) = rest.split_once('+').unwrap_or((rest, ""));
+        let (prerelease, build) = suffix.split_once('+').unwrap_or((suffix, ""));
         let prerelease = prerelease.strip_prefix('-').unwrap_or(prerelease);
         Ok(Self { numbers, prerelease, build, split_digits: false })
     }
@@ -88,13 +88,13 @@ pub(crate) fn compare_prereleases(a: &str, b: &str) -> Ordering {
 }
 
 fn identifiers(text: &str, split_digits: bool) -> impl Iterator<Item = Identifier<'_, &str>> {
-    let mut rest = (!text.is_empty()).then_some(text);
+    let mut remaining_text = (!text.is_empty()).then_some(text);
     std::iter::from_fn(move || {
-        let text = rest?;
+        let text = remaining_text?;
         let (word, after) = split_while(text, |c| c != '.' && !(split_digits && c.is_ascii_digit()));
         let (identifier, after) =
             if split_digits && word.is_empty() { split_while(text, |c| c != '.') } else { (word, after) };
-        rest = after.strip_prefix('.').or((!after.is_empty()).then_some(after));
+        remaining_text = after.strip_prefix('.').or((!after.is_empty()).then_some(after));
         Some(Number::parse(identifier).map_or(Identifier::Text(identifier), Identifier::Number))
     })
 }

@@ -79,9 +79,9 @@ proptest! {
 
 #[test]
 fn rejects_overlong_versions() {
-    let long = "1.".repeat(2000);
+    let overlong_version = "1.".repeat(2000);
     for scheme in ALL_SCHEMES {
-        assert!(scheme.compare(&long, "1").is_err(), "{scheme:?}");
+        assert!(scheme.compare(&overlong_version, "1").is_err(), "{scheme:?}");
     }
 }
 
