@@ -90,23 +90,23 @@ pub fn replace_invalid_chars(text: &str) -> Option<String> {
     let is_forbidden =
         |c: char| !matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..='\u{10ffff}');
     let mut parts = text.split("&#");
-    let mut sanitized = parts.next()?.replace(is_forbidden, REPLACEMENT);
+    let mut sanitized_text = parts.next()?.replace(is_forbidden, REPLACEMENT);
     for part in parts {
         let reference =
             part.split_once(';').and_then(|(number, rest)| Some((parse_code_point(number)?, rest)));
-        let rest = match reference {
-            Some((code, rest)) if char::from_u32(code).is_none_or(is_forbidden) => {
-                sanitized.push_str(REPLACEMENT);
-                rest
+        let following_text = match reference {
+            Some((code, following_text)) if char::from_u32(code).is_none_or(is_forbidden) => {
+                sanitized_text.push_str(REPLACEMENT);
+                following_text
             }
             _ => {
-                sanitized.push_str("&#");
+                sanitized_text.push_str("&#");
                 part
             }
         };
-        sanitized.push_str(&rest.replace(is_forbidden, REPLACEMENT));
+        sanitized_text.push_str(&following_text.replace(is_forbidden, REPLACEMENT));
     }
-    (sanitized != text).then_some(sanitized)
+    (sanitized_text != text).then_some(sanitized_text)
 }
 
 /// Parses the number of a character reference: decimal (`65`) or hexadecimal (`x41`).
@@ -154,10 +154,10 @@ mod tests {
     /// Cases from maven-surefire#1113, maven-surefire#2961 and action-junit-report#943.
     #[test]
     fn replaces_only_forbidden_characters() {
-        let text = "<a b='&#x0;&#55357;&#65;&amp;&#;'><![CDATA[x\0y\u{fffe}\u{1b}[0m é\t]]></a>";
+        let invalid_xml = "<a b='&#x0;&#55357;&#65;&amp;&#;'><![CDATA[x\0y\u{fffe}\u{1b}[0m é\t]]></a>";
         let expected =
             "<a b='\u{fffd}\u{fffd}&#65;&amp;&#;'><![CDATA[x\u{fffd}y\u{fffd}\u{fffd}[0m é\t]]></a>";
-        assert_eq!(replace_invalid_chars(text).as_deref(), Some(expected));
+        assert_eq!(replace_invalid_chars(invalid_xml).as_deref(), Some(expected));
         assert_eq!(replace_invalid_chars("<a>&#x41; 😀</a>"), None);
     }
 }
