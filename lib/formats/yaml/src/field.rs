@@ -55,11 +55,11 @@ impl<'a> Field<'a> {
     pub fn reject_other_document(&self, kinds: &[(&str, &[&str])]) -> bool {
         let Value::Map(entries) = &self.node.value else { return false };
         let has_key = |key: &&str| entries.iter().any(|entry| entry.key == *key);
-        let matched = kinds.iter().find(|(_, keys)| keys.iter().all(has_key));
-        if let Some((description, _)) = matched {
+        let matched_kind = kinds.iter().find(|(_, keys)| keys.iter().all(has_key));
+        if let Some((description, _)) = matched_kind {
             self.report(format!("this is {description}"));
         }
-        matched.is_some()
+        matched_kind.is_some()
     }
 
     /// Returns a reader for a mapping with a fixed set of keys.
@@ -185,15 +185,15 @@ impl<'a> Field<'a> {
     /// choice on a mismatch.
     pub fn one_of<T: Clone>(&self, choices: &[(&str, T)]) -> Option<T> {
         let text = self.text()?;
-        let chosen = choices.iter().find(|(name, _)| *name == text).map(|(_, value)| value.clone());
-        if chosen.is_none() {
+        let chosen_value = choices.iter().find(|(name, _)| *name == text).map(|(_, value)| value.clone());
+        if chosen_value.is_none() {
             let names = choices.iter().map(|(name, _)| *name);
-            let listed = names.clone().collect::<Vec<_>>().join(", ");
+            let choice_list = names.clone().collect::<Vec<_>>().join(", ");
             let excerpt: String = text.chars().take(64).collect();
             let suggestion = suggest::closest(&text, names).map(|name| format!("did you mean `{name}`?"));
-            self.add_problem(format!("`{excerpt}` is not one of: {listed}"), suggestion);
+            self.add_problem(format!("`{excerpt}` is not one of: {choice_list}"), suggestion);
         }
-        chosen
+        chosen_value
     }
 
     fn child(&self, node: &'a Node, key: &str) -> Self {
@@ -365,7 +365,7 @@ mod tests {
 
     #[test]
     fn accepts_a_key_or_its_alias_but_not_both() {
-        let read = |text| {
+        let messages_for = |text| {
             problem_messages(text, |root| {
                 let mut keys = root.mapping().unwrap();
                 assert_eq!(keys.optional_with_alias("new", "old", Field::boolean), Some(true));
@@ -373,10 +373,10 @@ mod tests {
             })
         };
         for text in ["new: true", "old: true", "new: ~\nold: true"] {
-            assert!(read(text).is_empty(), "{text}");
+            assert!(messages_for(text).is_empty(), "{text}");
         }
         assert_eq!(
-            read("new: true\nold: true"),
+            messages_for("new: true\nold: true"),
             ["line 2 column 6: old: is an alias of `new`: give only one of them"]
         );
     }

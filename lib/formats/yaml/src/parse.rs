@@ -63,7 +63,7 @@ pub fn parse_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
 fn build_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
     let mut builder = TreeBuilder { events: Parser::new_from_str(text), problems: Problems::default() };
     let mut roots = Vec::new();
-    let result = loop {
+    let parse_result = loop {
         match builder.next_document() {
             Ok(Some(node)) if node.value == Value::Null => {}
             Ok(Some(node)) => roots.push(node),
@@ -72,7 +72,7 @@ fn build_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
         }
     };
     let mut problems = builder.problems.into_sorted();
-    problems.extend(result.err());
+    problems.extend(parse_result.err());
     if problems.is_empty() { Ok(roots) } else { Err(problems) }
 }
 

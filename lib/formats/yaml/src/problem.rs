@@ -14,7 +14,7 @@ pub struct Problem {
     pub column: u32,
     /// The path of the field, such as `hosts[2].bmc.address`. Empty for the root.
     pub path: String,
-    /// The error message.
+    /// Describes what is wrong with the field, such as `unknown key`.
     pub message: String,
     /// A suggested fix, if there is one.
     pub hint: Option<String>,

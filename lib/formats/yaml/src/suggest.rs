@@ -3,13 +3,13 @@
 /// Returns the candidate closest to `unknown`, if it is close enough to be a likely typo.
 pub(crate) fn closest<'a>(unknown: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let normalize = |word: &str| word.to_ascii_lowercase().replace(['-', ' '], "_");
-    let normalized = normalize(unknown);
+    let normalized_word = normalize(unknown);
     // A word this long cannot be close to a candidate, so skip the computation.
-    if normalized.chars().count() > 40 {
+    if normalized_word.chars().count() > 40 {
         return None;
     }
     let distance_if_close = |word: &&str| {
-        let distance = edit_distance(&normalized, &normalize(word));
+        let distance = edit_distance(&normalized_word, &normalize(word));
         (distance <= 1 + word.len() / 4).then_some(distance)
     };
     candidates
@@ -27,12 +27,12 @@ fn edit_distance(a: &str, b: &str) -> usize {
         let mut row = vec![i];
         for j in 1..=b.len() {
             let substitution_cost = usize::from(a[i - 1] != b[j - 1]);
-            let mut best =
+            let mut min_distance =
                 (rows[i - 1][j] + 1).min(row[j - 1] + 1).min(rows[i - 1][j - 1] + substitution_cost);
             if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(rows[i - 2][j - 2] + 1);
+                min_distance = min_distance.min(rows[i - 2][j - 2] + 1);
             }
-            row.push(best);
+            row.push(min_distance);
         }
         rows.push(row);
     }

@@ -8,10 +8,10 @@ const PADDING: &str = "\u{f8fe}\u{f8ff}";
 /// pairs.
 pub(crate) fn join_pairs(text: &str) -> Option<String> {
     let mut out = String::new();
-    let mut rest = text;
-    while let Some(start) = rest.find('\\') {
-        let (before, escape) = rest.split_at(start);
-        out.push_str(before);
+    let mut remaining_text = text;
+    while let Some(start) = remaining_text.find('\\') {
+        let (before_escape, escape) = remaining_text.split_at(start);
+        out.push_str(before_escape);
         let code_unit = |start: usize| {
             let digits = escape.get(start..start + 6)?.strip_prefix("\\u")?;
             u16::from_str_radix(digits, 16).ok()
@@ -21,15 +21,15 @@ pub(crate) fn join_pairs(text: &str) -> Option<String> {
             .and_then(|(high, low)| char::decode_utf16([high, low]).next()?.ok());
         if let Some(character) = pair.filter(|character| character.len_utf16() == 2) {
             out.push_str(&format!("\\U{:08x}{PADDING}", u32::from(character)));
-            rest = &escape[12..];
+            remaining_text = &escape[12..];
         } else {
             // Skip the escaped character, so that `\\` does not start another escape.
             let length = 1 + escape[1..].chars().next().map_or(0, char::len_utf8);
             out.push_str(&escape[..length]);
-            rest = &escape[length..];
+            remaining_text = &escape[length..];
         }
     }
-    out.push_str(rest);
+    out.push_str(remaining_text);
     out.contains(PADDING).then_some(out)
 }
 
@@ -68,15 +68,18 @@ mod tests {
         let problems = parse(r#"{"a": "\ud83d\uDE80 \u00e9 \\ud83d\\ude80", "b": x, "b": y}"#).unwrap_err();
         assert_eq!((problems.len(), problems[0].column), (1, 53));
         let tree = parse(r#"{"a": "\ud83d\uDE80 \\ud83d\\ude80"}"#).unwrap();
-        let text = format!("{tree:?}");
-        assert!(text.contains(r#"Text("🚀 \\ud83d\\ude80")"#), "{text}");
+        let debug_text = format!("{tree:?}");
+        assert!(debug_text.contains(r#"Text("🚀 \\ud83d\\ude80")"#), "{debug_text}");
         assert_eq!(parse_all("a: \"\\ud83d\\ude80\"\n---\nb: 1\n").unwrap().len(), 2);
     }
 
     #[test]
     fn surrogate_escapes_are_literal_outside_double_quotes() {
-        let text = format!("{:?}", parse("a: '\\ud83d\\ude80'\nb: \"\\ud83d\\ude80\"\n").unwrap());
-        assert!(text.contains(r#"Text("\\ud83d\\ude80")"#) && text.contains("Text(\"🚀\")"), "{text}");
+        let debug_text = format!("{:?}", parse("a: '\\ud83d\\ude80'\nb: \"\\ud83d\\ude80\"\n").unwrap());
+        assert!(
+            debug_text.contains(r#"Text("\\ud83d\\ude80")"#) && debug_text.contains("Text(\"🚀\")"),
+            "{debug_text}"
+        );
     }
 
     #[test]

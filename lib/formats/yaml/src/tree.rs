@@ -9,7 +9,7 @@ pub struct Node {
     pub line: u32,
     /// The 1-based column, in characters.
     pub column: u32,
-    /// The parsed value.
+    /// The scalar, sequence or mapping that starts at this position.
     pub value: Value,
 }
 
@@ -22,9 +22,9 @@ pub enum Value {
     Boolean(bool),
     /// A number, kept as its source text.
     Number(String),
-    /// A string.
+    /// A quoted or block scalar, or a plain scalar that is not null, a boolean or a number.
     Text(String),
-    /// A sequence.
+    /// A YAML sequence, with its items in document order.
     List(Vec<Node>),
     /// A mapping in document order, with unique keys.
     Map(Vec<Entry>),
@@ -33,7 +33,7 @@ pub enum Value {
 /// An entry of a mapping.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The key.
+    /// The text of the key, without quotes. Unique within its mapping.
     pub key: String,
     /// The 1-based line of the key.
     pub line: u32,
@@ -99,8 +99,8 @@ impl Node {
                 }
                 _ => None,
             };
-            let Some((next, next_position)) = child else { break };
-            (node, position) = (next, next_position);
+            let Some((next_node, next_position)) = child else { break };
+            (node, position) = (next_node, next_position);
         }
         position
     }

@@ -85,16 +85,16 @@ fn mutated_document() -> impl Strategy<Value = String> {
         any::<bool>(),
     );
     prop::collection::vec(edit, 1..6).prop_map(|edits| {
-        let mut text: Vec<char> = EXAMPLE_DOCUMENT.chars().collect();
+        let mut document_chars: Vec<char> = EXAMPLE_DOCUMENT.chars().collect();
         for (start, length, replacement, should_duplicate) in edits {
-            let start = start.min(text.len());
-            let end = (start + length).min(text.len());
-            let removed: Vec<char> = text.splice(start..end, replacement.chars()).collect();
+            let start = start.min(document_chars.len());
+            let end = (start + length).min(document_chars.len());
+            let removed_chars: Vec<char> = document_chars.splice(start..end, replacement.chars()).collect();
             if should_duplicate {
-                text.splice(start..start, removed.into_iter().flat_map(|c| [c, c]));
+                document_chars.splice(start..start, removed_chars.into_iter().flat_map(|c| [c, c]));
             }
         }
-        text.into_iter().collect()
+        document_chars.into_iter().collect()
     })
 }
 
@@ -143,12 +143,12 @@ fn parses_large_documents_in_bounded_time() {
         "\u{feff}",
     ];
     for fragment in cases {
-        let text = fragment.repeat(size / fragment.len());
+        let large_document = fragment.repeat(size / fragment.len());
         let started_at = Instant::now();
-        let result = yaml::parse(&text);
+        let parse_result = yaml::parse(&large_document);
         let elapsed = started_at.elapsed();
         // The limit allows for a debug build on a busy machine. Quadratic behaviour would take minutes.
         assert!(elapsed < Duration::from_secs(5), "{fragment:?} took {elapsed:?}");
-        drop(result);
+        drop(parse_result);
     }
 }
