@@ -53,9 +53,11 @@ impl<'s, 't> Edits<'s, 't> {
     /// # Errors
     /// See [`set`](Self::set).
     pub fn set_preserving_type(&mut self, node: &Node, text: &str) -> Result<(), Error> {
-        let Value::Scalar(old, Style::Plain) = &node.value else { return self.set_text(node, text) };
+        let Value::Scalar(old_text, Style::Plain) = &node.value else { return self.set_text(node, text) };
         let is_boolean = |text: &str| ["true", "false"].contains(&text);
-        if (is_canonical_number(old) && is_canonical_number(text)) || (is_boolean(old) && is_boolean(text)) {
+        if (is_canonical_number(old_text) && is_canonical_number(text))
+            || (is_boolean(old_text) && is_boolean(text))
+        {
             return self.set_scalar(node, text, |_| true);
         }
         self.set_text(node, text)
@@ -74,22 +76,22 @@ impl<'s, 't> Edits<'s, 't> {
         if node.has_non_string_tag {
             return not_editable("the value carries a tag");
         }
-        let old = &self.stream.text[node.range.clone()];
-        let new = match style {
+        let old_text = &self.stream.text[node.range.clone()];
+        let new_text = match style {
             Style::Block => return not_editable("the value is a block of text"),
-            _ if old.is_empty()
+            _ if old_text.is_empty()
                 && (node.has_anchor_or_tag || !self.stream.text[..node.range.start].ends_with(':')) =>
             {
                 return not_editable("it has no value");
             }
-            _ if old.contains('\n') => return not_editable("the value spans several lines"),
+            _ if old_text.contains('\n') => return not_editable("the value spans several lines"),
             Style::Single if !text.contains(char::is_control) => format!("'{}'", text.replace('\'', "''")),
             Style::Plain if can_be_plain(text) => text.to_owned(),
             _ => double_quote(text),
         };
         // An empty value needs a space after `key:`.
-        let space = if old.is_empty() { " " } else { "" };
-        self.replace(node.range.clone(), format!("{space}{new}"));
+        let space = if old_text.is_empty() { " " } else { "" };
+        self.replace(node.range.clone(), format!("{space}{new_text}"));
         Ok(())
     }
 
@@ -118,32 +120,32 @@ impl<'s, 't> Edits<'s, 't> {
     /// Fails if edits overlap, or if the result is invalid YAML or changes a document that has no edit.
     pub fn apply(mut self) -> Result<String, Error> {
         self.edits.sort_by_key(|(range, _)| (range.start, range.end));
-        let old = self.stream.text;
-        let (mut text, mut stripped, mut position) =
-            (String::with_capacity(old.len() + 256), String::new(), 0);
+        let original_text = self.stream.text;
+        let (mut edited_text, mut text_without_comments, mut position) =
+            (String::with_capacity(original_text.len() + 256), String::new(), 0);
         for (range, replacement) in &self.edits {
-            let unchanged = old
+            let unchanged_text = original_text
                 .get(position..range.start)
                 .ok_or_else(|| Error::UnintendedChange("two edits overlap".into()))?;
-            self.push_without_comments(position..range.start, &mut stripped);
-            text.push_str(unchanged);
-            text.push_str(replacement);
-            stripped.push_str(replacement);
+            self.push_without_comments(position..range.start, &mut text_without_comments);
+            edited_text.push_str(unchanged_text);
+            edited_text.push_str(replacement);
+            text_without_comments.push_str(replacement);
             position = range.end;
         }
-        self.push_without_comments(position..old.len(), &mut stripped);
-        text.push_str(&old[position..]);
-        self.verify(&stripped)?;
-        Ok(text)
+        self.push_without_comments(position..original_text.len(), &mut text_without_comments);
+        edited_text.push_str(&original_text[position..]);
+        self.verify(&text_without_comments)?;
+        Ok(edited_text)
     }
 
     /// Appends an unchanged range without the text of its comment lines. Chart values files are mostly
     /// comments, which would dominate the time for verification. The `#` is kept because it ends a block
     /// scalar.
     fn push_without_comments(&self, range: Range<usize>, out: &mut String) {
-        let (first, last) = (self.stream.line_at(range.start), self.stream.line_at(range.end));
+        let (first_line, last_line) = (self.stream.line_at(range.start), self.stream.line_at(range.end));
         let mut start = range.start;
-        for number in first..=last {
+        for number in first_line..=last_line {
             let line = self.stream.line_range(number);
             let comment = self.stream.comment(number).filter(|_| start <= line.start && line.end < range.end);
             if let Some(comment) = comment {
@@ -155,16 +157,18 @@ impl<'s, 't> Edits<'s, 't> {
     }
 
     fn verify(&self, text: &str) -> Result<(), Error> {
-        let edited = Stream::parse(text).map_err(|error| Error::UnintendedChange(error.to_string()))?;
-        let (before, after) = (&self.stream.documents, &edited.documents);
+        let edited_stream =
+            Stream::parse(text).map_err(|error| Error::UnintendedChange(error.to_string()))?;
+        let (old_documents, new_documents) = (&self.stream.documents, &edited_stream.documents);
         // A stream without documents has none that an edit could damage.
-        if before.len() != after.len() && !before.is_empty() {
+        if old_documents.len() != new_documents.len() && !old_documents.is_empty() {
             return Err(Error::UnintendedChange("the number of documents changed".into()));
         }
-        for (n, (old, new)) in before.iter().zip(after).enumerate() {
-            let end = before.get(n + 1).map_or(usize::MAX, |next| next.start);
-            let is_edited = self.edits.iter().any(|(range, _)| range.end >= old.start && range.start <= end);
-            if !is_edited && !old.root.is_equivalent(&new.root) {
+        for (n, (old_document, new_document)) in old_documents.iter().zip(new_documents).enumerate() {
+            let end = old_documents.get(n + 1).map_or(usize::MAX, |next| next.start);
+            let is_edited =
+                self.edits.iter().any(|(range, _)| range.end >= old_document.start && range.start <= end);
+            if !is_edited && !old_document.root.is_equivalent(&new_document.root) {
                 return Err(Error::UnintendedChange(format!("document {}", n + 1)));
             }
         }
@@ -201,8 +205,8 @@ pub fn double_quote(text: &str) -> String {
 fn is_plain_safe(text: &str) -> bool {
     let is_safe = |c: char| c.is_ascii_alphanumeric() || "./_-()@+=".contains(c);
     // A colon inside a word is safe, as in an image reference.
-    let mut words = text.split(':');
-    words.all(|word| !word.is_empty() && word.chars().all(is_safe))
+    let mut colon_parts = text.split(':');
+    colon_parts.all(|word| !word.is_empty() && word.chars().all(is_safe))
         && text.starts_with(|c: char| c.is_ascii_alphanumeric())
 }
 
@@ -221,27 +225,28 @@ fn is_canonical_number(text: &str) -> bool {
 /// Returns whether unquoted text is a string in YAML 1.1, YAML 1.2 and nonconforming parsers: not a number,
 /// date, time, boolean or null.
 fn resolves_to_string(text: &str) -> bool {
-    let lower = text.to_ascii_lowercase();
-    if ["y", "n", "yes", "no", "on", "off", "true", "false", "null"].contains(&lower.as_str()) {
+    let lowercase_text = text.to_ascii_lowercase();
+    if ["y", "n", "yes", "no", "on", "off", "true", "false", "null"].contains(&lowercase_text.as_str()) {
         return false;
     }
     let is_numeral = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '_');
     // 0x1f, 0o17, 0b1
-    let base = ["0x", "0o", "0b"].iter().find_map(|base| lower.strip_prefix(base));
+    let base = ["0x", "0o", "0b"].iter().find_map(|base| lowercase_text.strip_prefix(base));
     if base.is_some_and(|digits| digits.chars().all(|c| c.is_ascii_hexdigit() || c == '_')) {
         return false;
     }
     // 12, 1.5, 1., 12e45
-    let (mantissa, exponent) = lower.split_once('e').map_or((&*lower, None), |(m, e)| (m, Some(e)));
+    let (mantissa, exponent) =
+        lowercase_text.split_once('e').map_or((&*lowercase_text, None), |(m, e)| (m, Some(e)));
     let is_valid_exponent = exponent.is_none_or(|digits| is_numeral(digits.trim_start_matches(['+', '-'])));
     let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
     if is_valid_exponent && is_numeral(integer) && (fraction.is_empty() || is_numeral(fraction)) {
         return false;
     }
     // 2024-01-01, 12:30:45
-    let date = lower.split(['-', 't', ' ']).take(3).collect::<Vec<_>>();
+    let date = lowercase_text.split(['-', 't', ' ']).take(3).collect::<Vec<_>>();
     let is_date = date.len() == 3 && date[0].len() == 4 && date.iter().all(|field| is_numeral(field));
-    let is_time = lower.contains(':') && lower.split([':', '.']).all(is_numeral);
+    let is_time = lowercase_text.contains(':') && lowercase_text.split([':', '.']).all(is_numeral);
     !(is_date || is_time)
 }
 
@@ -371,10 +376,10 @@ mod tests {
                 && is_rejected(3..4, "[")
                 && !is_rejected(3..4, "z")
         );
-        let mut overlapping = Edits::new(&stream);
-        overlapping.replace(0..4, "z: 1".into());
-        overlapping.replace(3..4, "2".into());
-        assert!(matches!(overlapping.apply(), Err(Error::UnintendedChange(_))));
+        let mut overlapping_edits = Edits::new(&stream);
+        overlapping_edits.replace(0..4, "z: 1".into());
+        overlapping_edits.replace(3..4, "2".into());
+        assert!(matches!(overlapping_edits.apply(), Err(Error::UnintendedChange(_))));
     }
 
     #[test]
@@ -441,22 +446,22 @@ mod tests {
             if nodes.is_empty() {
                 return Ok(());
             }
-            let picked = pick.index(nodes.len());
+            let picked_index = pick.index(nodes.len());
             let mut edits = Edits::new(&stream);
-            if edits.set(nodes[picked], &value).is_err() {
+            if edits.set(nodes[picked_index], &value).is_err() {
                 return Ok(());
             }
             // An omitted value does not always have an insertion point, in which case the edit is rejected.
-            let edited = edits.apply();
-            if nodes[picked].range.is_empty() && edited.is_err() {
+            let edited_text = edits.apply();
+            if nodes[picked_index].range.is_empty() && edited_text.is_err() {
                 return Ok(());
             }
-            let edited = edited.unwrap();
-            let range = &nodes[picked].range;
-            prop_assert!(edited.starts_with(&text[..range.start]) && edited.ends_with(&text[range.end..]));
+            let edited_text = edited_text.unwrap();
+            let range = &nodes[picked_index].range;
+            prop_assert!(edited_text.starts_with(&text[..range.start]) && edited_text.ends_with(&text[range.end..]));
             let mut expected = scalar_texts(&stream);
-            expected[picked] = value;
-            prop_assert_eq!(scalar_texts(&Stream::parse(&edited).unwrap()), expected, "{:?}", edited);
+            expected[picked_index] = value;
+            prop_assert_eq!(scalar_texts(&Stream::parse(&edited_text).unwrap()), expected, "{:?}", edited_text);
         }
 
         #[test]

@@ -9,7 +9,7 @@ pub struct Node {
     pub line: u32,
     /// The byte range of the value, including quotes and brackets. For a block scalar, only its content.
     pub range: Range<usize>,
-    /// The parsed value.
+    /// The scalar, sequence, mapping or alias that the byte range holds.
     pub value: Value,
     /// Whether the node has an anchor or a tag.
     pub has_anchor_or_tag: bool,
@@ -24,7 +24,7 @@ pub struct Node {
 pub enum Value {
     /// A string, number, boolean or null, as its text and its quoting style.
     Scalar(String, Style),
-    /// A sequence.
+    /// A YAML sequence, with its items in document order.
     List(Vec<Node>),
     /// A mapping, as key-value pairs in document order.
     Map(Vec<(Node, Node)>),

@@ -32,17 +32,17 @@ fn has_metadata(root: &Node) -> bool {
 mod tests {
     use super::*;
 
-    const MAC: &str = "ENC[AES256_GCM,data:bWFj,iv:aXY=,tag:dGFn,type:str]";
+    const ENCRYPTED_MAC: &str = "ENC[AES256_GCM,data:bWFj,iv:aXY=,tag:dGFn,type:str]";
 
     #[test]
     fn sops_metadata_is_found_in_yaml_json_and_any_document() {
         for text in [
-            format!("replicas: 2\nsops:\n    mac: {MAC}\n"),
-            format!("\u{feff}sops:\r\n  mac: {MAC}\r\n  mac_only_encrypted: true\r\n"),
-            format!("{{\n\t\"replicas\": 2,\n\t\"sops\": {{\n\t\t\"mac\": \"{MAC}\"\n\t}}\n}}"),
-            format!("kind: ConfigMap\n---\nkind: Secret\nsops:\n  mac: {MAC}\n"),
+            format!("replicas: 2\nsops:\n    mac: {ENCRYPTED_MAC}\n"),
+            format!("\u{feff}sops:\r\n  mac: {ENCRYPTED_MAC}\r\n  mac_only_encrypted: true\r\n"),
+            format!("{{\n\t\"replicas\": 2,\n\t\"sops\": {{\n\t\t\"mac\": \"{ENCRYPTED_MAC}\"\n\t}}\n}}"),
+            format!("kind: ConfigMap\n---\nkind: Secret\nsops:\n  mac: {ENCRYPTED_MAC}\n"),
             "sops:\n  lastmodified: \"2026-03-01T10:00:00Z\"\n  version: 3.10.2\n".to_owned(),
-            format!("args: [\nsops:\n  lastmodified: \"2026-03-01T10:00:00Z\"\n  mac: {MAC}\n"),
+            format!("args: [\nsops:\n  lastmodified: \"2026-03-01T10:00:00Z\"\n  mac: {ENCRYPTED_MAC}\n"),
         ] {
             assert!(is_sops_encrypted(&text), "{text}");
         }
@@ -53,7 +53,7 @@ mod tests {
         for text in [
             "sops:\n  enabled: true\n  version: 3.10.2\n".to_owned(),
             "spec:\n  decryption: {provider: sops}\n".to_owned(),
-            format!("data:\n  example.yaml: |\n    sops:\n      mac: {MAC}\n"),
+            format!("data:\n  example.yaml: |\n    sops:\n      mac: {ENCRYPTED_MAC}\n"),
             "name: {{ .Values.sops }\n".to_owned(),
         ] {
             assert!(!is_sops_encrypted(&text), "{text}");

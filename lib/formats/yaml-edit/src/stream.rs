@@ -15,7 +15,7 @@ pub const MAX_DEPTH: usize = 64;
 /// A parsed stream of YAML documents, with the byte range of every value.
 #[derive(Debug)]
 pub struct Stream<'t> {
-    /// The source text.
+    /// The YAML text that all byte ranges of the nodes refer to.
     pub text: &'t str,
     /// The documents, including empty ones.
     pub documents: Vec<Document>,
@@ -30,7 +30,7 @@ pub struct Stream<'t> {
 pub struct Document {
     /// The byte offset at which the document starts.
     pub start: usize,
-    /// The root node.
+    /// The top-level value of the document.
     pub root: Node,
 }
 
@@ -44,16 +44,18 @@ impl<'t> Stream<'t> {
             return Err(Error::TooLong);
         }
         let mut extra_bytes = 0;
-        let multibyte = text.char_indices().enumerate().filter(|(_, (_, character))| !character.is_ascii());
-        let multibyte = multibyte.map(|(index, (_, character))| {
+        let multibyte_chars =
+            text.char_indices().enumerate().filter(|(_, (_, character))| !character.is_ascii());
+        let multibyte_chars = multibyte_chars.map(|(index, (_, character))| {
             extra_bytes += character.len_utf8() - 1;
             (index, extra_bytes)
         });
-        let multibyte = if text.is_ascii() { Vec::new() } else { multibyte.collect() };
+        let multibyte_chars = if text.is_ascii() { Vec::new() } else { multibyte_chars.collect() };
         let newlines = text.match_indices('\n').map(|(n, _)| n + 1);
         let line_starts = [0].into_iter().chain(newlines).collect();
         let events = Parser::new_from_str(text);
-        let mut builder = TreeBuilder { text, multibyte, line_starts, events, multiline_scalars: Vec::new() };
+        let mut builder =
+            TreeBuilder { text, multibyte_chars, line_starts, events, multiline_scalars: Vec::new() };
         let documents = builder.parse_documents()?;
         Ok(Self {
             text,
@@ -65,8 +67,8 @@ impl<'t> Stream<'t> {
 
     /// Returns the number of lines.
     pub fn line_count(&self) -> u32 {
-        let unterminated = usize::from(!self.text.is_empty() && !self.text.ends_with('\n'));
-        u32::try_from(self.line_starts.len() - 1 + unterminated).unwrap_or(u32::MAX)
+        let unterminated_lines = usize::from(!self.text.is_empty() && !self.text.ends_with('\n'));
+        u32::try_from(self.line_starts.len() - 1 + unterminated_lines).unwrap_or(u32::MAX)
     }
 
     /// Returns the 1-based line that contains a byte offset.
@@ -92,10 +94,10 @@ impl<'t> Stream<'t> {
     /// those inside a multi-line scalar.
     pub fn comment(&self, number: u32) -> Option<&'t str> {
         let line = self.line_range(number);
-        let text = self.text[line.clone()].trim_start().strip_prefix('#')?;
+        let comment_text = self.text[line.clone()].trim_start().strip_prefix('#')?;
         let is_in_scalar =
             self.multiline_scalars.iter().any(|block| block.start < line.end && line.start < block.end);
-        (!is_in_scalar).then_some(text)
+        (!is_in_scalar).then_some(comment_text)
     }
 
     /// Returns the line ending of the first line: CRLF or, by default, LF.
@@ -111,7 +113,7 @@ struct TreeBuilder<'t> {
     text: &'t str,
     /// The character index of each multibyte character, with the cumulative number of extra bytes. Needed
     /// because the parser's markers count characters.
-    multibyte: Vec<(usize, usize)>,
+    multibyte_chars: Vec<(usize, usize)>,
     line_starts: Vec<usize>,
     events: Parser<'t, StrInput<'t>>,
     multiline_scalars: Vec<Range<usize>>,
@@ -210,18 +212,19 @@ impl<'t> TreeBuilder<'t> {
     fn scalar_range(&self, mut span: Range<usize>, style: Style) -> Range<usize> {
         // The span may also include a preceding anchor and tag.
         while style != Style::Block && self.text[span.clone()].starts_with(['&', '!']) {
-            let text = &self.text[span.clone()];
-            let rest = text.trim_start_matches(|c: char| !c.is_whitespace()).trim_start_matches([' ', '\t']);
-            span.start = span.end - rest.len();
+            let span_text = &self.text[span.clone()];
+            let after_property =
+                span_text.trim_start_matches(|c: char| !c.is_whitespace()).trim_start_matches([' ', '\t']);
+            span.start = span.end - after_property.len();
         }
-        let text = &self.text[span.clone()];
+        let scalar_text = &self.text[span.clone()];
         let length = match style {
-            Style::Single => quoted_len(text, '\'', None),
-            Style::Double => quoted_len(text, '"', Some('\\')),
+            Style::Single => quoted_len(scalar_text, '\'', None),
+            Style::Double => quoted_len(scalar_text, '"', Some('\\')),
             // The span of a block scalar may extend into the indentation of a following comment.
-            Style::Plain | Style::Block => Some(text.trim_end().len()),
+            Style::Plain | Style::Block => Some(scalar_text.trim_end().len()),
         };
-        span.start..span.start + length.unwrap_or(text.len())
+        span.start..span.start + length.unwrap_or(scalar_text.len())
     }
 
     /// Returns the byte range of a sequence or mapping: up to its closing bracket in flow style, or else to
@@ -233,8 +236,8 @@ impl<'t> TreeBuilder<'t> {
 
     /// Returns the insertion point for an omitted value, directly after the colon of its key.
     fn empty_value_range(&self, key: &Node, range: Range<usize>) -> Range<usize> {
-        let rest = &self.text[key.range.end..];
-        let spaces = rest.len() - rest.trim_start_matches([' ', '\t']).len();
+        let after_key = &self.text[key.range.end..];
+        let spaces = after_key.len() - after_key.trim_start_matches([' ', '\t']).len();
         let colon = key.range.end + spaces;
         if self.text[colon..].starts_with(':') { colon + 1..colon + 1 } else { range }
     }
@@ -256,9 +259,9 @@ impl<'t> TreeBuilder<'t> {
     }
 
     fn byte_offset(&self, marker: Marker) -> usize {
-        let before = self.multibyte.partition_point(|(index, _)| *index < marker.index());
-        let extra = before.checked_sub(1).map_or(0, |last| self.multibyte[last].1);
-        (marker.index() + extra).min(self.text.len())
+        let multibyte_count = self.multibyte_chars.partition_point(|(index, _)| *index < marker.index());
+        let extra_bytes = multibyte_count.checked_sub(1).map_or(0, |last| self.multibyte_chars[last].1);
+        (marker.index() + extra_bytes).min(self.text.len())
     }
 }
 
