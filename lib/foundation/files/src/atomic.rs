@@ -12,7 +12,7 @@ use crate::{PathContext, Result};
 /// The permission bits and owner of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attributes {
-    /// Permission bits.
+    /// The Unix permission bits, such as `0o644`.
     pub mode: u32,
     /// The user and group ID; `None` leaves the system's default.
     pub owner: Option<(u32, u32)>,
@@ -69,17 +69,17 @@ pub fn replace_with(
             .and_then(|mut file| file.write_all(content))
             .with_path(path);
     }
-    let temporary = temp_path(path);
-    let written = write_new_file(&temporary, content, attributes, durability)
-        .and_then(|()| fs::rename(&temporary, path).with_path(path))
+    let temporary_path = temp_path(path);
+    let write_result = write_new_file(&temporary_path, content, attributes, durability)
+        .and_then(|()| fs::rename(&temporary_path, path).with_path(path))
         .and_then(|()| match durability {
             Durability::PowerLoss => sync_directory(path),
             Durability::ProcessCrash => Ok(()),
         });
-    if written.is_err() {
-        let _ = fs::remove_file(&temporary);
+    if write_result.is_err() {
+        let _ = fs::remove_file(&temporary_path);
     }
-    written
+    write_result
 }
 
 /// Whether the path is a device or pipe, such as `/dev/stdout`, which must be written to and never replaced.
@@ -94,15 +94,15 @@ fn is_special_file(path: &Path) -> bool {
 /// # Errors
 /// Fails on any I/O error; the old file or link is then untouched.
 pub fn replace_link(path: &Path, target: &Path) -> Result<()> {
-    let temporary = temp_path(path);
-    let written = symlink(target, &temporary)
-        .with_path(&temporary)
-        .and_then(|()| fs::rename(&temporary, path).with_path(path))
+    let temporary_path = temp_path(path);
+    let write_result = symlink(target, &temporary_path)
+        .with_path(&temporary_path)
+        .and_then(|()| fs::rename(&temporary_path, path).with_path(path))
         .and_then(|()| sync_directory(path));
-    if written.is_err() {
-        let _ = fs::remove_file(&temporary);
+    if write_result.is_err() {
+        let _ = fs::remove_file(&temporary_path);
     }
-    written
+    write_result
 }
 
 /// Removes a file and syncs its directory. A missing file is not an error.
@@ -149,8 +149,8 @@ fn write_new_file(
 pub(crate) fn temp_path(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     // `RandomState` has random keys, so even the hash of no input is random.
-    let unique = RandomState::new().build_hasher().finish();
-    parent_dir(path).join(format!(".{name}.{}-{unique:x}.tmp", std::process::id()))
+    let random_suffix = RandomState::new().build_hasher().finish();
+    parent_dir(path).join(format!(".{name}.{}-{random_suffix:x}.tmp", std::process::id()))
 }
 
 pub(crate) fn parent_dir(path: &Path) -> PathBuf {

@@ -15,7 +15,7 @@ use crate::{Attributes, PathContext, Result};
 #[derive(Debug)]
 pub struct AtomicFile {
     file: Flock<File>,
-    temporary: PathBuf,
+    temporary_path: PathBuf,
     target: PathBuf,
     is_committed: bool,
 }
@@ -27,23 +27,23 @@ impl AtomicFile {
     /// Fails on any I/O error.
     pub fn create(path: &Path, attributes: &Attributes) -> Result<Self> {
         remove_stale_drafts(path).with_path(path)?;
-        let temporary = temp_path(path).with_extension("draft");
+        let temporary_path = temp_path(path).with_extension("draft");
         let file = OpenOptions::new()
             .read(true)
             .write(true)
             .create_new(true)
             .mode(0o600)
-            .open(&temporary)
+            .open(&temporary_path)
             .with_path(path)?;
         let file =
             Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| errno).with_path(path)?;
-        let draft = Self { file, temporary, target: path.to_owned(), is_committed: false };
+        let atomic_file = Self { file, temporary_path, target: path.to_owned(), is_committed: false };
         // Set the owner before the mode: changing the owner clears the set-ID bits.
         if let Some((uid, gid)) = attributes.owner {
-            fchown(&*draft.file, Some(uid), Some(gid)).with_path(path)?;
+            fchown(&*atomic_file.file, Some(uid), Some(gid)).with_path(path)?;
         }
-        draft.file.set_permissions(Permissions::from_mode(attributes.mode)).with_path(path)?;
-        Ok(draft)
+        atomic_file.file.set_permissions(Permissions::from_mode(attributes.mode)).with_path(path)?;
+        Ok(atomic_file)
     }
 
     /// Returns the temporary file, for writes at any offset.
@@ -57,7 +57,7 @@ impl AtomicFile {
     /// Fails on any I/O error; the old file is then untouched.
     pub fn commit(mut self) -> Result<()> {
         self.file.sync_all().with_path(&self.target)?;
-        fs::rename(&self.temporary, &self.target).with_path(&self.target)?;
+        fs::rename(&self.temporary_path, &self.target).with_path(&self.target)?;
         self.is_committed = true;
         sync_directory(&self.target)
     }
@@ -76,7 +76,7 @@ impl Write for AtomicFile {
 impl Drop for AtomicFile {
     fn drop(&mut self) {
         if !self.is_committed {
-            let _ = fs::remove_file(&self.temporary);
+            let _ = fs::remove_file(&self.temporary_path);
         }
     }
 }
@@ -105,7 +105,7 @@ fn remove_stale_drafts(path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn names(directory: &Path) -> Vec<String> {
+    fn file_names(directory: &Path) -> Vec<String> {
         fs::read_dir(directory)
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"old");
         draft.commit().unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"new");
-        assert_eq!(names(dir.path()), ["f"]);
+        assert_eq!(file_names(dir.path()), ["f"]);
     }
 
     #[test]
@@ -130,16 +130,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         drop(AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap());
-        assert_eq!(names(dir.path()).len(), 0);
+        assert_eq!(file_names(dir.path()).len(), 0);
         fs::write(dir.path().join(".f.1-0.draft"), "half").unwrap();
         fs::write(dir.path().join(".g.1-0.draft"), "of another").unwrap();
-        let mut running = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
-        running.write_all(b"x").unwrap();
-        let second = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
-        let names = names(dir.path());
+        let mut open_draft = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
+        open_draft.write_all(b"x").unwrap();
+        let second_draft = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
+        let names = file_names(dir.path());
         assert!(names.len() == 3 && !names.contains(&".f.1-0.draft".to_owned()), "{names:?}");
-        second.commit().unwrap();
-        running.commit().unwrap();
+        second_draft.commit().unwrap();
+        open_draft.commit().unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"x");
     }
 }

@@ -40,15 +40,15 @@ pub enum Error {
     /// An I/O operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The path of the file.
+        /// The path of the file on which the operation failed.
         path: PathBuf,
-        /// The underlying error.
+        /// The I/O error that the operating system reported.
         source: io::Error,
     },
     /// The file exceeds the caller's size limit.
     #[error("{}: larger than {limit_bytes} bytes", path.display())]
     TooLarge {
-        /// The path of the file.
+        /// The path of the oversized file.
         path: PathBuf,
         /// The size limit in bytes.
         limit_bytes: u64,
@@ -56,25 +56,25 @@ pub enum Error {
     /// Another process holds the lock.
     #[error("{}: locked by another process", path.display())]
     Locked {
-        /// The lock file.
+        /// The path of the lock file that is held.
         path: PathBuf,
     },
     /// The file has a format version that is newer than this release supports.
     #[error("{}: written by a newer release (version {version}; this one supports up to {max_version})", path.display())]
     UnsupportedVersion {
-        /// The path of the file.
+        /// The path of the file that a newer release wrote.
         path: PathBuf,
         /// The file's format version.
         version: u64,
-        /// The newest supported version.
+        /// The newest format version that this release can read.
         max_version: u64,
     },
     /// The path cannot be resolved inside the root directory.
     #[error("{}: points outside {}", path.display(), root.display())]
     OutsideRoot {
-        /// The path as given.
+        /// The path that the caller asked to resolve.
         path: PathBuf,
-        /// The root directory.
+        /// The directory that the resolved path must stay inside.
         root: PathBuf,
     },
 }
@@ -129,7 +129,7 @@ pub fn read(path: &Path, limit_bytes: u64) -> Result<Vec<u8>> {
 
 /// The SHA-256 of `content` in lower-case hex.
 pub fn sha256_hex(content: &[u8]) -> String {
-    hex(&Sha256::digest(content))
+    encode_hex(&Sha256::digest(content))
 }
 
 /// Returns the SHA-256 of a stream of any length, in lower-case hex.
@@ -140,13 +140,13 @@ pub fn sha256_hex_reader(mut input: impl Read) -> io::Result<String> {
     let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
     loop {
         match input.read(&mut buffer)? {
-            0 => return Ok(hex(&hasher.finalize())),
+            0 => return Ok(encode_hex(&hasher.finalize())),
             count => hasher.update(&buffer[..count]),
         }
     }
 }
 
-fn hex(digest: &[u8]) -> String {
+fn encode_hex(digest: &[u8]) -> String {
     use std::fmt::Write;
     digest.iter().fold(String::with_capacity(64), |mut hex, byte| {
         let _ = write!(hex, "{byte:02x}");

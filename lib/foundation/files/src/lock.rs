@@ -27,9 +27,9 @@ impl Lock {
     /// # Errors
     /// As [`Lock::acquire`].
     pub fn acquire_sidecar(path: &Path) -> Result<Self> {
-        let mut name = path.as_os_str().to_owned();
-        name.push(".lock");
-        Self::acquire(Path::new(&name))
+        let mut lock_path = path.as_os_str().to_owned();
+        lock_path.push(".lock");
+        Self::acquire(Path::new(&lock_path))
     }
 
     /// Waits for the lock and takes it. Linux grants it to waiters in the order of their requests.

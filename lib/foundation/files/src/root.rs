@@ -12,33 +12,33 @@ use crate::{Error, PathContext, Result};
 /// # Errors
 /// [`Error::OutsideRoot`] after forty links, which indicates a loop; otherwise an I/O error.
 pub fn resolve_in_root(root: &Path, path: &Path) -> Result<PathBuf> {
-    let mut resolved = PathBuf::new();
-    let mut remaining: Vec<PathBuf> = reversed_components(path);
+    let mut resolved_path = PathBuf::new();
+    let mut remaining_components: Vec<PathBuf> = reversed_components(path);
     let mut link_count = 0;
-    while let Some(component) = remaining.pop() {
+    while let Some(component) = remaining_components.pop() {
         if component.as_os_str() == ".." {
-            resolved.pop();
+            resolved_path.pop();
             continue;
         }
-        let current = root.join(&resolved).join(&component);
-        match fs::symlink_metadata(&current) {
+        let candidate_path = root.join(&resolved_path).join(&component);
+        match fs::symlink_metadata(&candidate_path) {
             Ok(metadata) if metadata.is_symlink() => {
                 link_count += 1;
                 if link_count > 40 {
                     return Err(Error::OutsideRoot { path: path.to_owned(), root: root.to_owned() });
                 }
-                let target = fs::read_link(&current).with_path(&current)?;
+                let target = fs::read_link(&candidate_path).with_path(&candidate_path)?;
                 if target.is_absolute() {
-                    resolved = PathBuf::new();
+                    resolved_path = PathBuf::new();
                 }
-                remaining.extend(reversed_components(&target));
+                remaining_components.extend(reversed_components(&target));
             }
-            Ok(_) => resolved.push(component),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => resolved.push(component),
-            Err(error) => return Err(error).with_path(&current),
+            Ok(_) => resolved_path.push(component),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => resolved_path.push(component),
+            Err(error) => return Err(error).with_path(&candidate_path),
         }
     }
-    Ok(root.join(resolved))
+    Ok(root.join(resolved_path))
 }
 
 /// Like [`resolve_in_root`], but does not follow a link in the last component.

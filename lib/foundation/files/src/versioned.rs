@@ -11,10 +11,10 @@ use crate::{Error, Result, read};
 /// # Errors
 /// Fails if the file cannot be read, is larger than `limit_bytes`, or has a newer version.
 pub fn read_versioned(path: &Path, limit_bytes: u64, max_version: u64) -> Result<Vec<u8>> {
-    let text = read(path, limit_bytes)?;
-    match unsupported_version(&text, max_version) {
+    let state_json = read(path, limit_bytes)?;
+    match unsupported_version(&state_json, max_version) {
         Some(version) => Err(Error::UnsupportedVersion { path: path.to_owned(), version, max_version }),
-        None => Ok(text),
+        None => Ok(state_json),
     }
 }
 
@@ -39,14 +39,14 @@ mod tests {
     fn rejects_a_newer_version() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("state");
-        let read = |text: &str| {
+        let write_and_read = |text: &str| {
             std::fs::write(&path, text).unwrap();
             read_versioned(&path, 100, 2).map_err(|error| error.to_string())
         };
         for text in [r#"{"rows":7}"#, r#"{"rows":7,"version":2}"#, "no JSON"] {
-            assert_eq!(read(text).as_deref(), Ok(text.as_bytes()));
+            assert_eq!(write_and_read(text).as_deref(), Ok(text.as_bytes()));
         }
-        let error = read(r#"{"rows":{"of":"another kind"},"version":3}"#).unwrap_err();
+        let error = write_and_read(r#"{"rows":{"of":"another kind"},"version":3}"#).unwrap_err();
         assert!(
             error.ends_with("written by a newer release (version 3; this one supports up to 2)"),
             "{error}"
