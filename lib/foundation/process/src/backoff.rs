@@ -8,10 +8,10 @@ use std::time::Duration;
 /// `attempt - 1` times and capped at `max`. The result is a random 50 to 100 % of that, so that clients that
 /// failed together do not retry together.
 pub fn backoff_delay(initial: Duration, max: Duration, attempt: u32) -> Duration {
-    let nominal = initial.saturating_mul(2_u32.saturating_pow(attempt.saturating_sub(1))).min(max);
+    let nominal_delay = initial.saturating_mul(2_u32.saturating_pow(attempt.saturating_sub(1))).min(max);
     // `RandomState` has random keys, which makes the hash random.
-    let random = RandomState::new().hash_one(attempt) % 1_000;
-    nominal.mul_f64(0.5 + f64::from(u16::try_from(random).unwrap_or(0)) / 2_000.0)
+    let jitter_permille = RandomState::new().hash_one(attempt) % 1_000;
+    nominal_delay.mul_f64(0.5 + f64::from(u16::try_from(jitter_permille).unwrap_or(0)) / 2_000.0)
 }
 
 #[cfg(test)]

@@ -46,11 +46,11 @@ pub struct ProcessSpec {
 pub struct ProcessOutcome {
     /// The way the program ended; `None` if [`ProcessSet::terminate_all`] ended it.
     pub exit: Option<ProcessExit>,
-    /// The captured standard output.
+    /// The part of the program's standard output that was kept in memory.
     pub stdout: CapturedOutput,
-    /// The captured standard error.
+    /// The part of the program's standard error that was kept in memory.
     pub stderr: CapturedOutput,
-    /// The run time.
+    /// The wall-clock time from the program's start until it ended.
     pub elapsed: Duration,
     /// The error from writing one of the streams to its file, if there was one.
     pub write_error: Option<io::Error>,
@@ -70,7 +70,7 @@ pub struct CapturedOutput {
 /// Child processes that run concurrently, each identified by a key.
 #[derive(Debug)]
 pub struct ProcessSet<K> {
-    running: Vec<RunningProcess<K>>,
+    processes: Vec<RunningProcess<K>>,
 }
 
 #[derive(Debug)]
@@ -80,7 +80,7 @@ struct RunningProcess<K> {
     pidfd: OwnedFd,
     started_at: Instant,
     deadline: Instant,
-    input: Arc<Vec<u8>>,
+    stdin_bytes: Arc<Vec<u8>>,
     written_bytes: usize,
     stdin: Option<ChildStdin>,
     stdout: OutputStream<ChildStdout>,
@@ -97,19 +97,19 @@ struct OutputStream<R> {
 
 impl<K> Default for ProcessSet<K> {
     fn default() -> Self {
-        Self { running: Vec::new() }
+        Self { processes: Vec::new() }
     }
 }
 
 impl<K> ProcessSet<K> {
     /// Returns the number of running processes.
     pub fn len(&self) -> usize {
-        self.running.len()
+        self.processes.len()
     }
 
     /// Whether no process is running.
     pub fn is_empty(&self) -> bool {
-        self.running.is_empty()
+        self.processes.is_empty()
     }
 
     /// Starts a program in its own process group.
@@ -148,7 +148,7 @@ impl<K> ProcessSet<K> {
                 pidfd,
                 started_at,
                 deadline: started_at + spec.timeout,
-                input: spec.input,
+                stdin_bytes: spec.input,
                 written_bytes: 0,
                 stdin,
                 stdout: OutputStream {
@@ -164,7 +164,7 @@ impl<K> ProcessSet<K> {
                 write_error: None,
             })
         };
-        self.running.push(spawn().map_err(|source| Error { program, source })?);
+        self.processes.push(spawn().map_err(|source| Error { program, source })?);
         Ok(())
     }
 
@@ -173,61 +173,61 @@ impl<K> ProcessSet<K> {
     pub fn wait(&mut self, stop: &StopSignal, until: Option<Instant>) -> Vec<(K, ProcessOutcome)> {
         loop {
             let now = Instant::now();
-            let mut finished = Vec::new();
+            let mut finished_outcomes = Vec::new();
             let mut index = 0;
-            while index < self.running.len() {
-                match self.running[index].try_exit(now) {
+            while index < self.processes.len() {
+                match self.processes[index].try_exit(now) {
                     Some(exit) => {
-                        let running = self.running.swap_remove(index);
-                        finished.push(running.finish(Some(exit)));
+                        let exited_process = self.processes.swap_remove(index);
+                        finished_outcomes.push(exited_process.finish(Some(exit)));
                     }
                     None => index += 1,
                 }
             }
             let is_due = until.is_some_and(|until| now >= until);
-            if !finished.is_empty() || self.running.is_empty() || is_due || stop.is_requested() {
-                return finished;
+            if !finished_outcomes.is_empty() || self.processes.is_empty() || is_due || stop.is_requested() {
+                return finished_outcomes;
             }
-            let deadlines = self.running.iter().map(|running| running.deadline).chain(until);
+            let deadlines = self.processes.iter().map(|process| process.deadline).chain(until);
             self.wait_for_events(
                 stop,
                 deadlines.min().map_or(Duration::MAX, |deadline| deadline.saturating_duration_since(now)),
             );
-            for running in &mut self.running {
-                running.pump();
+            for process in &mut self.processes {
+                process.transfer_io();
             }
         }
     }
 
     /// Terminates all processes: first with SIGTERM, then, after `grace`, with SIGKILL.
     pub fn terminate_all(&mut self, grace: Duration) -> Vec<(K, ProcessOutcome)> {
-        for running in &self.running {
-            let _ = killpg(process_group(&running.child), Signal::SIGTERM);
+        for process in &self.processes {
+            let _ = killpg(process_group(&process.child), Signal::SIGTERM);
         }
         let deadline = Instant::now() + grace;
         let has_exited =
-            |running: &mut RunningProcess<K>| matches!(running.child.try_wait(), Ok(Some(_)) | Err(_));
-        while !self.running.iter_mut().all(has_exited) && Instant::now() < deadline {
+            |process: &mut RunningProcess<K>| matches!(process.child.try_wait(), Ok(Some(_)) | Err(_));
+        while !self.processes.iter_mut().all(has_exited) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(10));
         }
-        let running = std::mem::take(&mut self.running);
-        running
+        let processes = std::mem::take(&mut self.processes);
+        processes
             .into_iter()
-            .map(|mut running| {
-                kill_group(&mut running.child);
-                running.finish(None)
+            .map(|mut process| {
+                kill_group(&mut process.child);
+                process.finish(None)
             })
             .collect()
     }
 
     fn wait_for_events(&self, stop: &StopSignal, timeout: Duration) {
         let mut fds = vec![PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
-        for running in &self.running {
-            fds.push(PollFd::new(running.pidfd.as_fd(), PollFlags::POLLIN));
-            fds.extend(running.stdin.as_ref().map(|pipe| PollFd::new(pipe.as_fd(), PollFlags::POLLOUT)));
+        for process in &self.processes {
+            fds.push(PollFd::new(process.pidfd.as_fd(), PollFlags::POLLIN));
+            fds.extend(process.stdin.as_ref().map(|pipe| PollFd::new(pipe.as_fd(), PollFlags::POLLOUT)));
             let sources = [
-                running.stdout.source.as_ref().map(AsFd::as_fd),
-                running.stderr.source.as_ref().map(AsFd::as_fd),
+                process.stdout.source.as_ref().map(AsFd::as_fd),
+                process.stderr.source.as_ref().map(AsFd::as_fd),
             ];
             fds.extend(sources.into_iter().flatten().map(|pipe| PollFd::new(pipe, PollFlags::POLLIN)));
         }
@@ -251,20 +251,20 @@ impl<K> RunningProcess<K> {
     }
 
     /// Writes input and reads output as far as possible without blocking.
-    fn pump(&mut self) {
+    fn transfer_io(&mut self) {
         if let Some(stdin) = &mut self.stdin {
-            match stdin.write(&self.input[self.written_bytes..]) {
+            match stdin.write(&self.stdin_bytes[self.written_bytes..]) {
                 Ok(count) => self.written_bytes += count,
                 Err(error) if is_retryable(&error) => {}
                 // A program is free not to read its input.
-                Err(_) => self.written_bytes = self.input.len(),
+                Err(_) => self.written_bytes = self.stdin_bytes.len(),
             }
-            if self.written_bytes == self.input.len() {
+            if self.written_bytes == self.stdin_bytes.len() {
                 self.stdin = None;
             }
         }
-        let pumped = self.stdout.pump().and_then(|()| self.stderr.pump());
-        if let Err(error) = pumped {
+        let read_result = self.stdout.read_available().and_then(|()| self.stderr.read_available());
+        if let Err(error) = read_result {
             self.write_error.get_or_insert(error);
         }
     }
@@ -273,7 +273,7 @@ impl<K> RunningProcess<K> {
     /// as a persistent connection.
     fn finish(mut self, exit: Option<ProcessExit>) -> (K, ProcessOutcome) {
         self.stdin = None;
-        self.pump();
+        self.transfer_io();
         let outcome = ProcessOutcome {
             exit,
             stdout: self.stdout.captured,
@@ -286,15 +286,15 @@ impl<K> RunningProcess<K> {
 }
 
 /// The number of 16 KiB reads that empties the largest pipe, 1 MiB.
-const MAX_READS_PER_PUMP: usize = 64;
+const MAX_READS_PER_POLL: usize = 64;
 
 impl<R: Read> OutputStream<R> {
     /// Reads until the pipe is empty, but only a bounded amount, so that a fast writer cannot starve other
     /// processes.
-    fn pump(&mut self) -> io::Result<()> {
+    fn read_available(&mut self) -> io::Result<()> {
         let Some(source) = &mut self.source else { return Ok(()) };
         let mut buffer = [0; 16 << 10];
-        for _ in 0..MAX_READS_PER_PUMP {
+        for _ in 0..MAX_READS_PER_POLL {
             match source.read(&mut buffer) {
                 Ok(count @ 1..) => match &mut self.sink {
                     OutputSink::Capture(limit) => self.captured.push(&buffer[..count], *limit),
@@ -315,14 +315,14 @@ impl<R: Read> OutputStream<R> {
 impl CapturedOutput {
     fn push(&mut self, bytes: &[u8], limit: usize) {
         let head_capacity = (limit - limit / 2).saturating_sub(self.head.len());
-        let (first, rest) = bytes.split_at(bytes.len().min(head_capacity));
-        self.head.extend_from_slice(first);
-        let rest_start = rest.len().saturating_sub(limit / 2);
-        self.omitted_bytes += rest_start as u64;
-        self.tail.extend(&rest[rest_start..]);
-        let excess = self.tail.len().saturating_sub(limit / 2);
-        self.tail.drain(..excess);
-        self.omitted_bytes += excess as u64;
+        let (head_bytes, overflow_bytes) = bytes.split_at(bytes.len().min(head_capacity));
+        self.head.extend_from_slice(head_bytes);
+        let tail_start = overflow_bytes.len().saturating_sub(limit / 2);
+        self.omitted_bytes += tail_start as u64;
+        self.tail.extend(&overflow_bytes[tail_start..]);
+        let excess_bytes = self.tail.len().saturating_sub(limit / 2);
+        self.tail.drain(..excess_bytes);
+        self.omitted_bytes += excess_bytes as u64;
     }
 
     /// Joins head and tail, with a notice line in place of any omitted bytes.
@@ -421,17 +421,18 @@ mod tests {
     fn captures_head_and_tail_of_long_output() {
         let outcomes =
             run_all(vec![shell("printf begin; yes | head -c 100000; printf end >&2; printf end", "", 9000)]);
-        let text = String::from_utf8(outcomes.into_iter().next().unwrap().stdout.into_bytes()).unwrap();
-        assert!(text.starts_with("begin") && text.ends_with("end"), "{text}");
-        assert!(text.contains("[99908 bytes left out]"), "{text}");
+        let stdout_text =
+            String::from_utf8(outcomes.into_iter().next().unwrap().stdout.into_bytes()).unwrap();
+        assert!(stdout_text.starts_with("begin") && stdout_text.ends_with("end"), "{stdout_text}");
+        assert!(stdout_text.contains("[99908 bytes left out]"), "{stdout_text}");
     }
 
     #[test]
-    fn pump_returns_despite_endless_output() {
+    fn read_available_returns_despite_endless_output() {
         let source = Some(io::repeat(b'y'));
         let mut stream =
             OutputStream { source, sink: OutputSink::Capture(10), captured: CapturedOutput::default() };
-        stream.pump().unwrap();
+        stream.read_available().unwrap();
         assert_eq!(stream.captured.head, b"yyyyy");
         assert!(stream.source.is_some(), "the stream is still open");
     }

@@ -63,8 +63,8 @@ impl<R: Read + AsFd> Read for InterruptibleReader<R> {
                 PollFd::new(self.input.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.stop.as_fd(), PollFlags::POLLIN),
             ];
-            let ready = if self.can_block { poll(&mut fds, PollTimeout::NONE) } else { Ok(0) };
-            match ready {
+            let poll_result = if self.can_block { poll(&mut fds, PollTimeout::NONE) } else { Ok(0) };
+            match poll_result {
                 _ if self.stop.is_requested() => {
                     return Err(io::Error::new(ErrorKind::TimedOut, self.stop.reason()));
                 }

@@ -68,7 +68,7 @@ pub struct RunOutput {
     pub stderr: Vec<u8>,
     /// Whether some output was dropped because of the size limit.
     pub is_truncated: bool,
-    /// The run time.
+    /// The wall-clock time from the program's start until its output was collected.
     pub elapsed: Duration,
 }
 
@@ -76,9 +76,9 @@ pub struct RunOutput {
 #[derive(Debug, thiserror::Error)]
 #[error("{program}: {source}")]
 pub struct Error {
-    /// The name of the program.
+    /// The name of the program that could not be started or waited for.
     pub program: String,
-    /// The underlying error.
+    /// The I/O error that the operating system reported.
     pub source: io::Error,
 }
 
@@ -106,7 +106,7 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
         .spawn()
         .map_err(|source| Error { program: program.clone(), source })?;
     // Block signals only after the spawn, or the program would inherit the mask.
-    let mut blocked = BlockedSignals::block();
+    let mut blocked_signals = BlockedSignals::block();
     if let Some(mut stdin) = child.stdin.take() {
         let input = options.input.clone();
         // A program is free not to read its input.
@@ -114,9 +114,9 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
     }
     let stdout = spawn_reader(child.stdout.take(), options.max_output_bytes);
     let stderr = spawn_reader(child.stderr.take(), options.max_output_bytes);
-    let forwarder = blocked.as_mut().filter(|_| !options.must_finish);
-    let exit = wait(&mut child, started_at, options.timeout, forwarder);
-    drop(blocked);
+    let forwarder = blocked_signals.as_mut().filter(|_| !options.must_finish);
+    let exit = wait_with_timeout(&mut child, started_at, options.timeout, forwarder);
+    drop(blocked_signals);
     let exit = exit.map_err(|source| Error { program, source })?;
     // A grandchild that left the group may hold the pipes open: do not wait for it.
     let deadline = Instant::now() + Duration::from_millis(200);
@@ -135,7 +135,7 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
 struct BlockedSignals {
     signals: SignalFd,
     previous_mask: SigSet,
-    received: Option<Signal>,
+    received_signal: Option<Signal>,
 }
 
 impl BlockedSignals {
@@ -147,16 +147,16 @@ impl BlockedSignals {
         let mask: SigSet = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect();
         let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC).ok()?;
         let previous_mask = mask.thread_swap_mask(SigmaskHow::SIG_BLOCK).ok()?;
-        Some(Self { signals, previous_mask, received: None })
+        Some(Self { signals, previous_mask, received_signal: None })
     }
 
     /// Forwards pending signals to the program's process group, which the terminal does not signal.
     fn forward(&mut self, child: &Child) {
         while let Ok(Some(info)) = self.signals.read_signal() {
-            let number = i32::try_from(info.ssi_signo).unwrap_or_default();
-            if let Ok(signal) = Signal::try_from(number) {
+            let signal_number = i32::try_from(info.ssi_signo).unwrap_or_default();
+            if let Ok(signal) = Signal::try_from(signal_number) {
                 let _ = killpg(process_group(child), signal);
-                self.received = Some(signal);
+                self.received_signal = Some(signal);
             }
         }
     }
@@ -166,13 +166,13 @@ impl BlockedSignals {
 impl Drop for BlockedSignals {
     fn drop(&mut self) {
         let _ = self.previous_mask.thread_set_mask();
-        if let Some(signal) = self.received {
+        if let Some(signal) = self.received_signal {
             let _ = raise(signal);
         }
     }
 }
 
-fn wait(
+fn wait_with_timeout(
     child: &mut Child,
     started_at: Instant,
     timeout: Duration,
@@ -231,13 +231,13 @@ fn spawn_reader(stream: Option<impl Read + Send + 'static>, max_bytes: usize) ->
     let (sender, receiver) = channel();
     thread::spawn(move || {
         let Some(mut stream) = stream else { return };
-        let mut remaining = max_bytes.saturating_add(1);
+        let mut remaining_bytes = max_bytes.saturating_add(1);
         let mut buffer = vec![0; 64 << 10];
         loop {
             match stream.read(&mut buffer) {
                 Ok(count @ 1..) => {
-                    let send_count = count.min(remaining);
-                    remaining -= send_count;
+                    let send_count = count.min(remaining_bytes);
+                    remaining_bytes -= send_count;
                     if send_count > 0 {
                         let _ = sender.send(buffer[..send_count].to_vec());
                     }

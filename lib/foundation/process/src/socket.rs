@@ -25,7 +25,7 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub struct InterruptibleSocket<S> {
     socket: S,
     timeout: Duration,
-    grace: Duration,
+    stop_grace: Duration,
     /// The time at which this socket first noticed the stop request.
     stop_seen_at: Option<Instant>,
     stop: Arc<StopSignal>,
@@ -72,7 +72,7 @@ impl<S> InterruptibleSocket<S> {
         Self {
             socket,
             timeout: DEFAULT_IO_TIMEOUT,
-            grace: Duration::ZERO,
+            stop_grace: Duration::ZERO,
             stop_seen_at: None,
             stop: Arc::clone(stop),
         }
@@ -86,13 +86,14 @@ impl<S> InterruptibleSocket<S> {
 
     /// Sets how long the peer may still take to respond after a stop request.
     #[must_use]
-    pub fn with_stop_grace(self, grace: Duration) -> Self {
-        Self { grace, ..self }
+    pub fn with_stop_grace(self, stop_grace: Duration) -> Self {
+        Self { stop_grace, ..self }
     }
 
     /// Whether a stop was requested and the grace period has passed.
     fn should_stop(&mut self) -> bool {
-        self.stop.is_requested() && self.stop_seen_at.get_or_insert_with(Instant::now).elapsed() >= self.grace
+        self.stop.is_requested()
+            && self.stop_seen_at.get_or_insert_with(Instant::now).elapsed() >= self.stop_grace
     }
 
     fn retry_until_timeout(

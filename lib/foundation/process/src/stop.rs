@@ -75,8 +75,8 @@ impl StopSignal {
         let (wake_reader, wake_writer) = UnixStream::pair()?;
         let _ = PROCESS_SIGNAL.set(Arc::clone(&signal));
         for &number in signals {
-            let value = usize::try_from(number).unwrap_or_default();
-            signal_hook::flag::register_usize(number, Arc::clone(&signal), value)?;
+            let flag_value = usize::try_from(number).unwrap_or_default();
+            signal_hook::flag::register_usize(number, Arc::clone(&signal), flag_value)?;
             signal_hook::low_level::pipe::register(number, wake_writer.try_clone()?)?;
         }
         Ok(Self { signal, wake_reader, wake_writer })
@@ -125,13 +125,14 @@ impl StopSignal {
     pub fn sleep(&self, duration: Duration) -> bool {
         let wake_at = Instant::now() + duration;
         loop {
-            let remaining = wake_at.saturating_duration_since(Instant::now());
-            if self.is_requested() || remaining.is_zero() {
+            let remaining_time = wake_at.saturating_duration_since(Instant::now());
+            if self.is_requested() || remaining_time.is_zero() {
                 return self.is_requested();
             }
             // Round up, or the last millisecond would be a busy loop.
-            let remaining = PollTimeout::try_from(remaining.as_millis() + 1).unwrap_or(PollTimeout::MAX);
-            let _ = poll(&mut [PollFd::new(self.wake_reader.as_fd(), PollFlags::POLLIN)], remaining);
+            let remaining_time =
+                PollTimeout::try_from(remaining_time.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+            let _ = poll(&mut [PollFd::new(self.wake_reader.as_fd(), PollFlags::POLLIN)], remaining_time);
         }
     }
 }

@@ -51,7 +51,7 @@ enum WriteMode {
 const READER_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl<W: AsFd> InterruptibleWriter<W> {
-    /// Wraps `output`.
+    /// Creates a writer that writes to `output`, which may be a pipe, a file or a terminal.
     pub fn new(output: W) -> Self {
         Self { output, mode: OnceCell::new() }
     }
@@ -62,8 +62,8 @@ impl<W: AsFd> InterruptibleWriter<W> {
                 return WriteMode::Direct;
             }
             let path = format!("/proc/self/fd/{}", self.output.as_fd().as_raw_fd());
-            let reopened = File::options().write(true).custom_flags(nix::libc::O_NONBLOCK).open(path);
-            reopened.map_or(WriteMode::Chunked, WriteMode::NonBlocking)
+            let reopened_pipe = File::options().write(true).custom_flags(nix::libc::O_NONBLOCK).open(path);
+            reopened_pipe.map_or(WriteMode::Chunked, WriteMode::NonBlocking)
         })
     }
 
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn reader_gets_all_output_in_both_write_modes() {
-        let text: Vec<u8> = (0..1 << 20).map(|number: u32| number.to_le_bytes()[1]).collect();
+        let payload: Vec<u8> = (0..1 << 20).map(|number: u32| number.to_le_bytes()[1]).collect();
         for is_nonblocking in [true, false] {
             let (mut read_end, writer) = io::pipe().unwrap();
             let mut writer = InterruptibleWriter::new(writer);
@@ -172,13 +172,13 @@ mod tests {
                 writer.mode = OnceCell::from(WriteMode::Chunked);
             }
             let reader = thread::spawn(move || {
-                let mut received = Vec::new();
-                read_end.read_to_end(&mut received).map(|_| received)
+                let mut received_bytes = Vec::new();
+                read_end.read_to_end(&mut received_bytes).map(|_| received_bytes)
             });
-            writer.write_all(&text).unwrap();
+            writer.write_all(&payload).unwrap();
             assert_eq!(matches!(writer.mode(), WriteMode::NonBlocking(_)), is_nonblocking);
             drop(writer);
-            assert!(reader.join().unwrap().unwrap() == text);
+            assert!(reader.join().unwrap().unwrap() == payload);
         }
     }
 
