@@ -44,7 +44,7 @@ pub enum Remedy {
     },
     /// A file must have this content, or must not exist.
     File {
-        /// Path of the file.
+        /// Path of the file to write or remove.
         path: String,
         /// The file's content; null if the file must not exist.
         content: Option<String>,
@@ -63,9 +63,9 @@ pub enum Remedy {
     Sysctl {
         /// The parameter's dotted name, such as `kernel.kptr_restrict`.
         key: String,
-        /// The value to set.
+        /// The value to set the kernel parameter to.
         value: String,
-        /// The values that pass, and so are never replaced.
+        /// The values that already satisfy the audit rule, and so are never replaced.
         #[serde(default)]
         accepted: Option<AcceptedValues>,
     },
@@ -73,41 +73,41 @@ pub enum Remedy {
     Sshd {
         /// The `sshd_config` keyword.
         keyword: String,
-        /// The value to set.
+        /// The value to set the `sshd_config` keyword to.
         value: String,
-        /// The values that pass, and so are never replaced.
+        /// The values that already satisfy the audit rule, and so are never replaced.
         #[serde(default)]
         accepted: Option<AcceptedValues>,
     },
     /// A kernel module must not be loadable.
     Module {
-        /// The module's name.
+        /// The name of the kernel module to disable.
         name: String,
     },
     /// A systemd unit must be masked.
     Mask {
-        /// The unit's name.
+        /// The name of the systemd unit to mask.
         unit: String,
     },
     /// A key-value file must have this setting.
     Setting {
-        /// Path of the file.
+        /// Path of the key-value file to edit.
         path: String,
-        /// The file's syntax.
+        /// The syntax in which the file writes its keys and values.
         form: SettingSyntax,
         /// The setting's section; null if the file has no sections.
         section: Option<String>,
-        /// The setting's key.
+        /// The name of the setting in the file.
         key: String,
-        /// The value to set.
+        /// The value to set the key to.
         value: String,
-        /// The values that pass, and so are never replaced.
+        /// The values that already satisfy the audit rule, and so are never replaced.
         #[serde(default)]
         accepted: Option<AcceptedValues>,
     },
     /// No line of a file may contain this word.
     Word {
-        /// Path of the file.
+        /// Path of the file that must not contain the word.
         path: String,
         /// The forbidden word.
         word: String,
@@ -123,7 +123,7 @@ pub enum Remedy {
     },
     /// An account without a password must be locked.
     Lock {
-        /// The account's name.
+        /// The name of the user account to lock.
         name: String,
     },
 }
@@ -168,9 +168,9 @@ pub enum SettingSyntax {
 pub enum AuditTargetKind {
     /// The running host.
     Machine,
-    /// A directory tree.
+    /// A root file system in a directory.
     Tree,
-    /// An image.
+    /// The file system of an image.
     Image,
 }
 

@@ -19,7 +19,7 @@ pub struct Base {
     pub used_digest: Option<String>,
     /// The digest that the base's tag currently points to; null if it could not be fetched.
     pub current_digest: Option<String>,
-    /// The result of the comparison.
+    /// Whether the image was built on the current version of its base image: stale, current or unknown.
     pub state: BaseState,
     /// The evidence for `state`, or the reason why it is unknown.
     pub why: String,
@@ -52,10 +52,10 @@ pub enum BaseState {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PackageUpdate {
-    /// The package type.
+    /// The package's ecosystem, such as `deb` or `apk`.
     #[serde(rename = "type")]
     pub kind: PackageType,
-    /// The package name.
+    /// The name of the package that a rebuild would upgrade.
     pub name: String,
     /// The version in the image.
     pub before: String,
