@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "app")]
 pub struct App {
-    /// The application's name.
+    /// The name of the Argo CD application.
     pub target: String,
     /// The sync status: `synced`, `out-of-sync`, `unknown`; null if Argo CD has not yet compared the cluster
     /// with the repository.
@@ -35,7 +35,7 @@ pub struct BadResource {
     pub kind: String,
     /// The resource's namespace; null if it has none.
     pub namespace: Option<String>,
-    /// The resource's name.
+    /// The name of the Kubernetes resource.
     pub name: String,
     /// Argo CD's message about the resource; may be empty.
     pub why: String,

@@ -15,7 +15,8 @@ pub struct Build {
     pub number: Option<u64>,
     /// The URL of the build's page; null if the build has not started.
     pub url: Option<String>,
-    /// Whether it was there before, by `--idempotency-param`.
+    /// Whether an existing build with the same `--idempotency-param` value was reused instead of starting a
+    /// new one.
     pub attached: bool,
     /// The build's result; null if unknown.
     pub result: Option<BuildResult>,

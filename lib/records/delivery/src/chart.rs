@@ -15,6 +15,6 @@ pub struct ChartValue {
     pub field: String,
     /// The old value; null if the key is new.
     pub before: Option<String>,
-    /// The new value.
+    /// The value that the release writes into the file.
     pub after: String,
 }

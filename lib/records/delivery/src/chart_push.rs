@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct ChartPush {
     /// The repository, as the user named it.
     pub repository: String,
-    /// The target branch.
+    /// The Git branch that the edit is pushed to.
     pub branch: String,
     /// The resulting commit on the branch; null if there is none.
     pub commit: Option<String>,

@@ -33,7 +33,7 @@ pub struct GateCondition {
     /// The comparison that fails the condition: `LT` (below the threshold) or `GT` (above it); null if not
     /// reported.
     pub comparator: Option<String>,
-    /// The threshold; null if there is none.
+    /// The metric's limit that the quality gate sets; null if there is none.
     pub threshold: Option<String>,
     /// The measured value; null if there is none.
     pub current: Option<String>,

@@ -28,11 +28,11 @@ pub struct LintFinding {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum LintLevel {
-    /// Informational.
+    /// An informational message that reports no defect.
     Note,
     /// A problem that should be fixed soon.
     Warning,
-    /// A definite error.
+    /// A finding that the linter rates as a definite error.
     Error,
 }
 

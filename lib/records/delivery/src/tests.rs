@@ -61,7 +61,7 @@ pub struct TestFailure {
     pub class: String,
     /// The test's name.
     pub name: String,
-    /// The test's outcome.
+    /// Whether the test failed, had an error, or passed only on a retry.
     pub outcome: TestOutcome,
     /// The kind of failure, such as the name of an exception; null if the report has none.
     pub kind: Option<String>,
