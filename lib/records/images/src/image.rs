@@ -43,7 +43,7 @@ pub struct ImageLayer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BuiltImage {
-    /// The resulting image.
+    /// The image that the build produced, with its digest and layers.
     #[serde(flatten)]
     pub image: Image,
     /// Duration of the build, in milliseconds.

@@ -25,7 +25,7 @@ pub struct Package {
     /// The package URL. For a distribution's package it has the qualifiers that matching needs: `arch`,
     /// `distro`, `epoch`, `upstream`.
     pub purl: String,
-    /// The package type.
+    /// The package's ecosystem, such as `deb` or `npm`.
     #[serde(rename = "type")]
     pub kind: PackageType,
     /// The name as its ecosystem writes it: `libssl3`, `@types/node`, `org.slf4j:slf4j-api`.
@@ -43,7 +43,7 @@ pub struct Package {
     pub location: String,
     /// The layer that added this version; null for a directory tree.
     pub layer: Option<PackageLayer>,
-    /// The confidence in the identification.
+    /// The confidence that the package's name and version were identified correctly.
     pub confidence: Confidence,
     /// The distribution package that owns the file; null if there is none. Distributions backport fixes
     /// without changing the upstream version, so advisories for that version may not apply.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct Push {
     /// The source, as the user named it.
     pub source: String,
-    /// The destination.
+    /// The image reference that the image was copied to.
     #[serde(rename = "ref")]
     pub target: String,
     /// The digest of the image's manifest or index; null if the image was not found.
@@ -37,7 +37,7 @@ pub struct Signature {
     /// The image, by digest.
     #[serde(rename = "ref")]
     pub target: String,
-    /// The signed digest.
+    /// The digest of the image that the signature covers.
     pub digest: String,
     /// The digest of the manifest that holds the signature; null if there is none.
     pub signature_digest: Option<String>,
