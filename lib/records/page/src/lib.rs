@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "page-part")]
 pub struct PagePart {
-    /// The section's title.
+    /// The heading of the page section.
     pub title: String,
     /// A sentence below the title; null if there is none.
     #[serde(default)]
