@@ -48,8 +48,8 @@ pub fn ndp_solicit(source_mac: Mac, source: Ipv6Addr, target: Ipv6Addr) -> Vec<u
         message.extend([1, 1]);
         message.extend(source_mac.0);
     }
-    let sum = checksum(source, group, &message);
-    message[2..4].copy_from_slice(&sum.to_be_bytes());
+    let icmp_checksum = checksum(source, group, &message);
+    message[2..4].copy_from_slice(&icmp_checksum.to_be_bytes());
 
     let mut frame = ethernet_header(Mac([0x33, 0x33, 0xff, x, y, z]), source_mac, ETHERTYPE_IPV6);
     let length = u16::try_from(message.len()).unwrap_or(u16::MAX);
@@ -166,8 +166,8 @@ mod tests {
         let mut message = vec![NEIGHBOR_ADVERTISEMENT, 0, 0, 0, 0x60, 0, 0, 0];
         message.extend(target.octets());
         message.extend(options);
-        let sum = checksum(source, destination, &message);
-        message[2..4].copy_from_slice(&sum.to_be_bytes());
+        let icmp_checksum = checksum(source, destination, &message);
+        message[2..4].copy_from_slice(&icmp_checksum.to_be_bytes());
         let mut frame = ethernet_header(MAC_A, MAC_A, ETHERTYPE_IPV6);
         frame.extend([0x60, 0, 0, 0, 0, u8::try_from(message.len()).unwrap(), ICMPV6, 255]);
         frame.extend(source.octets());
@@ -178,9 +178,9 @@ mod tests {
 
     #[test]
     fn arp_reply_claims_its_sender_address_with_or_without_padding() {
-        let claimed = Some(("10.77.0.100".parse().unwrap(), MAC_B));
-        assert_eq!(parse_claim(&arp_reply()), claimed);
-        assert_eq!(parse_claim(&arp_reply()[..42]), claimed);
+        let expected_claim = Some(("10.77.0.100".parse().unwrap(), MAC_B));
+        assert_eq!(parse_claim(&arp_reply()), expected_claim);
+        assert_eq!(parse_claim(&arp_reply()[..42]), expected_claim);
         assert_eq!(parse_claim(&arp_reply()[..41]), None, "truncated");
     }
 
@@ -225,13 +225,13 @@ mod tests {
     #[test]
     fn invalid_advertisement_claims_nothing() {
         let target: Ipv6Addr = "fd77::100".parse().unwrap();
-        let good = advertisement(target, &[]);
+        let valid_frame = advertisement(target, &[]);
         for (offset, field) in
             [(21, "hop limit"), (20, "next header"), (56, "checksum"), (54, "type"), (55, "code")]
         {
-            let mut bad = good.clone();
-            bad[offset] ^= 0x10;
-            assert_eq!(parse_claim(&bad), None, "{field}");
+            let mut corrupt_frame = valid_frame.clone();
+            corrupt_frame[offset] ^= 0x10;
+            assert_eq!(parse_claim(&corrupt_frame), None, "{field}");
         }
         assert_eq!(
             parse_claim(&advertisement(target, &[OPTION_TARGET_LINK_ADDRESS, 0, 1, 2, 3, 4, 5, 6])),

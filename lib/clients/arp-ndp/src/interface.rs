@@ -14,7 +14,7 @@ use crate::{Error, Mac, Result};
 pub struct LocalAddress {
     /// The interface's name.
     pub interface: String,
-    /// The address.
+    /// The IPv4 or IPv6 address assigned to the interface, without its prefix length.
     pub address: IpAddr,
     /// The network prefix length in bits.
     pub prefix: u8,
@@ -40,15 +40,15 @@ pub fn find_local(address: IpAddr) -> Result<Option<LocalAddress>> {
 
 /// Returns the interface whose subnet contains `address`, if any. The longest prefix wins.
 pub fn interface_for(address: IpAddr) -> Result<Option<String>> {
-    let matching = local_addresses()?.into_iter().filter(|local| subnet_contains(local, address));
-    Ok(matching.max_by_key(|local| local.prefix).map(|local| local.interface))
+    let matching_addresses = local_addresses()?.into_iter().filter(|local| subnet_contains(local, address));
+    Ok(matching_addresses.max_by_key(|local| local.prefix).map(|local| local.interface))
 }
 
 /// Returns the link-layer address to bind a packet socket to `interface`, and the interface's MAC address.
 pub(crate) fn link_address(interface: &str) -> Result<(LinkAddr, Mac)> {
     let entries = getifaddrs().map_err(std::io::Error::from)?;
-    let mut matching = entries.filter(|entry| entry.interface_name == interface);
-    let address = matching
+    let mut interface_entries = entries.filter(|entry| entry.interface_name == interface);
+    let address = interface_entries
         .find_map(|entry| entry.address.as_ref().and_then(SockaddrStorage::as_link_addr).copied())
         .ok_or_else(|| Error::NoInterface(interface.to_owned()))?;
     // 1 is ARPHRD_ETHER; the loopback is 772.

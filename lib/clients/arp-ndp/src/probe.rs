@@ -54,13 +54,13 @@ pub fn probe_all(
     let targets = BTreeSet::from_iter(addresses);
     let mut holders: BTreeMap<_, BTreeSet<Mac>> =
         addresses.iter().map(|address| (*address, BTreeSet::new())).collect();
-    let locals = interface::local_addresses()?;
-    for local in &locals {
+    let local_addresses = interface::local_addresses()?;
+    for local in &local_addresses {
         if let Some(macs) = holders.get_mut(&local.address) {
             macs.insert(mac);
         }
     }
-    let source = choose_source_address(&locals, interface, &targets);
+    let source = choose_source_address(&local_addresses, interface, &targets);
     let probes: Vec<(u16, Vec<u8>)> = targets
         .iter()
         .map(|address| match address {
@@ -89,8 +89,8 @@ pub fn probe_all(
     for _ in 0..options.rounds {
         for (ethertype, probe) in &probes {
             let socket = sockets.iter().find(|(socket_type, _)| socket_type == ethertype);
-            let sent = socket.map(|(_, socket)| send(socket.as_raw_fd(), probe, MsgFlags::empty()));
-            sent.transpose().map_err(to_error)?;
+            let send_result = socket.map(|(_, socket)| send(socket.as_raw_fd(), probe, MsgFlags::empty()));
+            send_result.transpose().map_err(to_error)?;
         }
         if receive_frames(&sockets, link.ifindex(), Instant::now() + options.interval, &mut on_frame)
             .map_err(to_error)?
@@ -110,11 +110,11 @@ fn choose_source_address(
 ) -> Ipv6Addr {
     let candidates =
         locals.iter().filter(|local| local.interface == interface && !targets.contains(&local.address));
-    let v6 = candidates.filter_map(|local| match local.address {
+    let ipv6_addresses = candidates.filter_map(|local| match local.address {
         IpAddr::V6(address) => Some(address),
         IpAddr::V4(_) => None,
     });
-    v6.max_by_key(Ipv6Addr::is_unicast_link_local).unwrap_or(Ipv6Addr::UNSPECIFIED)
+    ipv6_addresses.max_by_key(Ipv6Addr::is_unicast_link_local).unwrap_or(Ipv6Addr::UNSPECIFIED)
 }
 
 /// Opens a packet socket that receives one Ethernet type on one interface.
@@ -139,14 +139,14 @@ fn receive_frames(
 ) -> nix::Result<bool> {
     let mut buffer = [0; 1522];
     loop {
-        let remaining = deadline.saturating_duration_since(Instant::now());
-        if remaining.is_zero() {
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        if time_left.is_zero() {
             return Ok(false);
         }
         let mut poll_fds: Vec<PollFd> =
             sockets.iter().map(|(_, socket)| PollFd::new(socket.as_fd(), PollFlags::POLLIN)).collect();
-        let remaining = PollTimeout::try_from(remaining.as_millis() + 1).unwrap_or(PollTimeout::MAX);
-        match poll(&mut poll_fds, remaining) {
+        let time_left = PollTimeout::try_from(time_left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+        match poll(&mut poll_fds, time_left) {
             Err(Errno::EINTR) => continue,
             polled => polled?,
         };
