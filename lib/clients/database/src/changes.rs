@@ -79,16 +79,16 @@ pub enum PollStatus {
 
 /// Describes how two column lists differ, or returns `None` if they are equal.
 pub fn describe_schema_change(before: &[String], after: &[String]) -> Option<String> {
-    let missing = |columns: &[String], other: &[String]| {
+    let missing_columns = |columns: &[String], other: &[String]| {
         columns.iter().filter(|column| !other.contains(column)).cloned().collect::<Vec<_>>().join(", ")
     };
-    let (removed, added) = (missing(before, after), missing(after, before));
-    match (removed.is_empty(), added.is_empty()) {
+    let (removed_columns, added_columns) = (missing_columns(before, after), missing_columns(after, before));
+    match (removed_columns.is_empty(), added_columns.is_empty()) {
         _ if before == after => None,
         (true, true) => Some("the columns are in another order".to_owned()),
-        (false, true) => Some(format!("gone: {removed}")),
-        (true, false) => Some(format!("new: {added}")),
-        (false, false) => Some(format!("was: {removed}; is: {added}")),
+        (false, true) => Some(format!("gone: {removed_columns}")),
+        (true, false) => Some(format!("new: {added_columns}")),
+        (false, false) => Some(format!("was: {removed_columns}; is: {added_columns}")),
     }
 }
 
@@ -96,7 +96,7 @@ impl CdcOptions {
     /// Fails if `columns` differ from the stored ones, unless schema changes are accepted. Column order
     /// matters only if the log identifies columns by position.
     pub(crate) fn check_schema(&self, columns: &[String], is_positional: bool) -> Result<()> {
-        let sorted = |columns: &[String]| {
+        let comparable_columns = |columns: &[String]| {
             let mut columns = columns.to_vec();
             if !is_positional {
                 columns.sort();
@@ -104,7 +104,9 @@ impl CdcOptions {
             columns
         };
         let should_check = !self.columns.is_empty() && !self.accept_schema;
-        match describe_schema_change(&sorted(&self.columns), &sorted(columns)).filter(|_| should_check) {
+        match describe_schema_change(&comparable_columns(&self.columns), &comparable_columns(columns))
+            .filter(|_| should_check)
+        {
             Some(message) => {
                 Err(Error::invalid(message).with_code("schema_changed").with_hint(ACCEPT_SCHEMA_HINT))
             }
@@ -134,7 +136,7 @@ impl CdcOptions {
 /// Appends snapshot rows to `batch` as change records with op `r`, at the given database, table and log
 /// position.
 pub(crate) fn append_snapshot_rows(snapshot: &Batch, [db, table, lsn]: [&str; 3], batch: &mut Batch) {
-    let suffix = format!(
+    let source_suffix = format!(
         ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":null,\"seq\":null,\"ts\":null}}}}\n",
         json::quoted(db),
         json::quoted(table),
@@ -143,7 +145,7 @@ pub(crate) fn append_snapshot_rows(snapshot: &Batch, [db, table, lsn]: [&str; 3]
     for line in snapshot.lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         batch.lines.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"r\",\"before\":null,\"after\":");
         batch.lines.extend_from_slice(line);
-        batch.lines.extend_from_slice(suffix.as_bytes());
+        batch.lines.extend_from_slice(source_suffix.as_bytes());
     }
     batch.rows = snapshot.rows;
     batch.warnings.extend_from_slice(&snapshot.warnings);
@@ -238,22 +240,28 @@ mod tests {
         };
         let warning_count =
             |cdc: &CdcOptions, gap| cdc.check_gaps(vec![gap]).map(|warnings| warnings.len()).ok();
-        let (first, resumed) = (cdc_at(None, false), cdc_at(Some("bin.1:4"), false));
+        let (first_run, resumed_run) = (cdc_at(None, false), cdc_at(Some("bin.1:4"), false));
         assert_eq!(
-            [warning_count(&first, Gap::fatal("", "")), warning_count(&resumed, Gap::fatal("", ""))],
+            [warning_count(&first_run, Gap::fatal("", "")), warning_count(&resumed_run, Gap::fatal("", ""))],
             [None, None]
         );
         assert_eq!(
-            [warning_count(&first, Gap::partial("", "")), warning_count(&resumed, Gap::partial("", ""))],
+            [
+                warning_count(&first_run, Gap::partial("", "")),
+                warning_count(&resumed_run, Gap::partial("", ""))
+            ],
             [None, Some(1)]
         );
         assert_eq!(
-            [warning_count(&first, Gap::minor("", "")), warning_count(&resumed, Gap::minor("", ""))],
+            [warning_count(&first_run, Gap::minor("", "")), warning_count(&resumed_run, Gap::minor("", ""))],
             [Some(1), Some(0)]
         );
-        let (first, resumed) = (cdc_at(None, true), cdc_at(Some("bin.1:4"), true));
+        let (first_run, resumed_run) = (cdc_at(None, true), cdc_at(Some("bin.1:4"), true));
         assert_eq!(
-            [warning_count(&first, Gap::partial("", "")), warning_count(&resumed, Gap::partial("", ""))],
+            [
+                warning_count(&first_run, Gap::partial("", "")),
+                warning_count(&resumed_run, Gap::partial("", ""))
+            ],
             [Some(1), Some(0)]
         );
     }

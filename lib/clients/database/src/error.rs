@@ -31,10 +31,10 @@ impl Error {
     }
 
     pub(crate) fn no_such_table(table: &str, available: &[String]) -> Self {
-        let available = if available.is_empty() { "nothing".into() } else { available.join(", ") };
+        let table_list = if available.is_empty() { "nothing".into() } else { available.join(", ") };
         Self::invalid(format!("there is no table `{table}`"))
             .with_code("no_such_table")
-            .with_hint(format!("there are: {available}"))
+            .with_hint(format!("there are: {table_list}"))
     }
 
     pub(crate) fn no_such_column<'a>(
@@ -42,10 +42,10 @@ impl Error {
         name: &str,
         available: impl Iterator<Item = &'a str>,
     ) -> Self {
-        let available = available.collect::<Vec<_>>().join(", ");
+        let column_list = available.collect::<Vec<_>>().join(", ");
         Self::invalid(format!("{table} has no column `{name}`"))
             .with_code("no_such_column")
-            .with_hint(format!("there are: {available}"))
+            .with_hint(format!("there are: {column_list}"))
     }
 
     #[must_use]

@@ -5,7 +5,7 @@ use std::io::Write;
 use data_encoding::BASE64;
 
 /// Maps each byte to the character after the backslash of its JSON escape, or to 0 if it needs no escape.
-const ESCAPES: [u8; 256] = {
+const JSON_ESCAPES: [u8; 256] = {
     let mut escapes = [0; 256];
     let mut byte = 0;
     while byte < 32 {
@@ -38,7 +38,7 @@ pub(crate) fn quoted(raw: &str) -> String {
 pub(crate) fn write_escaped(text: &[u8], out: &mut Vec<u8>) {
     let mut run_start = 0;
     for (index, byte) in text.iter().enumerate() {
-        let escape = ESCAPES[usize::from(*byte)];
+        let escape = JSON_ESCAPES[usize::from(*byte)];
         if escape == 0 {
             continue;
         }

@@ -25,28 +25,28 @@ pub struct Overlap {
     /// The length of the time window; 0 covers only the last cursor value.
     window_us: i64,
     newest_us: Option<i64>,
-    seen: BTreeMap<(i64, u128), RowCounts>,
-    /// The number of rows in `seen`, counting repeats.
-    rows: usize,
-    /// The rows of the current batch, which move to `seen` when the batch is complete.
-    pending: Vec<(i64, u128)>,
+    seen_rows: BTreeMap<(i64, u128), RowCounts>,
+    /// The number of rows in `seen_rows`, counting repeats.
+    row_count: usize,
+    /// The rows of the current batch, which move to `seen_rows` when the batch is complete.
+    pending_rows: Vec<(i64, u128)>,
     group: CursorGroup,
 }
 
 /// Counters for one distinct row.
 #[derive(Clone, Copy, Debug, Default)]
 struct RowCounts {
-    /// Emissions over all runs.
-    emitted: u32,
-    /// Occurrences in this run.
-    fetched: u32,
+    /// The number of times that the row was emitted, over all runs.
+    emit_count: u32,
+    /// The number of times that this run fetched the row.
+    fetch_count: u32,
 }
 
 /// The current group of rows with equal cursor values.
 #[derive(Clone, Debug, Default)]
 struct CursorGroup {
     /// The number of leading cursor columns that define a group.
-    columns: usize,
+    column_count: usize,
     /// Whether a unique key after those columns distinguishes the rows of a group.
     has_key: bool,
     /// The previous run's last cursor value, kept until it is compared with the first row.
@@ -59,7 +59,7 @@ struct CursorGroup {
     /// Whether the group started in this batch.
     started_in_batch: bool,
     /// Counts, by hash, of the group's already emitted rows that this run has not fetched yet.
-    unmatched: HashMap<u128, u32>,
+    unmatched_rows: HashMap<u128, u32>,
 }
 
 /// The lower bound of the query that resumes a run.
@@ -107,15 +107,19 @@ impl Overlap {
         after: Option<&[Scalar]>,
         group: (usize, bool),
     ) -> Result<StartBound> {
-        (self.group.columns, self.group.has_key) = group;
+        (self.group.column_count, self.group.has_key) = group;
         let Some(after) = after else { return Ok(StartBound::AfterLastRow) };
         if self.window_us > 0 {
             return Ok(StartBound::AtLeast(self.window_start(&after[0])?));
         }
-        self.group.resumed_value = Some(after[..self.group.columns].to_vec());
+        self.group.resumed_value = Some(after[..self.group.column_count].to_vec());
         // The state has no rows of the group if an older version wrote it, or if the group was too large.
-        let has_group_rows = self.group.columns > 0 && !self.seen.is_empty();
-        Ok(if has_group_rows { StartBound::LastGroup(self.group.columns) } else { StartBound::AfterLastRow })
+        let has_group_rows = self.group.column_count > 0 && !self.seen_rows.is_empty();
+        Ok(if has_group_rows {
+            StartBound::LastGroup(self.group.column_count)
+        } else {
+            StartBound::AfterLastRow
+        })
     }
 
     /// Returns the cursor value one window before `position`.
@@ -142,18 +146,18 @@ impl Overlap {
     /// Fails if the cursor is not a time, or if the overlap has too many rows.
     pub(crate) fn is_new(&mut self, row: &dyn SortKey, lines: &[u8], line_start: usize) -> Result<bool> {
         if self.window_us == 0 {
-            return self.group.is_new(row, lines, line_start, &self.seen);
+            return self.group.is_new(row, lines, line_start, &self.seen_rows);
         }
         let time_us = cursor_micros(&row.scalar(0)?)?;
         self.newest_us = self.newest_us.max(Some(time_us));
         let row = (time_us, hash_line(&lines[line_start..]));
-        let counts = self.seen.entry(row).or_default();
-        counts.fetched += 1;
-        if counts.fetched <= counts.emitted {
+        let counts = self.seen_rows.entry(row).or_default();
+        counts.fetch_count += 1;
+        if counts.fetch_count <= counts.emit_count {
             return Ok(false);
         }
-        self.pending.push(row);
-        if self.rows + self.pending.len() > MAX_OVERLAP_ROWS {
+        self.pending_rows.push(row);
+        if self.row_count + self.pending_rows.len() > MAX_OVERLAP_ROWS {
             return Err(too_many_rows_error("shorten it"));
         }
         Ok(true)
@@ -165,23 +169,23 @@ impl Overlap {
     /// Fails if there are too many rows and no key distinguishes them.
     pub(crate) fn commit_batch(&mut self, lines: &[u8], position: &[Scalar]) -> Result<()> {
         if self.window_us > 0 {
-            for row in std::mem::take(&mut self.pending) {
+            for row in std::mem::take(&mut self.pending_rows) {
                 self.remember(row, 0);
             }
-            let oldest = self.newest_us.unwrap_or_default().saturating_sub(self.window_us);
-            let retained = self.seen.split_off(&(oldest, 0));
-            let expired = std::mem::replace(&mut self.seen, retained);
-            self.rows -= expired.values().map(|counts| counts.emitted as usize).sum::<usize>();
+            let oldest_us = self.newest_us.unwrap_or_default().saturating_sub(self.window_us);
+            let retained_rows = self.seen_rows.split_off(&(oldest_us, 0));
+            let expired_rows = std::mem::replace(&mut self.seen_rows, retained_rows);
+            self.row_count -= expired_rows.values().map(|counts| counts.emit_count as usize).sum::<usize>();
             return Ok(());
         }
-        if self.group.columns == 0 {
+        if self.group.column_count == 0 {
             return Ok(());
         }
         if std::mem::take(&mut self.group.started_in_batch) {
-            self.seen.clear();
-            self.rows = 0;
+            self.seen_rows.clear();
+            self.row_count = 0;
             self.newest_us = Some(cursor_micros(&position[0]).unwrap_or_default());
-        } else if self.rows == 0 {
+        } else if self.row_count == 0 {
             // The group's earlier rows were not remembered, so the next run resumes after the last row.
             return Ok(());
         }
@@ -190,21 +194,21 @@ impl Overlap {
             self.remember((time_us, hash_line(line)), 1);
         }
         self.group.start_offset = 0;
-        if self.rows > MAX_OVERLAP_ROWS {
+        if self.row_count > MAX_OVERLAP_ROWS {
             if !self.group.has_key {
                 return Err(too_many_rows_error("use --cursor columns that are unique"));
             }
-            self.seen.clear();
-            self.rows = 0;
+            self.seen_rows.clear();
+            self.row_count = 0;
         }
         Ok(())
     }
 
     fn remember(&mut self, row: (i64, u128), fetched: u32) {
-        let counts = self.seen.entry(row).or_default();
-        counts.emitted += 1;
-        counts.fetched += fetched;
-        self.rows += 1;
+        let counts = self.seen_rows.entry(row).or_default();
+        counts.emit_count += 1;
+        counts.fetch_count += fetched;
+        self.row_count += 1;
     }
 
     /// Returns whether `cursor` is older than the newest row, as it is for rows that were committed late.
@@ -217,20 +221,20 @@ impl Overlap {
 
     /// Returns whether any rows need to be remembered.
     pub(crate) fn is_needed(&self) -> bool {
-        self.window_us > 0 || self.group.columns > 0
+        self.window_us > 0 || self.group.column_count > 0
     }
 
     /// Returns the number of remembered rows.
     pub fn rows(&self) -> usize {
-        self.rows
+        self.row_count
     }
 
     /// Returns the remembered rows, which come from complete batches only.
     pub fn seen(&self) -> Vec<SeenRow> {
         let repeat = |((time_us, hash), repeat): (&(i64, u128), &RowCounts)| {
-            std::iter::repeat_n((*time_us, format!("{hash:032x}")), repeat.emitted as usize)
+            std::iter::repeat_n((*time_us, format!("{hash:032x}")), repeat.emit_count as usize)
         };
-        self.seen.iter().flat_map(repeat).collect()
+        self.seen_rows.iter().flat_map(repeat).collect()
     }
 }
 
@@ -243,14 +247,14 @@ impl CursorGroup {
         seen: &BTreeMap<(i64, u128), RowCounts>,
     ) -> Result<bool> {
         self.next_value.clear();
-        for index in 0..self.columns {
+        for index in 0..self.column_count {
             row.append_bytes(index, &mut self.next_value);
             self.next_value.push(0);
         }
         if self.next_value != self.last_value {
             std::mem::swap(&mut self.next_value, &mut self.last_value);
             self.start_offset = line_start;
-            self.unmatched.clear();
+            self.unmatched_rows.clear();
             let compare = |before: Vec<Scalar>| {
                 let is_equal = |(index, value): (usize, &Scalar)| Ok(row.scalar(index)?.may_equal(value));
                 before.iter().enumerate().map(is_equal).collect::<Result<Vec<_>>>()
@@ -259,13 +263,14 @@ impl CursorGroup {
             self.started_in_batch =
                 !comparisons.is_some_and(|results| results.iter().all(|is_equal| *is_equal));
             if !self.started_in_batch {
-                self.unmatched = seen.iter().map(|((_, hash), counts)| (*hash, counts.emitted)).collect();
+                self.unmatched_rows =
+                    seen.iter().map(|((_, hash), counts)| (*hash, counts.emit_count)).collect();
             }
         }
-        if self.unmatched.is_empty() {
+        if self.unmatched_rows.is_empty() {
             return Ok(true);
         }
-        Ok(match self.unmatched.get_mut(&hash_line(&lines[line_start..])) {
+        Ok(match self.unmatched_rows.get_mut(&hash_line(&lines[line_start..])) {
             Some(remaining) if *remaining > 0 => {
                 *remaining -= 1;
                 false
@@ -278,8 +283,9 @@ impl CursorGroup {
 /// Returns the number of leading cursor columns that rows can share, and whether the table has a unique key.
 /// Trailing cursor columns that belong to the key distinguish rows, so they do not count.
 pub(crate) fn cursor_group(cursor: &[String], key: &[String]) -> (usize, bool) {
-    let shared = cursor.iter().rposition(|name| !key.contains(name)).map_or(0, |index| index + 1);
-    if key.is_empty() { (cursor.len(), false) } else { (shared, true) }
+    let shared_column_count =
+        cursor.iter().rposition(|name| !key.contains(name)).map_or(0, |index| index + 1);
+    if key.is_empty() { (cursor.len(), false) } else { (shared_column_count, true) }
 }
 
 fn hash_line(line: &[u8]) -> u128 {
@@ -347,12 +353,15 @@ mod tests {
     #[test]
     fn emits_a_row_again_only_if_it_changed() {
         let mut overlap = Overlap::new(5000, &[]).unwrap();
-        let ten = "2026-01-01 00:00:10";
-        assert_eq!(read_batch(&mut overlap, &[(ten, "a"), (ten, "b")]), [true, true]);
-        let mut resumed = Overlap::new(5000, &overlap.seen()).unwrap();
-        assert_eq!(read_batch(&mut resumed, &[(ten, "a"), (ten, "c")]), [false, true]);
-        assert!(resumed.is_late(&row_at("2026-01-01 00:00:09").0));
-        let start = resumed.start_bound(Some(&[row_at(ten).0]), (1, true)).unwrap();
+        let cursor_time = "2026-01-01 00:00:10";
+        assert_eq!(read_batch(&mut overlap, &[(cursor_time, "a"), (cursor_time, "b")]), [true, true]);
+        let mut resumed_overlap = Overlap::new(5000, &overlap.seen()).unwrap();
+        assert_eq!(
+            read_batch(&mut resumed_overlap, &[(cursor_time, "a"), (cursor_time, "c")]),
+            [false, true]
+        );
+        assert!(resumed_overlap.is_late(&row_at("2026-01-01 00:00:09").0));
+        let start = resumed_overlap.start_bound(Some(&[row_at(cursor_time).0]), (1, true)).unwrap();
         assert_eq!(start, StartBound::AtLeast(row_at("2026-01-01 00:00:05").0));
     }
 
@@ -368,13 +377,13 @@ mod tests {
                 [true],
                 "another batch of the same run"
             );
-            let mut resumed = Overlap::new(window_ms, &overlap.seen()).unwrap();
-            resumed.start_bound(Some(&after), (1, false)).unwrap();
-            let four = read_batch(&mut resumed, &[("2026-01-01", "a"); 4]);
-            assert_eq!(four, [false, false, false, true], "{window_ms}");
-            let mut third = Overlap::new(window_ms, &resumed.seen()).unwrap();
-            third.start_bound(Some(&after), (1, false)).unwrap();
-            assert_eq!(read_batch(&mut third, &[("2026-01-01", "a"); 4]), [false; 4], "{window_ms}");
+            let mut resumed_overlap = Overlap::new(window_ms, &overlap.seen()).unwrap();
+            resumed_overlap.start_bound(Some(&after), (1, false)).unwrap();
+            let is_new_flags = read_batch(&mut resumed_overlap, &[("2026-01-01", "a"); 4]);
+            assert_eq!(is_new_flags, [false, false, false, true], "{window_ms}");
+            let mut third_run = Overlap::new(window_ms, &resumed_overlap.seen()).unwrap();
+            third_run.start_bound(Some(&after), (1, false)).unwrap();
+            assert_eq!(read_batch(&mut third_run, &[("2026-01-01", "a"); 4]), [false; 4], "{window_ms}");
         }
     }
 
@@ -384,12 +393,12 @@ mod tests {
         overlap.start_bound(None, (1, false)).unwrap();
         read_batch(&mut overlap, &[("2026-01-01", "a"), ("2026-01-02", "a")]);
         assert_eq!(overlap.rows(), 1);
-        let mut resumed = Overlap::new(0, &overlap.seen()).unwrap();
+        let mut resumed_overlap = Overlap::new(0, &overlap.seen()).unwrap();
         assert_eq!(
-            resumed.start_bound(Some(&[row_at("2026-01-02").0]), (1, false)).unwrap(),
+            resumed_overlap.start_bound(Some(&[row_at("2026-01-02").0]), (1, false)).unwrap(),
             StartBound::LastGroup(1)
         );
-        assert_eq!(read_batch(&mut resumed, &[("2026-01-03", "a")]), [true]);
+        assert_eq!(read_batch(&mut resumed_overlap, &[("2026-01-03", "a")]), [true]);
     }
 
     #[test]
@@ -404,8 +413,9 @@ mod tests {
         ] {
             assert_eq!(cursor_group(&names(cursor), &names(key)), expected, "{cursor}");
         }
-        let old = Overlap::new(0, &[]).unwrap().start_bound(Some(&[row_at("2026-01-01").0]), (1, true));
-        assert_eq!(old.unwrap(), StartBound::AfterLastRow, "a state that remembers no rows");
+        let start_bound =
+            Overlap::new(0, &[]).unwrap().start_bound(Some(&[row_at("2026-01-01").0]), (1, true));
+        assert_eq!(start_bound.unwrap(), StartBound::AfterLastRow, "a state that remembers no rows");
     }
 
     #[test]

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 /// The value of a sort column. A resume position has one per sort column.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Scalar {
-    /// An integer.
+    /// The value of an integer column.
     Int(i64),
-    /// A floating-point number.
+    /// The value of a floating-point column.
     Real(f64),
     /// Text, or the text form of a type that only the database interprets.
     Text(String),
-    /// Bytes.
+    /// The value of a binary column, stored in a position as base64.
     Bytes(Vec<u8>),
 }
 
@@ -45,15 +45,15 @@ impl Serialize for Scalar {
 impl<'de> Deserialize<'de> for Scalar {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
-        let field = |key: &str| value.get(key).and_then(Value::as_str);
-        let parsed = match &value {
+        let string_field = |key: &str| value.get(key).and_then(Value::as_str);
+        let scalar = match &value {
             Value::Number(number) => number.as_i64().map(Self::Int),
             Value::String(text) => Some(Self::Text(text.clone())),
-            _ => field("real").and_then(|text| text.parse().ok().map(Self::Real)).or_else(|| {
-                field("b64").and_then(|text| BASE64.decode(text.as_bytes()).ok().map(Self::Bytes))
+            _ => string_field("real").and_then(|text| text.parse().ok().map(Self::Real)).or_else(|| {
+                string_field("b64").and_then(|text| BASE64.decode(text.as_bytes()).ok().map(Self::Bytes))
             }),
         };
-        parsed.ok_or_else(|| serde::de::Error::custom(format!("`{value}` is not a position")))
+        scalar.ok_or_else(|| serde::de::Error::custom(format!("`{value}` is not a position")))
     }
 }
 
@@ -81,8 +81,8 @@ mod tests {
             Scalar::Text("real".into()),
             Scalar::Bytes(vec![0, 255]),
         ] {
-            let text = serde_json::to_string(&scalar).unwrap();
-            assert_eq!(serde_json::from_str::<Scalar>(&text).unwrap(), scalar, "{text}");
+            let json_text = serde_json::to_string(&scalar).unwrap();
+            assert_eq!(serde_json::from_str::<Scalar>(&json_text).unwrap(), scalar, "{json_text}");
         }
         assert!(serde_json::from_str::<Scalar>("null").is_err());
         assert!(serde_json::from_str::<Scalar>("{\"b64\":\"?\"}").is_err());

@@ -31,21 +31,21 @@ pub(crate) struct Reader {
     options: ReadOptions,
     /// The selected columns, each as `NAME TYPE`.
     columns: Vec<String>,
-    names: Vec<String>,
+    column_names: Vec<String>,
     encoder: PageEncoder,
     /// The quoted sort columns; empty if there is neither a cursor nor a key.
-    order: Vec<String>,
+    sort_columns: Vec<String>,
     has_key: bool,
     /// The quoted cursor columns that may be NULL.
-    nullable: Vec<String>,
+    nullable_columns: Vec<String>,
     /// The lower bound of the next page, relative to `options.after`; `None` at the first row.
-    start: Option<StartBound>,
+    start_bound: Option<StartBound>,
 }
 
 /// Encodes result rows as pages of JSON lines.
 #[derive(Clone, Debug)]
 struct PageEncoder {
-    prefixes: Vec<Vec<u8>>,
+    field_prefixes: Vec<Vec<u8>>,
     is_json: Vec<bool>,
     /// The number of sort columns that follow the output columns in a result row.
     sort_columns: usize,
@@ -128,21 +128,21 @@ impl Reader {
                 nullable.push(quote_identifier(&column.name));
             }
         }
-        let key = unique_key(&connection, &options.table, &table_columns)?;
-        let cursor_group = overlap::cursor_group(&order, &key);
-        let has_key = !key.is_empty();
-        for name in key {
+        let key_columns = unique_key(&connection, &options.table, &table_columns)?;
+        let cursor_group = overlap::cursor_group(&order, &key_columns);
+        let has_key = !key_columns.is_empty();
+        for name in key_columns {
             if !order.contains(&name) {
                 order.push(name);
             }
         }
         let start = options.start_bound(order.len(), cursor_group)?;
-        let mode: String = connection.query_row("PRAGMA journal_mode", [], |row| row.get(0))?;
-        if mode == "wal" {
+        let journal_mode: String = connection.query_row("PRAGMA journal_mode", [], |row| row.get(0))?;
+        if journal_mode == "wal" {
             connection.execute_batch("BEGIN")?;
         }
         let encoder = PageEncoder {
-            prefixes: json::field_prefixes(names.iter().map(String::as_str)),
+            field_prefixes: json::field_prefixes(names.iter().map(String::as_str)),
             is_json: output_columns
                 .iter()
                 .map(|column| column.sql_type.eq_ignore_ascii_case("json"))
@@ -157,58 +157,64 @@ impl Reader {
             pages: None,
             options,
             columns,
-            names,
+            column_names: names,
             encoder,
-            order,
+            sort_columns: order,
             has_key,
-            nullable,
-            start,
+            nullable_columns: nullable,
+            start_bound: start,
         })
     }
 
     /// Builds the query for the next page, or for all rows, and its parameter values.
     fn build_query(&self) -> (String, Vec<Scalar>) {
-        let selected: Vec<_> =
-            self.names.iter().map(|name| quote_identifier(name)).chain(self.order.iter().cloned()).collect();
-        let after = self.options.after.as_deref().unwrap_or_default();
-        let (columns, operator, values) = match &self.start {
+        let selected_columns: Vec<_> = self
+            .column_names
+            .iter()
+            .map(|name| quote_identifier(name))
+            .chain(self.sort_columns.iter().cloned())
+            .collect();
+        let resume_position = self.options.after.as_deref().unwrap_or_default();
+        let (columns, operator, bound_values) = match &self.start_bound {
             None => (0, "", Vec::new()),
             Some(StartBound::AtLeast(first)) => (1, ">=", vec![first.clone()]),
-            Some(StartBound::LastGroup(columns)) => (*columns, ">=", after[..*columns].to_vec()),
-            Some(StartBound::AfterLastRow) => (after.len(), ">", after.to_vec()),
+            Some(StartBound::LastGroup(columns)) => (*columns, ">=", resume_position[..*columns].to_vec()),
+            Some(StartBound::AfterLastRow) => (resume_position.len(), ">", resume_position.to_vec()),
         };
-        let mut conditions: Vec<_> = self.nullable.iter().map(|name| format!("{name} IS NOT NULL")).collect();
+        let mut conditions: Vec<_> =
+            self.nullable_columns.iter().map(|name| format!("{name} IS NOT NULL")).collect();
         if columns > 0 {
             let placeholders: Vec<_> = (1..=columns).map(|n| format!("?{n}")).collect();
             conditions.push(format!(
                 "({}) {operator} ({})",
-                self.order[..columns].join(","),
+                self.sort_columns[..columns].join(","),
                 placeholders.join(",")
             ));
         }
-        let mut sql = format!("SELECT {} FROM {}", selected.join(","), quote_identifier(&self.options.table));
+        let mut sql =
+            format!("SELECT {} FROM {}", selected_columns.join(","), quote_identifier(&self.options.table));
         if !conditions.is_empty() {
             sql += &format!(" WHERE {}", conditions.join(" AND "));
         }
-        if !self.order.is_empty() {
-            sql += &format!(" ORDER BY {}", self.order.join(","));
+        if !self.sort_columns.is_empty() {
+            sql += &format!(" ORDER BY {}", self.sort_columns.join(","));
         }
         if self.has_key {
             sql += &format!(" LIMIT {}", self.options.batch_rows);
         }
-        (sql, values)
+        (sql, bound_values)
     }
 
     /// Reads the next page, reusing the buffer `lines`.
     fn next_page(&mut self, lines: Vec<u8>) -> Result<Page> {
         if let Some(connection) = self.connection.as_ref().filter(|_| self.has_key) {
-            let (sql, values) = self.build_query();
+            let (sql, bound_values) = self.build_query();
             let mut statement = connection.prepare_cached(&sql)?;
-            return self.encoder.encode_page(&mut statement.query(params_from_iter(values))?, lines);
+            return self.encoder.encode_page(&mut statement.query(params_from_iter(bound_values))?, lines);
         }
         if let Some(connection) = self.connection.take() {
-            let (sql, values) = self.build_query();
-            self.pages = Some(stream_pages(connection, sql, values, self.encoder.clone()));
+            let (sql, bound_values) = self.build_query();
+            self.pages = Some(stream_pages(connection, sql, bound_values, self.encoder.clone()));
         }
         let page = self.pages.as_ref().and_then(|pages| pages.recv().ok());
         page.unwrap_or_else(|| Err(Error::unavailable("reading the database stopped early")))
@@ -250,7 +256,7 @@ fn stream_pages(
 ) -> Receiver<Result<Page>> {
     let (sender, pages) = sync_channel(1);
     std::thread::spawn(move || {
-        let read = || {
+        let send_pages = || {
             let mut statement = connection.prepare(&sql)?;
             let mut rows = statement.query(params_from_iter(values))?;
             loop {
@@ -261,7 +267,7 @@ fn stream_pages(
                 }
             }
         };
-        if let Err(error) = read() {
+        if let Err(error) = send_pages() {
             let _ = sender.send(Err(error));
         }
     });
@@ -272,7 +278,7 @@ impl PageEncoder {
     /// Encodes the next page of a result set.
     fn encode_page(&self, rows: &mut Rows, lines: Vec<u8>) -> Result<Page> {
         let mut page = Page { lines, ..Page::default() };
-        let width = self.prefixes.len();
+        let output_column_count = self.field_prefixes.len();
         while page.line_ends.len() < self.max_rows as usize {
             let Some(row) = rows.next()? else {
                 page.is_last = true;
@@ -281,7 +287,7 @@ impl PageEncoder {
             self.write_row(row, &mut page.lines)?;
             page.line_ends.push(page.lines.len());
             page.last_position.clear();
-            for index in width..width + self.sort_columns {
+            for index in output_column_count..output_column_count + self.sort_columns {
                 page.last_position.push(to_scalar(row.get_ref(index)?)?);
             }
             if self.records_positions {
@@ -293,7 +299,7 @@ impl PageEncoder {
 
     /// Writes one row as a JSON line.
     fn write_row(&self, row: &Row, out: &mut Vec<u8>) -> Result<()> {
-        for (index, (prefix, is_json)) in self.prefixes.iter().zip(&self.is_json).enumerate() {
+        for (index, (prefix, is_json)) in self.field_prefixes.iter().zip(&self.is_json).enumerate() {
             out.extend_from_slice(prefix);
             match row.get_ref(index)? {
                 ValueRef::Null => out.extend_from_slice(b"null"),
@@ -317,7 +323,7 @@ impl RowSource for Reader {
     }
 
     fn is_ordered(&self) -> bool {
-        !self.order.is_empty()
+        !self.sort_columns.is_empty()
     }
 
     fn overlap(&self) -> Option<&Overlap> {
@@ -327,7 +333,7 @@ impl RowSource for Reader {
     fn find_null_cursor_column(&mut self) -> Result<Option<String>> {
         let Some(connection) = &self.connection else { return Ok(None) };
         let table = quote_identifier(&self.options.table);
-        for name in &self.nullable {
+        for name in &self.nullable_columns {
             let sql = format!("SELECT EXISTS(SELECT 1 FROM {table} WHERE {name} IS NULL)");
             if connection.query_row(&sql, [], |row| row.get(0))? {
                 return Ok(Some(name.trim_matches('"').to_owned()));
@@ -343,7 +349,7 @@ impl RowSource for Reader {
             let is_late =
                 self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&page.last_position[0]));
             batch.position = (!is_late).then(|| page.last_position.clone());
-            self.start = Some(StartBound::AfterLastRow);
+            self.start_bound = Some(StartBound::AfterLastRow);
             self.options.after = Some(page.last_position);
         }
         Ok(!page.is_last)
@@ -355,8 +361,8 @@ fn to_scalar(value: ValueRef) -> Result<Scalar> {
         ValueRef::Integer(number) => Scalar::Int(number),
         ValueRef::Real(number) => Scalar::Real(number),
         ValueRef::Text(text) => {
-            let text = std::str::from_utf8(text);
-            Scalar::Text(text.map_err(|_| Error::invalid("a key is not UTF-8"))?.to_owned())
+            let key_text = std::str::from_utf8(text);
+            Scalar::Text(key_text.map_err(|_| Error::invalid("a key is not UTF-8"))?.to_owned())
         }
         ValueRef::Blob(bytes) => Scalar::Bytes(bytes.to_owned()),
         ValueRef::Null => return Err(Error::invalid("a key is null")),
@@ -375,9 +381,9 @@ impl ToSql for Scalar {
 }
 
 fn find_column<'a>(columns: &'a [Column], name: &str, table: &str) -> Result<&'a Column> {
-    let available = || columns.iter().map(|column| column.name.as_str());
-    let found = columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
-    found.ok_or_else(|| Error::no_such_column(table, name, available()))
+    let column_names = || columns.iter().map(|column| column.name.as_str());
+    let matching_column = columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
+    matching_column.ok_or_else(|| Error::no_such_column(table, name, column_names()))
 }
 
 fn quote_identifier(name: &str) -> String {
@@ -397,8 +403,9 @@ fn query_columns(connection: &Connection, table: &str) -> Result<Vec<Column>> {
     }
     let sql = "SELECT name FROM sqlite_schema WHERE type IN ('table','view') AND name NOT LIKE 'sqlite_%' ORDER BY name";
     let mut statement = connection.prepare(sql)?;
-    let available = statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<String>>>()?;
-    Err(Error::no_such_table(table, &available))
+    let available_tables =
+        statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<String>>>()?;
+    Err(Error::no_such_table(table, &available_tables))
 }
 
 /// Returns the columns that identify a row: the primary key, otherwise the rowid. A view has neither.
@@ -406,13 +413,13 @@ fn unique_key(connection: &Connection, table: &str, columns: &[Column]) -> Resul
     let sql = "SELECT type, wr FROM pragma_table_list WHERE schema = 'main' AND name = ?1 COLLATE NOCASE";
     let (table_type, without_rowid): (String, bool) =
         connection.query_row(sql, [table], |row| Ok((row.get(0)?, row.get(1)?)))?;
-    let mut keys: Vec<_> = columns.iter().filter(|column| column.key_index > 0).collect();
-    keys.sort_by_key(|column| column.key_index);
+    let mut key_columns: Vec<_> = columns.iter().filter(|column| column.key_index > 0).collect();
+    key_columns.sort_by_key(|column| column.key_index);
     // In SQLite, a primary key may contain NULLs unless it is an alias of the rowid.
-    let is_rowid_alias = keys.len() == 1 && keys[0].sql_type.eq_ignore_ascii_case("integer");
-    let is_never_null = without_rowid || is_rowid_alias || keys.iter().all(|column| column.not_null);
-    if is_never_null && !keys.is_empty() {
-        return Ok(keys.iter().map(|column| quote_identifier(&column.name)).collect());
+    let is_rowid_alias = key_columns.len() == 1 && key_columns[0].sql_type.eq_ignore_ascii_case("integer");
+    let is_never_null = without_rowid || is_rowid_alias || key_columns.iter().all(|column| column.not_null);
+    if is_never_null && !key_columns.is_empty() {
+        return Ok(key_columns.iter().map(|column| quote_identifier(&column.name)).collect());
     }
     let is_shadowed = |alias: &&str| columns.iter().any(|column| column.name.eq_ignore_ascii_case(alias));
     let rowid = ["rowid", "_rowid_", "oid"].into_iter().find(|alias| !is_shadowed(alias));
@@ -421,18 +428,18 @@ fn unique_key(connection: &Connection, table: &str, columns: &[Column]) -> Resul
 
 impl From<rusqlite::Error> for Error {
     fn from(error: rusqlite::Error) -> Self {
-        let text = error.to_string();
+        let message = error.to_string();
         match error.sqlite_error_code() {
             Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => {
-                Self::unavailable(text).with_code("locked")
+                Self::unavailable(message).with_code("locked")
             }
             Some(ErrorCode::OperationInterrupted) => {
                 Self::unavailable("the database has not answered yet").with_code("interrupted")
             }
             Some(ErrorCode::SystemIoFailure | ErrorCode::OutOfMemory | ErrorCode::DiskFull) => {
-                Self::unavailable(text)
+                Self::unavailable(message)
             }
-            _ => Self::invalid(text),
+            _ => Self::invalid(message),
         }
     }
 }
@@ -450,9 +457,9 @@ mod tests {
         loop {
             let mut batch = Batch::default();
             let has_more = reader.next_batch(&mut batch)?;
-            let text = String::from_utf8(batch.lines).unwrap();
-            assert_eq!(text.lines().count() as u64, batch.rows);
-            lines.extend(text.lines().map(str::to_owned));
+            let batch_text = String::from_utf8(batch.lines).unwrap();
+            assert_eq!(batch_text.lines().count() as u64, batch.rows);
+            lines.extend(batch_text.lines().map(str::to_owned));
             if !has_more {
                 return Ok(lines);
             }
@@ -471,7 +478,7 @@ mod tests {
                (CAST(x'ff' AS TEXT)),(12345678901234567890),(1.0)",
             read_options(100),
         );
-        let values = [
+        let expected_values = [
             "9223372036854775807",
             "0.1",
             "\"Infinity\"",
@@ -483,8 +490,11 @@ mod tests {
             "1.2345678901234567e+19",
             "1.0",
         ];
-        let expected: Vec<_> =
-            values.iter().enumerate().map(|(n, v)| format!("{{\"id\":{},\"v\":{v}}}", n + 1)).collect();
+        let expected: Vec<_> = expected_values
+            .iter()
+            .enumerate()
+            .map(|(n, v)| format!("{{\"id\":{},\"v\":{v}}}", n + 1))
+            .collect();
         assert_eq!(lines.unwrap(), expected);
     }
 
@@ -497,12 +507,16 @@ mod tests {
             "CREATE TABLE s(a TEXT, b INTEGER); CREATE VIEW t AS SELECT * FROM s;",
         ] {
             let table = if schema.contains("VIEW") { "s" } else { "t" };
-            let rows = format!("{schema} INSERT INTO {table} WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i+1 FROM n WHERE i<20)
+            let setup_sql = format!("{schema} INSERT INTO {table} WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i+1 FROM n WHERE i<20)
                 SELECT char(65 + i % 7 + 32 * (i % 2)), i FROM n;");
-            let single_page = read_all(&rows, read_options(1000)).unwrap();
+            let single_page = read_all(&setup_sql, read_options(1000)).unwrap();
             assert_eq!(single_page.len(), 21);
             for size in [1, 2, 3, 20, 21, 22] {
-                assert_eq!(read_all(&rows, read_options(size)).unwrap(), single_page, "{schema} by {size}");
+                assert_eq!(
+                    read_all(&setup_sql, read_options(size)).unwrap(),
+                    single_page,
+                    "{schema} by {size}"
+                );
             }
         }
     }
@@ -513,11 +527,11 @@ mod tests {
             INSERT INTO t(at) VALUES('2026-01-01'),('2026-01-01'),('2026-01-01'),(NULL),('2025-01-01')";
         let options =
             ReadOptions { cursor: vec!["at".into()], columns: vec!["id".into()], ..read_options(2) };
-        let order = ["{\"id\":5}", "{\"id\":1}", "{\"id\":2}", "{\"id\":3}"];
-        assert_eq!(read_all(schema, options.clone()).unwrap(), order);
-        let resumed =
+        let expected_lines = ["{\"id\":5}", "{\"id\":1}", "{\"id\":2}", "{\"id\":3}"];
+        assert_eq!(read_all(schema, options.clone()).unwrap(), expected_lines);
+        let resume_options =
             ReadOptions { after: Some(vec![Scalar::Text("2026-01-01".into()), Scalar::Int(1)]), ..options };
-        assert_eq!(read_all(schema, resumed).unwrap(), order[2..]);
+        assert_eq!(read_all(schema, resume_options).unwrap(), expected_lines[2..]);
     }
 
     #[test]

@@ -20,20 +20,20 @@ impl<'a> TextTimestamp<'a> {
     /// Parses `2026-01-31` or `2026-01-31 12:30[:15[.123456]][zone]`, with a space or `T` as the separator.
     pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let bytes = text.as_bytes();
-        let number = |from: usize, to: usize| {
+        let parse_digits = |from: usize, to: usize| {
             let digits = bytes.get(from..to).filter(|digits| digits.iter().all(u8::is_ascii_digit))?;
             Some(digits.iter().fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0')))
         };
         let has_byte = |index: usize, byte: u8| bytes.get(index) == Some(&byte);
-        let (year, month, day) = (number(0, 4)?, number(5, 7)?, number(8, 10)?);
+        let (year, month, day) = (parse_digits(0, 4)?, parse_digits(5, 7)?, parse_digits(8, 10)?);
         if !has_byte(4, b'-') || !has_byte(7, b'-') || !(1..=12).contains(&month) || !(1..=31).contains(&day)
         {
             return None;
         }
-        let date = days_from_civil(year, month, day) * DAY_US;
+        let date_us = days_from_civil(year, month, day) * DAY_US;
         if text.len() == 10 {
             return Some(Self {
-                micros: date,
+                micros: date_us,
                 separator: None,
                 has_seconds: false,
                 fraction_digits: 0,
@@ -41,24 +41,25 @@ impl<'a> TextTimestamp<'a> {
             });
         }
         let separator = char::from(bytes[10]);
-        let (hour, minute) = (number(11, 13)?, number(14, 16)?);
+        let (hour, minute) = (parse_digits(11, 13)?, parse_digits(14, 16)?);
         if !matches!(separator, 'T' | ' ') || !has_byte(13, b':') || hour > 24 || minute > 59 {
             return None;
         }
-        let mut micros = date + (hour * 60 + minute) * 60_000_000;
+        let mut micros = date_us + (hour * 60 + minute) * 60_000_000;
         let mut offset = 16;
         let has_seconds = has_byte(offset, b':');
         let mut fraction_digits = 0;
         if has_seconds {
-            micros += number(17, 19)? * 1_000_000;
+            micros += parse_digits(17, 19)? * 1_000_000;
             offset = 19;
             if has_byte(offset, b'.') {
                 fraction_digits = bytes[offset + 1..].iter().take_while(|byte| byte.is_ascii_digit()).count();
                 if fraction_digits == 0 || fraction_digits > 9 {
                     return None;
                 }
-                let significant = fraction_digits.min(6);
-                micros += number(20, 20 + significant)? * 10_i64.pow(6 - u32::try_from(significant).ok()?);
+                let significant_digits = fraction_digits.min(6);
+                micros += parse_digits(20, 20 + significant_digits)?
+                    * 10_i64.pow(6 - u32::try_from(significant_digits).ok()?);
                 offset += 1 + fraction_digits;
             }
         }
@@ -81,20 +82,20 @@ impl<'a> TextTimestamp<'a> {
     /// precision.
     pub(crate) fn format_earlier(&self, by_us: i64) -> String {
         let micros = self.micros.saturating_sub(by_us);
-        let (day, rest) = (micros.div_euclid(DAY_US), micros.rem_euclid(DAY_US));
+        let (day, time_of_day_us) = (micros.div_euclid(DAY_US), micros.rem_euclid(DAY_US));
         let (year, month, day) = civil_from_days(day);
-        let mut text = format!("{year:04}-{month:02}-{day:02}");
-        let Some(separator) = self.separator else { return text };
-        let seconds = rest / 1_000_000;
-        text += &format!("{separator}{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
+        let mut timestamp_text = format!("{year:04}-{month:02}-{day:02}");
+        let Some(separator) = self.separator else { return timestamp_text };
+        let seconds = time_of_day_us / 1_000_000;
+        timestamp_text += &format!("{separator}{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
         if self.has_seconds {
-            text += &format!(":{:02}", seconds % 60);
+            timestamp_text += &format!(":{:02}", seconds % 60);
         }
         if self.fraction_digits > 0 {
-            let digits = format!("{:06}000", rest % 1_000_000);
-            text += &format!(".{}", &digits[..self.fraction_digits]);
+            let digits = format!("{:06}000", time_of_day_us % 1_000_000);
+            timestamp_text += &format!(".{}", &digits[..self.fraction_digits]);
         }
-        text + self.zone
+        timestamp_text + self.zone
     }
 }
 
@@ -111,12 +112,12 @@ pub(crate) fn rfc3339(micros: i64) -> String {
 /// Converts a Unix time to microseconds, and also returns the microseconds per unit. The unit is seconds
 /// below 10^11, milliseconds below 10^14, and otherwise microseconds.
 pub(crate) fn unix_to_micros(number: i64) -> (i64, i64) {
-    let unit = match number.unsigned_abs() {
+    let micros_per_unit = match number.unsigned_abs() {
         0..100_000_000_000 => 1_000_000,
         100_000_000_000..100_000_000_000_000 => 1000,
         _ => 1,
     };
-    (number.saturating_mul(unit), unit)
+    (number.saturating_mul(micros_per_unit), micros_per_unit)
 }
 
 /// Converts a date to days since 1970 (Howard Hinnant's algorithm).
@@ -133,9 +134,9 @@ fn civil_from_days(days: i64) -> (i64, i64, i64) {
     let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
     let year = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    (year + era * 400 + i64::from(month <= 2), month, day_of_year - (153 * shifted + 2) / 5 + 1)
+    let months_since_march = (5 * day_of_year + 2) / 153;
+    let month = if months_since_march < 10 { months_since_march + 3 } else { months_since_march - 9 };
+    (year + era * 400 + i64::from(month <= 2), month, day_of_year - (153 * months_since_march + 2) / 5 + 1)
 }
 
 #[cfg(test)]

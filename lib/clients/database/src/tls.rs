@@ -20,26 +20,27 @@ use crate::{Error, Result};
 const MAX_CA_FILE_BYTES: u64 = 4 << 20;
 
 /// Builds a client configuration that trusts the CAs in a PEM file, or the system's CAs.
-pub(crate) fn config(ca_file: Option<&Path>) -> Result<ClientConfig> {
+pub(crate) fn client_config(ca_file: Option<&Path>) -> Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    let invalid = |message: String| Error::invalid(message).with_code("tls");
+    let tls_error = |message: String| Error::invalid(message).with_code("tls");
     if let Some(path) = ca_file {
-        let pem = files::read(path, MAX_CA_FILE_BYTES).map_err(|error| invalid(error.to_string()))?;
+        let pem = files::read(path, MAX_CA_FILE_BYTES).map_err(|error| tls_error(error.to_string()))?;
         for certificate in CertificateDer::pem_slice_iter(&pem) {
-            let certificate = certificate.map_err(|error| invalid(format!("{}: {error}", path.display())))?;
-            roots.add(certificate).map_err(|error| invalid(format!("{}: {error}", path.display())))?;
+            let certificate =
+                certificate.map_err(|error| tls_error(format!("{}: {error}", path.display())))?;
+            roots.add(certificate).map_err(|error| tls_error(format!("{}: {error}", path.display())))?;
         }
     } else {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     }
     if roots.is_empty() {
-        return Err(invalid("no CA certificate to verify the server".into())
+        return Err(tls_error("no CA certificate to verify the server".into())
             .with_hint("give one with ?sslrootcert=FILE"));
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|error| invalid(error.to_string()))?;
+        .map_err(|error| tls_error(error.to_string()))?;
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
@@ -59,8 +60,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for C
     type Error = rustls::pki_types::InvalidDnsNameError;
 
     fn make_tls_connect(&mut self, host: &str) -> std::result::Result<Connector, Self::Error> {
-        let name = ServerName::try_from(host.to_owned())?;
-        Ok(Connector(TlsConnector::from(Arc::clone(&self.0)), name))
+        let server_name = ServerName::try_from(host.to_owned())?;
+        Ok(Connector(TlsConnector::from(Arc::clone(&self.0)), server_name))
     }
 }
 

@@ -19,17 +19,17 @@ pub enum Url {
 /// The connection settings for a database server.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Server {
-    /// The user name.
+    /// The name of the database user to log in as.
     pub user: String,
     /// The password, if the URL contains one.
     pub password: Option<String>,
     /// A host name, an IP address, or the path of a Unix socket (for PostgreSQL, the socket's directory).
     pub host: String,
-    /// The port.
+    /// The server's TCP port; by default 5432 for PostgreSQL and 3306 for `MySQL`.
     pub port: u16,
-    /// The database.
+    /// The name of the database to connect to.
     pub database: String,
-    /// The TLS mode.
+    /// Whether the connection uses TLS, and the CAs that verify the server.
     pub tls: Tls,
 }
 
@@ -92,13 +92,13 @@ fn parse_server(rest: &str, default_port: u16) -> Result<Server, String> {
         database: percent_decode(database)?,
         tls: Tls::Disable,
     };
-    let (mut mode, mut ca_file) = (None, None);
+    let (mut ssl_mode, mut ca_file) = (None, None);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let value = percent_decode(value)?;
         match name {
             "host" | "socket" => server.host = value,
-            "sslmode" => mode = Some(value),
+            "sslmode" => ssl_mode = Some(value),
             "sslrootcert" => ca_file = Some(PathBuf::from(value)),
             _ => return Err(format!("`{name}` is unknown; there are: host, sslmode, sslrootcert")),
         }
@@ -109,7 +109,7 @@ fn parse_server(rest: &str, default_port: u16) -> Result<Server, String> {
     let is_local = server.host.starts_with('/')
         || server.host == "localhost"
         || server.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
-    server.tls = match mode.as_deref() {
+    server.tls = match ssl_mode.as_deref() {
         Some("disable") => Tls::Disable,
         None if is_local && ca_file.is_none() => Tls::Disable,
         None | Some("verify-full") => Tls::Verify(ca_file),
@@ -129,8 +129,8 @@ fn truncate_for_error(text: &str) -> String {
 
 /// Percent-decodes a URL component.
 fn percent_decode(text: &str) -> Result<String, String> {
-    let text = percent_encoding::percent_decode_str(text).decode_utf8();
-    text.map(Cow::into_owned).map_err(|_| "a URL must be UTF-8".to_owned())
+    let decoded_text = percent_encoding::percent_decode_str(text).decode_utf8();
+    decoded_text.map(Cow::into_owned).map_err(|_| "a URL must be UTF-8".to_owned())
 }
 
 /// Displays the URL without its password.
@@ -171,8 +171,11 @@ mod tests {
 
     #[test]
     fn parses_user_host_port_and_database() {
-        let parsed = server("postgres://app@db.lan/shop");
-        assert_eq!((parsed.host.as_str(), parsed.port, parsed.database.as_str()), ("db.lan", 5432, "shop"));
+        let parsed_server = server("postgres://app@db.lan/shop");
+        assert_eq!(
+            (parsed_server.host.as_str(), parsed_server.port, parsed_server.database.as_str()),
+            ("db.lan", 5432, "shop")
+        );
         assert_eq!(server("mysql://app@[::1]:3307/shop").port, 3307);
         assert_eq!(server("postgres://a%40b:p%2Fw@h/d").password.as_deref(), Some("p/w"));
         assert_eq!(server("postgres://app@localhost/shop?host=/run/pg").host, "/run/pg");

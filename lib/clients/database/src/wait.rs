@@ -68,9 +68,9 @@ mod tests {
     #[test]
     fn cancels_a_pending_wait_but_returns_a_ready_value() {
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-        let expired = WaitPolicy::until(|| Some("deadline"));
-        let error = expired.wait(&runtime, std::future::pending::<()>()).unwrap_err();
+        let expired_policy = WaitPolicy::until(|| Some("deadline"));
+        let error = expired_policy.wait(&runtime, std::future::pending::<()>()).unwrap_err();
         assert_eq!(error.code, Some("deadline"));
-        assert_eq!(expired.wait(&runtime, async { 1 }).unwrap(), 1, "a ready value is returned");
+        assert_eq!(expired_policy.wait(&runtime, async { 1 }).unwrap(), 1, "a ready value is returned");
     }
 }

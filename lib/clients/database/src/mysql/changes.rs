@@ -47,15 +47,15 @@ pub(crate) struct BinlogSource {
     lowercases_names: bool,
     columns: Vec<String>,
     /// All columns of the table, in binlog order.
-    layout: Vec<OutputColumn>,
-    /// The binlog's table ID for which `layout` is valid.
+    column_layout: Vec<OutputColumn>,
+    /// The binlog's table ID for which `column_layout` is valid.
     table_id: Option<u64>,
     phase: Phase,
     /// Set once the format description event, which declares the checksum algorithm, has been read.
     has_format_description: bool,
     position: BinlogPosition,
     /// The position at which `until_now` stops.
-    end: BinlogPosition,
+    end_position: BinlogPosition,
     checkpointed_at: Instant,
     /// The position and file identity of the last checkpoint.
     last_checkpoint: (BinlogPosition, Option<String>),
@@ -96,17 +96,18 @@ impl BinlogSource {
         table::query_columns(&mut connection, &schema, &table)?;
         let table_info = TableInfo::query(&mut connection, &schema, &table)?;
         check_settings(&mut connection)?;
-        let warnings = cdc.check_gaps(gaps::find(&mut connection, &schema, &table)?)?;
+        let warnings = cdc.check_gaps(gaps::find_gaps(&mut connection, &schema, &table)?)?;
         let end = current_position(&mut connection)?;
-        let stored = cdc.resume_from.as_ref().and_then(|resume| resume.at.as_deref());
-        let position = stored.map(|position| {
+        let stored_position = cdc.resume_from.as_ref().and_then(|resume| resume.at.as_deref());
+        let position = stored_position.map(|position| {
             BinlogPosition::parse(position)
                 .ok_or_else(|| Error::invalid("the state has no position in the log"))
         });
         let position = position.transpose()?;
         if let Some(position) = &position {
-            let files = connection.query_rows("SHOW BINARY LOGS")?;
-            if !files.iter().any(|row| row.first().cloned().flatten().as_ref() == Some(&position.file)) {
+            let binlog_files = connection.query_rows("SHOW BINARY LOGS")?;
+            if !binlog_files.iter().any(|row| row.first().cloned().flatten().as_ref() == Some(&position.file))
+            {
                 return Err(binlog_purged_error(&format!("the server no longer has {}", position.file)));
             }
         }
@@ -114,7 +115,7 @@ impl BinlogSource {
             server: server.clone(),
             connection,
             columns: Vec::new(),
-            layout: Vec::new(),
+            column_layout: Vec::new(),
             table_id: None,
             has_format_description: false,
             phase: if position.is_some() { Phase::OpenBinlog } else { Phase::StartSnapshot },
@@ -126,7 +127,7 @@ impl BinlogSource {
             table_info,
             warnings,
             position: position.unwrap_or_default(),
-            end,
+            end_position: end,
             checkpointed_at: Instant::now(),
             transaction: Transaction::default(),
             options,
@@ -182,7 +183,7 @@ impl BinlogSource {
             })
         };
         let layout = table_columns.iter().map(|column| (column.clone(), prefix_for(column))).collect();
-        self.layout = layout;
+        self.column_layout = layout;
         Ok(())
     }
 
@@ -200,13 +201,13 @@ impl BinlogSource {
         let start_transaction = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
         connection.execute(start_transaction)?;
         let status = connection.query_rows("SHOW STATUS LIKE 'binlog_snapshot_%'")?;
-        let value = |name: &str| {
+        let status_value = |name: &str| {
             let row =
                 status.iter().find(|row| row[0].as_deref().is_some_and(|n| n.eq_ignore_ascii_case(name)));
-            row.and_then(|row| row[1].clone()).filter(|value| !value.is_empty())
+            row.and_then(|row| row[1].clone()).filter(|status_value| !status_value.is_empty())
         };
-        let position = value("binlog_snapshot_position").and_then(|text| text.parse().ok());
-        if let Some((file, position)) = value("binlog_snapshot_file").zip(position) {
+        let position = status_value("binlog_snapshot_position").and_then(|text| text.parse().ok());
+        if let Some((file, position)) = status_value("binlog_snapshot_file").zip(position) {
             self.position = BinlogPosition { file, offset: position };
         } else {
             // MySQL does not report a snapshot's binlog position, so block writes briefly to read it.
@@ -270,12 +271,12 @@ impl BinlogSource {
         let request = BinlogStreamRequest::new(self.cdc.server_id)
             .with_filename(self.position.file.as_bytes())
             .with_pos(self.position.offset);
-        let settings = format!(
+        let replica_settings_sql = format!(
             "SET @master_heartbeat_period = {HEARTBEAT_NS}, @source_heartbeat_period = {HEARTBEAT_NS}, \
              @mariadb_slave_capability = {MARIADB_REPLICA_CAPABILITY}"
         );
         Ok(self.connection.wait(async move {
-            conn.query_drop(settings).await?;
+            conn.query_drop(replica_settings_sql).await?;
             conn.get_binlog_stream(request).await
         })??)
     }
@@ -283,9 +284,9 @@ impl BinlogSource {
     fn read_binlog(&mut self, mut stream: Box<BinlogStream>, batch: &mut Batch) -> Result<PollStatus> {
         let mut status = PollStatus::More;
         loop {
-            let next =
+            let next_event =
                 self.connection.wait(async { tokio::time::timeout(POLL_TIMEOUT, stream.next()).await })?;
-            match next {
+            match next_event {
                 // The transaction may still end in a rollback, so wait for its end before emitting its
                 // changes.
                 Err(_) if self.transaction.is_open() => self.connection.check_cancelled()?,
@@ -300,13 +301,14 @@ impl BinlogSource {
                     }
                 }
             }
-            let size = batch.lines.len();
-            let is_full =
-                size >= HARD_MAX_BATCH_BYTES || size >= SOFT_MAX_BATCH_BYTES && !self.transaction.is_open();
+            let batch_bytes = batch.lines.len();
+            let is_full = batch_bytes >= HARD_MAX_BATCH_BYTES
+                || batch_bytes >= SOFT_MAX_BATCH_BYTES && !self.transaction.is_open();
             let has_enough_rows =
                 batch.rows >= u64::from(self.options.batch_rows) && !self.transaction.is_open();
-            let reached_end =
-                self.cdc.until_now && !self.transaction.is_open() && self.position.has_reached(&self.end);
+            let reached_end = self.cdc.until_now
+                && !self.transaction.is_open()
+                && self.position.has_reached(&self.end_position);
             if is_full || has_enough_rows || reached_end || status == PollStatus::Idle {
                 if reached_end {
                     status = PollStatus::End;
@@ -331,26 +333,29 @@ impl BinlogSource {
 
     fn handle_event(&mut self, stream: &BinlogStream, event: &Event, batch: &mut Batch) -> Result<()> {
         let header = event.header();
-        let unreadable =
+        let unreadable_event_error =
             |error: std::io::Error| Error::invalid(format!("cannot read an event of the log: {error}"));
-        self.transaction.payload.consume(header).map_err(unreadable)?;
+        self.transaction.payload.consume(header).map_err(unreadable_event_error)?;
         // MariaDB starts each transaction with its own GTID event type.
         if header.event_type_raw() == MARIADB_GTID_EVENT {
-            let data = event.data();
+            let event_data = event.data();
             let sequence =
-                data.first_chunk::<8>().map(|bytes| u64::from_le_bytes(*bytes)).unwrap_or_default();
-            let domain =
-                data.get(8..12).and_then(|b| b.try_into().ok()).map(u32::from_le_bytes).unwrap_or_default();
-            let is_standalone = data.get(12).is_some_and(|flags| flags & 1 == 1);
+                event_data.first_chunk::<8>().map(|bytes| u64::from_le_bytes(*bytes)).unwrap_or_default();
+            let domain = event_data
+                .get(8..12)
+                .and_then(|b| b.try_into().ok())
+                .map(u32::from_le_bytes)
+                .unwrap_or_default();
+            let is_standalone = event_data.get(12).is_some_and(|flags| flags & 1 == 1);
             let gtid = Some(format!("{domain}-{}-{sequence}", header.server_id()));
             let (open, is_explicit) = (!is_standalone, !is_standalone);
             return self
                 .start_transaction(Transaction { gtid, open, is_explicit, ..Transaction::default() }, batch);
         }
-        if let Some(decompressed) = compression::decompress_event(event).map_err(unreadable)? {
+        if let Some(decompressed) = compression::decompress_event(event).map_err(unreadable_event_error)? {
             return self.handle_event(stream, &decompressed, batch);
         }
-        match event.read_data().map_err(unreadable)? {
+        match event.read_data().map_err(unreadable_event_error)? {
             Some(EventData::RotateEvent(rotate)) => {
                 // The first rotate event precedes the format description, so its checksum is parsed as part
                 // of the file name. It always names the requested file.
@@ -440,10 +445,10 @@ impl BinlogSource {
         seconds: u32,
         batch: &mut Batch,
     ) -> Result<()> {
-        let text = if self.lowercases_names { text.to_lowercase() } else { text.to_owned() };
+        let statement_sql = if self.lowercases_names { text.to_lowercase() } else { text.to_owned() };
         let restart_hint = "remove the state to start over with all rows";
         match Statement::classify(
-            &text,
+            &statement_sql,
             TargetTable { schema: &self.schema, table: &self.table, default_schema },
         ) {
             Statement::Begin => (self.transaction.open, self.transaction.is_explicit) = (true, true),
@@ -455,16 +460,17 @@ impl BinlogSource {
                 self.transaction.open = false;
             }
             Statement::Savepoint(name) => {
-                let mark = RollbackPoint::at_end_of(batch, self.transaction.changes);
+                let rollback_point = RollbackPoint::at_end_of(batch, self.transaction.change_count);
                 self.transaction.savepoints.retain(|(existing, _)| *existing != name);
-                self.transaction.savepoints.push((name, mark));
+                self.transaction.savepoints.push((name, rollback_point));
             }
             Statement::RollbackTo(name) => {
                 let savepoint = self.transaction.savepoints.iter().find(|(savepoint, _)| *savepoint == name);
                 // The binlog omits a savepoint that precedes the first change.
-                let mark = savepoint.map_or(self.transaction.start, |(_, mark)| *mark);
+                let rollback_point =
+                    savepoint.map_or(self.transaction.start, |(_, rollback_point)| *rollback_point);
                 if self.table_info.is_transactional {
-                    mark.roll_back(batch)?;
+                    rollback_point.roll_back(batch)?;
                 }
             }
             Statement::Truncate => self.write_change(b't', None, [None, None], seconds, batch)?,
@@ -476,7 +482,8 @@ impl BinlogSource {
             }
             Statement::ReplaceTable if self.cdc.accept_schema => {}
             Statement::ReplaceTable => {
-                let message = format!("{} got rows of another table: {}", self.table, abbreviate(&text));
+                let message =
+                    format!("{} got rows of another table: {}", self.table, abbreviate(&statement_sql));
                 return Err(Error::invalid(message)
                     .with_code("schema_changed")
                     .with_hint(changes::ACCEPT_SCHEMA_HINT));
@@ -493,15 +500,19 @@ impl BinlogSource {
     /// Matches a table map event to the catalog's current columns. The event may describe an older schema.
     fn handle_table_map(&mut self, map: &TableMapEvent) -> Result<()> {
         self.load_columns()?;
-        let names = logged_column_names(map);
-        self.cdc.check_schema(&self.columns, names.is_none())?;
-        let count = usize::try_from(map.columns_count()).unwrap_or_default();
-        let types: Vec<_> = (0..count).map(|index| map.get_column_type(index).ok().flatten()).collect();
-        self.layout = match_logged_columns(&self.layout, names.as_deref(), &types).ok_or_else(|| {
-            Error::invalid("the log has other columns than the table has now")
-                .with_code("schema_changed")
-                .with_hint("remove the state to start over with all rows")
-        })?;
+        let logged_names = logged_column_names(map);
+        self.cdc.check_schema(&self.columns, logged_names.is_none())?;
+        let column_count = usize::try_from(map.columns_count()).unwrap_or_default();
+        let logged_types: Vec<_> =
+            (0..column_count).map(|index| map.get_column_type(index).ok().flatten()).collect();
+        self.column_layout =
+            match_logged_columns(&self.column_layout, logged_names.as_deref(), &logged_types).ok_or_else(
+                || {
+                    Error::invalid("the log has other columns than the table has now")
+                        .with_code("schema_changed")
+                        .with_hint("remove the state to start over with all rows")
+                },
+            )?;
         self.cdc.columns.clone_from(&self.columns);
         self.table_id = Some(map.table_id());
         Ok(())
@@ -517,9 +528,9 @@ impl BinlogSource {
         if self.table_id != Some(rows.table_id()) {
             return Ok(());
         }
-        let map =
+        let table_map =
             stream.get_tme(rows.table_id()).ok_or_else(|| Error::invalid("rows of an unknown table"))?;
-        for row in rows.rows(map) {
+        for row in rows.rows(table_map) {
             let (before, after) =
                 row.map_err(|error| Error::invalid(format!("a row of the log: {error}")))?;
             let op = match (&before, &after) {
@@ -544,13 +555,13 @@ impl BinlogSource {
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
         out.extend_from_slice(b"\",\"before\":");
-        write_row(&self.layout, before, out)?;
+        write_row(&self.column_layout, before, out)?;
         out.extend_from_slice(b",\"after\":");
-        write_row(&self.layout, after, out)?;
-        self.transaction.changes += 1;
-        let Transaction { gtid, changes, .. } = &self.transaction;
-        let suffix = format!(
-            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":{},\"seq\":{changes},\"ts\":\"{}\"}}}}\n",
+        write_row(&self.column_layout, after, out)?;
+        self.transaction.change_count += 1;
+        let Transaction { gtid, change_count, .. } = &self.transaction;
+        let source_suffix = format!(
+            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":{},\"seq\":{change_count},\"ts\":\"{}\"}}}}\n",
             json::quoted(&self.schema),
             json::quoted(
                 &partition.map_or(self.table.clone(), |partition| format!("{}#P#{partition}", self.table))
@@ -559,7 +570,7 @@ impl BinlogSource {
             gtid.as_deref().map_or("null".to_owned(), json::quoted),
             time::rfc3339(i64::from(seconds) * 1_000_000),
         );
-        out.extend_from_slice(suffix.as_bytes());
+        out.extend_from_slice(source_suffix.as_bytes());
         batch.rows += 1;
         Ok(())
     }
@@ -592,14 +603,15 @@ fn match_logged_columns(
     types: &[Option<ColumnType>],
 ) -> Option<Vec<OutputColumn>> {
     let by_name = |name: &String| layout.iter().find(|(column, _)| column.name == *name).cloned();
-    let ordered: Vec<_> = match names {
+    let ordered_columns: Vec<_> = match names {
         Some(names) => names.iter().map(by_name).collect::<Option<_>>()?,
         None => layout.to_vec(),
     };
     let is_compatible = |((column, _), logged_type): (&OutputColumn, &Option<ColumnType>)| {
         logged_type.is_none_or(|logged_type| column.value_type.is_compatible_with(logged_type))
     };
-    (ordered.len() == types.len() && ordered.iter().zip(types).all(is_compatible)).then_some(ordered)
+    (ordered_columns.len() == types.len() && ordered_columns.iter().zip(types).all(is_compatible))
+        .then_some(ordered_columns)
 }
 
 fn write_row(layout: &[OutputColumn], row: Option<&BinlogRow>, out: &mut Vec<u8>) -> Result<()> {
@@ -634,15 +646,15 @@ fn abbreviate(text: &str) -> String {
 /// Checks that the server writes a binlog with full row images.
 fn check_settings(connection: &mut Connection) -> Result<()> {
     for (name, required) in [("log_bin", "1"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")] {
-        let actual = connection.query_value(&format!("SELECT @@GLOBAL.{name}"))?.unwrap_or_default();
-        if !actual.eq_ignore_ascii_case(required) {
+        let actual_value = connection.query_value(&format!("SELECT @@GLOBAL.{name}"))?.unwrap_or_default();
+        if !actual_value.eq_ignore_ascii_case(required) {
             let hint = if name == "log_bin" {
                 "start the server with log_bin".to_owned()
             } else {
                 format!("SET GLOBAL {name} = '{required}'")
             };
             return Err(Error::invalid(format!(
-                "the server's log settings do not allow it: {name} is {actual}"
+                "the server's log settings do not allow it: {name} is {actual_value}"
             ))
             .with_hint(hint));
         }
@@ -699,15 +711,20 @@ mod tests {
             output_column("price", ValueType::Decimal),
         ];
         let (int, decimal) = (Some(ColumnType::MYSQL_TYPE_LONG), Some(ColumnType::MYSQL_TYPE_NEWDECIMAL));
-        let logged = |names: Option<[&str; 2]>, types: &[_]| {
+        let matched_column_names = |names: Option<[&str; 2]>, types: &[_]| {
             let names = names.map(|names| names.map(str::to_owned));
-            let ordered = match_logged_columns(&layout, names.as_ref().map(<[String; 2]>::as_slice), types)?;
-            Some(ordered.into_iter().map(|(column, _)| column.name).collect::<Vec<_>>().join(" "))
+            let ordered_columns =
+                match_logged_columns(&layout, names.as_ref().map(<[String; 2]>::as_slice), types)?;
+            Some(ordered_columns.into_iter().map(|(column, _)| column.name).collect::<Vec<_>>().join(" "))
         };
-        assert_eq!(logged(Some(["price", "id"]), &[decimal, int]).as_deref(), Some("price id"));
-        assert_eq!(logged(None, &[int, decimal]).as_deref(), Some("id price"));
-        assert_eq!(logged(None, &[decimal, int]), None);
-        assert_eq!(logged(None, &[int]), None);
-        assert_eq!(logged(Some(["id", "cost"]), &[int, decimal]), None, "a renamed column cannot be matched");
+        assert_eq!(matched_column_names(Some(["price", "id"]), &[decimal, int]).as_deref(), Some("price id"));
+        assert_eq!(matched_column_names(None, &[int, decimal]).as_deref(), Some("id price"));
+        assert_eq!(matched_column_names(None, &[decimal, int]), None);
+        assert_eq!(matched_column_names(None, &[int]), None);
+        assert_eq!(
+            matched_column_names(Some(["id", "cost"]), &[int, decimal]),
+            None,
+            "a renamed column cannot be matched"
+        );
     }
 }

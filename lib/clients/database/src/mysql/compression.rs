@@ -9,32 +9,32 @@ use mysql_async::binlog::events::{BinlogEventHeader, Event, TransactionPayloadEv
 
 /// The largest packet that a server accepts, and therefore the largest row or statement.
 const MAX_PACKET_BYTES: u64 = 1 << 30;
-const HEADER_BYTES: usize = 19;
+const EVENT_HEADER_BYTES: usize = 19;
 
 /// Decompresses a `MariaDB` event, or returns `None` if it is not compressed.
 pub(crate) fn decompress_event(event: &Event) -> Result<Option<Event>> {
     let header = event.header();
-    let (event_type, data) = (header.event_type_raw(), event.data());
-    let Some((plain_type, offset)) = locate_compressed_data(event_type, data) else { return Ok(None) };
+    let (event_type, event_data) = (header.event_type_raw(), event.data());
+    let Some((plain_type, offset)) = locate_compressed_data(event_type, event_data) else { return Ok(None) };
     let (prefix, compressed) = offset
-        .and_then(|offset| data.split_at_checked(offset))
+        .and_then(|offset| event_data.split_at_checked(offset))
         .ok_or_else(|| Error::new(ErrorKind::InvalidData, "a compressed event that is cut off"))?;
-    let inflated = inflate(compressed, MAX_PACKET_BYTES)?;
+    let inflated_data = inflate(compressed, MAX_PACKET_BYTES)?;
     // The data is followed by a checksum. It is not verified after this point, so zeros replace it.
-    let data_bytes = prefix.len() + inflated.len();
-    let checksum_bytes = (header.event_size() as usize).saturating_sub(HEADER_BYTES + data.len());
-    let size = u32::try_from(HEADER_BYTES + data_bytes + checksum_bytes).map_err(Error::other)?;
-    let mut bytes = Vec::with_capacity(HEADER_BYTES + data_bytes + checksum_bytes);
-    bytes.extend(header.timestamp().to_le_bytes());
-    bytes.push(plain_type);
-    bytes.extend(header.server_id().to_le_bytes());
-    bytes.extend(size.to_le_bytes());
-    bytes.extend(header.log_pos().to_le_bytes());
-    bytes.extend(header.flags_raw().to_le_bytes());
-    bytes.extend(prefix);
-    bytes.extend(inflated);
-    bytes.resize(HEADER_BYTES + data_bytes + checksum_bytes, 0);
-    Event::read(event.fde(), &bytes[..]).map(Some)
+    let data_bytes = prefix.len() + inflated_data.len();
+    let checksum_bytes = (header.event_size() as usize).saturating_sub(EVENT_HEADER_BYTES + event_data.len());
+    let event_size = u32::try_from(EVENT_HEADER_BYTES + data_bytes + checksum_bytes).map_err(Error::other)?;
+    let mut event_bytes = Vec::with_capacity(EVENT_HEADER_BYTES + data_bytes + checksum_bytes);
+    event_bytes.extend(header.timestamp().to_le_bytes());
+    event_bytes.push(plain_type);
+    event_bytes.extend(header.server_id().to_le_bytes());
+    event_bytes.extend(event_size.to_le_bytes());
+    event_bytes.extend(header.log_pos().to_le_bytes());
+    event_bytes.extend(header.flags_raw().to_le_bytes());
+    event_bytes.extend(prefix);
+    event_bytes.extend(inflated_data);
+    event_bytes.resize(EVENT_HEADER_BYTES + data_bytes + checksum_bytes, 0);
+    Event::read(event.fde(), &event_bytes[..]).map(Some)
 }
 
 /// For a compressed event type, returns the uncompressed type and the offset of the compressed data.
@@ -43,8 +43,14 @@ fn locate_compressed_data(event_type: u8, data: &[u8]) -> Option<(u8, Option<usi
         165 => (2, statement_offset(data)),
         166..=168 => (event_type - 166 + 23, rows_offset(data, 8, event_type == 167)),
         169..=171 => {
-            let extra = data.get(8..10).map(|extra| usize::from(u16::from_le_bytes([extra[0], extra[1]])));
-            (event_type - 169 + 30, extra.and_then(|extra| rows_offset(data, 8 + extra, event_type == 170)))
+            let extra_data_bytes = data.get(8..10).map(|extra_data_bytes| {
+                usize::from(u16::from_le_bytes([extra_data_bytes[0], extra_data_bytes[1]]))
+            });
+            (
+                event_type - 169 + 30,
+                extra_data_bytes
+                    .and_then(|extra_data_bytes| rows_offset(data, 8 + extra_data_bytes, event_type == 170)),
+            )
         }
         _ => return None,
     })
@@ -53,8 +59,8 @@ fn locate_compressed_data(event_type: u8, data: &[u8]) -> Option<(u8, Option<usi
 /// Returns the offset of a query event's statement, after the fixed fields, status variables and database
 /// name.
 fn statement_offset(data: &[u8]) -> Option<usize> {
-    let variables = usize::from(u16::from_le_bytes([*data.get(11)?, *data.get(12)?]));
-    Some(13 + variables + usize::from(*data.get(8)?) + 1)
+    let status_variable_bytes = usize::from(u16::from_le_bytes([*data.get(11)?, *data.get(12)?]));
+    Some(13 + status_variable_bytes + usize::from(*data.get(8)?) + 1)
 }
 
 /// Returns the offset of a rows event's rows, after the column count at `start` and the column bitmaps (two
@@ -71,25 +77,26 @@ fn rows_offset(data: &[u8], start: usize, is_update: bool) -> Option<usize> {
 /// Decompresses data that consists of a header byte, the uncompressed length in as many bytes as the header
 /// specifies, and a zlib stream.
 fn inflate(compressed: &[u8], max_bytes: u64) -> Result<Vec<u8>> {
-    let invalid = |message: &str| Error::new(ErrorKind::InvalidData, message.to_owned());
+    let invalid_data_error = |message: &str| Error::new(ErrorKind::InvalidData, message.to_owned());
     let (header, rest) =
-        compressed.split_first().ok_or_else(|| invalid("a compressed event without its data"))?;
+        compressed.split_first().ok_or_else(|| invalid_data_error("a compressed event without its data"))?;
     let length_bytes = usize::from(header & 7);
     if header & 0xf8 != 0x80 || !(1..=4).contains(&length_bytes) {
-        return Err(invalid("an event with an unknown compression"));
+        return Err(invalid_data_error("an event with an unknown compression"));
     }
-    let (length, rest) =
-        rest.split_at_checked(length_bytes).ok_or_else(|| invalid("a compressed event is cut off"))?;
+    let (length, rest) = rest
+        .split_at_checked(length_bytes)
+        .ok_or_else(|| invalid_data_error("a compressed event is cut off"))?;
     let length = length.iter().fold(0, |length, byte| length << 8 | u64::from(*byte));
     if length > max_bytes {
-        return Err(invalid("a compressed event larger than any packet"));
+        return Err(invalid_data_error("a compressed event larger than any packet"));
     }
-    let mut plain = Vec::new();
-    ZlibDecoder::new(rest).take(length + 1).read_to_end(&mut plain)?;
-    if plain.len() as u64 != length {
-        return Err(invalid("a compressed event with a wrong length"));
+    let mut inflated_data = Vec::new();
+    ZlibDecoder::new(rest).take(length + 1).read_to_end(&mut inflated_data)?;
+    if inflated_data.len() as u64 != length {
+        return Err(invalid_data_error("a compressed event with a wrong length"));
     }
-    Ok(plain)
+    Ok(inflated_data)
 }
 
 /// The bytes of events that remain in a compressed `MySQL` transaction. The driver decompresses the
@@ -99,13 +106,13 @@ pub(crate) struct PayloadTracker(u64);
 
 impl PayloadTracker {
     pub(crate) fn new(event: &TransactionPayloadEvent) -> Self {
-        let bytes = match event.algorithm() {
+        let payload_bytes = match event.algorithm() {
             Compression::NONE => event.payload_size(),
             Compression::ZSTD => event.uncompressed_size(),
         };
         // The driver decompresses nothing if the size is missing. That must not look like an empty
         // transaction.
-        Self(bytes.max(1))
+        Self(payload_bytes.max(1))
     }
 
     pub(crate) fn is_finished(&self) -> bool {
@@ -118,9 +125,10 @@ impl PayloadTracker {
         if self.is_finished() {
             return Ok(());
         }
-        let remaining = self.0.checked_sub(next.event_size().into()).filter(|_| next.log_pos() == 0);
-        let corrupt = || Error::new(ErrorKind::InvalidData, "a compressed transaction that does not unpack");
-        self.0 = remaining.ok_or_else(corrupt)?;
+        let remaining_bytes = self.0.checked_sub(next.event_size().into()).filter(|_| next.log_pos() == 0);
+        let corrupt_payload_error =
+            || Error::new(ErrorKind::InvalidData, "a compressed transaction that does not unpack");
+        self.0 = remaining_bytes.ok_or_else(corrupt_payload_error)?;
         Ok(())
     }
 }
@@ -136,7 +144,7 @@ mod tests {
 
     /// Builds a binlog event that ends at position `end`, which is 0 inside a compressed transaction.
     fn event(event_type: u8, end: u32, data: &[u8]) -> Vec<u8> {
-        let size = u32::try_from(HEADER_BYTES + data.len()).unwrap();
+        let size = u32::try_from(EVENT_HEADER_BYTES + data.len()).unwrap();
         let mut event = vec![0; 4];
         event.push(event_type);
         event.extend([0; 4]);
@@ -158,28 +166,28 @@ mod tests {
         frame.extend(&(u32::from(size) * 8 + 1).to_le_bytes()[..3]);
         frame.extend(events);
         // Fields: compression type, uncompressed size, compressed size, end marker.
-        let mut data = vec![2, 1, 0, 3, 1, size, 1, 1, u8::try_from(frame.len()).unwrap(), 0];
-        data.extend(frame);
-        parse_event(&event(40, 500, &data))
+        let mut event_data = vec![2, 1, 0, 3, 1, size, 1, 1, u8::try_from(frame.len()).unwrap(), 0];
+        event_data.extend(frame);
+        parse_event(&event(40, 500, &event_data))
     }
 
     #[test]
     fn compressed_transaction_ends_with_its_last_event() {
         let events = [event(2, 0, b"XA START"), event(30, 0, b"rows"), event(38, 0, b"")].concat();
-        let outer = payload_event(&events);
-        let Ok(Some(EventData::TransactionPayloadEvent(parsed))) = outer.read_data() else {
+        let outer_event = payload_event(&events);
+        let Ok(Some(EventData::TransactionPayloadEvent(parsed))) = outer_event.read_data() else {
             panic!("another event")
         };
         let mut payload = PayloadTracker::new(&parsed);
         // Decompress as the driver's stream does.
-        let plain = parsed.danger_decompress();
-        assert_eq!(plain, events);
-        let mut rest = &plain[..];
-        while !rest.is_empty() {
+        let inflated_events = parsed.danger_decompress();
+        assert_eq!(inflated_events, events);
+        let mut unread_events = &inflated_events[..];
+        while !unread_events.is_empty() {
             assert!(!payload.is_finished());
-            let next = parse_event(rest);
-            payload.consume(next.header()).unwrap();
-            rest = &rest[next.header().event_size() as usize..];
+            let next_event = parse_event(unread_events);
+            payload.consume(next_event.header()).unwrap();
+            unread_events = &unread_events[next_event.header().event_size() as usize..];
         }
         assert!(payload.is_finished());
         payload.consume(parse_event(&event(33, 600, b"the next transaction")).header()).unwrap();
@@ -194,9 +202,9 @@ mod tests {
     }
 
     fn deflate(plain: &[u8], declared_length: u32) -> Vec<u8> {
-        let mut zip = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
-        zip.write_all(plain).unwrap();
-        [&[0x84], &declared_length.to_be_bytes()[..], &zip.finish().unwrap()].concat()
+        let mut encoder = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(plain).unwrap();
+        [&[0x84], &declared_length.to_be_bytes()[..], &encoder.finish().unwrap()].concat()
     }
 
     #[test]
@@ -209,8 +217,8 @@ mod tests {
         let bomb = deflate(&vec![0; 1 << 20], 4);
         assert!(inflate(&bomb, 100).unwrap_err().to_string().contains("wrong length"));
         assert!(inflate(&deflate(b"rows", 5), 100).is_err());
-        let large = inflate(&deflate(b"rows", 101), 100).unwrap_err();
-        assert_eq!(large.to_string(), "a compressed event larger than any packet");
+        let too_large_error = inflate(&deflate(b"rows", 101), 100).unwrap_err();
+        assert_eq!(too_large_error.to_string(), "a compressed event larger than any packet");
         for broken in [&b""[..], b"\x84", b"\x84\0\0\0\x04", b"\x94\0\0\0\x04xxxx", b"\x80x"] {
             assert!(inflate(broken, 100).is_err());
         }

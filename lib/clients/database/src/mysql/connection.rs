@@ -79,9 +79,9 @@ impl Connection {
 
     /// Opens an additional driver connection to the same server.
     pub(crate) fn connect(&self) -> Result<Conn> {
-        let opened =
+        let connect_result =
             self.wait(async { tokio::time::timeout(CONNECT_TIMEOUT, Conn::new(self.opts.clone())).await })?;
-        match opened {
+        match connect_result {
             Ok(conn) => Ok(conn?),
             Err(_) => Err(Error::unavailable("the server does not answer").with_code("network")),
         }
@@ -142,18 +142,20 @@ impl From<mysql_async::Error> for Error {
     fn from(error: mysql_async::Error) -> Self {
         match error {
             mysql_async::Error::Server(server_error) => {
-                let text = server_error.message;
+                let message = server_error.message;
                 match server_error.code {
                     // Variants of "access denied".
-                    1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 1698 => Self::invalid(text).with_code("auth"),
-                    1146 => Self::invalid(text).with_code("no_such_table"),
-                    1054 => Self::invalid(text).with_code("no_such_column"),
-                    1236 => binlog_purged_error(&text),
+                    1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 1698 => {
+                        Self::invalid(message).with_code("auth")
+                    }
+                    1146 => Self::invalid(message).with_code("no_such_table"),
+                    1054 => Self::invalid(message).with_code("no_such_column"),
+                    1236 => binlog_purged_error(&message),
                     // Transient: too many connections, shutdown, locks, exhausted resources, read-only mode.
                     1040 | 1053 | 1203 | 1205 | 1206 | 1213 | 1037 | 1038 | 1041 | 1290 | 3024 => {
-                        Self::unavailable(text)
+                        Self::unavailable(message)
                     }
-                    _ => Self::invalid(text),
+                    _ => Self::invalid(message),
                 }
             }
             mysql_async::Error::Io(IoError::Tls(error)) => Self::invalid(error.to_string()).with_code("tls"),

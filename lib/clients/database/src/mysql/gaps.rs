@@ -25,8 +25,8 @@ impl TableInfo {
             literal(table)
         );
         let row = connection.query_rows(&sql)?.into_iter().next().unwrap_or_default();
-        let text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
-        let (table_type, engine, transactions) = (text(0), text(1), text(2));
+        let column_text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
+        let (table_type, engine, transactions) = (column_text(0), column_text(1), column_text(2));
         let problem = match &*table_type {
             "VIEW" | "SYSTEM VIEW" => "is a view: the log only has changes of its tables",
             "SYSTEM VERSIONED" => "is system-versioned: the log does not distinguish old rows from new ones",
@@ -40,7 +40,7 @@ impl TableInfo {
 }
 
 /// Returns all gaps in the binlog's coverage of a table.
-pub(crate) fn find(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Gap>> {
+pub(crate) fn find_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Gap>> {
     let mut gaps = filter_gaps(connection, schema, table)?;
     gaps.extend(replica_gap(connection)?);
     gaps.extend(cascade_gap(connection, schema, table)?);
@@ -50,9 +50,9 @@ pub(crate) fn find(connection: &mut Connection, schema: &str, table: &str) -> Re
 /// Finds gaps caused by `binlog-do-db` and `binlog-ignore-db`.
 fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Gap>> {
     let row = binlog_status(connection)?;
-    let text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
+    let column_text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
     let lists_schema = |list: &str| list.split(',').any(|name| name.eq_ignore_ascii_case(schema));
-    let (do_db, ignore_db) = (text(2), text(3));
+    let (do_db, ignore_db) = (column_text(2), column_text(3));
     let setting = match () {
         () if !do_db.is_empty() => format!("binlog-do-db={do_db}"),
         () if !ignore_db.is_empty() => format!("binlog-ignore-db={ignore_db}"),
@@ -76,9 +76,9 @@ fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
         "SHOW GLOBAL VARIABLES WHERE variable_name IN ('log_slave_updates','log_replica_updates','wsrep_on')";
     let settings = connection.query_rows(sql)?;
     let matches_setting = |row: &[Option<String>], name: &str, value: &str| {
-        let text =
+        let column_text =
             |index: usize| row.get(index).and_then(Option::as_deref).unwrap_or_default().to_lowercase();
-        text(0).contains(name) && text(1) == value
+        column_text(0).contains(name) && column_text(1) == value
     };
     if !settings.iter().any(|row| matches_setting(row, "_updates", "off")) {
         return Ok(None);
@@ -94,9 +94,9 @@ fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
             return Ok((!rows.is_empty()).then(|| Gap::fatal(message, hint)));
         }
     }
-    let running = connection
+    let replica_status_rows = connection
         .query_rows("SHOW GLOBAL STATUS WHERE variable_name IN ('Slaves_running','Slave_running')")?;
-    if running
+    if replica_status_rows
         .iter()
         .any(|row| !matches_setting(row, "running", "0") && !matches_setting(row, "running", "off"))
     {
@@ -114,15 +114,16 @@ fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
 /// Finds the gap caused by cascading foreign keys, which the storage engine applies without logging.
 fn cascade_gap(connection: &mut Connection, schema: &str, table: &str) -> Result<Option<Gap>> {
     // Since 9.6, MySQL applies cascades above the storage engine and logs them.
-    let native = connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'")?;
-    if native.iter().any(|row| row.get(1).and_then(Option::as_deref) == Some("OFF")) {
+    let native_key_settings =
+        connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'")?;
+    if native_key_settings.iter().any(|row| row.get(1).and_then(Option::as_deref) == Some("OFF")) {
         return Ok(None);
     }
     let ddl = show_create_table(connection, schema, table)?;
-    let rules = cascading_foreign_keys(&ddl);
-    Ok((!rules.is_empty()).then(|| {
+    let cascading_keys = cascading_foreign_keys(&ddl);
+    Ok((!cascading_keys.is_empty()).then(|| {
         Gap::partial(
-            format!("some changes of {table} are not in the log: {}", rules.join("; ")),
+            format!("some changes of {table} are not in the log: {}", cascading_keys.join("; ")),
             "delete them by statements or triggers instead of the foreign key, or use --mode snapshot; --accept-gaps continues without these changes",
         )
     }))
@@ -134,9 +135,10 @@ fn cascading_foreign_keys(ddl: &str) -> Vec<String> {
         let actions = line.rsplit_once(')').map_or("", |(_, actions)| actions);
         ["CASCADE", "SET NULL", "SET DEFAULT"].iter().any(|action| actions.contains(action))
     };
-    let keys = ddl.lines().map(|line| line.trim().trim_end_matches(','));
-    let keys = keys.filter(|line| line.starts_with("CONSTRAINT ") && line.contains(" FOREIGN KEY "));
-    keys.filter(modifies_rows).map(|line| line.replace('`', "")).collect()
+    let foreign_keys = ddl.lines().map(|line| line.trim().trim_end_matches(','));
+    let foreign_keys =
+        foreign_keys.filter(|line| line.starts_with("CONSTRAINT ") && line.contains(" FOREIGN KEY "));
+    foreign_keys.filter(modifies_rows).map(|line| line.replace('`', "")).collect()
 }
 
 /// Returns the table's `CREATE TABLE` statement.

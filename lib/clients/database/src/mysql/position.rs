@@ -1,4 +1,4 @@
-//! Binlog positions.
+//! Positions in the binary log: parsing, comparison, and querying the server's current position.
 
 use super::connection::{Connection, in_use_error};
 use super::gaps;
@@ -23,8 +23,9 @@ impl BinlogPosition {
 
     /// Returns whether this position is at or after `end`, comparing file sequence numbers first.
     pub(super) fn has_reached(&self, end: &Self) -> bool {
-        let number = |file: &str| file.rsplit_once('.').and_then(|(_, number)| number.parse::<u64>().ok());
-        (number(&self.file), self.offset) >= (number(&end.file), end.offset)
+        let file_number =
+            |file: &str| file.rsplit_once('.').and_then(|(_, file_number)| file_number.parse::<u64>().ok());
+        (file_number(&self.file), self.offset) >= (file_number(&end.file), end.offset)
     }
 
     /// Advances to the end of an event, whose header holds only the low 32 bits of that offset.
@@ -65,7 +66,7 @@ mod tests {
 
     #[test]
     fn offset_grows_past_4_gib_without_wrapping() {
-        let mut current = BinlogPosition { file: "bin.000009".to_owned(), offset: 4 };
+        let mut position = BinlogPosition { file: "bin.000009".to_owned(), offset: 4 };
         for (end, expected) in [
             (0x9000_0000, 0x9000_0000),
             (0xffff_fff0, 0xffff_fff0),
@@ -74,8 +75,8 @@ mod tests {
             (0xffff_ffff, 0x1_ffff_ffff),
             (0x20, 0x2_0000_0020),
         ] {
-            current.advance_to(end);
-            assert_eq!((current.offset, current.is_resumable()), (expected, expected < 1 << 32));
+            position.advance_to(end);
+            assert_eq!((position.offset, position.is_resumable()), (expected, expected < 1 << 32));
         }
     }
 }

@@ -77,9 +77,10 @@ impl Parser<'_> {
 
     /// Consumes the sequence `keywords` if it comes next, and returns whether it did.
     fn eat(&mut self, keywords: &[&str]) -> bool {
-        let next = self.tokens.get(..keywords.len());
-        let is_match = next
-            .is_some_and(|next| next.iter().zip(keywords).all(|(token, keyword)| token.is_keyword(keyword)));
+        let next_tokens = self.tokens.get(..keywords.len());
+        let is_match = next_tokens.is_some_and(|next_tokens| {
+            next_tokens.iter().zip(keywords).all(|(token, keyword)| token.is_keyword(keyword))
+        });
         if is_match {
             self.tokens = &self.tokens[keywords.len()..];
         }
@@ -99,12 +100,12 @@ impl Parser<'_> {
 
     /// Consumes a table name and returns whether it names the target table.
     fn eat_table_name(&mut self) -> bool {
-        let first = self.take_name();
+        let schema_or_table = self.take_name();
         if self.tokens.first() != Some(&Token::Symbol('.')) {
-            return first == self.target.table && self.target.default_schema == self.target.schema;
+            return schema_or_table == self.target.table && self.target.default_schema == self.target.schema;
         }
         self.skip();
-        first == self.target.schema && self.take_name() == self.target.table
+        schema_or_table == self.target.schema && self.take_name() == self.target.table
     }
 
     /// Returns whether any remaining token names the target table.
@@ -156,14 +157,14 @@ impl Parser<'_> {
         }
         if self.eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH"]) {
             // The server logs an unconditional DELETE for a MEMORY table that a restart emptied.
-            let rest = self.tokens;
+            let saved_tokens = self.tokens;
             if self.eat_any(&["FROM"])
                 && self.eat_table_name()
                 && self.tokens.iter().all(|t| *t == Token::Symbol(';'))
             {
                 return Statement::Truncate;
             }
-            self.tokens = rest;
+            self.tokens = saved_tokens;
             return if self.mentions_target() { Statement::ModifyRows } else { Statement::Other };
         }
         Statement::Other
@@ -255,33 +256,38 @@ impl Parser<'_> {
 /// `/*! … */`, so those are kept.
 fn tokenize(text: &str) -> Vec<Token> {
     let mut tokens = Vec::new();
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let skip_past = |end: &str| rest.find(end).map_or("", |index| &rest[index + end.len()..]);
+    let mut remaining_sql = text;
+    while let Some(first) = remaining_sql.chars().next() {
+        let skip_past =
+            |end: &str| remaining_sql.find(end).map_or("", |index| &remaining_sql[index + end.len()..]);
         let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
-        rest = if let Some(inner) = ["/*!", "/*M!"].iter().find_map(|opener| rest.strip_prefix(opener)) {
+        remaining_sql = if let Some(inner) =
+            ["/*!", "/*M!"].iter().find_map(|opener| remaining_sql.strip_prefix(opener))
+        {
             inner.trim_start_matches(|c: char| c.is_ascii_digit())
-        } else if let Some(after) = rest.strip_prefix("*/") {
+        } else if let Some(after) = remaining_sql.strip_prefix("*/") {
             after
-        } else if rest.starts_with("/*") {
+        } else if remaining_sql.starts_with("/*") {
             skip_past("*/")
-        } else if first == '#' || rest.starts_with("--") && !rest[2..].starts_with(|c: char| c > ' ') {
+        } else if first == '#'
+            || remaining_sql.starts_with("--") && !remaining_sql[2..].starts_with(|c: char| c > ' ')
+        {
             skip_past("\n")
         } else if matches!(first, '`' | '"' | '\'') {
-            let (inner, after) = split_quoted(&rest[1..], first);
+            let (inner, after) = split_quoted(&remaining_sql[1..], first);
             if first != '\'' {
                 tokens.push(Token::Quoted(inner));
             }
             after
         } else if is_word(first) {
-            let end = rest.find(|c| !is_word(c)).unwrap_or(rest.len());
-            tokens.push(Token::Word(rest[..end].to_owned()));
-            &rest[end..]
+            let end = remaining_sql.find(|c| !is_word(c)).unwrap_or(remaining_sql.len());
+            tokens.push(Token::Word(remaining_sql[..end].to_owned()));
+            &remaining_sql[end..]
         } else {
             if !first.is_whitespace() {
                 tokens.push(Token::Symbol(first));
             }
-            &rest[first.len_utf8()..]
+            &remaining_sql[first.len_utf8()..]
         };
     }
     tokens
@@ -289,18 +295,18 @@ fn tokenize(text: &str) -> Vec<Token> {
 
 /// Splits `text` at the closing `quote` into the unescaped contents and the remainder.
 fn split_quoted(text: &str, quote: char) -> (String, &str) {
-    let mut inner = String::new();
+    let mut contents = String::new();
     let mut chars = text.char_indices().peekable();
     while let Some((index, c)) = chars.next() {
         if c == '\\' && quote != '`' {
-            inner.extend(chars.next().map(|(_, c)| c));
+            contents.extend(chars.next().map(|(_, c)| c));
         } else if c != quote || chars.next_if(|(_, next)| *next == quote).is_some() {
-            inner.push(c);
+            contents.push(c);
         } else {
-            return (inner, &text[index + 1..]);
+            return (contents, &text[index + 1..]);
         }
     }
-    (inner, "")
+    (contents, "")
 }
 
 #[cfg(test)]

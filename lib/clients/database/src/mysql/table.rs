@@ -23,8 +23,8 @@ pub(crate) struct Reader {
     connection: Connection,
     options: ReadOptions,
     columns: Vec<String>,
-    fields: Vec<(Vec<u8>, ValueType)>,
-    order: Vec<SortColumn>,
+    output_fields: Vec<(Vec<u8>, ValueType)>,
+    sort_columns: Vec<SortColumn>,
     table: String,
     sql: String,
     rows: Option<RowStream>,
@@ -40,23 +40,23 @@ struct RowStream {
 #[derive(Debug)]
 struct SortColumn {
     column: Column,
-    field: usize,
+    field_index: usize,
 }
 
 /// The sort key view of the row that was just read.
 struct CurrentRow<'a> {
-    order: &'a [SortColumn],
+    sort_columns: &'a [SortColumn],
     row: &'a Row,
 }
 
 impl overlap::SortKey for CurrentRow<'_> {
     fn scalar(&self, index: usize) -> Result<Scalar> {
-        sort_value(&self.order[index], self.row)
+        sort_value(&self.sort_columns[index], self.row)
     }
 
     fn append_bytes(&self, index: usize, out: &mut Vec<u8>) {
-        let sort_column = &self.order[index];
-        match self.row.as_ref(sort_column.field) {
+        let sort_column = &self.sort_columns[index];
+        match self.row.as_ref(sort_column.field_index) {
             // Most collations ignore case and trailing spaces.
             Some(Value::Bytes(text)) if matches!(sort_column.column.value_type, ValueType::Text(_)) => {
                 out.extend_from_slice(String::from_utf8_lossy(text).trim_end().to_lowercase().as_bytes());
@@ -83,7 +83,7 @@ impl Reader {
     ) -> Result<Self> {
         let (schema, name) = resolve_name(server, &options.table);
         let table_columns = query_columns(&mut connection, &schema, &name)?;
-        let find = |name: &String| {
+        let find_column = |name: &String| {
             table_columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)).ok_or_else(|| {
                 Error::no_such_column(&options.table, name, table_columns.iter().map(|c| c.name.as_str()))
             })
@@ -91,37 +91,52 @@ impl Reader {
         let output_columns: Vec<&Column> = if options.columns.is_empty() {
             table_columns.iter().collect()
         } else {
-            options.columns.iter().map(find).collect::<Result<_>>()?
+            options.columns.iter().map(find_column).collect::<Result<_>>()?
         };
         let prefixes = json::field_prefixes(output_columns.iter().map(|column| column.name.as_str()));
         let fields =
             prefixes.into_iter().zip(output_columns.iter().map(|column| column.value_type.clone())).collect();
-        let mut selected: Vec<Column> = output_columns.iter().map(|column| (*column).clone()).collect();
-        let mut names =
-            options.cursor.iter().map(|name| Ok(find(name)?.name.clone())).collect::<Result<Vec<_>>>()?;
-        let key = unique_key(&mut connection, &schema, &name)?;
-        let cursor_group = overlap::cursor_group(&names, &key);
-        for name in key {
-            if !names.contains(&name) {
-                names.push(name);
+        let mut selected_columns: Vec<Column> =
+            output_columns.iter().map(|column| (*column).clone()).collect();
+        let mut sort_column_names = options
+            .cursor
+            .iter()
+            .map(|name| Ok(find_column(name)?.name.clone()))
+            .collect::<Result<Vec<_>>>()?;
+        let key_columns = unique_key(&mut connection, &schema, &name)?;
+        let cursor_group = overlap::cursor_group(&sort_column_names, &key_columns);
+        for name in key_columns {
+            if !sort_column_names.contains(&name) {
+                sort_column_names.push(name);
             }
         }
         let mut order = Vec::new();
-        for name in &names {
-            let column = find(name)?.clone();
-            let field =
-                selected.iter().position(|candidate| candidate.name == column.name).unwrap_or_else(|| {
-                    selected.push(column.clone());
-                    selected.len() - 1
+        for name in &sort_column_names {
+            let column = find_column(name)?.clone();
+            let field = selected_columns
+                .iter()
+                .position(|candidate| candidate.name == column.name)
+                .unwrap_or_else(|| {
+                    selected_columns.push(column.clone());
+                    selected_columns.len() - 1
                 });
-            order.push(SortColumn { column, field });
+            order.push(SortColumn { column, field_index: field });
         }
         let columns =
             output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
         let table = format!("{}.{}", quote_identifier(&schema), quote_identifier(&name));
-        let start = options.start_bound(order.len(), cursor_group)?;
-        let sql = build_query(&options, start.as_ref(), &table, &selected, &order);
-        Ok(Self { connection, options, columns, fields, order, table, sql, rows: None })
+        let start_bound = options.start_bound(order.len(), cursor_group)?;
+        let sql = build_query(&options, start_bound.as_ref(), &table, &selected_columns, &order);
+        Ok(Self {
+            connection,
+            options,
+            columns,
+            output_fields: fields,
+            sort_columns: order,
+            table,
+            sql,
+            rows: None,
+        })
     }
 
     fn start_query(&mut self) -> Result<RowStream> {
@@ -133,7 +148,7 @@ impl Reader {
 
     fn write_row(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
         let line_start = batch.lines.len();
-        for (index, (prefix, kind)) in self.fields.iter().enumerate() {
+        for (index, (prefix, kind)) in self.output_fields.iter().enumerate() {
             batch.lines.extend_from_slice(prefix);
             match row.as_ref(index) {
                 Some(Value::Bytes(text)) => value::write_query_value(kind, text, &mut batch.lines),
@@ -143,7 +158,8 @@ impl Reader {
         batch.lines.extend_from_slice(b"}\n");
         batch.rows += 1;
         let Some(mut overlap) = self.options.overlap.take() else { return Ok(()) };
-        let is_new = overlap.is_new(&CurrentRow { order: &self.order, row }, &batch.lines, line_start);
+        let is_new =
+            overlap.is_new(&CurrentRow { sort_columns: &self.sort_columns, row }, &batch.lines, line_start);
         self.options.overlap = Some(overlap);
         if !is_new? {
             batch.lines.truncate(line_start);
@@ -154,8 +170,11 @@ impl Reader {
     }
 
     fn finish_batch(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
-        let position =
-            self.order.iter().map(|sort_column| sort_value(sort_column, row)).collect::<Result<Vec<_>>>()?;
+        let position = self
+            .sort_columns
+            .iter()
+            .map(|sort_column| sort_value(sort_column, row))
+            .collect::<Result<Vec<_>>>()?;
         if let Some(overlap) = &mut self.options.overlap {
             overlap.commit_batch(&batch.lines, &position)?;
         }
@@ -173,7 +192,7 @@ async fn stream_rows(
     sql: String,
     sender: mpsc::Sender<mysql_async::Result<Vec<Row>>>,
 ) -> Conn {
-    let read = async {
+    let send_rows = async {
         let mut result_set = conn.query_iter(sql).await?;
         let mut chunk = Vec::with_capacity(CHUNK_ROWS);
         while let Some(row) = result_set.next().await? {
@@ -185,7 +204,7 @@ async fn stream_rows(
         let _ = sender.send(Ok(chunk)).await;
         Ok(())
     };
-    if let Err(error) = read.await {
+    if let Err(error) = send_rows.await {
         let _ = sender.send(Err(error)).await;
     }
     conn
@@ -197,7 +216,7 @@ impl RowSource for Reader {
     }
 
     fn is_ordered(&self) -> bool {
-        !self.order.is_empty()
+        !self.sort_columns.is_empty()
     }
 
     fn overlap(&self) -> Option<&Overlap> {
@@ -205,9 +224,9 @@ impl RowSource for Reader {
     }
 
     fn find_null_cursor_column(&mut self) -> Result<Option<String>> {
-        let nullable: Vec<_> =
-            self.order.iter().filter(|o| !o.column.not_null).map(|o| o.column.name.clone()).collect();
-        for name in nullable {
+        let nullable_columns: Vec<_> =
+            self.sort_columns.iter().filter(|o| !o.column.not_null).map(|o| o.column.name.clone()).collect();
+        for name in nullable_columns {
             let sql =
                 format!("SELECT 1 FROM {} WHERE {} IS NULL LIMIT 1", self.table, quote_identifier(&name));
             if self.connection.query_value(&sql)?.is_some() {
@@ -254,16 +273,16 @@ impl RowSource for Reader {
 
 /// Extracts the value of a sort column from a row.
 fn sort_value(sort_column: &SortColumn, row: &Row) -> Result<Scalar> {
-    let Some(Value::Bytes(bytes)) = row.as_ref(sort_column.field) else {
+    let Some(Value::Bytes(bytes)) = row.as_ref(sort_column.field_index) else {
         return Err(Error::invalid(format!("{} is null", sort_column.column.name)));
     };
     if matches!(sort_column.column.value_type, ValueType::Bytes(_) | ValueType::Bit) {
         return Ok(Scalar::Bytes(bytes.clone()));
     }
-    let text = String::from_utf8_lossy(bytes).into_owned();
-    Ok(match text.parse() {
+    let value_text = String::from_utf8_lossy(bytes).into_owned();
+    Ok(match value_text.parse() {
         Ok(number) if matches!(sort_column.column.value_type, ValueType::Int { .. }) => Scalar::Int(number),
-        _ => Scalar::Text(text),
+        _ => Scalar::Text(value_text),
     })
 }
 
@@ -275,13 +294,14 @@ fn build_query(
     order: &[SortColumn],
 ) -> String {
     // The server sends a FLOAT with only six digits unless it is converted to DOUBLE.
-    let expression = |column: &Column| match column.value_type {
+    let select_expression = |column: &Column| match column.value_type {
         ValueType::Float => format!("{} + 0e0", quote_identifier(&column.name)),
         _ => quote_identifier(&column.name),
     };
-    let names: Vec<_> = order.iter().map(|sort_column| quote_identifier(&sort_column.column.name)).collect();
-    let nullable = order.iter().filter(|sort_column| !sort_column.column.not_null);
-    let mut conditions: Vec<_> = nullable
+    let sort_column_names: Vec<_> =
+        order.iter().map(|sort_column| quote_identifier(&sort_column.column.name)).collect();
+    let nullable_columns = order.iter().filter(|sort_column| !sort_column.column.not_null);
+    let mut conditions: Vec<_> = nullable_columns
         .map(|sort_column| format!("{} IS NOT NULL", quote_identifier(&sort_column.column.name)))
         .collect();
     let to_sql = |(sort_column, scalar): (&SortColumn, &Scalar)| match scalar {
@@ -317,33 +337,39 @@ fn build_query(
         }
         _ => quote_identifier(&sort_column.column.name),
     };
-    let after = options.after.as_deref().unwrap_or_default();
+    let resume_position = options.after.as_deref().unwrap_or_default();
     let (position, last_operator) = match start {
         None => (&[][..], ""),
         Some(StartBound::AtLeast(first)) => (std::slice::from_ref(first), ">="),
-        Some(StartBound::LastGroup(columns)) => (&after[..*columns], ">="),
-        Some(StartBound::AfterLastRow) => (after, ">"),
+        Some(StartBound::LastGroup(columns)) => (&resume_position[..*columns], ">="),
+        Some(StartBound::AfterLastRow) => (resume_position, ">"),
     };
     if !position.is_empty() {
-        let values: Vec<_> = order.iter().zip(position).map(to_sql).collect();
-        let keys: Vec<_> = order.iter().map(comparison_key).collect();
+        let position_literals: Vec<_> = order.iter().zip(position).map(to_sql).collect();
+        let comparison_keys: Vec<_> = order.iter().map(comparison_key).collect();
         // Expand the row comparison, because the server uses no index for (a,b) > (1,2).
         let mut alternatives = Vec::new();
-        for index in 0..values.len() {
-            let operator = if index + 1 == values.len() { last_operator } else { ">" };
-            let mut terms: Vec<_> = (0..index).map(|n| format!("{} = {}", keys[n], values[n])).collect();
-            terms.push(format!("{} {operator} {}", keys[index], values[index]));
+        for index in 0..position_literals.len() {
+            let operator = if index + 1 == position_literals.len() { last_operator } else { ">" };
+            let mut terms: Vec<_> =
+                (0..index).map(|n| format!("{} = {}", comparison_keys[n], position_literals[n])).collect();
+            terms.push(format!("{} {operator} {}", comparison_keys[index], position_literals[index]));
             alternatives.push(format!("({})", terms.join(" AND ")));
         }
-        conditions.push(format!("{} >= {} AND ({})", names[0], values[0], alternatives.join(" OR ")));
+        conditions.push(format!(
+            "{} >= {} AND ({})",
+            sort_column_names[0],
+            position_literals[0],
+            alternatives.join(" OR ")
+        ));
     }
-    let selected: Vec<_> = selected.iter().map(expression).collect();
-    let mut sql = format!("SELECT {} FROM {table}", selected.join(","));
+    let select_expressions: Vec<_> = selected.iter().map(select_expression).collect();
+    let mut sql = format!("SELECT {} FROM {table}", select_expressions.join(","));
     if !conditions.is_empty() {
         sql += &format!(" WHERE {}", conditions.join(" AND "));
     }
-    if !names.is_empty() {
-        sql += &format!(" ORDER BY {}", names.join(","));
+    if !sort_column_names.is_empty() {
+        sql += &format!(" ORDER BY {}", sort_column_names.join(","));
     }
     sql
 }
@@ -376,34 +402,35 @@ pub(crate) fn query_columns(connection: &mut Connection, schema: &str, table: &s
             "SELECT table_name FROM information_schema.tables WHERE table_schema = {} ORDER BY 1 LIMIT 50",
             quote_literal(schema)
         );
-        let available: Vec<_> = connection.query_rows(&sql)?.into_iter().flatten().flatten().collect();
-        return Err(Error::no_such_table(table, &available));
+        let available_tables: Vec<_> = connection.query_rows(&sql)?.into_iter().flatten().flatten().collect();
+        return Err(Error::no_such_table(table, &available_tables));
     }
-    let column = |row: Vec<Option<String>>| {
-        let text = |index: usize| row.get(index).cloned().flatten();
-        let column_type = text(2).unwrap_or_default();
-        let kind = value::parse_type(
-            &text(1).unwrap_or_default(),
+    let parse_column = |row: Vec<Option<String>>| {
+        let column_text = |index: usize| row.get(index).cloned().flatten();
+        let column_type = column_text(2).unwrap_or_default();
+        let value_type = value::parse_type(
+            &column_text(1).unwrap_or_default(),
             &column_type,
-            text(4).as_deref(),
-            text(5).as_deref(),
-            text(6).as_deref(),
+            column_text(4).as_deref(),
+            column_text(5).as_deref(),
+            column_text(6).as_deref(),
         );
         Column {
-            name: text(0).unwrap_or_default(),
+            name: column_text(0).unwrap_or_default(),
             sql_type: column_type,
-            value_type: kind,
-            not_null: text(3).as_deref() == Some("NO"),
+            value_type,
+            not_null: column_text(3).as_deref() == Some("NO"),
         }
     };
-    let mut columns: Vec<_> = rows.into_iter().map(column).collect();
+    let mut columns: Vec<_> = rows.into_iter().map(parse_column).collect();
     if columns.iter().any(may_be_json) {
         // For a view, or without the privilege for SHOW CREATE TABLE, the columns remain text.
         let ddl = gaps::show_create_table(connection, schema, table).unwrap_or_default();
-        for column in
-            columns.iter_mut().filter(|column| may_be_json(column) && has_json_check(&ddl, &column.name))
+        for parse_column in columns
+            .iter_mut()
+            .filter(|parse_column| may_be_json(parse_column) && has_json_check(&ddl, &parse_column.name))
         {
-            column.value_type = ValueType::Json;
+            parse_column.value_type = ValueType::Json;
         }
     }
     Ok(columns)
@@ -416,9 +443,9 @@ fn may_be_json(column: &Column) -> bool {
 
 fn has_json_check(ddl: &str, name: &str) -> bool {
     let name = quote_identifier(name);
-    let check = format!("CHECK (json_valid({name}))");
+    let check_clause = format!("CHECK (json_valid({name}))");
     let line = ddl.lines().map(str::trim).find(|line| line.starts_with(&name));
-    line.is_some_and(|line| line.trim_end_matches(',').ends_with(&check))
+    line.is_some_and(|line| line.trim_end_matches(',').ends_with(&check_clause))
 }
 
 /// Returns the primary key's columns, otherwise those of a unique index without nullable columns, otherwise
@@ -431,19 +458,19 @@ fn unique_key(connection: &mut Connection, schema: &str, table: &str) -> Result<
         quote_literal(schema),
         quote_literal(table)
     );
-    let mut keys: Vec<(String, Vec<String>, bool)> = Vec::new();
+    let mut unique_indexes: Vec<(String, Vec<String>, bool)> = Vec::new();
     for row in connection.query_rows(&sql)? {
         let [Some(index), Some(column), is_usable] = &row[..] else { continue };
         let is_usable = is_usable.as_deref() == Some("1");
-        match keys.last_mut() {
+        match unique_indexes.last_mut() {
             Some((name, columns, all_usable)) if name == index => {
                 columns.push(column.clone());
                 *all_usable &= is_usable;
             }
-            _ => keys.push((index.clone(), vec![column.clone()], is_usable)),
+            _ => unique_indexes.push((index.clone(), vec![column.clone()], is_usable)),
         }
     }
-    Ok(keys
+    Ok(unique_indexes
         .into_iter()
         .find(|(_, _, is_usable)| *is_usable)
         .map(|(_, columns, _)| columns)
@@ -472,7 +499,7 @@ mod tests {
                 Column { name: "size".into(), sql_type: String::new(), value_type: kind, not_null: true };
             let options =
                 ReadOptions { after: Some(vec![Scalar::Text(after.into())]), ..ReadOptions::default() };
-            let order = [SortColumn { column: column.clone(), field: 0 }];
+            let order = [SortColumn { column: column.clone(), field_index: 0 }];
             let sql = build_query(&options, Some(&StartBound::AfterLastRow), "t", &[column], &order);
             assert!(sql.contains(&format!("(`size` + 0 > {number})")), "{sql}");
             assert!(sql.ends_with("ORDER BY `size`"), "{sql}");
@@ -481,13 +508,13 @@ mod tests {
 
     #[test]
     fn resumes_large_decimals_without_losing_digits() {
-        let kind = ValueType::Decimal;
+        let value_type = ValueType::Decimal;
         let column =
-            Column { name: "id".into(), sql_type: "decimal(20,0)".into(), value_type: kind, not_null: true };
+            Column { name: "id".into(), sql_type: "decimal(20,0)".into(), value_type, not_null: true };
         let sql_after = |after: &str| {
             let after = Some(vec![Scalar::Text(after.to_owned())]);
             let options = ReadOptions { after, ..ReadOptions::default() };
-            let order = [SortColumn { column: column.clone(), field: 0 }];
+            let order = [SortColumn { column: column.clone(), field_index: 0 }];
             build_query(&options, Some(&StartBound::AfterLastRow), "t", std::slice::from_ref(&column), &order)
         };
         assert!(sql_after("12345678901234567891").contains("`id` > 12345678901234567891)"));

@@ -6,7 +6,7 @@ use crate::{Batch, Error, Result};
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
     pub(super) gtid: Option<String>,
-    pub(super) changes: u64,
+    pub(super) change_count: u64,
     pub(super) open: bool,
     /// Whether the transaction started with BEGIN. Otherwise it ends with its single statement, as DDL does.
     pub(super) is_explicit: bool,
@@ -21,14 +21,14 @@ pub(super) struct Transaction {
 pub(super) struct RollbackPoint {
     line_bytes: usize,
     rows: u64,
-    pub(super) changes: u64,
+    pub(super) change_count: u64,
     /// Whether changes after this point were already emitted in an earlier batch.
     has_emitted_changes: bool,
 }
 
 impl RollbackPoint {
-    pub(super) fn at_end_of(batch: &Batch, changes: u64) -> Self {
-        Self { line_bytes: batch.lines.len(), rows: batch.rows, changes, has_emitted_changes: false }
+    pub(super) fn at_end_of(batch: &Batch, change_count: u64) -> Self {
+        Self { line_bytes: batch.lines.len(), rows: batch.rows, change_count, has_emitted_changes: false }
     }
 
     /// Removes the changes after this point from `batch`. Fails if some were already emitted.
@@ -49,8 +49,8 @@ impl Transaction {
         let points = self.savepoints.iter_mut().map(|(_, point)| point);
         for point in points.chain([&mut self.start]) {
             *point = RollbackPoint {
-                has_emitted_changes: point.has_emitted_changes || self.changes > point.changes,
-                changes: point.changes,
+                has_emitted_changes: point.has_emitted_changes || self.change_count > point.change_count,
+                change_count: point.change_count,
                 ..RollbackPoint::default()
             };
         }
@@ -65,7 +65,7 @@ impl Transaction {
     /// only later, so a transaction that changed the table is an error unless it commits in one phase.
     pub(super) fn handle_xa_prepare(&mut self, event: &[u8]) -> Result<()> {
         let in_one_phase = event.first() == Some(&1);
-        if self.changes > 0 && !in_one_phase {
+        if self.change_count > 0 && !in_one_phase {
             return Err(Error::invalid(
                 "an XA transaction changed the table, and is not committed yet",
             )
@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn xa_prepare_ends_the_transaction_unless_its_changes_may_be_rolled_back() {
         for (changes, in_one_phase, passes) in [(0, 0, true), (1, 1, true), (1, 0, false)] {
-            let mut transaction = Transaction { changes, open: true, ..Transaction::default() };
+            let mut transaction = Transaction { change_count: changes, open: true, ..Transaction::default() };
             assert_eq!(transaction.handle_xa_prepare(&[in_one_phase, 1, 0, 0, 0]).is_ok(), passes);
             assert_eq!(transaction.is_open(), !passes);
         }

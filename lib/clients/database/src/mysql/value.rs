@@ -44,13 +44,14 @@ impl ValueType {
     pub(crate) fn is_compatible_with(&self, logged: ColumnType) -> bool {
         // An integer column may have been widened since. An unsigned one must keep its width, because the
         // binlog has only the raw bits.
-        let int = |width| matches!(self, Self::Int { bits, unsigned } if !unsigned || *bits == width);
+        let fits_int_width =
+            |width| matches!(self, Self::Int { bits, unsigned } if !unsigned || *bits == width);
         let is_compatible = match logged {
-            ColumnType::MYSQL_TYPE_TINY => int(8),
-            ColumnType::MYSQL_TYPE_SHORT => int(16),
-            ColumnType::MYSQL_TYPE_INT24 => int(24),
-            ColumnType::MYSQL_TYPE_LONG => int(32),
-            ColumnType::MYSQL_TYPE_LONGLONG => int(64),
+            ColumnType::MYSQL_TYPE_TINY => fits_int_width(8),
+            ColumnType::MYSQL_TYPE_SHORT => fits_int_width(16),
+            ColumnType::MYSQL_TYPE_INT24 => fits_int_width(24),
+            ColumnType::MYSQL_TYPE_LONG => fits_int_width(32),
+            ColumnType::MYSQL_TYPE_LONGLONG => fits_int_width(64),
             ColumnType::MYSQL_TYPE_NEWDECIMAL => *self == Self::Decimal,
             ColumnType::MYSQL_TYPE_YEAR => *self == Self::Year,
             ColumnType::MYSQL_TYPE_BIT => *self == Self::Bit,
@@ -137,16 +138,16 @@ pub(crate) fn parse_type(
 
 /// Parses the labels of a type such as `enum('a','it''s')`.
 fn parse_labels(column_type: &str) -> Vec<String> {
-    let inner = column_type.split_once('(').map_or("", |(_, rest)| rest);
+    let label_list = column_type.split_once('(').map_or("", |(_, rest)| rest);
     let mut labels = Vec::new();
-    let mut rest = inner.chars().peekable();
-    while let Some(opener) = rest.next() {
+    let mut chars = label_list.chars().peekable();
+    while let Some(opener) = chars.next() {
         if opener != '\'' {
             continue;
         }
         let mut label = String::new();
-        while let Some(c) = rest.next() {
-            if c == '\'' && rest.next_if_eq(&'\'').is_none() {
+        while let Some(c) = chars.next() {
+            if c == '\'' && chars.next_if_eq(&'\'').is_none() {
                 break;
             }
             label.push(c);
@@ -161,8 +162,8 @@ pub(crate) fn write_query_value(value_type: &ValueType, text: &[u8], out: &mut V
     match value_type {
         ValueType::Int { .. } | ValueType::Decimal | ValueType::Year => write_number(text, out),
         ValueType::Float | ValueType::Double => {
-            let parsed = std::str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok());
-            match parsed {
+            let parsed_number = std::str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok());
+            match parsed_number {
                 Some(value) => write_float(value_type, value, out),
                 None => json::write_text_or_bytes(text, out),
             }
@@ -185,8 +186,8 @@ fn write_number(text: &[u8], out: &mut Vec<u8>) {
     if digits.is_empty() || !digits.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.') {
         return json::write_text_or_bytes(text, out);
     }
-    let zeros = digits.iter().take_while(|byte| **byte == b'0').count();
-    let digits = &digits[zeros..];
+    let leading_zeros = digits.iter().take_while(|byte| **byte == b'0').count();
+    let digits = &digits[leading_zeros..];
     out.extend_from_slice(sign);
     if digits.is_empty() || digits[0] == b'.' {
         out.push(b'0');
@@ -243,7 +244,7 @@ pub(crate) fn write_binlog_value(
                 .with_hint("SET GLOBAL binlog_row_value_options = ''"));
         }
     };
-    let mismatch =
+    let type_mismatch_error =
         || Error::invalid(format!("the log has {value:?} for a {value_type:?}")).with_code("schema_changed");
     match (value_type, value) {
         (ValueType::Int { bits, unsigned: true }, Value::Int(number)) if *number < 0 => {
@@ -265,8 +266,8 @@ pub(crate) fn write_binlog_value(
         (ValueType::Text(Charset::Utf8), Value::Bytes(text)) => json::write_text_or_bytes(text, out),
         (ValueType::Json, Value::Bytes(text)) => json::write_json_or_text(text, out),
         (ValueType::Text(Charset::Latin1), Value::Bytes(text)) => {
-            let text: String = text.iter().map(|byte| decode_latin1(*byte)).collect();
-            json::write_string(text.as_bytes(), out);
+            let decoded_text: String = text.iter().map(|byte| decode_latin1(*byte)).collect();
+            json::write_string(decoded_text.as_bytes(), out);
         }
         (ValueType::Bytes(length), Value::Bytes(bytes)) => {
             let mut bytes = bytes.clone();
@@ -274,8 +275,9 @@ pub(crate) fn write_binlog_value(
             json::write_base64(&bytes, out);
         }
         (ValueType::Enum(labels), Value::Int(number)) => {
-            let index = usize::try_from(*number).map_err(|_| mismatch())?;
-            let label = if index == 0 { "" } else { labels.get(index - 1).ok_or_else(mismatch)? };
+            let index = usize::try_from(*number).map_err(|_| type_mismatch_error())?;
+            let label =
+                if index == 0 { "" } else { labels.get(index - 1).ok_or_else(type_mismatch_error)? };
             json::write_string(label.as_bytes(), out);
         }
         (ValueType::Set(labels), Value::Bytes(bytes)) => {
@@ -292,24 +294,25 @@ pub(crate) fn write_binlog_value(
             let _ = write!(out, "\"{year:04}-{month:02}-{day:02}\"");
         }
         (ValueType::DateTime(digits), Value::Date(year, month, day, hour, minute, second, micros)) => {
-            let text = format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}");
-            write_datetime(with_fraction(text, *micros, *digits).as_bytes(), "", out);
+            let datetime_text = format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}");
+            write_datetime(with_fraction(datetime_text, *micros, *digits).as_bytes(), "", out);
         }
-        (ValueType::Timestamp(digits), Value::Bytes(text)) => {
-            let text = std::str::from_utf8(text).map_err(|_| mismatch())?;
-            let (seconds, micros) = text.split_once('.').unwrap_or((text, "0"));
+        (ValueType::Timestamp(digits), Value::Bytes(datetime_text)) => {
+            let timestamp_text = std::str::from_utf8(datetime_text).map_err(|_| type_mismatch_error())?;
+            let (seconds, micros) = timestamp_text.split_once('.').unwrap_or((timestamp_text, "0"));
             let (seconds, micros): (i64, u32) =
-                seconds.parse().ok().zip(micros.parse().ok()).ok_or_else(mismatch)?;
+                seconds.parse().ok().zip(micros.parse().ok()).ok_or_else(type_mismatch_error)?;
             write_timestamp(seconds, micros, *digits, out);
         }
         (ValueType::Timestamp(digits), Value::Int(seconds)) => write_timestamp(*seconds, 0, *digits, out),
         (ValueType::Time(digits), Value::Time(negative, days, hours, minutes, seconds, micros)) => {
             let sign = if *negative { "-" } else { "" };
             let hours = days * 24 + u32::from(*hours);
-            let text = with_fraction(format!("{sign}{hours:02}:{minutes:02}:{seconds:02}"), *micros, *digits);
-            json::write_string(text.as_bytes(), out);
+            let time_text =
+                with_fraction(format!("{sign}{hours:02}:{minutes:02}:{seconds:02}"), *micros, *digits);
+            json::write_string(time_text.as_bytes(), out);
         }
-        _ => return Err(mismatch()),
+        _ => return Err(type_mismatch_error()),
     }
     Ok(())
 }
@@ -351,9 +354,10 @@ fn write_timestamp(seconds: i64, micros: u32, digits: usize, out: &mut Vec<u8>) 
             out,
         );
     }
-    let text = time::rfc3339(seconds.saturating_mul(1_000_000));
-    let text = with_fraction(text.get(..19).unwrap_or_default().to_owned(), micros, digits);
-    json::write_string(format!("{text}Z").as_bytes(), out);
+    let timestamp_text = time::rfc3339(seconds.saturating_mul(1_000_000));
+    let timestamp_text =
+        with_fraction(timestamp_text.get(..19).unwrap_or_default().to_owned(), micros, digits);
+    json::write_string(format!("{timestamp_text}Z").as_bytes(), out);
 }
 
 /// Appends `digits` fractional digits of `micros` to `text`.
@@ -366,12 +370,12 @@ fn with_fraction(text: String, micros: u32, digits: usize) -> String {
 
 /// Decodes a byte of `MySQL`'s latin1, which is really Windows-1252.
 fn decode_latin1(byte: u8) -> char {
-    const HIGH: [char; 32] = [
+    const WINDOWS_1252_CHARS: [char; 32] = [
         '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
         '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
     ];
     match byte {
-        0x80..=0x9f => HIGH[usize::from(byte - 0x80)],
+        0x80..=0x9f => WINDOWS_1252_CHARS[usize::from(byte - 0x80)],
         byte => char::from(byte),
     }
 }

@@ -41,8 +41,8 @@ pub(crate) struct SlotSource {
     unpublished_columns: Vec<String>,
     warnings: Vec<Warning>,
     /// The OIDs and names of partitions that left the table and are not reported yet.
-    detached: Vec<(String, String)>,
-    /// The LSN that reading must reach before `detached` is reported.
+    detached_partitions: Vec<(String, String)>,
+    /// The LSN that reading must reach before `detached_partitions` is reported.
     detached_lsn: u64,
     partitions_checked_at: Instant,
     /// Maps the OID of each partition to whether it is a leaf.
@@ -51,7 +51,7 @@ pub(crate) struct SlotSource {
     checked_oids: HashSet<u32>,
     columns: Vec<String>,
     /// The columns in the catalog. The WAL may describe an older schema.
-    catalog: Vec<Column>,
+    catalog_columns: Vec<Column>,
     types: TypeCatalog,
     relations: HashMap<u32, RowWriter>,
     phase: Phase,
@@ -83,7 +83,7 @@ struct Transaction {
     xid: u32,
     commit_lsn: String,
     committed_at: String,
-    changes: u64,
+    change_count: u64,
     /// Whether the snapshot or an earlier batch already contained this transaction.
     should_skip: bool,
     is_open: bool,
@@ -99,8 +99,8 @@ impl SlotSource {
         cdc: CdcOptions,
     ) -> Result<Self> {
         let connection = Connection::open(server, password, &options.wait_policy)?;
-        let level = connection.query_rows("SELECT current_setting('wal_level')", &[])?;
-        if level.first().is_some_and(|row| row.get::<_, String>(0) != "logical") {
+        let wal_level_rows = connection.query_rows("SELECT current_setting('wal_level')", &[])?;
+        if wal_level_rows.first().is_some_and(|row| row.get::<_, String>(0) != "logical") {
             return Err(Error::invalid(
                 "the server's log settings do not allow it: wal_level is not logical",
             )
@@ -118,10 +118,10 @@ impl SlotSource {
             }
         }
         let partitions = publication::partition_tree(&connection, table.oid)?;
-        let published =
-            publication::check(&connection, &cdc.publication, &table, &table_columns, &partitions)?;
-        let unpublished_columns = published.unpublished_columns;
-        let mut gaps = published.gaps;
+        let coverage =
+            publication::check_coverage(&connection, &cdc.publication, &table, &table_columns, &partitions)?;
+        let unpublished_columns = coverage.unpublished_columns;
+        let mut gaps = coverage.gaps;
         if let Some(name) = options.columns.iter().find(|name| unpublished_columns.contains(name)) {
             return Err(Error::invalid(format!(
                 "the log does not have {name}: it is generated or not published"
@@ -140,8 +140,8 @@ impl SlotSource {
             !unpublished_columns.contains(&column.name)
                 && (options.columns.is_empty() || options.columns.contains(&column.name))
         };
-        let selected = table_columns.iter().filter(is_selected);
-        let columns = selected.map(|column| format!("{} {}", column.name, column.sql_type)).collect();
+        let selected_columns = table_columns.iter().filter(is_selected);
+        let columns = selected_columns.map(|column| format!("{} {}", column.name, column.sql_type)).collect();
         let types = connection.load_types()?;
         let position = cdc.resume_from.clone().unwrap_or_default();
         let mut source = Self {
@@ -153,12 +153,12 @@ impl SlotSource {
             table,
             unpublished_columns,
             warnings,
-            detached: Vec::new(),
+            detached_partitions: Vec::new(),
             detached_lsn: 0,
             partitions_checked_at: Instant::now(),
             checked_oids: HashSet::new(),
             columns,
-            catalog: table_columns,
+            catalog_columns: table_columns,
             types,
             relations: HashMap::new(),
             phase: Phase::StartSnapshot,
@@ -180,32 +180,34 @@ impl SlotSource {
 
     /// Checks the slot against the stored state and restores the position.
     fn resume(&mut self, connection: &Connection) -> Result<()> {
-        let name = &self.cdc.slot;
-        let slot = Slot::find(connection, name)?;
+        let slot_name = &self.cdc.slot;
+        let slot = Slot::find(connection, slot_name)?;
         let restart_hint = "drop the slot (SELECT pg_drop_replication_slot(…)) and remove the state to start over with all rows";
         match (&self.cdc.resume_from, slot) {
             (None, Some(_)) => {
-                return Err(Error::invalid(format!("the slot {name} exists, but there is no state for it"))
-                    .with_code("slot_exists")
-                    .with_hint("use another slot, give its state file, or drop it"));
+                return Err(Error::invalid(format!(
+                    "the slot {slot_name} exists, but there is no state for it"
+                ))
+                .with_code("slot_exists")
+                .with_hint("use another slot, give its state file, or drop it"));
             }
             (None, None) => {}
             (Some(position), slot) => {
                 let Some(lsn) = &position.at else { return Ok(()) };
                 let lsn = pgoutput::parse_lsn(lsn)
                     .ok_or_else(|| Error::invalid("the state has no position in the log"))?;
-                let slot = slot.ok_or_else(|| Slot::missing_error(name))?;
-                slot.check_usable(name)?;
+                let slot = slot.ok_or_else(|| Slot::missing_error(slot_name))?;
+                slot.check_usable(slot_name)?;
                 if slot.confirmed_lsn > lsn {
                     let message = format!(
-                        "the slot {name} is at {}, ahead of the state: another reader has consumed the changes between",
+                        "the slot {slot_name} is at {}, ahead of the state: another reader has consumed the changes between",
                         pgoutput::format_lsn(slot.confirmed_lsn)
                     );
                     return Err(Error::invalid(message).with_code("wal_lost").with_hint(restart_hint));
                 }
                 self.confirmed_lsn = slot.confirmed_lsn;
-                let stored = position.saw.as_deref().zip(position.saw_until.as_deref());
-                self.snapshot = stored.and_then(|(snapshot, until)| {
+                let stored_snapshot = position.saw.as_deref().zip(position.saw_until.as_deref());
+                self.snapshot = stored_snapshot.and_then(|(snapshot, until)| {
                     Some((Snapshot::parse(snapshot)?, pgoutput::parse_lsn(until)?))
                 });
                 self.phase = Phase::Peek;
@@ -230,25 +232,26 @@ impl SlotSource {
     /// detached partitions.
     fn sync_partitions(&mut self, connection: &Connection, partitions: &[Partition]) -> Result<()> {
         self.partitions_checked_at = Instant::now();
-        let stored = &mut self.position.tables;
+        let stored_tables = &mut self.position.tables;
         let table_oid = self.table.oid.to_string();
-        if !stored.is_empty() && !stored.contains_key(&table_oid) && !self.cdc.accept_schema {
+        if !stored_tables.is_empty() && !stored_tables.contains_key(&table_oid) && !self.cdc.accept_schema {
             let message = format!("{} is another table than the state's, of the same name", self.table.name);
             return Err(Error::invalid(message)
                 .with_code("schema_changed")
                 .with_hint(changes::ACCEPT_SCHEMA_HINT));
         }
-        let (is_new, has_position) = (stored.is_empty(), self.position.at.is_some());
+        let (is_new, has_position) = (stored_tables.is_empty(), self.position.at.is_some());
         let leaves =
             partitions.iter().filter(|partition| partition.is_leaf || partition.oid == self.table.oid);
-        let current: HashMap<_, _> = leaves.map(|partition| (partition.oid.to_string(), partition)).collect();
-        self.detached = stored
+        let current_partitions: HashMap<_, _> =
+            leaves.map(|partition| (partition.oid.to_string(), partition)).collect();
+        self.detached_partitions = stored_tables
             .iter()
-            .filter(|(oid, _)| !current.contains_key(*oid))
+            .filter(|(oid, _)| !current_partitions.contains_key(*oid))
             .map(|(oid, name)| (oid.clone(), name.clone()))
             .collect();
-        for (oid, partition) in current {
-            if stored.insert(oid, partition.name.clone()).is_none()
+        for (oid, partition) in current_partitions {
+            if stored_tables.insert(oid, partition.name.clone()).is_none()
                 && partition.was_attached
                 && !is_new
                 && has_position
@@ -261,7 +264,7 @@ impl SlotSource {
                     .push(Warning::new(message, "remove the state and the slot to start over with all rows"));
             }
         }
-        if !self.detached.is_empty() {
+        if !self.detached_partitions.is_empty() {
             self.detached_lsn = current_flush_lsn(connection)?;
         }
         Ok(())
@@ -272,7 +275,7 @@ impl SlotSource {
         if lsn < self.detached_lsn {
             return;
         }
-        for (oid, name) in std::mem::take(&mut self.detached) {
+        for (oid, name) in std::mem::take(&mut self.detached_partitions) {
             self.position.tables.remove(&oid);
             changes::append_truncate([&self.server.database, &name, &pgoutput::format_lsn(lsn)], batch);
             batch.warnings.push(changes::partition_truncated_warning(&self.table.name, &name));
@@ -283,13 +286,13 @@ impl SlotSource {
     /// transaction list filters them out.
     fn start_snapshot(&mut self) -> Result<()> {
         let connection = self.connection.take().ok_or_else(unexpected_response)?;
-        let name = &self.cdc.slot;
-        self.confirmed_lsn = if let Some(slot) = Slot::find(&connection, name)? {
-            slot.check_usable(name)?;
+        let slot_name = &self.cdc.slot;
+        self.confirmed_lsn = if let Some(slot) = Slot::find(&connection, slot_name)? {
+            slot.check_usable(slot_name)?;
             slot.confirmed_lsn
         } else {
             let sql = "SELECT lsn::text FROM pg_create_logical_replication_slot($1, 'pgoutput')";
-            let rows = connection.query_rows(sql, &[name])?;
+            let rows = connection.query_rows(sql, &[slot_name])?;
             rows.first().and_then(|row| pgoutput::parse_lsn(row.get(0))).ok_or_else(unexpected_response)?
         };
         connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")?;
@@ -308,8 +311,9 @@ impl SlotSource {
         let mut options =
             ReadOptions { cursor: Vec::new(), after: None, overlap: None, ..self.options.clone() };
         if options.columns.is_empty() && !self.unpublished_columns.is_empty() {
-            let names = self.catalog.iter().map(|column| column.name.clone());
-            options.columns = names.filter(|name| !self.unpublished_columns.contains(name)).collect();
+            let names = self.catalog_columns.iter().map(|column| column.name.clone());
+            options.columns =
+                names.filter(|slot_name| !self.unpublished_columns.contains(slot_name)).collect();
         }
         let reader = table::Reader::in_transaction(connection, options)?;
         self.phase = Phase::Snapshot(Box::new(reader));
@@ -337,9 +341,9 @@ impl SlotSource {
     /// Peeks at the slot's pending changes and reads the first batch of them.
     fn peek_changes(&mut self, batch: &mut Batch) -> Result<PollStatus> {
         let connection = self.connection.take().ok_or_else(unexpected_response)?;
-        let advanced = self.advance_slot(&connection);
+        let advance_result = self.advance_slot(&connection);
         let connection = self.connection.insert(connection);
-        advanced?;
+        advance_result?;
         let slot = Slot::find(connection, &self.cdc.slot)?;
         let slot = slot.ok_or_else(|| Slot::missing_error(&self.cdc.slot))?;
         slot.check_usable(&self.cdc.slot)?;
@@ -382,7 +386,7 @@ impl SlotSource {
         let connection = self.connection.take().ok_or_else(unexpected_response)?;
         let partitions = publication::partition_tree(&connection, self.table.oid)?;
         let columns = table::query_columns(&connection, self.table.oid)?;
-        publication::check(&connection, &self.cdc.publication, &self.table, &columns, &partitions)?;
+        publication::check_coverage(&connection, &self.cdc.publication, &self.table, &columns, &partitions)?;
         self.sync_partitions(&connection, &partitions)?;
         self.connection = Some(connection);
         Ok(())
@@ -407,8 +411,10 @@ impl SlotSource {
             };
             let row = row.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
             self.handle_message(row.get(1), batch)?;
-            let size = batch.lines.len();
-            if size >= HARD_MAX_BATCH_BYTES || size >= SOFT_MAX_BATCH_BYTES && !self.transaction.is_open {
+            let batch_bytes = batch.lines.len();
+            if batch_bytes >= HARD_MAX_BATCH_BYTES
+                || batch_bytes >= SOFT_MAX_BATCH_BYTES && !self.transaction.is_open
+            {
                 self.phase = Phase::Streaming(stream);
                 break;
             }
@@ -521,7 +527,7 @@ impl SlotSource {
             }
             let is_same =
                 |c: &&Column| c.name == logged.name && c.oid == logged.oid && c.modifier == logged.modifier;
-            let sql_type = if let Some(column) = self.catalog.iter().find(is_same) {
+            let sql_type = if let Some(column) = self.catalog_columns.iter().find(is_same) {
                 column.sql_type.clone()
             } else {
                 // The main connection is busy streaming changes.
@@ -570,19 +576,19 @@ impl SlotSource {
             None => out.extend_from_slice(b"null"),
             Some(tuple) => writer.write(tuple, false, old_row, out),
         }
-        let unsent = new
+        let unsent_columns = new
             .map(|tuple| writer.write_unchanged(tuple, old_row, &self.position.unsent, out))
             .unwrap_or_default();
-        if !unsent.is_empty() {
+        if !unsent_columns.is_empty() {
             let message = format!(
                 "updates omit unchanged long values: {} are then missing in `after`, not null",
-                unsent.join(", ")
+                unsent_columns.join(", ")
             );
             batch.warnings.push(Warning::new(
                 message,
                 format!("ALTER TABLE {} REPLICA IDENTITY FULL has them sent", self.table.name),
             ));
-            self.position.unsent.extend(unsent);
+            self.position.unsent.extend(unsent_columns);
         }
         self.finish_change(None, batch);
         Ok(())
@@ -593,35 +599,35 @@ impl SlotSource {
         if self.transaction.should_skip {
             return;
         }
-        let name = |oid: &u32| {
-            let Relation { schema, name, .. } = &self.relations.get(oid)?.relation;
-            Some(Some(format!("{schema}.{name}")))
+        let partition_name = |oid: &u32| {
+            let Relation { schema, name: partition_name, .. } = &self.relations.get(oid)?.relation;
+            Some(Some(format!("{schema}.{partition_name}")))
         };
-        let names: Vec<_> = if truncates_whole_table(oids, self.table.oid, &self.partitions) {
+        let partition_names: Vec<_> = if truncates_whole_table(oids, self.table.oid, &self.partitions) {
             vec![None]
         } else {
-            oids.iter().filter_map(name).collect()
+            oids.iter().filter_map(partition_name).collect()
         };
-        for partition in names {
+        for partition in partition_names {
             let prefix = b"{\"record\":\"row_change\",\"op\":\"t\",\"before\":null,\"after\":null";
             batch.lines.extend_from_slice(prefix);
             self.finish_change(partition.as_deref(), batch);
-            if let Some(name) = partition {
-                batch.warnings.push(changes::partition_truncated_warning(&self.table.name, &name));
+            if let Some(partition_name) = partition {
+                batch.warnings.push(changes::partition_truncated_warning(&self.table.name, &partition_name));
             }
         }
     }
 
     /// Completes a change record with its `src` object.
     fn finish_change(&mut self, partition: Option<&str>, batch: &mut Batch) {
-        let Transaction { xid, commit_lsn, committed_at, changes, .. } = &mut self.transaction;
-        *changes += 1;
-        let suffix = format!(
-            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{changes},\"ts\":\"{committed_at}\"}}}}\n",
+        let Transaction { xid, commit_lsn, committed_at, change_count, .. } = &mut self.transaction;
+        *change_count += 1;
+        let source_suffix = format!(
+            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{change_count},\"ts\":\"{committed_at}\"}}}}\n",
             json::quoted(&self.server.database),
             json::quoted(partition.unwrap_or(&self.options.table)),
         );
-        batch.lines.extend_from_slice(suffix.as_bytes());
+        batch.lines.extend_from_slice(source_suffix.as_bytes());
         batch.rows += 1;
     }
 
@@ -636,8 +642,8 @@ impl SlotSource {
             quote_literal(&self.cdc.slot),
             quote_literal(&pgoutput::format_lsn(lsn))
         );
-        let result = connection.wait(connection.client.batch_execute(&sql))?;
-        result.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
+        let advance_result = connection.wait(connection.client.batch_execute(&sql))?;
+        advance_result.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
         self.confirmed_lsn = lsn;
         Ok(())
     }
@@ -669,9 +675,9 @@ impl ChangeSource for SlotSource {
             return Ok(());
         }
         let Some(connection) = self.connection.take() else { return Ok(()) };
-        let result = self.advance_slot(&connection);
+        let advance_result = self.advance_slot(&connection);
         self.connection = Some(connection);
-        result
+        advance_result
     }
 }
 

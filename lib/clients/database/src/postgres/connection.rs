@@ -55,7 +55,7 @@ impl Connection {
             }
             Tls::Verify(ca_file) => {
                 config.ssl_mode(SslMode::Require);
-                let connector = tls::ConnectorFactory(Arc::new(tls::config(ca_file.as_deref())?));
+                let connector = tls::ConnectorFactory(Arc::new(tls::client_config(ca_file.as_deref())?));
                 let (client, driver) = wait_policy.wait(&runtime, config.connect(connector))??;
                 runtime.spawn(driver);
                 client
@@ -90,9 +90,9 @@ impl Connection {
             let (oid, typtype, base, element): (u32, String, u32, u32) =
                 (row.get(0), row.get(1), row.get(2), row.get(3));
             if typtype == "d" {
-                types.base.insert(oid, base);
+                types.base_types.insert(oid, base);
             } else {
-                types.element.insert(oid, element);
+                types.element_types.insert(oid, element);
             }
         }
         Ok(types)
@@ -112,26 +112,28 @@ pub fn quote_literal(text: &str) -> String {
 impl From<tokio_postgres::Error> for Error {
     fn from(error: tokio_postgres::Error) -> Self {
         if let Some(db_error) = error.as_db_error() {
-            let text = db_error.message().to_owned();
+            let message = db_error.message().to_owned();
             let error = match db_error.code() {
                 code if *code == SqlState::INVALID_PASSWORD
                     || *code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION
                     || *code == SqlState::INSUFFICIENT_PRIVILEGE =>
                 {
-                    Self::invalid(text).with_code("auth")
+                    Self::invalid(message).with_code("auth")
                 }
-                code if *code == SqlState::UNDEFINED_TABLE => Self::invalid(text).with_code("no_such_table"),
+                code if *code == SqlState::UNDEFINED_TABLE => {
+                    Self::invalid(message).with_code("no_such_table")
+                }
                 code if *code == SqlState::UNDEFINED_COLUMN => {
-                    Self::invalid(text).with_code("no_such_column")
+                    Self::invalid(message).with_code("no_such_column")
                 }
                 code => match code.code().get(..2) {
                     // Transient SQLSTATE classes: connection, rollback, resources, operator intervention,
                     // system error.
-                    Some("08" | "40" | "53" | "57" | "58") => Self::unavailable(text),
+                    Some("08" | "40" | "53" | "57" | "58") => Self::unavailable(message),
                     _ if *code == SqlState::LOCK_NOT_AVAILABLE || *code == SqlState::OBJECT_IN_USE => {
-                        Self::unavailable(text).with_code("locked")
+                        Self::unavailable(message).with_code("locked")
                     }
-                    _ => Self::invalid(text),
+                    _ => Self::invalid(message),
                 },
             };
             let error = Self { context: db_error.where_().map(str::to_owned), ..error };
@@ -140,13 +142,13 @@ impl From<tokio_postgres::Error> for Error {
                 None => error,
             };
         }
-        let mut text = error.to_string();
+        let mut message = error.to_string();
         let mut kind = FaultKind::Unavailable;
         let mut source = error.source();
         while let Some(cause) = source {
             let cause_text = cause.to_string();
-            if !text.contains(&cause_text) {
-                text = format!("{text}: {cause_text}");
+            if !message.contains(&cause_text) {
+                message = format!("{message}: {cause_text}");
             }
             if cause.is::<rustls::Error>() || cause.downcast_ref::<std::io::Error>().is_some_and(is_tls) {
                 kind = FaultKind::Invalid;
@@ -154,16 +156,18 @@ impl From<tokio_postgres::Error> for Error {
             source = cause.source();
         }
         match kind {
-            FaultKind::Invalid => Self::invalid(text).with_code("tls"),
-            FaultKind::Unavailable if text.contains("password missing") => {
+            FaultKind::Invalid => Self::invalid(message).with_code("tls"),
+            FaultKind::Unavailable if message.contains("password missing") => {
                 Self::invalid("the server asks for a password")
                     .with_code("auth")
                     .with_hint("--password file:PATH or env:NAME")
             }
-            FaultKind::Unavailable if text.contains("server does not support TLS") => Self::invalid(text)
-                .with_code("tls")
-                .with_hint("use ?sslmode=disable to connect without encryption"),
-            FaultKind::Unavailable => Self::unavailable(text).with_code("network"),
+            FaultKind::Unavailable if message.contains("server does not support TLS") => {
+                Self::invalid(message)
+                    .with_code("tls")
+                    .with_hint("use ?sslmode=disable to connect without encryption")
+            }
+            FaultKind::Unavailable => Self::unavailable(message).with_code("network"),
         }
     }
 }

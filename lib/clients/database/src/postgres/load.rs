@@ -31,7 +31,7 @@ pub struct Target {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent column attributes")]
 pub struct Column {
-    /// The column name.
+    /// The name of the column, unquoted.
     pub name: String,
     /// The type in SQL syntax.
     pub sql_type: String,
@@ -52,7 +52,7 @@ pub struct Column {
 /// The type of a column and its limits. The server would silently round or truncate values beyond them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueType {
-    /// `boolean`.
+    /// PostgreSQL's `boolean` type.
     Bool,
     /// An integer, with its size in bytes.
     Int(u8),
@@ -67,13 +67,13 @@ pub enum ValueType {
     Text(Option<u32>),
     /// `name` or `"char"`, with its maximum length in bytes.
     Name(u8),
-    /// `json` or `jsonb`.
+    /// PostgreSQL's `json` or `jsonb` type.
     Json,
     /// `timestamptz`, with the number of fractional digits.
     TimestampTz(u8),
     /// `timestamp` without time zone, with the number of fractional digits.
     Timestamp(u8),
-    /// `time` or `timetz`.
+    /// PostgreSQL's `time` or `timetz` type: a time of day.
     Time {
         /// The number of fractional digits.
         digits: u8,
@@ -82,11 +82,11 @@ pub enum ValueType {
     },
     /// `interval`, with the number of fractional digits.
     Interval(u8),
-    /// `date`.
+    /// PostgreSQL's `date` type: a calendar date without a time.
     Date,
-    /// `bytea`.
+    /// PostgreSQL's `bytea` type: a binary string.
     Bytes,
-    /// `uuid`.
+    /// PostgreSQL's `uuid` type.
     Uuid,
     /// Any other type, whose values only the server can validate.
     Other,
@@ -122,13 +122,13 @@ impl Session {
     /// Fails on a database error.
     pub fn query(&self, sql: &str) -> Result<Vec<Vec<Option<String>>>> {
         let messages = self.0.wait(self.0.client.simple_query(sql))??;
-        let row = |message: &SimpleQueryMessage| match message {
-            SimpleQueryMessage::Row(row) => {
-                Some((0..row.len()).map(|index| row.get(index).map(str::to_owned)).collect())
+        let to_text_row = |message: &SimpleQueryMessage| match message {
+            SimpleQueryMessage::Row(to_text_row) => {
+                Some((0..to_text_row.len()).map(|index| to_text_row.get(index).map(str::to_owned)).collect())
             }
             _ => None,
         };
-        Ok(messages.iter().filter_map(row).collect())
+        Ok(messages.iter().filter_map(to_text_row).collect())
     }
 
     /// Describes a table, given as `TABLE` or `SCHEMA.TABLE`.
@@ -143,16 +143,16 @@ impl Session {
         let row = rows.first().ok_or_else(|| Error::no_such_table(name, &[]))?;
         let (schema, table, is_partitioned) = (row.get(0), row.get(1), row.get(2));
         let rows = self.0.query_rows(COLUMNS_QUERY, &[&relation.oid])?;
-        let money = if rows.iter().any(|row| row.get::<_, u32>(2) == MONEY_OID) {
+        let money_type = if rows.iter().any(|row| row.get::<_, u32>(2) == MONEY_OID) {
             self.money_type()?
         } else {
             ValueType::Other
         };
-        let column = |row: &tokio_postgres::Row| Column {
+        let parse_column = |row: &tokio_postgres::Row| Column {
             name: row.get(0),
             sql_type: row.get(1),
             value_type: match row.get(2) {
-                MONEY_OID => money,
+                MONEY_OID => money_type,
                 oid => decode_type(oid, row.get(3)),
             },
             is_array: row.get(4),
@@ -161,7 +161,7 @@ impl Session {
             is_generated: row.get(7),
             is_identity: row.get(8),
         };
-        let columns = rows.iter().map(column).collect();
+        let columns = rows.iter().map(parse_column).collect();
         Ok(Target { schema, table, columns, is_partitioned })
     }
 
@@ -169,8 +169,11 @@ impl Session {
     fn money_type(&self) -> Result<ValueType> {
         let sql = "SELECT scale(1.11::money::numeric), substring(1.11::money::text FROM '1([^0-9])1')";
         let row = self.query(sql)?.pop().unwrap_or_default();
-        let field = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
-        Ok(ValueType::Money(field(0).parse().unwrap_or(2), field(1).chars().next().unwrap_or('.')))
+        let column_text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
+        Ok(ValueType::Money(
+            column_text(0).parse().unwrap_or(2),
+            column_text(1).chars().next().unwrap_or('.'),
+        ))
     }
 
     /// Starts a `COPY … FROM STDIN` statement.
@@ -231,7 +234,7 @@ const COLUMNS_QUERY: &str = "WITH RECURSIVE made AS (
 
 /// Decodes a type OID and its modifier. A modifier of -1 means no limit.
 fn decode_type(oid: u32, modifier: i32) -> ValueType {
-    let limit = u32::try_from(modifier - 4).ok().filter(|_| modifier >= 4);
+    let type_limit = u32::try_from(modifier - 4).ok().filter(|_| modifier >= 4);
     // An interval's modifier has its units in the upper 16 bits.
     let digits = u8::try_from(modifier & 0xffff).ok().filter(|digits| *digits <= 6).unwrap_or(6);
     match oid {
@@ -241,12 +244,12 @@ fn decode_type(oid: u32, modifier: i32) -> ValueType {
         20 => ValueType::Int(8),
         700 => ValueType::Real(4),
         701 => ValueType::Real(8),
-        1700 => ValueType::Decimal(limit.map(|bits| {
+        1700 => ValueType::Decimal(type_limit.map(|bits| {
             let scale = (bits & 0x7ff) as i16;
             ((bits >> 16) as u16, if scale < 0x400 { scale } else { scale - 0x800 })
         })),
         25 => ValueType::Text(None),
-        1042 | 1043 => ValueType::Text(limit),
+        1042 | 1043 => ValueType::Text(type_limit),
         18 => ValueType::Name(1),
         19 => ValueType::Name(63),
         114 | 3802 => ValueType::Json,

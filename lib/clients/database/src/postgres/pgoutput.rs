@@ -92,13 +92,13 @@ impl<'a> Decoder<'a> {
             b'U' => {
                 let oid = self.read_u32()?;
                 let mut tag = self.read_u8()?;
-                let mut old = None;
+                let mut old_tuple = None;
                 if tag != b'N' {
-                    old = Some(self.old_tuple(tag)?);
+                    old_tuple = Some(self.old_tuple(tag)?);
                     tag = self.read_u8()?;
                 }
                 (tag == b'N').then_some(())?;
-                Message::Update(oid, old, self.tuple()?)
+                Message::Update(oid, old_tuple, self.tuple()?)
             }
             b'D' => {
                 let oid = self.read_u32()?;
@@ -106,9 +106,9 @@ impl<'a> Decoder<'a> {
                 Message::Delete(oid, self.old_tuple(tag)?)
             }
             b'T' => {
-                let count = self.read_u32()?;
+                let relation_count = self.read_u32()?;
                 self.read_u8()?;
-                Message::Truncate((0..count).map(|_| self.read_u32()).collect::<Option<_>>()?)
+                Message::Truncate((0..relation_count).map(|_| self.read_u32()).collect::<Option<_>>()?)
             }
             b'O' | b'Y' | b'M' => Message::Other,
             _ => return None,
@@ -118,14 +118,14 @@ impl<'a> Decoder<'a> {
     fn relation(&mut self) -> Option<Relation> {
         let (oid, schema, name) = (self.read_u32()?, self.read_cstring()?, self.read_cstring()?);
         self.read_u8()?;
-        let column = |decoder: &mut Self| {
+        let read_column = |decoder: &mut Self| {
             let is_key = decoder.read_u8()? & 1 == 1;
             let (name, oid, modifier) =
                 (decoder.read_cstring()?, decoder.read_u32()?, decoder.read_u32()?.cast_signed());
             Some(RelationColumn { is_key, name, oid, modifier })
         };
-        let count = self.read_u16()?;
-        let columns = (0..count).map(|_| column(self)).collect::<Option<_>>()?;
+        let column_count = self.read_u16()?;
+        let columns = (0..column_count).map(|_| read_column(self)).collect::<Option<_>>()?;
         Some(Relation { oid, schema, name, columns })
     }
 
@@ -138,8 +138,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn tuple(&mut self) -> Option<Tuple<'a>> {
-        let count = self.read_u16()?;
-        let value = |decoder: &mut Self| match decoder.read_u8()? {
+        let column_count = self.read_u16()?;
+        let read_value = |decoder: &mut Self| match decoder.read_u8()? {
             b'n' => Some(Value::Null),
             b'u' => Some(Value::Unchanged),
             b't' => {
@@ -148,7 +148,7 @@ impl<'a> Decoder<'a> {
             }
             _ => None,
         };
-        (0..count).map(|_| value(self)).collect()
+        (0..column_count).map(|_| read_value(self)).collect()
     }
 
     fn take(&mut self, count: usize) -> Option<&'a [u8]> {
@@ -175,8 +175,8 @@ impl<'a> Decoder<'a> {
 
     fn read_cstring(&mut self) -> Option<String> {
         let end = self.0.iter().position(|byte| *byte == 0)?;
-        let text = self.take(end + 1)?;
-        String::from_utf8(text[..end].to_vec()).ok()
+        let cstring_bytes = self.take(end + 1)?;
+        String::from_utf8(cstring_bytes[..end].to_vec()).ok()
     }
 }
 
@@ -204,11 +204,13 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         // The WAL has only the low 32 bits of a transaction ID.
-        let low = |text: &str| text.parse::<u64>().ok().and_then(|xid| u32::try_from(xid & 0xffff_ffff).ok());
+        let parse_low_xid =
+            |text: &str| text.parse::<u64>().ok().and_then(|xid| u32::try_from(xid & 0xffff_ffff).ok());
         let mut parts = text.split(':');
-        let (_, xmax, in_progress) = (low(parts.next()?)?, low(parts.next()?)?, parts.next()?);
+        let (_, xmax, in_progress) =
+            (parse_low_xid(parts.next()?)?, parse_low_xid(parts.next()?)?, parts.next()?);
         let in_progress =
-            in_progress.split(',').filter(|xid| !xid.is_empty()).map(low).collect::<Option<_>>()?;
+            in_progress.split(',').filter(|xid| !xid.is_empty()).map(parse_low_xid).collect::<Option<_>>()?;
         Some(Self { xmax, in_progress })
     }
 
@@ -225,8 +227,8 @@ mod tests {
     #[test]
     fn snapshot_sees_only_transactions_completed_before_it() {
         let snapshot = Snapshot::parse("731:736:731,733").unwrap();
-        let visible: Vec<_> = (728..740).filter(|xid| snapshot.is_visible(*xid)).collect();
-        assert_eq!(visible, [728, 729, 730, 732, 734, 735]);
+        let visible_xids: Vec<_> = (728..740).filter(|xid| snapshot.is_visible(*xid)).collect();
+        assert_eq!(visible_xids, [728, 729, 730, 732, 734, 735]);
         assert!(Snapshot::parse("10:10:").unwrap().in_progress.is_empty());
         // Transaction IDs wrap around at 2^32.
         let snapshot = Snapshot::parse("4294967290:4294967298:4294967295").unwrap();
@@ -250,9 +252,9 @@ mod tests {
     #[test]
     fn parses_an_update_with_old_key_and_unchanged_value() {
         let message = b"U\0\0\0\x07K\0\x02t\0\0\0\x01anN\0\x02t\0\0\0\x01bu";
-        let old = OldTuple::Key(vec![Value::Text(b"a"), Value::Null]);
-        let new = vec![Value::Text(b"b"), Value::Unchanged];
-        assert_eq!(parse(message).unwrap(), Message::Update(7, Some(old), new));
+        let old_tuple = OldTuple::Key(vec![Value::Text(b"a"), Value::Null]);
+        let new_tuple = vec![Value::Text(b"b"), Value::Unchanged];
+        assert_eq!(parse(message).unwrap(), Message::Update(7, Some(old_tuple), new_tuple));
         assert!(parse(&message[..10]).is_err());
     }
 

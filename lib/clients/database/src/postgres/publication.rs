@@ -56,8 +56,8 @@ struct PublishedTable(Value);
 
 impl PublishedTable {
     fn name(&self) -> String {
-        let text = |key: &str| self.0[key].as_str().unwrap_or_default();
-        format!("{}.{}", text("schemaname"), text("tablename"))
+        let string_field = |key: &str| self.0[key].as_str().unwrap_or_default();
+        format!("{}.{}", string_field("schemaname"), string_field("tablename"))
     }
 
     fn has_column(&self, column: &str) -> bool {
@@ -66,7 +66,7 @@ impl PublishedTable {
 }
 
 /// Checks that a publication includes the table, and returns the changes and columns that it omits.
-pub(crate) fn check(
+pub(crate) fn check_coverage(
     connection: &Connection,
     publication: &str,
     table: &Table,
@@ -78,88 +78,97 @@ pub(crate) fn check(
     let sql = "SELECT to_jsonb(p)::text, current_setting('server_version_num')::int4,
         to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL
         FROM pg_catalog.pg_publication p WHERE pubname = $1";
-    let invalid = |message: String| Error::invalid(message).with_code("no_publication");
-    let name = &table.name;
+    let publication_error = |message: String| Error::invalid(message).with_code("no_publication");
+    let table_name = &table.name;
     let rows = connection.query_rows(sql, &[&publication])?;
     let Some(row) = rows.first() else {
-        return Err(invalid(format!("no publication `{publication}`"))
-            .with_hint(format!("CREATE PUBLICATION {publication} FOR TABLE {name}")));
+        return Err(publication_error(format!("no publication `{publication}`"))
+            .with_hint(format!("CREATE PUBLICATION {publication} FOR TABLE {table_name}")));
     };
     let (settings, version, has_schemas): (String, i32, bool) = (row.get(0), row.get(1), row.get(2));
     let settings: Value = serde_json::from_str(&settings).unwrap_or_default();
-    let published = published_tables(connection, publication, partitions)?;
-    let is_listed = |partition: &Partition| published.iter().any(|entry| entry.name() == partition.name);
-    let add = format!("ALTER PUBLICATION {publication} ADD TABLE {name}");
+    let listed_tables = published_tables(connection, publication, partitions)?;
+    let is_listed = |partition: &Partition| listed_tables.iter().any(|entry| entry.name() == partition.name);
+    let add_table_hint = format!("ALTER PUBLICATION {publication} ADD TABLE {table_name}");
     let mut gaps = Vec::new();
     let ancestors = query_ancestors(connection, publication, table.oid, has_schemas)?;
-    if published.is_empty() {
+    if listed_tables.is_empty() {
         if let Some(root) = ancestors.iter().find(|root| root.oid != table.oid && root.is_member) {
-            let message =
-                format!("the publication {publication} sends changes of {name} as changes of {}", root.name);
+            let message = format!(
+                "the publication {publication} sends changes of {table_name} as changes of {}",
+                root.name
+            );
             let hint = format!(
                 "read {}, or ALTER PUBLICATION {publication} SET (publish_via_partition_root = false)",
                 root.name
             );
-            return Err(invalid(message).with_hint(hint));
+            return Err(publication_error(message).with_hint(hint));
         }
-        return Err(invalid(format!("the publication {publication} does not include {name}")).with_hint(add));
+        return Err(publication_error(format!(
+            "the publication {publication} does not include {table_name}"
+        ))
+        .with_hint(add_table_hint));
     }
     let is_root_listed =
         partitions.iter().any(|partition| partition.oid == table.oid && is_listed(partition));
-    let missing: Vec<_> = partitions
+    let missing_partitions: Vec<_> = partitions
         .iter()
         .filter(|partition| !is_root_listed && partition.is_leaf && !is_listed(partition))
         .map(|partition| &*partition.name)
         .collect();
-    if !missing.is_empty() {
+    if !missing_partitions.is_empty() {
         let message = format!(
-            "the publication {publication} does not include all partitions of {name}: {} are missing",
-            missing.join(", ")
+            "the publication {publication} does not include all partitions of {table_name}: {} are missing",
+            missing_partitions.join(", ")
         );
-        return Err(invalid(message).with_hint(add));
+        return Err(publication_error(message).with_hint(add_table_hint));
     }
     if settings["puballtables"] != true && !ancestors.iter().any(|root| root.is_member) {
         let message = format!(
-            "the publication {publication} includes the current partitions of {name}, but not future ones"
+            "the publication {publication} includes the current partitions of {table_name}, but not future ones"
         );
-        gaps.push(Gap::partial(message, &*add));
+        gaps.push(Gap::partial(message, &*add_table_hint));
     }
     let operations = ["insert", "update", "delete", "truncate"];
-    let omitted: Vec<_> = operations.into_iter().filter(|op| settings[format!("pub{op}")] == false).collect();
-    if !omitted.is_empty() {
-        let message = format!("the publication {publication} leaves out: {}", omitted.join(", "));
+    let omitted_operations: Vec<_> =
+        operations.into_iter().filter(|op| settings[format!("pub{op}")] == false).collect();
+    if !omitted_operations.is_empty() {
+        let message = format!("the publication {publication} leaves out: {}", omitted_operations.join(", "));
         let hint =
             format!("ALTER PUBLICATION {publication} SET (publish = 'insert, update, delete, truncate')");
-        let gap = if omitted == ["truncate"] { Gap::partial } else { Gap::fatal };
+        let gap = if omitted_operations == ["truncate"] { Gap::partial } else { Gap::fatal };
         gaps.push(gap(message, hint));
     }
-    if let Some(filter) = published.iter().find_map(|entry| entry.0["rowfilter"].as_str()) {
-        let message = format!("the publication {publication} excludes rows of {name} that are not {filter}");
+    if let Some(filter) = listed_tables.iter().find_map(|entry| entry.0["rowfilter"].as_str()) {
+        let message =
+            format!("the publication {publication} excludes rows of {table_name} that are not {filter}");
         gaps.push(Gap::fatal(
             message,
-            format!("CREATE PUBLICATION of {name} without WHERE, and name it by --publication"),
+            format!("CREATE PUBLICATION of {table_name} without WHERE, and name it by --publication"),
         ));
     }
-    let unlogged: Vec<_> = partitions
+    let unlogged_partitions: Vec<_> = partitions
         .iter()
         .filter(|partition| partition.is_leaf && !partition.is_logged)
         .map(|partition| &*partition.name)
         .collect();
-    if !unlogged.is_empty() {
-        let message =
-            format!("changes of {} are not in the log: a foreign or an unlogged table", unlogged.join(", "));
+    if !unlogged_partitions.is_empty() {
+        let message = format!(
+            "changes of {} are not in the log: a foreign or an unlogged table",
+            unlogged_partitions.join(", ")
+        );
         gaps.push(Gap::partial(message, "ALTER TABLE … SET LOGGED; a foreign table is read where it is"));
     }
-    let children = inheriting_tables(connection, table.oid)?;
-    if !children.is_empty() {
+    let child_tables = inheriting_tables(connection, table.oid)?;
+    if !child_tables.is_empty() {
         let message = format!(
-            "{name} includes rows of tables that inherit from it, but their changes come under their own names: {children}"
+            "{table_name} includes rows of tables that inherit from it, but their changes come under their own names: {child_tables}"
         );
         gaps.push(Gap::fatal(message, "read each of them separately, or make them partitions"));
     }
     let is_unpublished = |column: &&Column| {
         column.is_generated && version < MIN_VERSION_FOR_GENERATED_COLUMNS
-            || published.iter().any(|entry| !entry.has_column(&column.name))
+            || listed_tables.iter().any(|entry| !entry.has_column(&column.name))
     };
     let unpublished_columns: Vec<_> =
         columns.iter().filter(is_unpublished).map(|column| column.name.clone()).collect();
@@ -195,13 +204,13 @@ fn query_ancestors(
     table: u32,
     has_schemas: bool,
 ) -> Result<Vec<Ancestor>> {
-    let schemas = "OR EXISTS (SELECT FROM pg_catalog.pg_publication_namespace s WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid)";
+    let schema_condition = "OR EXISTS (SELECT FROM pg_catalog.pg_publication_namespace s WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid)";
     let sql = format!(
         "SELECT c.oid, n.nspname || '.' || c.relname, p.puballtables
             OR EXISTS (SELECT FROM pg_catalog.pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) {}
         FROM pg_catalog.pg_publication p, pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE p.pubname = $1 AND (c.oid = $2 OR c.oid IN (SELECT relid FROM pg_partition_ancestors($2::oid::regclass)))",
-        if has_schemas { schemas } else { "" }
+        if has_schemas { schema_condition } else { "" }
     );
     let rows = connection.query_rows(&sql, &[&publication, &table])?;
     Ok(rows.iter().map(|row| Ancestor { oid: row.get(0), name: row.get(1), is_member: row.get(2) }).collect())

@@ -51,7 +51,7 @@ impl RowWriter {
         reported: &[String],
         out: &mut Vec<u8>,
     ) -> Vec<String> {
-        let mut unreported = Vec::new();
+        let mut unreported_columns = Vec::new();
         let is_unknown =
             |index: usize| before.and_then(|before| before.get(index)).is_none_or(|v| *v == Value::Unchanged);
         let mut is_first = true;
@@ -63,13 +63,13 @@ impl RowWriter {
                 let name = &self.relation.columns[index].name;
                 json::write_string(name.as_bytes(), out);
                 if !reported.contains(name) {
-                    unreported.push(name.clone());
+                    unreported_columns.push(name.clone());
                 }
             }
         }
         if !is_first {
             out.push(b']');
         }
-        unreported
+        unreported_columns
     }
 }

@@ -35,9 +35,9 @@ pub(crate) struct Reader {
     options: ReadOptions,
     columns: Vec<String>,
     /// The JSON key prefix and value type of each output column.
-    fields: Vec<(Vec<u8>, JsonType)>,
-    /// The sort columns.
-    order: Vec<SortColumn>,
+    output_fields: Vec<(Vec<u8>, JsonType)>,
+    /// The columns that order the rows: the cursor columns, then those of the unique key.
+    sort_columns: Vec<SortColumn>,
     table: String,
     rows: Option<Pin<Box<CopyOutStream>>>,
     sql: String,
@@ -52,7 +52,7 @@ pub(crate) struct Reader {
 struct SortColumn {
     column: Column,
     /// The column's index in the COPY output.
-    field: usize,
+    field_index: usize,
 }
 
 /// The sort key view of the row that was just read.
@@ -67,7 +67,7 @@ impl overlap::SortKey for CurrentRow<'_> {
     }
 
     fn append_bytes(&self, index: usize, out: &mut Vec<u8>) {
-        let range = &self.reader.field_ranges[self.reader.order[index].field];
+        let range = &self.reader.field_ranges[self.reader.sort_columns[index].field_index];
         out.extend_from_slice(&self.row[range.clone()]);
     }
 }
@@ -84,7 +84,7 @@ impl Reader {
         let table = find_table(&connection, &options.table)?;
         let warnings = row_security_warnings(&connection, &table)?;
         let table_columns = query_columns(&connection, table.oid)?;
-        let find = |name: &String| {
+        let find_column = |name: &String| {
             table_columns.iter().find(|column| column.name == *name).ok_or_else(|| {
                 Error::no_such_column(&options.table, name, table_columns.iter().map(|c| c.name.as_str()))
             })
@@ -92,40 +92,41 @@ impl Reader {
         let output_columns: Vec<&Column> = if options.columns.is_empty() {
             table_columns.iter().collect()
         } else {
-            options.columns.iter().map(find).collect::<Result<_>>()?
+            options.columns.iter().map(find_column).collect::<Result<_>>()?
         };
         let types = connection.load_types()?;
         let prefixes = json::field_prefixes(output_columns.iter().map(|column| column.name.as_str()));
         let json_types = output_columns.iter().map(|column| types.json_type(column.oid));
         let fields: Vec<_> = prefixes.into_iter().zip(json_types).collect();
-        let mut selected: Vec<_> = output_columns.iter().map(|column| column.name.clone()).collect();
-        let mut names = options.cursor.clone();
-        let key = unique_key(&connection, table.oid, &table_columns)?;
-        let cursor_group = overlap::cursor_group(&names, &key);
-        for name in key {
-            if !names.contains(&name) {
-                names.push(name);
+        let mut selected_columns: Vec<_> = output_columns.iter().map(|column| column.name.clone()).collect();
+        let mut sort_column_names = options.cursor.clone();
+        let key_columns = unique_key(&connection, table.oid, &table_columns)?;
+        let cursor_group = overlap::cursor_group(&sort_column_names, &key_columns);
+        for name in key_columns {
+            if !sort_column_names.contains(&name) {
+                sort_column_names.push(name);
             }
         }
         let mut order = Vec::new();
-        for name in &names {
-            let column = find(name)?.clone();
-            let field = selected.iter().position(|candidate| candidate == name).unwrap_or_else(|| {
-                selected.push(name.clone());
-                selected.len() - 1
-            });
-            order.push(SortColumn { column, field });
+        for name in &sort_column_names {
+            let column = find_column(name)?.clone();
+            let field =
+                selected_columns.iter().position(|candidate| candidate == name).unwrap_or_else(|| {
+                    selected_columns.push(name.clone());
+                    selected_columns.len() - 1
+                });
+            order.push(SortColumn { column, field_index: field });
         }
         let columns =
             output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
-        let start = options.start_bound(order.len(), cursor_group)?;
-        let sql = build_query(&options, start.as_ref(), &table.name, &selected, &order)?;
+        let start_bound = options.start_bound(order.len(), cursor_group)?;
+        let sql = build_query(&options, start_bound.as_ref(), &table.name, &selected_columns, &order)?;
         Ok(Self {
             connection,
             options,
             columns,
-            fields,
-            order,
+            output_fields: fields,
+            sort_columns: order,
             table: table.name,
             rows: None,
             sql,
@@ -144,16 +145,16 @@ impl Reader {
     /// Appends one row of COPY text to `batch` as a JSON line, unless it was already emitted.
     fn write_row(&mut self, row: &[u8], batch: &mut Batch) -> Result<()> {
         self.field_ranges.clear();
-        let mut start = 0;
+        let mut field_start = 0;
         for (index, byte) in row.iter().enumerate() {
             if *byte == b'\t' {
-                self.field_ranges.push(start..index);
-                start = index + 1;
+                self.field_ranges.push(field_start..index);
+                field_start = index + 1;
             }
         }
-        self.field_ranges.push(start..row.len());
+        self.field_ranges.push(field_start..row.len());
         let line_start = batch.lines.len();
-        for ((prefix, json_type), range) in self.fields.iter().zip(&self.field_ranges) {
+        for ((prefix, json_type), range) in self.output_fields.iter().zip(&self.field_ranges) {
             batch.lines.extend_from_slice(prefix);
             match &row[range.clone()] {
                 b"\\N" => batch.lines.extend_from_slice(b"null"),
@@ -175,21 +176,22 @@ impl Reader {
 
     /// Returns the value of the sort column at `index` in the row that was just written.
     fn sort_value(&self, index: usize, row: &[u8]) -> Result<Scalar> {
-        let SortColumn { column, field } = &self.order[index];
-        let mut text = Vec::new();
-        value::unescape(&row[self.field_ranges[*field].clone()], &mut text);
-        let text =
-            String::from_utf8(text).map_err(|_| Error::invalid(format!("{} is not UTF-8", column.name)))?;
+        let SortColumn { column, field_index } = &self.sort_columns[index];
+        let mut value_text = Vec::new();
+        value::unescape(&row[self.field_ranges[*field_index].clone()], &mut value_text);
+        let value_text = String::from_utf8(value_text)
+            .map_err(|_| Error::invalid(format!("{} is not UTF-8", column.name)))?;
         let is_integer = matches!(column.oid, 20 | 21 | 23);
-        Ok(match text.parse() {
+        Ok(match value_text.parse() {
             Ok(number) if is_integer => Scalar::Int(number),
-            _ => Scalar::Text(text),
+            _ => Scalar::Text(value_text),
         })
     }
 
     fn finish_batch(&mut self, row: &[u8], batch: &mut Batch) -> Result<()> {
-        let position =
-            (0..self.order.len()).map(|index| self.sort_value(index, row)).collect::<Result<Vec<_>>>()?;
+        let position = (0..self.sort_columns.len())
+            .map(|index| self.sort_value(index, row))
+            .collect::<Result<Vec<_>>>()?;
         if let Some(overlap) = &mut self.options.overlap {
             overlap.commit_batch(&batch.lines, &position)?;
         }
@@ -207,7 +209,7 @@ impl RowSource for Reader {
     }
 
     fn is_ordered(&self) -> bool {
-        !self.order.is_empty()
+        !self.sort_columns.is_empty()
     }
 
     fn overlap(&self) -> Option<&Overlap> {
@@ -215,8 +217,8 @@ impl RowSource for Reader {
     }
 
     fn find_null_cursor_column(&mut self) -> Result<Option<String>> {
-        let nullable = self.order.iter().filter(|sort_column| !sort_column.column.not_null);
-        for SortColumn { column, .. } in nullable {
+        let nullable_columns = self.sort_columns.iter().filter(|sort_column| !sort_column.column.not_null);
+        for SortColumn { column, .. } in nullable_columns {
             let name = quote_identifier(&column.name);
             let sql = format!("SELECT EXISTS (SELECT FROM {} WHERE {name} IS NULL)", self.table);
             if self.connection.query_rows(&sql, &[])?.first().is_some_and(|row| row.get(0)) {
@@ -235,15 +237,15 @@ impl RowSource for Reader {
         let mut last_row = Vec::new();
         let mut row_count = 0;
         while row_count < self.options.batch_rows {
-            let Some(data) = self.connection.wait(rows.next())? else {
+            let Some(copy_data) = self.connection.wait(rows.next())? else {
                 if row_count > 0 {
                     self.finish_batch(&last_row, batch)?;
                 }
                 return Ok(false);
             };
-            let data = data?;
-            let Some(row) = data.strip_suffix(b"\n") else {
-                self.partial_row.extend_from_slice(&data);
+            let copy_data = copy_data?;
+            let Some(row) = copy_data.strip_suffix(b"\n") else {
+                self.partial_row.extend_from_slice(&copy_data);
                 continue;
             };
             row_count += 1;
@@ -275,33 +277,34 @@ fn build_query(
         names.map(|name| quote_identifier(name)).collect::<Vec<_>>().join(",")
     };
     let order_by = quote_list(&mut order.iter().map(|key| &key.column.name));
-    let nullable = order.iter().filter(|sort_column| !sort_column.column.not_null);
-    let mut conditions: Vec<_> = nullable
+    let nullable_columns = order.iter().filter(|sort_column| !sort_column.column.not_null);
+    let mut conditions: Vec<_> = nullable_columns
         .map(|sort_column| format!("{} IS NOT NULL", quote_identifier(&sort_column.column.name)))
         .collect();
     let to_sql = |sort_column: &SortColumn, scalar: &Scalar| {
-        let text = match scalar {
+        let value_text = match scalar {
             Scalar::Int(number) => number.to_string(),
-            Scalar::Text(text) => text.clone(),
+            Scalar::Text(value_text) => value_text.clone(),
             Scalar::Real(_) | Scalar::Bytes(_) => {
                 return Err(Error::invalid("the position belongs to another key").with_code("schema_changed"));
             }
         };
-        Ok(format!("{}::{}", quote_literal(&text), sort_column.column.sql_type))
+        Ok(format!("{}::{}", quote_literal(&value_text), sort_column.column.sql_type))
     };
-    let after = options.after.as_deref().unwrap_or_default();
+    let resume_position = options.after.as_deref().unwrap_or_default();
     let (operator, position) = match start {
         None => ("", &[][..]),
         Some(StartBound::AtLeast(first)) => (">=", std::slice::from_ref(first)),
-        Some(StartBound::LastGroup(columns)) => (">=", &after[..*columns]),
-        Some(StartBound::AfterLastRow) => (">", after),
+        Some(StartBound::LastGroup(columns)) => (">=", &resume_position[..*columns]),
+        Some(StartBound::AfterLastRow) => (">", resume_position),
     };
     if !position.is_empty() {
-        let names =
+        let column_list =
             quote_list(&mut order.iter().take(position.len()).map(|sort_column| &sort_column.column.name));
-        let values = order.iter().zip(position).map(|(sort_column, scalar)| to_sql(sort_column, scalar));
-        let values = values.collect::<Result<Vec<_>>>()?.join(",");
-        conditions.push(format!("({names}) {operator} ({values})"));
+        let position_literals =
+            order.iter().zip(position).map(|(sort_column, scalar)| to_sql(sort_column, scalar));
+        let position_literals = position_literals.collect::<Result<Vec<_>>>()?.join(",");
+        conditions.push(format!("({column_list}) {operator} ({position_literals})"));
     }
     let mut sql = format!("COPY (SELECT {} FROM {table}", quote_list(&mut selected.iter()));
     if !conditions.is_empty() {
@@ -346,8 +349,9 @@ pub(crate) fn find_table(connection: &Connection, name: &str) -> Result<Table> {
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE c.relkind IN ('r','p','v','m','f') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
         ORDER BY 1 LIMIT 50";
-    let available: Vec<String> = connection.query_rows(sql, &[])?.iter().map(|row| row.get(0)).collect();
-    Err(Error::no_such_table(name, &available))
+    let available_tables: Vec<String> =
+        connection.query_rows(sql, &[])?.iter().map(|row| row.get(0)).collect();
+    Err(Error::no_such_table(name, &available_tables))
 }
 
 pub(crate) fn query_columns(connection: &Connection, table: u32) -> Result<Vec<Column>> {
@@ -356,7 +360,7 @@ pub(crate) fn query_columns(connection: &Connection, table: u32) -> Result<Vec<C
             attgenerated <> ''
         FROM pg_catalog.pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum";
     let rows = connection.query_rows(sql, &[&table])?;
-    let column = |row: &tokio_postgres::Row| Column {
+    let parse_column = |row: &tokio_postgres::Row| Column {
         name: row.get(0),
         sql_type: row.get(1),
         oid: row.get(2),
@@ -364,7 +368,7 @@ pub(crate) fn query_columns(connection: &Connection, table: u32) -> Result<Vec<C
         modifier: row.get(4),
         is_generated: row.get(5),
     };
-    Ok(rows.iter().map(column).collect())
+    Ok(rows.iter().map(parse_column).collect())
 }
 
 /// Returns the primary key's columns, otherwise those of a unique index without nullable columns, otherwise
@@ -378,8 +382,8 @@ fn unique_key(connection: &Connection, table: u32, columns: &[Column]) -> Result
         ORDER BY i.indisprimary DESC, i.indnkeyatts, i.indexrelid";
     let is_not_null = |name: &String| columns.iter().any(|column| column.name == *name && column.not_null);
     let rows = connection.query_rows(sql, &[&table])?;
-    let keys = rows.iter().map(|row| row.get::<_, Vec<String>>(0));
-    Ok(keys.into_iter().find(|key| !key.is_empty() && key.iter().all(is_not_null)).unwrap_or_default())
+    let unique_keys = rows.iter().map(|row| row.get::<_, Vec<String>>(0));
+    Ok(unique_keys.into_iter().find(|key| !key.is_empty() && key.iter().all(is_not_null)).unwrap_or_default())
 }
 
 impl std::fmt::Debug for Reader {

@@ -22,8 +22,8 @@ pub(crate) enum JsonType {
 /// The base types of domains and the element types of arrays, by OID.
 #[derive(Debug, Default)]
 pub(crate) struct TypeCatalog {
-    pub(crate) base: HashMap<u32, u32>,
-    pub(crate) element: HashMap<u32, u32>,
+    pub(crate) base_types: HashMap<u32, u32>,
+    pub(crate) element_types: HashMap<u32, u32>,
 }
 
 impl TypeCatalog {
@@ -34,7 +34,7 @@ impl TypeCatalog {
             114 | 3802 => JsonType::Json,
             17 => JsonType::Bytes,
             1114 | 1184 => JsonType::Time,
-            _ => match (self.base.get(&oid), self.element.get(&oid)) {
+            _ => match (self.base_types.get(&oid), self.element_types.get(&oid)) {
                 (Some(base), _) if *base != oid => self.json_type(*base),
                 (_, Some(element)) if *element != oid => JsonType::Array(Box::new(self.json_type(*element))),
                 _ => JsonType::Text,
@@ -102,44 +102,44 @@ fn write_timestamp(text: &[u8], out: &mut Vec<u8>) {
 /// Writes an array literal such as `{1,NULL,{"a b"}}`, skipping bounds such as `[0:1]=`. Returns `None` if it
 /// is malformed.
 fn write_array(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) -> Option<()> {
-    let mut rest = match text.first()? {
+    let mut unparsed_text = match text.first()? {
         b'[' => &text[text.iter().position(|byte| *byte == b'=')? + 1..],
         _ => text,
     };
     let mut depth = 0_u32;
     let mut scratch = Vec::new();
     loop {
-        let (first, after) = rest.split_first()?;
+        let (first, after) = unparsed_text.split_first()?;
         match first {
             b'{' => {
                 depth += 1;
                 out.push(b'[');
-                rest = after;
+                unparsed_text = after;
             }
             b'}' => {
                 depth = depth.checked_sub(1)?;
                 out.push(b']');
-                rest = after;
+                unparsed_text = after;
                 if depth == 0 {
                     break;
                 }
             }
             b',' => {
                 out.push(b',');
-                rest = after;
+                unparsed_text = after;
             }
             b'"' => {
                 scratch.clear();
-                rest = after;
+                unparsed_text = after;
                 loop {
-                    let (byte, after) = rest.split_first()?;
-                    rest = after;
+                    let (byte, after) = unparsed_text.split_first()?;
+                    unparsed_text = after;
                     match byte {
                         b'"' => break,
                         b'\\' => {
-                            let (escaped, after) = rest.split_first()?;
+                            let (escaped, after) = unparsed_text.split_first()?;
                             scratch.push(*escaped);
-                            rest = after;
+                            unparsed_text = after;
                         }
                         byte => scratch.push(*byte),
                     }
@@ -147,16 +147,16 @@ fn write_array(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) -> Option<(
                 write(json_type, &scratch, out);
             }
             _ => {
-                let end = rest.iter().position(|byte| matches!(byte, b',' | b'}'))?;
-                match &rest[..end] {
+                let end = unparsed_text.iter().position(|byte| matches!(byte, b',' | b'}'))?;
+                match &unparsed_text[..end] {
                     b"NULL" => out.extend_from_slice(b"null"),
                     item => write(json_type, item, out),
                 }
-                rest = &rest[end..];
+                unparsed_text = &unparsed_text[end..];
             }
         }
     }
-    rest.is_empty().then_some(())
+    unparsed_text.is_empty().then_some(())
 }
 
 /// Writes a non-null field of COPY's text format as JSON.
@@ -223,14 +223,17 @@ mod tests {
 
     #[test]
     fn arrays_become_json_arrays() {
-        let numbers = JsonType::Array(Box::new(JsonType::Number));
-        let texts = JsonType::Array(Box::new(JsonType::Text));
-        assert_eq!(to_json(&numbers, "{1,NULL,3}"), "[1,null,3]");
-        assert_eq!(to_json(&numbers, "[0:1]={{1},{2}}"), "[[1],[2]]");
-        assert_eq!(to_json(&numbers, "{}"), "[]");
-        assert_eq!(to_json(&texts, r#"{a b,"NULL","x\"y\\z,}",NULL}"#), r#"["a b","NULL","x\"y\\z,}",null]"#);
-        assert_eq!(to_json(&texts, "{broken"), "\"{broken\"");
-        assert_eq!(to_json(&texts, "{a}b"), "\"{a}b\"");
+        let number_array = JsonType::Array(Box::new(JsonType::Number));
+        let text_array = JsonType::Array(Box::new(JsonType::Text));
+        assert_eq!(to_json(&number_array, "{1,NULL,3}"), "[1,null,3]");
+        assert_eq!(to_json(&number_array, "[0:1]={{1},{2}}"), "[[1],[2]]");
+        assert_eq!(to_json(&number_array, "{}"), "[]");
+        assert_eq!(
+            to_json(&text_array, r#"{a b,"NULL","x\"y\\z,}",NULL}"#),
+            r#"["a b","NULL","x\"y\\z,}",null]"#
+        );
+        assert_eq!(to_json(&text_array, "{broken"), "\"{broken\"");
+        assert_eq!(to_json(&text_array, "{a}b"), "\"{a}b\"");
     }
 
     #[test]
