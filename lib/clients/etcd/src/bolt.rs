@@ -22,8 +22,8 @@ mod page;
 pub use origin::{Origin, read_origin};
 use page::{Element, Page};
 
-const MAGIC: u32 = 0xED0C_DAED;
-const VERSION: u32 = 2;
+const BOLT_MAGIC: u32 = 0xED0C_DAED;
+const BOLT_FORMAT_VERSION: u32 = 2;
 /// The size of the meta fields, which their checksum follows.
 const META_BYTES: usize = 56;
 
@@ -108,25 +108,25 @@ pub fn check<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<DatabaseSummary
     let mut walker = TreeWalker {
         file,
         meta,
-        visited: vec![0; bitmap_bytes(meta.pages)],
+        visited_pages: vec![0; bitmap_bytes(meta.pages)],
         used_pages: 2,
-        keys: 0,
+        key_count: 0,
         revision: None,
     };
-    walker.walk_bucket(meta.root, Bucket::Root)?;
+    walker.walk_bucket(meta.root_page, Bucket::Root)?;
     Ok(DatabaseSummary {
         page_bytes: meta.page_bytes,
         pages: meta.pages,
         used_pages: walker.used_pages,
         revision: walker.revision,
-        keys: walker.keys,
+        keys: walker.key_count,
     })
 }
 
 /// Returns whether a file starts with bolt's magic number. The file may still be corrupt.
 pub fn has_magic<F: ReadAt + ?Sized>(file: &F) -> bool {
     let mut magic = [0; 4];
-    file.read_exact_at(&mut magic, 16).is_ok() && u32::from_le_bytes(magic) == MAGIC
+    file.read_exact_at(&mut magic, 16).is_ok() && u32::from_le_bytes(magic) == BOLT_MAGIC
 }
 
 /// Returns the size of a bitmap with one bit per page. `pages` was already checked against the file's length.
@@ -137,9 +137,9 @@ fn bitmap_bytes(pages: u64) -> usize {
 #[derive(Clone, Copy, Debug)]
 struct Meta {
     page_bytes: u64,
-    root: u64,
+    root_page: u64,
     pages: u64,
-    transaction: u64,
+    transaction_id: u64,
 }
 
 /// Returns the valid meta page with the higher transaction ID. The offset of the second meta page depends on
@@ -150,23 +150,25 @@ fn read_meta<F: ReadAt + ?Sized>(file: &F) -> Result<Meta, CheckError> {
         file.read_exact_at(&mut page, offset).map_err(|_| "too short")?;
         parse_meta(&page[16..])
     };
-    let first = read_at(0);
-    let sizes = first.as_ref().map_or_else(|_| vec![4096, 8192, 16384, 65536], |meta| vec![meta.page_bytes]);
-    let second = sizes.into_iter().find_map(|size| read_at(size).ok().filter(|meta| meta.page_bytes == size));
-    let valid = first.as_ref().ok().into_iter().copied().chain(second);
-    match (valid.max_by_key(|meta| meta.transaction), first) {
+    let first_meta = read_at(0);
+    let page_sizes =
+        first_meta.as_ref().map_or_else(|_| vec![4096, 8192, 16384, 65536], |meta| vec![meta.page_bytes]);
+    let second_meta =
+        page_sizes.into_iter().find_map(|size| read_at(size).ok().filter(|meta| meta.page_bytes == size));
+    let valid_metas = first_meta.as_ref().ok().into_iter().copied().chain(second_meta);
+    match (valid_metas.max_by_key(|meta| meta.transaction_id), first_meta) {
         (Some(meta), _) => Ok(meta),
-        (None, first) => Err(CheckError::Meta(first.err().unwrap_or("no meta page"))),
+        (None, first_meta) => Err(CheckError::Meta(first_meta.err().unwrap_or("no meta page"))),
     }
 }
 
 fn parse_meta(meta: &[u8]) -> Result<Meta, &'static str> {
     let read_u32 = |offset: usize| page::u32_at(meta, offset).unwrap_or_default();
     let read_u64 = |offset: usize| page::u64_at(meta, offset).unwrap_or_default();
-    if read_u32(0) != MAGIC {
+    if read_u32(0) != BOLT_MAGIC {
         return Err("another magic number");
     }
-    if read_u32(4) != VERSION {
+    if read_u32(4) != BOLT_FORMAT_VERSION {
         return Err("another version of the format");
     }
     if read_u64(META_BYTES) != fnv1a(&meta[..META_BYTES]) {
@@ -176,7 +178,7 @@ fn parse_meta(meta: &[u8]) -> Result<Meta, &'static str> {
     if !page_bytes.is_power_of_two() || !(512..=1 << 20).contains(&page_bytes) {
         return Err("no page size");
     }
-    Ok(Meta { page_bytes, root: read_u64(16), pages: read_u64(40), transaction: read_u64(48) })
+    Ok(Meta { page_bytes, root_page: read_u64(16), pages: read_u64(40), transaction_id: read_u64(48) })
 }
 
 fn fnv1a(bytes: &[u8]) -> u64 {
@@ -199,9 +201,9 @@ struct TreeWalker<'a, F: ?Sized> {
     file: &'a F,
     meta: Meta,
     /// A bitmap of the visited pages.
-    visited: Vec<u8>,
+    visited_pages: Vec<u8>,
     used_pages: u64,
-    keys: u64,
+    key_count: u64,
     revision: Option<u64>,
 }
 
@@ -212,7 +214,7 @@ impl<F: ReadAt + ?Sized> TreeWalker<'_, F> {
             let page = Page::read(self.file, number, self.meta.page_bytes, self.meta.pages)?;
             self.mark_visited(&page)?;
             if page.is_branch() {
-                for index in 0..page.count {
+                for index in 0..page.element_count {
                     let Element { child, .. } = page.element(self.file, index)?;
                     stack.push((child, bucket));
                 }
@@ -230,36 +232,38 @@ impl<F: ReadAt + ?Sized> TreeWalker<'_, F> {
         stack: &mut Vec<(u64, Bucket)>,
     ) -> Result<(), CheckError> {
         if bucket != Bucket::Root {
-            self.keys += u64::from(page.count);
+            self.key_count += u64::from(page.element_count);
         }
-        for index in 0..page.count {
+        for index in 0..page.element_count {
             let element = page.element(self.file, index)?;
             if element.is_bucket {
                 let kind = match bucket {
                     Bucket::Root if page.key(self.file, &element)? == b"key" => Bucket::Revisions,
                     _ => Bucket::Other,
                 };
-                let (root, inline) = page.bucket(self.file, &element)?;
+                let (root, inline_keys) = page.bucket(self.file, &element)?;
                 match root {
                     // An inline bucket is a small leaf without pages of its own.
-                    0 => self.keys += u64::from(inline),
+                    0 => self.key_count += u64::from(inline_keys),
                     root => stack.push((root, kind)),
                 }
-            } else if bucket == Bucket::Revisions && index + 1 == page.count {
+            } else if bucket == Bucket::Revisions && index + 1 == page.element_count {
                 // etcd's keys are revisions: an 8-byte main revision, an underscore and an 8-byte sub
                 // revision.
-                let key = page.key(self.file, &element)?;
-                let main = key.first_chunk().map(|main| u64::from_be_bytes(*main));
-                self.revision = self.revision.max(main);
+                let revision_key = page.key(self.file, &element)?;
+                let main_revision =
+                    revision_key.first_chunk().map(|main_revision| u64::from_be_bytes(*main_revision));
+                self.revision = self.revision.max(main_revision);
             }
         }
         Ok(())
     }
 
     fn mark_visited(&mut self, page: &Page) -> Result<(), CheckError> {
-        for number in page.number..=page.number + page.overflow {
+        for number in page.number..=page.number + page.overflow_pages {
             // `Page::read` has checked that the number is in range.
-            let Some(byte) = usize::try_from(number / 8).ok().and_then(|index| self.visited.get_mut(index))
+            let Some(byte) =
+                usize::try_from(number / 8).ok().and_then(|index| self.visited_pages.get_mut(index))
             else {
                 continue;
             };

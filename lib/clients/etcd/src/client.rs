@@ -36,12 +36,12 @@ impl Tls {
     /// # Errors
     /// Fails if a file cannot be read. [`Client::new`] validates the contents.
     pub fn from_files(ca: Option<&Path>, certificate: Option<(&Path, &Path)>) -> files::Result<Self> {
-        let read = |path: &Path| files::read(path, MAX_PEM_BYTES);
+        let read_pem = |path: &Path| files::read(path, MAX_PEM_BYTES);
         let identity = match certificate {
-            Some((certificate, key)) => Some(Identity::from_pem(read(certificate)?, read(key)?)),
+            Some((certificate, key)) => Some(Identity::from_pem(read_pem(certificate)?, read_pem(key)?)),
             None => None,
         };
-        Ok(Self { ca: ca.map(read).transpose()?.map(Certificate::from_pem), identity })
+        Ok(Self { ca: ca.map(read_pem).transpose()?.map(Certificate::from_pem), identity })
     }
 }
 
@@ -70,11 +70,12 @@ impl Client {
     /// # Errors
     /// Fails if the URL or the certificates are invalid.
     pub fn new(url: &str, tls: &Tls) -> Result<Self> {
-        let invalid = |problem: &str| Error::Invalid(format!("`{url}` {problem}"));
-        let endpoint = Endpoint::from_shared(url.to_owned()).map_err(|_| invalid("is not a URL"))?;
+        let invalid_url_error = |problem: &str| Error::Invalid(format!("`{url}` {problem}"));
+        let endpoint =
+            Endpoint::from_shared(url.to_owned()).map_err(|_| invalid_url_error("is not a URL"))?;
         let host = endpoint.uri().host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
         if host.is_empty() || endpoint.uri().path() != "/" {
-            return Err(invalid("is not the URL of a member, such as https://10.0.0.21:2379"));
+            return Err(invalid_url_error("is not the URL of a member, such as https://10.0.0.21:2379"));
         }
         let mut endpoint = endpoint
             .initial_stream_window_size(WINDOW_BYTES)
@@ -83,12 +84,15 @@ impl Client {
         match endpoint.uri().scheme_str() {
             Some("http") => {}
             Some("https") => {
-                let ca = tls.ca.clone().ok_or_else(|| invalid("uses TLS: its CA certificate is missing"))?;
-                let mut config = ClientTlsConfig::new().ca_certificate(ca).domain_name(host);
+                let ca = tls
+                    .ca
+                    .clone()
+                    .ok_or_else(|| invalid_url_error("uses TLS: its CA certificate is missing"))?;
+                let mut tls_config = ClientTlsConfig::new().ca_certificate(ca).domain_name(host);
                 if let Some(identity) = &tls.identity {
-                    config = config.identity(identity.clone());
+                    tls_config = tls_config.identity(identity.clone());
                 }
-                endpoint = endpoint.tls_config(config).map_err(|error| {
+                endpoint = endpoint.tls_config(tls_config).map_err(|error| {
                     Error::Invalid(match Error::from_transport(&error) {
                         Error::Tls(text) | Error::Transport(text) | Error::Invalid(text) => {
                             format!("using the certificates: {text}")
@@ -97,7 +101,7 @@ impl Client {
                     })
                 })?;
             }
-            _ => return Err(invalid("is neither http nor https")),
+            _ => return Err(invalid_url_error("is neither http nor https")),
         }
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = Arc::new(runtime.map_err(|error| Error::Transport(error.to_string()))?);

@@ -86,18 +86,18 @@ impl Error {
     }
 
     pub(crate) fn from_transport(error: &(dyn StdError + 'static)) -> Self {
-        let text = causes(error).last().map(ToString::to_string).unwrap_or_default();
+        let message = causes(error).last().map(ToString::to_string).unwrap_or_default();
         if causes(error).any(<dyn StdError>::is::<tonic::codegen::http::uri::InvalidUri>) {
-            return Self::Invalid(text);
+            return Self::Invalid(message);
         }
-        if is_tls(&text) {
-            return Self::Tls(text);
+        if is_tls(&message) {
+            return Self::Tls(message);
         }
         let io_error = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>()).last();
         match io_error.map(io::Error::kind) {
             Some(io::ErrorKind::ConnectionRefused) => Self::ConnectionRefused,
             Some(io::ErrorKind::TimedOut) => Self::Timeout,
-            _ => Self::Transport(text),
+            _ => Self::Transport(message),
         }
     }
 }
@@ -113,8 +113,10 @@ fn is_tls(text: &str) -> bool {
 /// are wrapped that way.
 fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
     std::iter::successors(Some(error), |&error| {
-        let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        inner.map(|inner| inner as &(dyn StdError + 'static)).or_else(|| error.source())
+        let wrapped_error = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        wrapped_error
+            .map(|wrapped_error| wrapped_error as &(dyn StdError + 'static))
+            .or_else(|| error.source())
     })
 }
 
@@ -144,15 +146,15 @@ mod tests {
     fn no_leader_is_retryable_and_a_missing_member_is_not() {
         let no_leader = Error::from_status(&Status::unavailable("etcdserver: no leader"));
         assert_eq!((no_leader.kind(), no_leader.to_string().as_str()), (FaultKind::Unavailable, "no leader"));
-        let missing = Error::from_status(&Status::not_found("etcdserver: member not found"));
-        assert!(matches!(missing, Error::Denied { code: Code::Membership, .. }));
-        assert_eq!(missing.kind(), FaultKind::Invalid);
+        let not_found_error = Error::from_status(&Status::not_found("etcdserver: member not found"));
+        assert!(matches!(not_found_error, Error::Denied { code: Code::Membership, .. }));
+        assert_eq!(not_found_error.kind(), FaultKind::Invalid);
     }
 
     #[test]
     fn classifies_nested_io_errors() {
-        let refused = io::Error::other(io::Error::from(io::ErrorKind::ConnectionRefused));
-        assert!(matches!(Error::from_transport(&refused), Error::ConnectionRefused));
+        let refused_error = io::Error::other(io::Error::from(io::ErrorKind::ConnectionRefused));
+        assert!(matches!(Error::from_transport(&refused_error), Error::ConnectionRefused));
         let alert = io::Error::new(io::ErrorKind::InvalidData, "received fatal alert: BadCertificate");
         assert_eq!(Error::from_transport(&io::Error::other(alert)).kind(), FaultKind::Invalid);
     }

@@ -5,7 +5,7 @@ use crate::proto;
 /// The cluster's membership, as one member reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Members {
-    /// The cluster ID.
+    /// The ID of the cluster that the reporting member belongs to.
     pub cluster_id: u64,
     /// All members, including learners and members that never started.
     pub list: Vec<Member>,
@@ -58,10 +58,10 @@ impl Members {
     /// Finds a member by peer URL. The URL distinguishes a failed member from a replacement with the same
     /// name.
     pub fn find_by_peer_url(&self, url: &str) -> Option<&Member> {
-        let trimmed = url.trim_end_matches('/');
+        let wanted_url = url.trim_end_matches('/');
         self.list
             .iter()
-            .find(|member| member.peer_urls.iter().any(|peer| peer.trim_end_matches('/') == trimmed))
+            .find(|member| member.peer_urls.iter().any(|peer| peer.trim_end_matches('/') == wanted_url))
     }
 
     /// Returns the members that have a peer URL with this host, on any port.
@@ -99,9 +99,9 @@ impl From<proto::MembersResponse> for Members {
 /// The status that a member reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The cluster ID.
+    /// The ID of the cluster that the member belongs to.
     pub cluster_id: u64,
-    /// The member ID.
+    /// The ID of the member that reported this status.
     pub member_id: u64,
     /// The member's current store revision.
     pub revision: u64,
@@ -132,19 +132,19 @@ impl From<proto::StatusResponse> for Status {
         let header = response.header.unwrap_or_default();
         // Protobuf cannot distinguish absent from zero, and a running member never reports zero for these.
         let nonzero = |value: u64| Some(value).filter(|value| *value > 0);
-        let unsigned = |value: i64| u64::try_from(value).unwrap_or_default();
+        let to_unsigned = |value: i64| u64::try_from(value).unwrap_or_default();
         Self {
             cluster_id: header.cluster_id,
             member_id: header.member_id,
-            revision: unsigned(header.revision),
+            revision: to_unsigned(header.revision),
             version: response.version,
             leader: nonzero(response.leader),
             raft_term: response.raft_term,
             raft_index: response.raft_index,
             raft_applied_index: nonzero(response.raft_applied_index),
-            db_bytes: unsigned(response.db_size),
-            db_in_use_bytes: nonzero(unsigned(response.db_size_in_use)),
-            quota_bytes: nonzero(unsigned(response.db_size_quota)),
+            db_bytes: to_unsigned(response.db_size),
+            db_in_use_bytes: nonzero(to_unsigned(response.db_size_in_use)),
+            quota_bytes: nonzero(to_unsigned(response.db_size_quota)),
             is_learner: response.is_learner,
             errors: response.errors,
         }
@@ -157,7 +157,7 @@ impl From<proto::StatusResponse> for Status {
 pub struct Alarm {
     /// The ID of the member that raised the alarm.
     pub member_id: u64,
-    /// The alarm type.
+    /// The condition that raised the alarm: a full or a corrupt database.
     pub kind: AlarmKind,
 }
 

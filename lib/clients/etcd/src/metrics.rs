@@ -47,10 +47,10 @@ mod tests {
 
     #[test]
     fn parses_any_number_notation_and_skips_comments() {
-        let text = "# TYPE etcd_server_quota_backend_bytes gauge\netcd_server_quota_backend_bytes 2.147483648e+09\n\
+        let metrics_text = "# TYPE etcd_server_quota_backend_bytes gauge\netcd_server_quota_backend_bytes 2.147483648e+09\n\
             etcd_server_leader_changes_seen_total 3\netcd_server_id{server_id=\"b5179d13d0285315\"} 1\n\
             process_start_time_seconds 1.7e+09\nother{a=\"b c\"} 1\n";
-        let metrics = Metrics::parse(text);
+        let metrics = Metrics::parse(metrics_text);
         assert_eq!((metrics.quota_bytes, metrics.leader_changes), (Some(2 << 30), Some(3)));
         assert_eq!(metrics.member_id, Some(0xb517_9d13_d028_5315));
         assert_eq!(metrics.started_unix_s, Some(1.7e9));

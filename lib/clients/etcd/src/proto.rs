@@ -30,17 +30,17 @@ pub(crate) struct StatusResponse {
     pub(crate) raft_index: u64,
     #[prost(uint64, tag = "6")]
     pub(crate) raft_term: u64,
-    /// Since 3.4; 0 before.
+    /// The last applied Raft index. Members older than etcd 3.4 leave it 0.
     #[prost(uint64, tag = "7")]
     pub(crate) raft_applied_index: u64,
     #[prost(string, repeated, tag = "8")]
     pub(crate) errors: Vec<String>,
-    /// Since 3.4; 0 before.
+    /// The bytes of the database that are in use. Members older than etcd 3.4 leave it 0.
     #[prost(int64, tag = "9")]
     pub(crate) db_size_in_use: i64,
     #[prost(bool, tag = "10")]
     pub(crate) is_learner: bool,
-    /// Since 3.6; 0 before.
+    /// The database size quota in bytes. Members older than etcd 3.6 leave it 0.
     #[prost(int64, tag = "12")]
     pub(crate) db_size_quota: i64,
 }

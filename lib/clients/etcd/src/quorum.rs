@@ -57,20 +57,21 @@ mod tests {
     #[test]
     fn failure_tolerance_depends_on_cluster_size() {
         for (voters, tolerance) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
-            let healthy = Quorum { voters, alive: voters };
-            assert_eq!(healthy.failure_tolerance(), tolerance, "{voters}");
+            let healthy_cluster = Quorum { voters, alive: voters };
+            assert_eq!(healthy_cluster.failure_tolerance(), tolerance, "{voters}");
             assert!(
-                healthy.after_loss_of(tolerance).is_met() && !healthy.after_loss_of(tolerance + 1).is_met()
+                healthy_cluster.after_loss_of(tolerance).is_met()
+                    && !healthy_cluster.after_loss_of(tolerance + 1).is_met()
             );
         }
     }
 
     #[test]
     fn adding_an_unstarted_voter_to_a_degraded_cluster_loses_quorum() {
-        let degraded = Quorum { voters: 3, alive: 2 };
-        assert!(degraded.is_met() && !degraded.after_addition().is_met());
+        let degraded_cluster = Quorum { voters: 3, alive: 2 };
+        assert!(degraded_cluster.is_met() && !degraded_cluster.after_addition().is_met());
         // Removing the failed member first keeps the quorum.
-        assert!(degraded.after_removal_of(false).after_addition().is_met());
+        assert!(degraded_cluster.after_removal_of(false).after_addition().is_met());
     }
 
     proptest! {

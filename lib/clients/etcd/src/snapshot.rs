@@ -37,11 +37,12 @@ impl Snapshot {
     /// Fails if the stream breaks or no chunk arrives by the deadline.
     pub fn next_chunk(&mut self, deadline: Instant) -> Result<Option<Chunk>> {
         let Self { stream, runtime } = self;
-        let next = runtime.block_on(async {
+        let next_message = runtime.block_on(async {
             tokio::time::timeout_at(deadline.into(), stream.message()).await.map_err(|_| Error::Timeout)
         })?;
-        let next = next.map_err(|status| Error::from_status(&status))?;
-        Ok(next.map(|response| Chunk { bytes: response.blob, remaining_bytes: response.remaining_bytes }))
+        let next_message = next_message.map_err(|status| Error::from_status(&status))?;
+        Ok(next_message
+            .map(|response| Chunk { bytes: response.blob, remaining_bytes: response.remaining_bytes }))
     }
 }
 
@@ -57,10 +58,10 @@ pub struct Chunk {
 /// Checks incrementally that the last 32 bytes of a snapshot are the SHA-256 of the bytes before them.
 #[derive(Clone, Debug, Default)]
 pub struct SnapshotHasher {
-    database: Sha256,
+    database_hasher: Sha256,
     /// The last 32 bytes received, or fewer at the start.
     tail: Vec<u8>,
-    length: u64,
+    total_bytes: u64,
 }
 
 /// The result of hashing a complete snapshot.
@@ -77,23 +78,23 @@ pub struct SnapshotDigest {
 impl SnapshotHasher {
     /// Hashes the next chunk.
     pub fn update(&mut self, chunk: &[u8]) {
-        self.length += chunk.len() as u64;
+        self.total_bytes += chunk.len() as u64;
         // Of the tail and the chunk together, all but the last 32 bytes belong to the database.
         let database_bytes = (self.tail.len() + chunk.len()).saturating_sub(TRAILER_BYTES);
         let from_tail = database_bytes.min(self.tail.len());
         let from_chunk = database_bytes - from_tail;
-        self.database.update(&self.tail[..from_tail]);
-        self.database.update(&chunk[..from_chunk]);
+        self.database_hasher.update(&self.tail[..from_tail]);
+        self.database_hasher.update(&chunk[..from_chunk]);
         self.tail.drain(..from_tail);
         self.tail.extend_from_slice(&chunk[from_chunk..]);
     }
 
     /// Compares the trailer with the hash, after the last chunk.
     pub fn finish(self) -> SnapshotDigest {
-        let file_hash = self.database.clone().chain_update(&self.tail);
-        let is_valid = self.database.finalize().as_slice() == self.tail;
+        let file_hash = self.database_hasher.clone().chain_update(&self.tail);
+        let is_valid = self.database_hasher.finalize().as_slice() == self.tail;
         let sha256 = file_hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
-        SnapshotDigest { is_valid, bytes: self.length, sha256 }
+        SnapshotDigest { is_valid, bytes: self.total_bytes, sha256 }
     }
 }
 

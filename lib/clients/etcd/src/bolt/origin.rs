@@ -26,11 +26,11 @@ pub fn read_origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, C
     }
     let mut members = BTreeSet::new();
     let mut is_etcd = false;
-    for page in leaf_pages(file, meta, meta.root)? {
+    for page in leaf_pages(file, meta, meta.root_page)? {
         for bucket in elements(file, &page)?.iter().filter(|element| element.is_bucket) {
-            let name = page.key(file, bucket)?;
-            is_etcd |= name == b"key";
-            if name != b"members" && name != b"members_removed" {
+            let bucket_name = page.key(file, bucket)?;
+            is_etcd |= bucket_name == b"key";
+            if bucket_name != b"members" && bucket_name != b"members_removed" {
                 continue;
             }
             let pages = match page.bucket(file, bucket)? {
@@ -48,7 +48,7 @@ pub fn read_origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, C
 }
 
 fn elements<F: ReadAt + ?Sized>(file: &F, page: &Page) -> Result<Vec<Element>, CheckError> {
-    (0..page.count).map(|index| page.element(file, index)).collect()
+    (0..page.element_count).map(|index| page.element(file, index)).collect()
 }
 
 fn leaf_pages<F: ReadAt + ?Sized>(file: &F, meta: Meta, root: u64) -> Result<Vec<Page>, CheckError> {

@@ -2,7 +2,7 @@
 
 use super::{CheckError, ReadAt};
 
-const HEADER_BYTES: u64 = 16;
+const PAGE_HEADER_BYTES: u64 = 16;
 const ELEMENT_BYTES: u64 = 16;
 const BRANCH_PAGE_FLAG: u16 = 0x01;
 const LEAF_PAGE_FLAG: u16 = 0x02;
@@ -13,8 +13,8 @@ const MAX_KEY_BYTES: u32 = 32 << 10;
 /// A page together with its overflow pages.
 pub(super) struct Page {
     pub(super) number: u64,
-    pub(super) count: u16,
-    pub(super) overflow: u64,
+    pub(super) element_count: u16,
+    pub(super) overflow_pages: u64,
     flags: u16,
     /// The contents of the first page. Overflow pages are read on demand.
     bytes: Vec<u8>,
@@ -42,9 +42,9 @@ impl Page {
         page_bytes: u64,
         pages: u64,
     ) -> Result<Self, CheckError> {
-        let corrupt = |reason| CheckError::Page { page: number, reason };
+        let corrupt_page_error = |reason| CheckError::Page { page: number, reason };
         if !(2..pages).contains(&number) {
-            return Err(corrupt("outside the database"));
+            return Err(corrupt_page_error("outside the database"));
         }
         let offset = number * page_bytes;
         let mut bytes = vec![0; usize::try_from(page_bytes).unwrap_or_default()];
@@ -54,19 +54,19 @@ impl Page {
         let count = u16_at(&bytes, 10).unwrap_or_default();
         let overflow = u64::from(u32_at(&bytes, 12).unwrap_or_default());
         if id != number {
-            return Err(corrupt("it has the number of another page"));
+            return Err(corrupt_page_error("it has the number of another page"));
         }
         if flags != BRANCH_PAGE_FLAG && flags != LEAF_PAGE_FLAG {
-            return Err(corrupt("neither branch nor leaf"));
+            return Err(corrupt_page_error("neither branch nor leaf"));
         }
         if number + overflow >= pages {
-            return Err(corrupt("continues past the end of the database"));
+            return Err(corrupt_page_error("continues past the end of the database"));
         }
         let length = (overflow + 1) * page_bytes;
-        if HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
-            return Err(corrupt("has more elements than space"));
+        if PAGE_HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
+            return Err(corrupt_page_error("has more elements than space"));
         }
-        Ok(Self { number, count, overflow, flags, bytes, offset, length })
+        Ok(Self { number, element_count: count, overflow_pages: overflow, flags, bytes, offset, length })
     }
 
     pub(super) fn is_branch(&self) -> bool {
@@ -75,11 +75,11 @@ impl Page {
 
     /// Parses the element at `index`.
     pub(super) fn element<F: ReadAt + ?Sized>(&self, file: &F, index: u16) -> Result<Element, CheckError> {
-        let start = HEADER_BYTES + u64::from(index) * ELEMENT_BYTES;
-        let raw = self.read_range(file, start, 16)?;
-        let read_u32 = |offset: usize| u32_at(&raw, offset).unwrap_or_default();
+        let start = PAGE_HEADER_BYTES + u64::from(index) * ELEMENT_BYTES;
+        let element_bytes = self.read_range(file, start, 16)?;
+        let read_u32 = |offset: usize| u32_at(&element_bytes, offset).unwrap_or_default();
         let element = if self.is_branch() {
-            let child = u64_at(&raw, 8).unwrap_or_default();
+            let child = u64_at(&element_bytes, 8).unwrap_or_default();
             Element {
                 child,
                 is_bucket: false,
@@ -115,14 +115,17 @@ impl Page {
         file: &F,
         element: &Element,
     ) -> Result<(u64, u16), CheckError> {
-        let truncated = || self.corruption("a bucket without a header");
-        let value = self.read_range(
+        let truncated_bucket_error = || self.corruption("a bucket without a header");
+        let bucket_header = self.read_range(
             file,
             element.key_offset + u64::from(element.key_bytes),
             element.value_bytes.min(32),
         )?;
-        let root = u64_at(&value, 0).filter(|_| value.len() >= 16).ok_or_else(truncated)?;
-        let inline_keys = if root == 0 { u16_at(&value, 26).ok_or_else(truncated)? } else { 0 };
+        let root = u64_at(&bucket_header, 0)
+            .filter(|_| bucket_header.len() >= 16)
+            .ok_or_else(truncated_bucket_error)?;
+        let inline_keys =
+            if root == 0 { u16_at(&bucket_header, 26).ok_or_else(truncated_bucket_error)? } else { 0 };
         Ok((root, inline_keys))
     }
 
@@ -136,14 +139,14 @@ impl Page {
         let start = element.key_offset + u64::from(element.key_bytes) + 16;
         let length = u64::from(element.value_bytes).saturating_sub(16);
         let (_, count) = self.bucket(file, element)?;
-        if HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
+        if PAGE_HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
             return Err(self.corruption("an inline bucket has more elements than space"));
         }
         let offset = self.offset + start;
         Ok(Self {
             number: self.number,
-            count,
-            overflow: 0,
+            element_count: count,
+            overflow_pages: 0,
             flags: LEAF_PAGE_FLAG,
             bytes: Vec::new(),
             offset,

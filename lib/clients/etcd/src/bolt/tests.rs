@@ -1,4 +1,4 @@
-//! Tests of the bolt checker against a real etcd snapshot.
+//! Tests the verification of bolt database files against a real etcd snapshot.
 use super::*;
 use proptest::prelude::*;
 
@@ -45,7 +45,7 @@ fn rejects_truncated_and_foreign_files() {
 fn rejects_a_page_with_the_wrong_number() {
     let mut file = database();
     // Corrupt the page number in the root page's header.
-    let root = parse_meta(&file[16..]).unwrap().root;
+    let root = parse_meta(&file[16..]).unwrap().root_page;
     file[usize::try_from(root * 4096).unwrap()] ^= 1;
     let error = check_all(&file).unwrap_err();
     assert_eq!(error.to_string(), format!("page {root}: it has the number of another page"));
