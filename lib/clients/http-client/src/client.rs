@@ -106,8 +106,9 @@ impl Client {
     /// # Errors
     /// Fails if the request is invalid, or no response arrives by the deadline.
     pub fn send(&self, request: &Request, deadline: Instant) -> Result<Response> {
-        let pending = self.build(request, request.body.len() as u64)?.body(request.body.clone()).send();
-        let response = self.block_on_until(request.progress_deadline(deadline), pending)?;
+        let response_future =
+            self.build_request(request, request.body.len() as u64)?.body(request.body.clone()).send();
+        let response = self.block_on_until(request.progress_deadline(deadline), response_future)?;
         Ok(Response::new(response?, self.clone(), request.stall_timeout, deadline))
     }
 
@@ -124,24 +125,26 @@ impl Client {
         deadline: Instant,
     ) -> Result<Response> {
         let (sender, request_body) = stream::channel_body(length);
-        let mut pending = Box::pin(self.build(request, length)?.body(request_body).send());
-        let mut remaining = length;
-        while remaining > 0 {
-            let chunk = stream::read_chunk(body, remaining).map_err(Error::Body)?;
-            remaining -= chunk.len() as u64;
+        let mut response_future = Box::pin(self.build_request(request, length)?.body(request_body).send());
+        let mut remaining_bytes = length;
+        while remaining_bytes > 0 {
+            let chunk = stream::read_chunk(body, remaining_bytes).map_err(Error::Body)?;
+            remaining_bytes -= chunk.len() as u64;
             // The connection makes progress only while this thread waits here, not while it reads the body.
-            let sending = stream::send_chunk(&sender, chunk, &mut pending);
-            if let Some(early_response) = self.block_on_until(request.progress_deadline(deadline), sending)? {
+            let send_future = stream::send_chunk(&sender, chunk, &mut response_future);
+            if let Some(early_response) =
+                self.block_on_until(request.progress_deadline(deadline), send_future)?
+            {
                 return Ok(Response::new(early_response?, self.clone(), request.stall_timeout, deadline));
             }
         }
         drop(sender);
-        let response = self.block_on_until(request.progress_deadline(deadline), pending)?;
+        let response = self.block_on_until(request.progress_deadline(deadline), response_future)?;
         Ok(Response::new(response?, self.clone(), request.stall_timeout, deadline))
     }
 
     /// Builds the request without its body, which will have `length` bytes.
-    fn build(&self, request: &Request, length: u64) -> Result<reqwest::RequestBuilder> {
+    fn build_request(&self, request: &Request, length: u64) -> Result<reqwest::RequestBuilder> {
         let method = Method::from_bytes(request.method.as_bytes())
             .map_err(|_| Error::Request(format!("`{}` is not a method", request.method)))?;
         // For methods that take a body, some servers require an explicit length of 0 (status 411; RFC 9110
@@ -151,18 +154,19 @@ impl Client {
         if needs_zero_length {
             builder = builder.header(CONTENT_LENGTH, 0);
         }
-        let defaults = self.headers.iter().map(|header| (&header.name, &header.value));
-        for (name, value) in request.headers.iter().map(|(name, value)| (name, value)).chain(defaults) {
-            let invalid =
+        let default_headers = self.headers.iter().map(|header| (&header.name, &header.value));
+        for (name, value) in request.headers.iter().map(|(name, value)| (name, value)).chain(default_headers)
+        {
+            let invalid_header_error =
                 || Error::Request(format!("`{name}` is not a valid header, or its value is invalid"));
-            let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| invalid())?;
-            builder = builder.header(name, HeaderValue::from_str(value).map_err(|_| invalid())?);
+            let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| invalid_header_error())?;
+            builder = builder.header(name, HeaderValue::from_str(value).map_err(|_| invalid_header_error())?);
         }
         if let Some(token) = &self.token {
-            let mut value = HeaderValue::from_str(&token.header()?)
+            let mut authorization = HeaderValue::from_str(&token.header()?)
                 .map_err(|_| Error::Request("the token has invalid characters".into()))?;
-            value.set_sensitive(true);
-            builder = builder.header(AUTHORIZATION, value);
+            authorization.set_sensitive(true);
+            builder = builder.header(AUTHORIZATION, authorization);
         }
         Ok(builder)
     }
@@ -181,8 +185,8 @@ impl Client {
                 }
                 wake_at = wake_at.min(now + STOP_POLL_INTERVAL);
             }
-            let slice = async { tokio::time::timeout_at(wake_at.into(), future.as_mut()).await };
-            if let Ok(output) = self.runtime.block_on(slice) {
+            let bounded_wait = async { tokio::time::timeout_at(wake_at.into(), future.as_mut()).await };
+            if let Ok(output) = self.runtime.block_on(bounded_wait) {
                 return Ok(output);
             }
         }
@@ -190,9 +194,9 @@ impl Client {
 }
 
 fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut last = error;
-    while let Some(inner) = last.source() {
-        last = inner;
+    let mut innermost_error = error;
+    while let Some(inner) = innermost_error.source() {
+        innermost_error = inner;
     }
-    last.to_string()
+    innermost_error.to_string()
 }

@@ -165,8 +165,10 @@ impl From<reqwest::Error> for Error {
 /// errors are found.
 fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
     std::iter::successors(Some(error), |&error| {
-        let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        wrapped.map(|wrapped| wrapped as &(dyn StdError + 'static)).or_else(|| error.source())
+        let wrapped_error = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        wrapped_error
+            .map(|wrapped_error| wrapped_error as &(dyn StdError + 'static))
+            .or_else(|| error.source())
     })
 }
 

@@ -36,16 +36,16 @@ pub(crate) fn config_from_pem(pem: &[u8], identity: Option<&Identity>) -> Result
 }
 
 fn config_from_certificates(
-    pinned: Vec<CertificateDer<'static>>,
+    pinned_certificates: Vec<CertificateDer<'static>>,
     identity: Option<&Identity>,
 ) -> Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(pinned.iter().cloned());
+    roots.add_parsable_certificates(pinned_certificates.iter().cloned());
     let provider = Arc::new(ring::default_provider());
-    let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
+    let ca_verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
         .build()
         .map_err(|_| certificate_error("no certificate in the CA's PEM"))?;
-    config_with_verifier(Arc::new(PinningVerifier { authorities, pinned }), identity)
+    config_with_verifier(Arc::new(PinningVerifier { ca_verifier, pinned_certificates }), identity)
 }
 
 fn certificate_error(text: &str) -> Error {
@@ -63,16 +63,18 @@ pub(crate) fn config_with_verifier(
         .dangerous()
         .with_custom_certificate_verifier(verifier);
     let Some(identity) = identity else { return Ok(builder.with_no_client_auth()) };
-    let chain = CertificateDer::pem_slice_iter(&identity.pem).filter_map(std::result::Result::ok).collect();
-    let key = PrivateKeyDer::from_pem_slice(&identity.pem).ok();
-    key.and_then(|key| builder.with_client_auth_cert(chain, key).ok())
+    let certificate_chain =
+        CertificateDer::pem_slice_iter(&identity.pem).filter_map(std::result::Result::ok).collect();
+    let private_key = PrivateKeyDer::from_pem_slice(&identity.pem).ok();
+    private_key
+        .and_then(|private_key| builder.with_client_auth_cert(certificate_chain, private_key).ok())
         .ok_or_else(|| certificate_error("no certificate with its key in the PEM"))
 }
 
 #[derive(Debug)]
 struct PinningVerifier {
-    authorities: Arc<WebPkiServerVerifier>,
-    pinned: Vec<CertificateDer<'static>>,
+    ca_verifier: Arc<WebPkiServerVerifier>,
+    pinned_certificates: Vec<CertificateDer<'static>>,
 }
 
 impl ServerCertVerifier for PinningVerifier {
@@ -84,11 +86,11 @@ impl ServerCertVerifier for PinningVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> std::result::Result<ServerCertVerified, rustls::Error> {
-        let verified = self.authorities.verify_server_cert(end_entity, intermediates, name, ocsp, now);
-        if verified.is_err() && self.pinned.contains(end_entity) {
+        let verification = self.ca_verifier.verify_server_cert(end_entity, intermediates, name, ocsp, now);
+        if verification.is_err() && self.pinned_certificates.contains(end_entity) {
             return Ok(ServerCertVerified::assertion());
         }
-        verified
+        verification
     }
 
     fn verify_tls12_signature(
@@ -97,7 +99,7 @@ impl ServerCertVerifier for PinningVerifier {
         end_entity: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        self.authorities.verify_tls12_signature(message, end_entity, signature)
+        self.ca_verifier.verify_tls12_signature(message, end_entity, signature)
     }
 
     fn verify_tls13_signature(
@@ -106,10 +108,10 @@ impl ServerCertVerifier for PinningVerifier {
         end_entity: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        self.authorities.verify_tls13_signature(message, end_entity, signature)
+        self.ca_verifier.verify_tls13_signature(message, end_entity, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.authorities.supported_verify_schemes()
+        self.ca_verifier.supported_verify_schemes()
     }
 }

@@ -36,7 +36,7 @@ impl Request {
         Self::new("POST", url).header("content-type", "application/json").body(json)
     }
 
-    /// Returns the URL.
+    /// Returns the URL that the request is sent to.
     pub fn url(&self) -> &str {
         &self.url
     }

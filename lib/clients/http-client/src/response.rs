@@ -78,10 +78,10 @@ impl Response {
             // The status is the error, so a failure to read the body is ignored.
             let _ = self.reader().take(MAX_QUOTED_BYTES).read_to_end(&mut body);
         }
-        let text = String::from_utf8_lossy(&body);
-        let text: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        let text = text.chars().filter(|c| !c.is_control()).collect();
-        Err(Error::Status { status, retry_after, text })
+        let body_excerpt = String::from_utf8_lossy(&body);
+        let body_excerpt: String = body_excerpt.split_whitespace().collect::<Vec<_>>().join(" ");
+        let body_excerpt = body_excerpt.chars().filter(|c| !c.is_control()).collect();
+        Err(Error::Status { status, retry_after, text: body_excerpt })
     }
 
     /// Reads the whole body, of at most `limit_bytes`.
@@ -127,7 +127,7 @@ impl Response {
 
     /// Returns a streaming reader for the body, under the request's deadline.
     pub fn reader(self) -> BodyReader {
-        BodyReader { response: self, pending: Bytes::new() }
+        BodyReader { response: self, unread_bytes: Bytes::new() }
     }
 }
 
@@ -136,27 +136,27 @@ impl Response {
 pub struct BodyReader {
     response: Response,
     /// Bytes that have arrived but have not been read yet.
-    pending: Bytes,
+    unread_bytes: Bytes,
 }
 
 impl BodyReader {
     fn next_chunk(&mut self) -> Result<Option<Bytes>> {
         let Response { inner, client, stall_timeout, deadline } = &mut self.response;
-        let next = client.block_on_until(progress_deadline(*stall_timeout, *deadline), inner.chunk());
-        Ok(next??)
+        let chunk_result = client.block_on_until(progress_deadline(*stall_timeout, *deadline), inner.chunk());
+        Ok(chunk_result??)
     }
 }
 
 impl Read for BodyReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.pending.is_empty() {
+        while self.unread_bytes.is_empty() {
             match self.next_chunk().map_err(io::Error::other)? {
                 None => return Ok(0),
-                Some(chunk) => self.pending = chunk,
+                Some(chunk) => self.unread_bytes = chunk,
             }
         }
-        let length = buffer.len().min(self.pending.len());
-        self.pending.copy_to_slice(&mut buffer[..length]);
+        let length = buffer.len().min(self.unread_bytes.len());
+        self.unread_bytes.copy_to_slice(&mut buffer[..length]);
         Ok(length)
     }
 }

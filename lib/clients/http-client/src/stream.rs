@@ -19,21 +19,21 @@ const MAX_QUEUED_CHUNKS: usize = 2;
 #[derive(Debug)]
 pub(crate) struct ChannelBody {
     chunks: Receiver<Bytes>,
-    remaining: u64,
+    remaining_bytes: u64,
 }
 
 /// Creates a body of `length` bytes and the sender that feeds it.
 pub(crate) fn channel_body(length: u64) -> (Sender<Bytes>, reqwest::Body) {
     let (sender, chunks) = channel(MAX_QUEUED_CHUNKS);
-    (sender, reqwest::Body::wrap(ChannelBody { chunks, remaining: length }))
+    (sender, reqwest::Body::wrap(ChannelBody { chunks, remaining_bytes: length }))
 }
 
 /// Reads the next chunk of a body that has `remaining` bytes to go.
 pub(crate) fn read_chunk(body: &mut dyn Read, remaining: u64) -> io::Result<Bytes> {
-    let size = remaining.min(CHUNK_BYTES);
-    let mut chunk = Vec::with_capacity(usize::try_from(size).unwrap_or_default());
-    body.take(size).read_to_end(&mut chunk)?;
-    if (chunk.len() as u64) < size {
+    let chunk_bytes = remaining.min(CHUNK_BYTES);
+    let mut chunk = Vec::with_capacity(usize::try_from(chunk_bytes).unwrap_or_default());
+    body.take(chunk_bytes).read_to_end(&mut chunk)?;
+    if (chunk.len() as u64) < chunk_bytes {
         return Err(io::Error::new(ErrorKind::UnexpectedEof, "it is shorter than announced"));
     }
     Ok(chunk.into())
@@ -45,11 +45,11 @@ pub(crate) async fn send_chunk<C: Future + Unpin>(
     chunk: Bytes,
     request: &mut C,
 ) -> Option<C::Output> {
-    let mut sending = pin!(sender.send(chunk));
+    let mut send_future = pin!(sender.send(chunk));
     poll_fn(|context| match Pin::new(&mut *request).poll(context) {
         Poll::Ready(response) => Poll::Ready(Some(response)),
         // The chunk was queued or the receiver is gone; in the latter case the request reports the error.
-        Poll::Pending => sending.as_mut().poll(context).map(|_| None),
+        Poll::Pending => send_future.as_mut().poll(context).map(|_| None),
     })
     .await
 }
@@ -64,16 +64,16 @@ impl Body for ChannelBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let chunk = ready!(self.chunks.poll_recv(context));
         Poll::Ready(chunk.map(|chunk| {
-            self.remaining = self.remaining.saturating_sub(chunk.len() as u64);
+            self.remaining_bytes = self.remaining_bytes.saturating_sub(chunk.len() as u64);
             Ok(Frame::data(chunk))
         }))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.remaining == 0
+        self.remaining_bytes == 0
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.remaining)
+        SizeHint::with_exact(self.remaining_bytes)
     }
 }

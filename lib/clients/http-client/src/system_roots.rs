@@ -41,8 +41,8 @@ impl ServerCertVerifier for SystemVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> std::result::Result<ServerCertVerified, rustls::Error> {
-        let authorities = SYSTEM_ROOTS.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-        authorities.verify_server_cert(end_entity, intermediates, name, ocsp, now)
+        let ca_verifier = SYSTEM_ROOTS.as_ref().ok_or(CertificateError::UnknownIssuer)?;
+        ca_verifier.verify_server_cert(end_entity, intermediates, name, ocsp, now)
     }
 
     fn verify_tls12_signature(

@@ -85,7 +85,7 @@ pub enum Token {
     Login {
         /// The user name, which must not contain a colon.
         user: String,
-        /// The password.
+        /// The user's password, which `Debug` output omits.
         password: String,
     },
 }
@@ -109,9 +109,9 @@ pub fn basic_auth(user: &str, password: &str) -> String {
 /// A header that is sent with every request. Its value may be secret, so `Debug` omits it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Header {
-    /// The header name.
+    /// The name of the HTTP header.
     pub name: String,
-    /// The header value.
+    /// The value sent in the HTTP header, which may be a secret.
     pub value: String,
 }
 

@@ -36,12 +36,12 @@ fn server(serve: impl Fn(&mut TcpStream, String) + Send + 'static) -> SocketAddr
 }
 
 fn read_head(connection: &mut impl Read) -> String {
-    let mut text = Vec::new();
+    let mut head_bytes = Vec::new();
     let mut byte = [0];
-    while !text.ends_with(b"\r\n\r\n") && connection.read(&mut byte).unwrap() == 1 {
-        text.push(byte[0]);
+    while !head_bytes.ends_with(b"\r\n\r\n") && connection.read(&mut byte).unwrap() == 1 {
+        head_bytes.push(byte[0]);
     }
-    String::from_utf8(text).unwrap()
+    String::from_utf8(head_bytes).unwrap()
 }
 
 fn serve_fixed(response: &'static str) -> String {
@@ -78,14 +78,14 @@ fn streams_every_byte_in_order() {
         }
         connection.write_all(b"0\r\n\r\n").unwrap();
     });
-    let mut text = String::new();
+    let mut body_text = String::new();
     default_client()
         .get(&format!("http://{address}/"), default_deadline())
         .unwrap()
         .reader()
-        .read_to_string(&mut text)
+        .read_to_string(&mut body_text)
         .unwrap();
-    assert_eq!(text, (0..1000).map(|number| format!("{number:04}")).collect::<String>());
+    assert_eq!(body_text, (0..1000).map(|number| format!("{number:04}")).collect::<String>());
 }
 
 #[test]
@@ -163,20 +163,25 @@ fn consume_body(connection: &mut TcpStream, head: &str) -> (u64, u64) {
     let head = head.to_lowercase();
     let length = head.split("content-length: ").nth(1).unwrap().lines().next().unwrap().parse().unwrap();
     let mut body = connection.take(length);
-    let (mut count, mut sum, mut buffer) = (0, 0, [0; 4096]);
+    let (mut byte_count, mut byte_sum, mut buffer) = (0, 0, [0; 4096]);
     while let Ok(filled @ 1..) = body.read(&mut buffer) {
-        count += filled as u64;
-        sum += buffer[..filled].iter().map(|byte| u64::from(*byte)).sum::<u64>();
+        byte_count += filled as u64;
+        byte_sum += buffer[..filled].iter().map(|byte| u64::from(*byte)).sum::<u64>();
     }
-    (count, sum)
+    (byte_count, byte_sum)
 }
 
 #[test]
 fn streams_a_request_body() {
     let address = server(|connection, head| {
-        let (count, sum) = consume_body(connection, &head);
-        let text = format!("{count} {sum}");
-        write!(connection, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{text}", text.len()).unwrap();
+        let (byte_count, byte_sum) = consume_body(connection, &head);
+        let response_body = format!("{byte_count} {byte_sum}");
+        write!(
+            connection,
+            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{response_body}",
+            response_body.len()
+        )
+        .unwrap();
     });
     let request = Request::new("PATCH", &format!("http://{address}/"));
     // An odd length that exceeds the queue, a single byte, and an empty body.
@@ -260,12 +265,12 @@ fn tls() -> TlsFixture {
     let mut params = CertificateParams::new(Vec::<String>::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let issue = |name: &str| {
+    let issue_certificate = |name: &str| {
         let key = KeyPair::generate().unwrap();
         let leaf = CertificateParams::new(vec![name.to_owned()]).unwrap().signed_by(&key, &ca).unwrap();
         (leaf.pem(), key.serialize_pem())
     };
-    let (certificate, key) = issue("etcd.lan");
+    let (certificate, key) = issue_certificate("etcd.lan");
     let mut roots = rustls::RootCertStore::empty();
     roots.add(ca.der().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -295,7 +300,7 @@ fn tls() -> TlsFixture {
         }
     });
     let server_cert = certificate;
-    let (certificate, key) = issue("client");
+    let (certificate, key) = issue_certificate("client");
     TlsFixture {
         ca: ca.pem(),
         server_cert,
@@ -308,7 +313,7 @@ fn tls() -> TlsFixture {
 fn verifies_both_sides_with_mutual_tls() {
     let tls = tls();
     let url = format!("https://etcd.lan:{}/", tls.address.port());
-    let valid = Options {
+    let valid_options = Options {
         trust: Trust::Ca(tls.ca.clone().into_bytes()),
         identity: Some(tls.client.clone()),
         resolve: vec![("etcd.lan".into(), tls.address)],
@@ -317,20 +322,20 @@ fn verifies_both_sides_with_mutual_tls() {
     let get = |options: &Options, url: &str| {
         Client::new(options).unwrap().get(url, default_deadline()).and_then(|response| response.text(10))
     };
-    assert_eq!(get(&valid, &url).unwrap(), "ok");
+    assert_eq!(get(&valid_options, &url).unwrap(), "ok");
     // The failures: another authority, another name, and no client certificate.
-    let other_ca = Options { trust: Trust::System, ..valid.clone() };
+    let other_ca = Options { trust: Trust::System, ..valid_options.clone() };
     let error = get(&other_ca, &url).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
-    let error = get(&valid, &format!("https://{}/", tls.address)).unwrap_err();
+    let error = get(&valid_options, &format!("https://{}/", tls.address)).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
     // A pinned certificate is accepted for any name.
-    let pinned = Options { trust: Trust::Ca(tls.server_cert.into_bytes()), ..valid.clone() };
-    assert_eq!(get(&pinned, &format!("https://{}/", tls.address)).unwrap(), "ok");
-    let anonymous = Options { identity: None, ..valid.clone() };
-    let error = get(&anonymous, &url).unwrap_err();
+    let pinned_options = Options { trust: Trust::Ca(tls.server_cert.into_bytes()), ..valid_options.clone() };
+    assert_eq!(get(&pinned_options, &format!("https://{}/", tls.address)).unwrap(), "ok");
+    let anonymous_options = Options { identity: None, ..valid_options.clone() };
+    let error = get(&anonymous_options, &url).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
-    assert_eq!(get(&Options { trust: Trust::Insecure, ..valid }, &url).unwrap(), "ok");
+    assert_eq!(get(&Options { trust: Trust::Insecure, ..valid_options }, &url).unwrap(), "ok");
 }
 
 /// Starts a server that responds to the `ClientHello` with `bytes`, and returns its URL.
@@ -351,11 +356,11 @@ fn explains_outdated_or_missing_tls_with_a_hint() {
     // Fatal alerts: 70 is protocol_version, 40 handshake_failure. Then a `ServerHello` for TLS 1.0 with
     // AES-128-CBC.
     let alert = |number| vec![21, 3, 1, 0, 2, 2, number];
-    let old = [&[22, 3, 1, 0, 42, 2, 0, 0, 38, 3, 1][..], &[7; 32], &[0, 0, 47, 0]].concat();
+    let tls10_server_hello = [&[22, 3, 1, 0, 42, 2, 0, 0, 38, 3, 1][..], &[7; 32], &[0, 0, 47, 0]].concat();
     for (bytes, expected) in [
         (alert(70), "older than 1.2"),
         (alert(40), "no common TLS cipher"),
-        (old, "older than 1.2"),
+        (tls10_server_hello, "older than 1.2"),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), "no TLS on this port"),
     ] {
         let error = default_client().get(&serve_raw_handshake(bytes), default_deadline()).unwrap_err();
