@@ -46,9 +46,9 @@ pub enum Privilege {
 /// The credentials and time limits shared by all BMC sessions of a run.
 #[derive(Clone)]
 pub struct SessionOptions {
-    /// The user name.
+    /// The name of the BMC account, of at most 16 bytes.
     pub user: String,
-    /// The password.
+    /// The password of the BMC account, of at most 20 bytes.
     pub password: String,
     /// The BMC key (Kg), which few BMCs require in addition to the password.
     pub kg: Option<String>,
@@ -110,17 +110,17 @@ impl<'a> Bmc<'a> {
     /// # Errors
     /// Fails if the BMC does not respond, supports only IPMI 1.5, or rejects the login.
     pub fn open(address: &str, options: &'a SessionOptions, last_cipher: Option<Cipher>) -> Result<Self> {
-        let too_long = |field, max_bytes| {
+        let too_long_error = |field, max_bytes| {
             let message = format!("IPMI has no {field} of more than {max_bytes} bytes");
             Err(Error::new("auth", FaultKind::Invalid, message).into_fatal())
         };
         if options.user.len() > MAX_USER_BYTES {
-            return too_long("name", MAX_USER_BYTES);
+            return too_long_error("name", MAX_USER_BYTES);
         }
         if options.password.len() > MAX_PASSWORD_BYTES
             || options.kg.as_ref().is_some_and(|kg| kg.len() > MAX_PASSWORD_BYTES)
         {
-            return too_long("password or key", MAX_PASSWORD_BYTES);
+            return too_long_error("password or key", MAX_PASSWORD_BYTES);
         }
         let mut bmc = Self {
             options,
@@ -228,14 +228,14 @@ impl<'a> Bmc<'a> {
     ) -> Result<(u8, Vec<u8>)> {
         self.request_sequence = (self.request_sequence + 1) & 0x3f;
         let session = self.session.as_mut().ok_or_else(|| Error::protocol("not logged in"))?;
-        let inner = MessageHeader {
+        let command_header = MessageHeader {
             responder: destination.address,
             lun: destination.lun,
             netfn,
             command,
             sequence: self.request_sequence,
         };
-        let outer = MessageHeader {
+        let bridge_header = MessageHeader {
             responder: BMC_ADDRESS,
             lun: 0,
             netfn: NETFN_APP,
@@ -245,10 +245,11 @@ impl<'a> Bmc<'a> {
         let message = if destination.is_bridged() {
             // Wrap the request in Send Message with request tracking, so that the BMC routes the response
             // back.
-            let bridged = [&[0x40 | destination.channel], &inner.encode_from(BMC_ADDRESS, data)[..]].concat();
-            outer.encode(&bridged)
+            let bridged_request =
+                [&[0x40 | destination.channel], &command_header.encode_from(BMC_ADDRESS, data)[..]].concat();
+            bridge_header.encode(&bridged_request)
         } else {
-            inner.encode(data)
+            command_header.encode(data)
         };
         let (keys, bmc_id, console_id) = (&session.keys, session.bmc_id, session.console_id);
         let (sequence, auth_code_bytes) = (&mut session.sequence, session.cipher.auth_code_bytes());
@@ -258,21 +259,21 @@ impl<'a> Bmc<'a> {
         };
         let parse_response = |bytes: &[u8]| {
             let packet = Packet::parse(bytes, auth_code_bytes)?;
-            let (signed, auth_code) = packet.signed?;
+            let (signed_bytes, auth_code) = packet.signed_parts?;
             if packet.session_id != console_id
                 || packet.payload_type != 0
-                || !constant_time_eq(auth_code, &keys.sign(signed))
+                || !constant_time_eq(auth_code, &keys.sign(signed_bytes))
             {
                 return None;
             }
             let message =
                 if packet.is_encrypted { keys.decrypt(packet.payload)? } else { packet.payload.to_vec() };
-            let response = inner.parse_response(&message);
+            let response = command_header.parse_response(&message);
             let response = response.or_else(|| {
-                match outer.parse_response(&message).filter(|_| destination.is_bridged())? {
+                match bridge_header.parse_response(&message).filter(|_| destination.is_bridged())? {
                     // The request was forwarded. Its response arrives separately, or is embedded in this one.
                     (0, []) => None,
-                    (0, embedded) => inner.parse_response(embedded),
+                    (0, embedded) => command_header.parse_response(embedded),
                     failure => Some(failure),
                 }
             });
@@ -285,9 +286,9 @@ impl<'a> Bmc<'a> {
 impl Drop for Bmc<'_> {
     fn drop(&mut self) {
         let Some(session) = &self.session else { return };
-        let id = session.bmc_id.to_le_bytes();
+        let session_id = session.bmc_id.to_le_bytes();
         self.transport.start_closing();
-        let _ = self.request(NETFN_APP, 0x3c, &id);
+        let _ = self.request(NETFN_APP, 0x3c, &session_id);
     }
 }
 

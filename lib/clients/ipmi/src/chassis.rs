@@ -7,7 +7,7 @@ use crate::error::code;
 use crate::{Error, Result};
 
 /// The fault bits of Get Chassis Status (table 28-3): byte index, mask, state name and severity.
-const FAULTS: [(usize, u8, &str, Health); 7] = [
+const CHASSIS_FAULTS: [(usize, u8, &str, Health); 7] = [
     (0, 0x02, "power_overload", Health::Critical),
     (0, 0x08, "power_fault", Health::Critical),
     (0, 0x10, "power_control_fault", Health::Critical),
@@ -23,13 +23,13 @@ const DCMI_GROUP_ID: u8 = 0xdc;
 pub(crate) fn read_status(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     let status = bmc.request(NETFN_CHASSIS, 0x01, &[])?;
     let [power, _, _, ..] = status[..] else { return Err(Error::protocol("no status in its answer")) };
-    let faults = FAULTS.iter().filter(|(index, bit, ..)| status[*index] & bit != 0);
+    let faults = CHASSIS_FAULTS.iter().filter(|(index, bit, ..)| status[*index] & bit != 0);
     let health = faults.clone().map(|fault| fault.3).max().unwrap_or(Health::Ok);
     let fault_names: Vec<_> = faults.map(|fault| fault.2).collect();
     let state = if fault_names.is_empty() { "enabled".to_owned() } else { fault_names.join(",") };
-    let on = f64::from(power & 1);
+    let power_on = f64::from(power & 1);
     Ok(vec![
-        Metric::new("power_on", Some(on), "", labels("chassis", "Chassis")),
+        Metric::new("power_on", Some(power_on), "", labels("chassis", "Chassis")),
         Metric {
             health: Some(health),
             state: Some(state),

@@ -68,10 +68,10 @@ pub(crate) struct SessionKeys {
 impl SessionKeys {
     /// Derives the keys from the session integrity key (SIK).
     pub(crate) fn new(cipher: Cipher, sik: &hmac::Key) -> Self {
-        let derive = |constant: u8| hmac::sign(sik, &[constant; 20]);
+        let derive_key = |constant: u8| hmac::sign(sik, &[constant; 20]);
         let mut encryption_key = [0; AES_BLOCK_BYTES];
-        encryption_key.copy_from_slice(&derive(2).as_ref()[..AES_BLOCK_BYTES]);
-        Self { cipher, integrity_key: cipher.hmac_key(derive(1).as_ref()), encryption_key }
+        encryption_key.copy_from_slice(&derive_key(2).as_ref()[..AES_BLOCK_BYTES]);
+        Self { cipher, integrity_key: cipher.hmac_key(derive_key(1).as_ref()), encryption_key }
     }
 
     pub(crate) fn sign(&self, bytes: &[u8]) -> Vec<u8> {
@@ -87,17 +87,17 @@ impl SessionKeys {
             u8::try_from(AES_BLOCK_BYTES - 1 - message.len() % AES_BLOCK_BYTES).expect("less than a block");
         payload.extend(1..=pad_length);
         payload.push(pad_length);
-        let (iv, rest) = payload.split_at_mut(AES_BLOCK_BYTES);
+        let (iv, padded_message) = payload.split_at_mut(AES_BLOCK_BYTES);
         let iv: &[u8; AES_BLOCK_BYTES] = (&*iv).try_into().expect("a block");
         cbc::Encryptor::<Aes128>::new(&self.encryption_key.into(), &(*iv).into())
-            .encrypt_blocks(aes::Block::slice_as_chunks_mut(rest).0);
+            .encrypt_blocks(aes::Block::slice_as_chunks_mut(padded_message).0);
         payload
     }
 
     /// Decrypts a payload, or returns `None` if its length or padding is invalid.
     pub(crate) fn decrypt(&self, payload: &[u8]) -> Option<Vec<u8>> {
-        let (iv, rest) = payload.split_first_chunk::<AES_BLOCK_BYTES>()?;
-        let mut message = rest.to_vec();
+        let (iv, ciphertext) = payload.split_first_chunk::<AES_BLOCK_BYTES>()?;
+        let mut message = ciphertext.to_vec();
         let (blocks, remainder) = aes::Block::slice_as_chunks_mut(&mut message);
         if !remainder.is_empty() {
             return None;

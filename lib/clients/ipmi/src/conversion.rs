@@ -53,12 +53,12 @@ impl Conversion {
         };
         let (m, b) = (f64::from(self.m), f64::from(self.b));
         // Calculate with integers as long as possible, so that 12.06 comes out as exactly 12.06.
-        let (sum, exponent) = match self.b_exponent {
+        let (linear_term, exponent) = match self.b_exponent {
             0.. => (m * x + scaled(b, self.b_exponent), self.result_exponent),
             _ => (scaled(m * x, -self.b_exponent) + b, self.result_exponent + self.b_exponent),
         };
-        let y = scaled(sum, exponent);
-        let value = match self.linearization {
+        let y = scaled(linear_term, exponent);
+        let linearized_value = match self.linearization {
             0 => y,
             1 => y.ln(),
             2 => y.log10(),
@@ -73,7 +73,7 @@ impl Conversion {
             11 => 1.0 / y.powi(3),
             _ => return None,
         };
-        value.is_finite().then_some(value)
+        linearized_value.is_finite().then_some(linearized_value)
     }
 }
 

@@ -39,15 +39,17 @@ pub(crate) fn log_in(
     cipher: Cipher,
     tries: u32,
 ) -> Result<Session> {
-    let console_id = u32::from_le_bytes(random()) | 1;
+    let console_id = u32::from_le_bytes(random_bytes()) | 1;
     let mut request = vec![1, 0, 0, 0];
     request.extend(console_id.to_le_bytes());
     for (payload_type, algorithm) in (0..).zip(cipher.algorithms()) {
         request.extend([payload_type, 0, 0, 8, algorithm, 0, 0, 0]);
     }
-    let opened = login_request(transport, tries, OPEN_SESSION, &request, cipher)?;
-    let bmc_id: [u8; 4] = read_field(&opened, 8)?;
-    if [opened.get(16), opened.get(24), opened.get(32)] != cipher.algorithms().each_ref().map(Some) {
+    let open_response = login_request(transport, tries, OPEN_SESSION, &request, cipher)?;
+    let bmc_id: [u8; 4] = read_field(&open_response, 8)?;
+    if [open_response.get(16), open_response.get(24), open_response.get(32)]
+        != cipher.algorithms().each_ref().map(Some)
+    {
         return Err(unsupported_cipher_error(cipher));
     }
     // Abort a failed login explicitly, or it would occupy one of the BMC's few sessions.
@@ -65,12 +67,14 @@ fn authenticate(
     console_id: u32,
     bmc_id: [u8; 4],
 ) -> Result<Session> {
-    let name = options.user.as_bytes();
-    let role_and_name =
-        [&[NAME_ONLY_LOOKUP | options.privilege as u8, u8::try_from(name.len()).unwrap_or(u8::MAX)], name]
-            .concat();
+    let user_name = options.user.as_bytes();
+    let role_and_name = [
+        &[NAME_ONLY_LOOKUP | options.privilege as u8, u8::try_from(user_name.len()).unwrap_or(u8::MAX)],
+        user_name,
+    ]
+    .concat();
     let console_id_bytes = console_id.to_le_bytes();
-    let console_nonce: [u8; 16] = random();
+    let console_nonce: [u8; 16] = random_bytes();
     let request =
         [&[2, 0, 0, 0], &bmc_id[..], &console_nonce, &role_and_name[..1], &[0, 0], &role_and_name[1..]]
             .concat();
@@ -88,19 +92,19 @@ fn authenticate(
         })?;
     let (bmc_nonce, guid): ([u8; 16], [u8; 16]) = (read_field(&response, 8)?, read_field(&response, 24)?);
 
-    let password = cipher.hmac_key(options.password.as_bytes());
+    let password_key = cipher.hmac_key(options.password.as_bytes());
     let signed_data =
         [&console_id_bytes[..], &bmc_id, &console_nonce, &bmc_nonce, &guid, &role_and_name].concat();
-    if hmac::verify(&password, &signed_data, response.get(40..).unwrap_or_default()).is_err() {
+    if hmac::verify(&password_key, &signed_data, response.get(40..).unwrap_or_default()).is_err() {
         return Err(auth_error("wrong password"));
     }
-    let proof = hmac::sign(&password, &[&bmc_nonce[..], &console_id_bytes, &role_and_name].concat());
+    let proof = hmac::sign(&password_key, &[&bmc_nonce[..], &console_id_bytes, &role_and_name].concat());
     let request = [&[3, 0, 0, 0], &bmc_id[..], proof.as_ref()].concat();
     let response = login_request(transport, options.max_tries, RAKP_3, &request, cipher)?;
 
     let kg = options.kg.as_ref().map(|kg| cipher.hmac_key(kg.as_bytes()));
     let sik = hmac::sign(
-        kg.as_ref().unwrap_or(&password),
+        kg.as_ref().unwrap_or(&password_key),
         &[&console_nonce[..], &bmc_nonce, &role_and_name].concat(),
     );
     let sik = cipher.hmac_key(sik.as_ref());
@@ -175,7 +179,7 @@ fn read_field<const N: usize>(response: &[u8], offset: usize) -> Result<[u8; N]>
     field.copied().ok_or_else(|| Error::protocol("its answer to the login is too short").into_fatal())
 }
 
-fn random<const N: usize>() -> [u8; N] {
+fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     SystemRandom::new().fill(&mut bytes).expect("the system has random numbers");
     bytes

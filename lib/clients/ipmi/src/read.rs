@@ -12,7 +12,7 @@ use crate::{Bmc, Error, Result, SdrCache, SelCursor, chassis, sdr, sel, sensor};
 /// A group of metrics or events that can be requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
-    /// Sensor readings and states.
+    /// The readings and states of all sensors in the BMC's sensor data records.
     Sensors,
     /// The system's power consumption.
     Power,
@@ -23,7 +23,7 @@ pub enum Group {
 }
 
 impl Group {
-    /// All groups with their names.
+    /// Every metric group, with the name that selects it.
     pub const ALL: [(&str, Self); 4] =
         [("sensors", Self::Sensors), ("power", Self::Power), ("system", Self::System), ("logs", Self::Logs)];
 }
@@ -31,7 +31,7 @@ impl Group {
 /// The groups to read, and the state from the previous run.
 #[derive(Clone, Debug, Default)]
 pub struct ReadOptions {
-    /// The groups to read.
+    /// The groups of metrics and events to request from the BMC.
     pub groups: BTreeSet<Group>,
     /// The sensor data records from the previous run.
     pub sdr_cache: SdrCache,
@@ -86,16 +86,16 @@ pub fn read(bmc: &mut Bmc, options: &ReadOptions) -> Report {
 
 fn read_groups(bmc: &mut Bmc, options: &ReadOptions, report: &mut Report) -> Result<()> {
     let is_requested = |group| options.groups.contains(&group);
-    let mut collect = |report: &mut Report, id, read_metrics: fn(&mut Bmc) -> Result<Vec<Metric>>| {
-        let result = read_metrics(bmc).map(|metrics| report.metrics.extend(metrics));
-        report.tolerate(id, result)
+    let mut collect_metrics = |report: &mut Report, id, read_metrics: fn(&mut Bmc) -> Result<Vec<Metric>>| {
+        let read_result = read_metrics(bmc).map(|metrics| report.metrics.extend(metrics));
+        report.tolerate(id, read_result)
     };
     if is_requested(Group::System) {
-        collect(report, "chassis", chassis::read_status)?;
-        collect(report, "event_log", sel::read_usage)?;
+        collect_metrics(report, "chassis", chassis::read_status)?;
+        collect_metrics(report, "event_log", sel::read_usage)?;
     }
     if is_requested(Group::Power) {
-        collect(report, "dcmi", chassis::read_power)?;
+        collect_metrics(report, "dcmi", chassis::read_power)?;
     }
     let mut sensors = Vec::new();
     if is_requested(Group::Sensors) {
@@ -104,23 +104,23 @@ fn read_groups(bmc: &mut Bmc, options: &ReadOptions, report: &mut Report) -> Res
     }
     if is_requested(Group::Logs) {
         let mut entries = Vec::new();
-        let mut result = sel::read_entries(bmc, &mut report.sel_cursor, &mut entries);
-        if sensors.is_empty() && !entries.is_empty() && result.is_ok() {
+        let mut read_result = sel::read_entries(bmc, &mut report.sel_cursor, &mut entries);
+        if sensors.is_empty() && !entries.is_empty() && read_result.is_ok() {
             // The sensor names are needed only for new entries, so the slow SDR read is otherwise skipped.
-            result = list_sensors(bmc, report).map(|loaded| sensors = loaded);
+            read_result = list_sensors(bmc, report).map(|loaded| sensors = loaded);
         }
         report.events = entries.iter().map(|entry| sel::to_hardware_event(entry, &sensors)).collect();
-        report.tolerate("event_log", result)?;
+        report.tolerate("event_log", read_result)?;
     }
     Ok(())
 }
 
 /// Lists the sensors, recording a non-fatal error that makes the list incomplete.
 fn list_sensors(bmc: &mut Bmc, report: &mut Report) -> Result<Vec<Sensor>> {
-    let (sensors, result) = match sdr::load_sensors(bmc, &mut report.sdr_cache) {
+    let (sensors, load_result) = match sdr::load_sensors(bmc, &mut report.sdr_cache) {
         Ok((sensors, error)) => (sensors, error.map_or(Ok(()), Err)),
         Err(error) => (Vec::new(), Err(error)),
     };
-    report.tolerate("sensors", result)?;
+    report.tolerate("sensors", load_result)?;
     Ok(sensors)
 }

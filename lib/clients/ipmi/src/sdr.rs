@@ -67,55 +67,56 @@ struct SdrCommands {
     get: u8,
 }
 
-const REPOSITORY: SdrCommands = SdrCommands { netfn: NETFN_STORAGE, info: 0x20, reserve: 0x22, get: 0x23 };
+const SDR_REPOSITORY: SdrCommands =
+    SdrCommands { netfn: NETFN_STORAGE, info: 0x20, reserve: 0x22, get: 0x23 };
 const DEVICE_SDRS: SdrCommands = SdrCommands { netfn: NETFN_SENSOR, info: 0x20, reserve: 0x22, get: 0x21 };
 
 /// The read sizes to try in order: the whole record, a size that fits any response, then smaller ones.
 const CHUNK_SIZES: [u8; 4] = [0xff, 32, 16, 8];
 /// The limit on reservations per read, since other clients can cancel them repeatedly.
 const MAX_RESERVATIONS: u32 = 20;
-const HEADER_BYTES: usize = 5;
+const SDR_HEADER_BYTES: usize = 5;
 
 /// Returns all sensors, from the cache if it is still valid, and the error that made the list incomplete, if
 /// any.
 pub(crate) fn load_sensors(bmc: &mut Bmc, cache: &mut SdrCache) -> Result<(Vec<Sensor>, Option<Error>)> {
-    let device = bmc.request(NETFN_APP, 0x01, &[])?;
-    let (commands, info) = match bmc.request(REPOSITORY.netfn, REPOSITORY.info, &[]) {
+    let device_id = bmc.request(NETFN_APP, 0x01, &[])?;
+    let (commands, sdr_info) = match bmc.request(SDR_REPOSITORY.netfn, SDR_REPOSITORY.info, &[]) {
         Err(error) if error.completion_code == Some(code::INVALID_COMMAND) => {
             (DEVICE_SDRS, bmc.request(DEVICE_SDRS.netfn, DEVICE_SDRS.info, &[])?)
         }
-        info => (REPOSITORY, info?),
+        sdr_info => (SDR_REPOSITORY, sdr_info?),
     };
-    let key = HEXLOWER.encode(&[device, info].concat());
+    let cache_key = HEXLOWER.encode(&[device_id, sdr_info].concat());
     let mut read_error = None;
-    if cache.key != key {
+    if cache.key != cache_key {
         let mut records = Vec::new();
         read_error = read_records(bmc, &commands, &mut records).err();
         cache.records = records.iter().map(|record| HEXLOWER.encode(record)).collect();
         // An incomplete list must not be reused by the next run.
-        cache.key = if read_error.is_none() { key } else { String::new() };
+        cache.key = if read_error.is_none() { cache_key } else { String::new() };
     }
-    let mut seen = BTreeSet::new();
+    let mut seen_sensors = BTreeSet::new();
     let records = cache.records.iter().filter_map(|record| HEXLOWER.decode(record.as_bytes()).ok());
     // A sensor that is listed more than once is reported once.
     let sensors = records.flat_map(|record| Sensor::parse(&record));
-    Ok((sensors.filter(|sensor| seen.insert((sensor.owner, sensor.number))).collect(), read_error))
+    Ok((sensors.filter(|sensor| seen_sensors.insert((sensor.owner, sensor.number))).collect(), read_error))
 }
 
 /// Appends all sensor records to `records`.
 fn read_records(bmc: &mut Bmc, commands: &SdrCommands, records: &mut Vec<Vec<u8>>) -> Result<()> {
     let mut reader =
         RecordReader { commands, reservation: [0; 2], reservation_count: 0, chunk_size_index: 0 };
-    let (mut visited, mut id) = (BTreeSet::new(), [0, 0]);
-    while id != [0xff; 2] {
-        if !visited.insert(id) {
+    let (mut visited_ids, mut record_id) = (BTreeSet::new(), [0, 0]);
+    while record_id != [0xff; 2] {
+        if !visited_ids.insert(record_id) {
             return Err(Error::protocol("its list of sensors repeats itself"));
         }
-        let (next, record) = reader.read_record(bmc, id)?;
+        let (next_record_id, record) = reader.read_record(bmc, record_id)?;
         if is_sensor(&record) {
             records.push(record);
         }
-        id = next;
+        record_id = next_record_id;
     }
     Ok(())
 }
@@ -137,34 +138,39 @@ impl RecordReader<'_> {
     /// Returns the next record ID and the record. Reading stops after the header if the record is not a
     /// sensor.
     fn read_record(&mut self, bmc: &mut Bmc, id: [u8; 2]) -> Result<([u8; 2], Vec<u8>)> {
-        let (mut record, mut next) = (Vec::new(), [0xff; 2]);
+        let (mut record, mut next_record_id) = (Vec::new(), [0xff; 2]);
         loop {
             // The fifth header byte is the length of the record body.
-            let length = record.get(4).map_or(HEADER_BYTES, |&length| HEADER_BYTES + usize::from(length));
-            if record.len() >= HEADER_BYTES && (record.len() >= length || !is_sensor(&record)) {
+            let length =
+                record.get(4).map_or(SDR_HEADER_BYTES, |&length| SDR_HEADER_BYTES + usize::from(length));
+            if record.len() >= SDR_HEADER_BYTES && (record.len() >= length || !is_sensor(&record)) {
                 record.truncate(length);
-                return Ok((next, record));
+                return Ok((next_record_id, record));
             }
-            let remaining = u8::try_from(length - record.len()).unwrap_or(u8::MAX);
-            let count = if self.chunk_size_index == 0 {
+            let remaining_bytes = u8::try_from(length - record.len()).unwrap_or(u8::MAX);
+            let read_bytes = if self.chunk_size_index == 0 {
                 CHUNK_SIZES[0]
             } else {
-                CHUNK_SIZES[self.chunk_size_index].min(remaining)
+                CHUNK_SIZES[self.chunk_size_index].min(remaining_bytes)
             };
             let offset =
                 u8::try_from(record.len()).map_err(|_| Error::protocol("a record of its list has no end"))?;
             let [r0, r1] = self.reservation;
-            match bmc.request(self.commands.netfn, self.commands.get, &[r0, r1, id[0], id[1], offset, count])
-            {
+            match bmc.request(
+                self.commands.netfn,
+                self.commands.get,
+                &[r0, r1, id[0], id[1], offset, read_bytes],
+            ) {
                 Ok(response) => {
                     let Some((&next_id, chunk @ [_, ..])) = response.split_first_chunk() else {
                         return Err(Error::protocol("its list of sensors has an empty record"));
                     };
-                    next = next_id;
+                    next_record_id = next_id;
                     record.extend(chunk);
                     // Some BMCs silently truncate a record that does not fit the response.
-                    let full_length =
-                        record.get(4).map_or(HEADER_BYTES, |&length| HEADER_BYTES + usize::from(length));
+                    let full_length = record
+                        .get(4)
+                        .map_or(SDR_HEADER_BYTES, |&length| SDR_HEADER_BYTES + usize::from(length));
                     if self.chunk_size_index == 0 && record.len() < full_length {
                         self.reduce_chunk_size(bmc)?;
                     }
@@ -210,44 +216,44 @@ impl Sensor {
     }
 
     fn try_parse(record: &[u8]) -> Option<Vec<Self>> {
-        let byte = |offset: usize| record.get(offset).copied();
-        let read_u16 = |offset: usize| Some(u16::from_le_bytes([byte(offset)?, byte(offset + 1)?]));
-        let record_type = byte(3)?;
-        let (owner, channel_and_lun, number) = (byte(5)?, byte(6)?, byte(7)?);
+        let byte_at = |offset: usize| record.get(offset).copied();
+        let read_u16 = |offset: usize| Some(u16::from_le_bytes([byte_at(offset)?, byte_at(offset + 1)?]));
+        let record_type = byte_at(3)?;
+        let (owner, channel_and_lun, number) = (byte_at(5)?, byte_at(6)?, byte_at(7)?);
         let is_event_only = record_type == 3;
         let (sensor_type, event_type) =
-            if is_event_only { (byte(10)?, byte(11)?) } else { (byte(12)?, byte(13)?) };
+            if is_event_only { (byte_at(10)?, byte_at(11)?) } else { (byte_at(12)?, byte_at(13)?) };
         let (sharing_offset, name_offset) = match record_type {
             1 => (None, 47),
             2 => (Some(23), 31),
             3 => (Some(12), 16),
             _ => return None,
         };
-        let unit = if is_event_only { [0xc0, 0, 0] } else { [byte(20)?, byte(21)?, byte(22)?] };
+        let unit = if is_event_only { [0xc0, 0, 0] } else { [byte_at(20)?, byte_at(21)?, byte_at(22)?] };
         let conversion = (record_type == 1 && unit[0] >> 6 != 3).then(|| {
             let factors = record.get(24..)?.first_chunk()?;
-            Some(Conversion::new(unit[0] >> 6, byte(23)?, *factors))
+            Some(Conversion::new(unit[0] >> 6, byte_at(23)?, *factors))
         });
         let sensor = Self {
             owner: Destination { address: owner, lun: channel_and_lun & 0x03, channel: channel_and_lun >> 4 },
             number,
-            name: decode_id_string(byte(name_offset)?, record.get(name_offset + 1..)?),
+            name: decode_id_string(byte_at(name_offset)?, record.get(name_offset + 1..)?),
             sensor_type,
             event_type,
             state_mask: if is_event_only { 0 } else { read_u16(18)? },
             conversion: conversion.flatten(),
             unit,
-            has_thresholds: !is_event_only && event_type == 1 && matches!(byte(11)? >> 2 & 3, 1 | 2),
+            has_thresholds: !is_event_only && event_type == 1 && matches!(byte_at(11)? >> 2 & 3, 1 | 2),
             // An odd owner ID is system software, which cannot be queried.
             is_readable: !is_event_only && owner & 1 == 0,
         };
         let Some(sharing_offset) = sharing_offset else { return Some(vec![sensor]) };
-        let (sharing, first_suffix) = (byte(sharing_offset)?, byte(sharing_offset + 1)? & 0x7f);
-        let count = (sharing & 0x0f).max(1);
-        let sensors = (0..count).map(|index| {
+        let (sharing, first_suffix) = (byte_at(sharing_offset)?, byte_at(sharing_offset + 1)? & 0x7f);
+        let share_count = (sharing & 0x0f).max(1);
+        let sensors = (0..share_count).map(|index| {
             let mut instance = sensor.clone();
             instance.number = number.wrapping_add(index);
-            if count > 1 {
+            if share_count > 1 {
                 instance.name += &instance_suffix(sharing >> 4 & 3, first_suffix.wrapping_add(index));
             }
             instance
@@ -295,8 +301,8 @@ fn decode_id_string(type_length: u8, bytes: &[u8]) -> String {
         }
         _ => bytes.iter().map(|&byte| char::from(byte)).collect(),
     };
-    let text: String = letters.into_iter().filter(|letter| !letter.is_control()).collect();
-    text.trim().to_owned()
+    let id_string: String = letters.into_iter().filter(|letter| !letter.is_control()).collect();
+    id_string.trim().to_owned()
 }
 
 #[cfg(test)]
@@ -321,8 +327,9 @@ mod tests {
         record.extend([0x02, 1, 0, 0, 0, 0, 0, 0, 0xc3]);
         record.extend(b"PSU");
         let sensors = Sensor::parse(&record);
-        let named: Vec<_> = sensors.iter().map(|sensor| (sensor.id(), sensor.name.as_str())).collect();
-        assert_eq!(named, [("0x40".into(), "PSU1"), ("0x41".into(), "PSU2")]);
+        let ids_and_names: Vec<_> =
+            sensors.iter().map(|sensor| (sensor.id(), sensor.name.as_str())).collect();
+        assert_eq!(ids_and_names, [("0x40".into(), "PSU1"), ("0x41".into(), "PSU2")]);
         assert!(sensors[0].is_readable && sensors[0].conversion.is_none() && sensors[0].state_mask == 0x0f);
     }
 

@@ -25,22 +25,22 @@ const FIRST_RECORD_ID: [u8; 2] = [0; 2];
 
 /// Reads the SEL's usage. A full log silently drops new events.
 pub(crate) fn read_usage(bmc: &mut Bmc) -> Result<Vec<Metric>> {
-    let info = match bmc.request(NETFN_STORAGE, 0x40, &[]) {
-        Ok(info) => info,
+    let sel_info = match bmc.request(NETFN_STORAGE, 0x40, &[]) {
+        Ok(sel_info) => sel_info,
         Err(error) if error.reason.code == "unsupported" => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
-    let [_, n0, n1, f0, f1, ..] = info[..] else {
+    let [_, n0, n1, f0, f1, ..] = sel_info[..] else {
         return Err(Error::protocol("no information about its event log"));
     };
-    let has_overflowed = info.get(13).is_some_and(|flags| flags & 0x80 != 0);
+    let has_overflowed = sel_info.get(13).is_some_and(|flags| flags & 0x80 != 0);
     let (health, state) = if has_overflowed { (Health::Warning, "full") } else { (Health::Ok, "enabled") };
     let labels = || [("id", "event_log".to_owned()), ("name", "Event log".to_owned())];
-    let number = |low, high| Some(f64::from(u16::from_le_bytes([low, high])));
+    let count_from_bytes = |low, high| Some(f64::from(u16::from_le_bytes([low, high])));
     let health_labels = labels().into_iter().chain([("part", "event_log".to_owned())]);
     Ok(vec![
-        Metric::new("event_log_entries", number(n0, n1), "", labels()),
-        Metric::new("event_log_free_bytes", number(f0, f1), "bytes", labels()),
+        Metric::new("event_log_entries", count_from_bytes(n0, n1), "", labels()),
+        Metric::new("event_log_free_bytes", count_from_bytes(f0, f1), "bytes", labels()),
         Metric {
             health: Some(health),
             state: Some(state.to_owned()),
@@ -52,29 +52,29 @@ pub(crate) fn read_usage(bmc: &mut Bmc) -> Result<Vec<Metric>> {
 /// Appends the entries after `cursor` and advances it. After an error, both reflect the entries read so far.
 pub(crate) fn read_entries(bmc: &mut Bmc, cursor: &mut SelCursor, entries: &mut Vec<SelEntry>) -> Result<()> {
     let last_reported = decode_cursor(cursor);
-    let mut next = FIRST_RECORD_ID;
+    let mut record_id = FIRST_RECORD_ID;
     if let Some(last_reported) = last_reported
         && let Some((next_id, stored)) = get_entry(bmc, [last_reported[0], last_reported[1]])?
         && stored == last_reported
     {
-        next = next_id;
+        record_id = next_id;
     }
-    let (mut visited, mut previous) = (BTreeSet::new(), None);
-    while next != LAST_RECORD_ID {
-        if !visited.insert(next) {
+    let (mut visited_ids, mut previous_entry) = (BTreeSet::new(), None);
+    while record_id != LAST_RECORD_ID {
+        if !visited_ids.insert(record_id) {
             return Err(Error::protocol("its event log repeats itself"));
         }
-        let Some((next_id, bytes)) = get_entry(bmc, next)? else { break };
+        let Some((next_id, bytes)) = get_entry(bmc, record_id)? else { break };
         if last_reported == Some(bytes) {
             // Some BMCs briefly fail to return an entry. It still exists, so the entries before it were
             // already reported.
             entries.clear();
-        } else if previous != Some(bytes) {
+        } else if previous_entry != Some(bytes) {
             // Some BMCs return their first entry twice.
             entries.push(SelEntry::parse(&bytes));
         }
         *cursor = SelCursor(HEXLOWER.encode(&bytes));
-        (next, previous) = (next_id, Some(bytes));
+        (record_id, previous_entry) = (next_id, Some(bytes));
     }
     Ok(())
 }
@@ -90,8 +90,9 @@ fn get_entry(bmc: &mut Bmc, id: [u8; 2]) -> Result<Option<([u8; 2], [u8; 16])>> 
         Err(error) if error.completion_code == Some(code::NOT_PRESENT) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let parsed = response.split_first_chunk().and_then(|(next, entry)| Some((*next, *entry.first_chunk()?)));
-    parsed.map(Some).ok_or_else(|| Error::protocol("it truncated an entry of its event log"))
+    let next_id_and_entry =
+        response.split_first_chunk().and_then(|(next, entry)| Some((*next, *entry.first_chunk()?)));
+    next_id_and_entry.map(Some).ok_or_else(|| Error::protocol("it truncated an entry of its event log"))
 }
 
 /// Converts an entry to a record, adding its sensor's name and the reading that triggered it.
@@ -108,11 +109,12 @@ pub(crate) fn to_hardware_event(entry: &SelEntry, sensors: &[Sensor]) -> Hardwar
         (event.event_type, sensor.conversion.filter(|conversion| !conversion.is_non_linear()))
     {
         let unit = metric_unit(sensor);
-        let value = |byte| conversion.convert(byte).map(|value| unit.convert(value));
-        if let Some(value) = value(data[1]).filter(|_| data[0] >> 6 == 1) {
-            record.message += &format!(", at {value} {}", unit.unit);
+        let convert_reading =
+            |byte| conversion.convert(byte).map(|convert_reading| unit.convert(convert_reading));
+        if let Some(convert_reading) = convert_reading(data[1]).filter(|_| data[0] >> 6 == 1) {
+            record.message += &format!(", at {convert_reading} {}", unit.unit);
         }
-        if let Some(limit) = value(data[2]).filter(|_| data[0] >> 4 & 3 == 1) {
+        if let Some(limit) = convert_reading(data[2]).filter(|_| data[0] >> 4 & 3 == 1) {
             record.message += &format!(", limit {limit}");
         }
     }

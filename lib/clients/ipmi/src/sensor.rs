@@ -16,12 +16,12 @@ use crate::{Error, Report, Result};
 const SCANNING_ENABLED: u8 = 0x40;
 const READING_UNAVAILABLE: u8 = 0x20;
 /// The event/reading type of threshold sensors.
-const THRESHOLD: u8 = 1;
+const THRESHOLD_EVENT_TYPE: u8 = 1;
 
 /// Reads all sensors, and only then their thresholds, so that the readings are complete if time runs out.
 pub(crate) fn read_all(bmc: &mut Bmc, sensors: &[Sensor], report: &mut Report) -> Result<()> {
     let mut unresponsive_owners = BTreeSet::new();
-    let mut with_thresholds = Vec::new();
+    let mut threshold_sensors = Vec::new();
     for sensor in sensors.iter().filter(|sensor| sensor.is_readable) {
         let reading = if unresponsive_owners.contains(&sensor.owner.address) {
             Err(Error::new("timeout", FaultKind::Unavailable, "its controller does not answer"))
@@ -31,7 +31,7 @@ pub(crate) fn read_all(bmc: &mut Bmc, sensors: &[Sensor], report: &mut Report) -
         match reading {
             Ok(metrics) => {
                 if sensor.has_thresholds && metrics[0].value.is_some() {
-                    with_thresholds.push((sensor, report.metrics.len()));
+                    threshold_sensors.push((sensor, report.metrics.len()));
                 }
                 report.metrics.extend(metrics);
             }
@@ -44,7 +44,7 @@ pub(crate) fn read_all(bmc: &mut Bmc, sensors: &[Sensor], report: &mut Report) -
             }
         }
     }
-    for (sensor, index) in with_thresholds {
+    for (sensor, index) in threshold_sensors {
         match bmc.request_to(sensor.owner, NETFN_SENSOR, 0x27, &[sensor.number]) {
             Ok(response) => report.metrics[index].limits = parse_thresholds(sensor, &response),
             Err(error) if error.is_fatal => return Err(error),
@@ -70,7 +70,7 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
         }
         Err(error) => return Err(error),
     };
-    let [raw, flags, states @ ..] = &response[..] else {
+    let [raw_reading, flags, states @ ..] = &response[..] else {
         return Err(Error::protocol("no reading in its answer"));
     };
     if flags & READING_UNAVAILABLE != 0 {
@@ -79,18 +79,21 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
     if flags & SCANNING_ENABLED == 0 {
         return Ok(vec![empty_metric(sensor, "disabled")]);
     }
-    let states = states.iter().take(2).rev().fold(0, |mask, &raw| mask << 8 | u16::from(raw)) & 0x7fff;
+    let states =
+        states.iter().take(2).rev().fold(0, |mask, &raw_reading| mask << 8 | u16::from(raw_reading)) & 0x7fff;
     let Some(mut conversion) = sensor.conversion else { return Ok(vec![health_metric(sensor, states)]) };
     if conversion.is_non_linear() {
-        let response = bmc.request_to(sensor.owner, NETFN_SENSOR, 0x23, &[sensor.number, *raw])?;
-        let bytes = response.get(1..).and_then(<[u8]>::first_chunk);
-        conversion = conversion
-            .with_factors(*bytes.ok_or_else(|| Error::protocol("no conversion factors in its answer"))?);
+        let response = bmc.request_to(sensor.owner, NETFN_SENSOR, 0x23, &[sensor.number, *raw_reading])?;
+        let factor_bytes = response.get(1..).and_then(<[u8]>::first_chunk);
+        conversion = conversion.with_factors(
+            *factor_bytes.ok_or_else(|| Error::protocol("no conversion factors in its answer"))?,
+        );
     }
     let unit = metric_unit(sensor);
-    let mut metric = value_metric(sensor, unit, conversion.convert(*raw).map(|value| unit.convert(value)));
+    let mut metric =
+        value_metric(sensor, unit, conversion.convert(*raw_reading).map(|value| unit.convert(value)));
     metric.state = Some("enabled".to_owned());
-    if sensor.event_type == THRESHOLD {
+    if sensor.event_type == THRESHOLD_EVENT_TYPE {
         metric.health = Some(threshold_health(states));
         return Ok(vec![metric]);
     }
@@ -134,7 +137,7 @@ fn threshold_health(status_bits: u16) -> Health {
 
 /// Returns the `part_health` metric for a sensor's asserted states.
 fn health_metric(sensor: &Sensor, asserted: u16) -> Metric {
-    let (health, state) = if sensor.event_type == THRESHOLD {
+    let (health, state) = if sensor.event_type == THRESHOLD_EVENT_TYPE {
         (Some(threshold_health(asserted)), "enabled".to_owned())
     } else {
         discrete_health(sensor, asserted)
@@ -147,14 +150,14 @@ fn health_metric(sensor: &Sensor, asserted: u16) -> Metric {
 fn discrete_health(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
     let lookup = |number: &u8| lookup_state(sensor.sensor_type, sensor.event_type, *number);
     let set_bits = |bits: u16| (0..15_u8).filter(move |number| bits >> number & 1 != 0);
-    let names: Vec<_> = set_bits(asserted)
+    let state_names: Vec<_> = set_bits(asserted)
         .map(|number| {
             lookup(&number).map_or_else(|| format!("state_{number}"), |state| state.name.to_owned())
         })
         .collect();
     let reports_presence =
         set_bits(sensor.state_mask).filter_map(|number| lookup(&number)).any(|state| state.name == "present");
-    match &names[..] {
+    match &state_names[..] {
         // The sensor can report "present" and does not.
         [] if reports_presence => return (None, "absent".to_owned()),
         [name] if name == "absent" => return (None, "absent".to_owned()),
@@ -166,9 +169,9 @@ fn discrete_health(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
         _ => {}
     }
     let healths: Vec<_> = set_bits(asserted).map(|number| lookup(&number)?.health).collect();
-    let worst = healths.iter().copied().flatten().max().unwrap_or(Health::Ok);
+    let worst_health = healths.iter().copied().flatten().max().unwrap_or(Health::Ok);
     // An unknown state makes the health unknown, unless another state is already bad.
-    ((worst > Health::Ok || !healths.contains(&None)).then_some(worst), names.join(","))
+    ((worst_health > Health::Ok || !healths.contains(&None)).then_some(worst_health), state_names.join(","))
 }
 
 /// Parses a Get Sensor Thresholds response, whose first byte is the mask of readable thresholds.
@@ -176,19 +179,19 @@ fn parse_thresholds(sensor: &Sensor, response: &[u8]) -> Option<Thresholds> {
     let (&mask, bytes) = response.split_first()?;
     let (conversion, unit) =
         (sensor.conversion.filter(|conversion| !conversion.is_non_linear())?, metric_unit(sensor));
-    let limit = |index: usize| {
+    let threshold_at = |index: usize| {
         let byte = bytes.get(index).filter(|_| mask >> index & 1 != 0)?;
         conversion.convert(*byte).map(|value| unit.convert(value))
     };
     // Some BMCs report 0 for a missing upper threshold.
-    let upper = |index| limit(index).filter(|&limit| limit != 0.0);
+    let upper_threshold_at = |index| threshold_at(index).filter(|&threshold_at| threshold_at != 0.0);
     let limits = Thresholds {
-        lower_caution: limit(0),
-        lower_critical: limit(1),
-        lower_fatal: limit(2),
-        upper_caution: upper(3),
-        upper_critical: upper(4),
-        upper_fatal: upper(5),
+        lower_caution: threshold_at(0),
+        lower_critical: threshold_at(1),
+        lower_fatal: threshold_at(2),
+        upper_caution: upper_threshold_at(3),
+        upper_critical: upper_threshold_at(4),
+        upper_fatal: upper_threshold_at(5),
     };
     (limits != Thresholds::default()).then_some(limits)
 }
@@ -216,9 +219,12 @@ mod tests {
 
     #[test]
     fn worst_state_determines_health() {
-        let supply = sensor(0x08, 0x6f, 0x0f);
-        assert_eq!(discrete_health(&supply, 0b1001), (Some(Health::Critical), "present,input_lost".into()));
-        assert_eq!(discrete_health(&supply, 0b0001), (Some(Health::Ok), "present".into()));
+        let power_supply = sensor(0x08, 0x6f, 0x0f);
+        assert_eq!(
+            discrete_health(&power_supply, 0b1001),
+            (Some(Health::Critical), "present,input_lost".into())
+        );
+        assert_eq!(discrete_health(&power_supply, 0b0001), (Some(Health::Ok), "present".into()));
     }
 
     #[test]
@@ -241,7 +247,7 @@ mod tests {
 
     #[test]
     fn omits_unreadable_and_zero_upper_thresholds() {
-        let mut sensor = sensor(0x04, THRESHOLD, 0);
+        let mut sensor = sensor(0x04, THRESHOLD_EVENT_TYPE, 0);
         (sensor.conversion, sensor.unit) = (Some(Conversion::new(0, 0, [120, 0, 0, 0, 0, 0])), [0, 18, 0]);
         let limits = parse_thresholds(&sensor, &[0b01_0010, 9, 3, 9, 9, 0, 9]).unwrap();
         assert_eq!(limits, Thresholds { lower_critical: Some(360.0), ..Thresholds::default() });

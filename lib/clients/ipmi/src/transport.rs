@@ -47,14 +47,14 @@ impl<'a> Transport<'a> {
             SocketAddr::V4(_) => ([0; 4], 0).into(),
             SocketAddr::V6(_) => ([0_u16; 8], 0).into(),
         };
-        let open = || {
+        let open_socket = || {
             let socket = UdpSocket::bind(local_address)?;
             // A connected socket receives only from the BMC, and reports ICMP unreachable errors.
             socket.connect(address)?;
             socket.set_nonblocking(true)?;
             Ok(socket)
         };
-        let socket = open().map_err(|error| socket_error(&error))?;
+        let socket = open_socket().map_err(|error| socket_error(&error))?;
         Ok(Self {
             options,
             socket,
@@ -123,31 +123,31 @@ impl<'a> Transport<'a> {
 
     /// Receives the next datagram, or returns `None` if none arrives by `deadline`.
     fn receive(&self, deadline: Instant) -> Result<Option<Vec<u8>>> {
-        let mut bytes = vec![0; MAX_DATAGRAM_BYTES];
+        let mut datagram = vec![0; MAX_DATAGRAM_BYTES];
         loop {
             let now = Instant::now();
             let deadline = if self.is_closing { deadline } else { deadline.min(self.options.deadline) };
             if !self.is_closing {
                 check_cancelled(self.options, now)?;
             }
-            match self.socket.recv(&mut bytes) {
+            match self.socket.recv(&mut datagram) {
                 Ok(length) => {
-                    bytes.truncate(length);
-                    return Ok(Some(bytes));
+                    datagram.truncate(length);
+                    return Ok(Some(datagram));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => return Err(socket_error(&error)),
             }
-            let remaining = deadline.saturating_duration_since(now);
-            if remaining.is_zero() {
+            let time_left = deadline.saturating_duration_since(now);
+            if time_left.is_zero() {
                 return Ok(None);
             }
-            let remaining = PollTimeout::try_from(remaining.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+            let time_left = PollTimeout::try_from(time_left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
             let mut poll_fds = [&self.socket.as_fd(), &self.options.stop.as_fd()]
                 .map(|fd| PollFd::new(*fd, PollFlags::POLLIN));
             // The shutdown descriptor stays readable after a signal, so leave it out while closing.
             let poll_fds = if self.is_closing { &mut poll_fds[..1] } else { &mut poll_fds[..] };
-            match poll(poll_fds, remaining) {
+            match poll(poll_fds, time_left) {
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(error) => return Err(socket_error(&error.into())),
             }
@@ -199,10 +199,10 @@ fn resolve(address: &str, options: &SessionOptions) -> Result<SocketAddr> {
     };
     let resolve_error = |message: String| Error::new("resolve", FaultKind::Unavailable, message).into_fatal();
     let (sender, receiver) = mpsc::channel();
-    let spawned = thread::Builder::new().spawn(move || {
+    let spawn_result = thread::Builder::new().spawn(move || {
         let _ = sender.send((host, port).to_socket_addrs().map(|mut addresses| addresses.next()));
     });
-    spawned.map_err(|error| resolve_error(error.to_string()))?;
+    spawn_result.map_err(|error| resolve_error(error.to_string()))?;
     loop {
         check_cancelled(options, Instant::now())?;
         match receiver.recv_timeout(RESOLVE_POLL_INTERVAL) {

@@ -12,24 +12,24 @@ pub(crate) struct MetricUnit {
 }
 
 /// The sensor type of fans (table 42-3).
-const FAN: u8 = 0x04;
+const FAN_SENSOR_TYPE: u8 = 0x04;
 
 /// Returns the metric name and unit for a sensor.
 pub(crate) fn metric_unit(sensor: &Sensor) -> MetricUnit {
-    let [flags, base, modifier] = sensor.unit;
+    let [flags, base_unit, modifier_unit] = sensor.unit;
     let metric = |name, unit| MetricUnit { name, unit, scale: 1.0, offset: 0.0 };
     if flags & 1 != 0 {
-        return if sensor.sensor_type == FAN {
+        return if sensor.sensor_type == FAN_SENSOR_TYPE {
             metric("fan_speed_percent", "percent")
         } else {
             metric("level_percent", "percent")
         };
     }
     // Rates and compound units have no metric name of their own.
-    if flags & 0x3e != 0 || modifier != 0 && flags & 0x06 != 0 {
+    if flags & 0x3e != 0 || modifier_unit != 0 && flags & 0x06 != 0 {
         return metric("reading", "compound");
     }
-    match base {
+    match base_unit {
         1 => metric("temperature_celsius", "celsius"),
         2 => {
             MetricUnit { scale: 5.0 / 9.0, offset: -160.0 / 9.0, ..metric("temperature_celsius", "celsius") }
@@ -46,7 +46,7 @@ pub(crate) fn metric_unit(sensor: &Sensor) -> MetricUnit {
         },
         18 => metric("fan_speed_rpm", "rpm"),
         19 => metric("frequency_hertz", "hertz"),
-        _ => metric("reading", unit_name(base)),
+        _ => metric("reading", unit_name(base_unit)),
     }
 }
 

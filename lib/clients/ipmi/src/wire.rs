@@ -79,7 +79,7 @@ pub(crate) struct Packet<'a> {
     pub(crate) session_id: u32,
     pub(crate) payload: &'a [u8],
     /// The signed bytes and the authentication code; `None` for an unauthenticated packet.
-    pub(crate) signed: Option<(&'a [u8], &'a [u8])>,
+    pub(crate) signed_parts: Option<(&'a [u8], &'a [u8])>,
 }
 
 impl<'a> Packet<'a> {
@@ -91,11 +91,17 @@ impl<'a> Packet<'a> {
             // A sessionless IPMI 1.5 packet.
             [0, _, _, _, _, 0, 0, 0, 0, length, ref rest @ ..] => {
                 let payload = rest.get(..length.into())?;
-                Some(Self { payload_type: 0, is_encrypted: false, session_id: 0, payload, signed: None })
+                Some(Self {
+                    payload_type: 0,
+                    is_encrypted: false,
+                    session_id: 0,
+                    payload,
+                    signed_parts: None,
+                })
             }
             [RMCP_PLUS, payload_type, s0, s1, s2, s3, _, _, _, _, l0, l1, ref rest @ ..] => {
                 let payload = rest.get(..u16::from_le_bytes([l0, l1]).into())?;
-                let signed = if payload_type & PAYLOAD_AUTHENTICATED == 0 {
+                let signed_parts = if payload_type & PAYLOAD_AUTHENTICATED == 0 {
                     None
                 } else {
                     let end = body.len().checked_sub(auth_code_bytes)?;
@@ -103,12 +109,12 @@ impl<'a> Packet<'a> {
                     // next-header byte.
                     (end >= 12 + payload.len() + 2).then(|| body.split_at(end))
                 };
-                (payload_type & PAYLOAD_AUTHENTICATED == 0 || signed.is_some()).then_some(Self {
+                (payload_type & PAYLOAD_AUTHENTICATED == 0 || signed_parts.is_some()).then_some(Self {
                     payload_type: payload_type & 0x3f,
                     is_encrypted: payload_type & PAYLOAD_ENCRYPTED != 0,
                     session_id: u32::from_le_bytes([s0, s1, s2, s3]),
                     payload,
-                    signed,
+                    signed_parts,
                 })
             }
             _ => None,
@@ -170,18 +176,18 @@ mod tests {
         };
         assert_eq!(HEADER.parse_response(&response(7)), Some((0, &[0x42][..])));
         assert_eq!(HEADER.parse_response(&response(6)), None);
-        let mut corrupt = response(7);
-        corrupt[7] ^= 1;
-        assert_eq!(HEADER.parse_response(&corrupt), None);
+        let mut corrupt_response = response(7);
+        corrupt_response[7] ^= 1;
+        assert_eq!(HEADER.parse_response(&corrupt_response), None);
     }
 
     proptest! {
         #[test]
         fn session_packet_round_trips(payload in prop::collection::vec(any::<u8>(), 0..300), session: u32) {
             let packet = session_packet(session, 1, &payload, |_| vec![9; 12]);
-            let parsed = Packet::parse(&packet, 12).unwrap();
-            prop_assert_eq!((parsed.session_id, parsed.payload, parsed.is_encrypted), (session, &payload[..], true));
-            let (signed, signature) = parsed.signed.unwrap();
+            let parsed_packet = Packet::parse(&packet, 12).unwrap();
+            prop_assert_eq!((parsed_packet.session_id, parsed_packet.payload, parsed_packet.is_encrypted), (session, &payload[..], true));
+            let (signed, signature) = parsed_packet.signed_parts.unwrap();
             prop_assert!(signed.len() % 4 == 0 && signature == [9; 12]);
         }
 
