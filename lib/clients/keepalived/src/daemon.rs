@@ -23,14 +23,14 @@ impl Daemon {
             }
             content => content?,
         };
-        let text = String::from_utf8_lossy(&content);
-        let pid: i32 = text.trim().parse().map_err(|_| Error::NoPid(path.to_owned()))?;
+        let pid_text = String::from_utf8_lossy(&content);
+        let pid: i32 = pid_text.trim().parse().map_err(|_| Error::NoPid(path.to_owned()))?;
         let daemon = Self { pid };
         Ok(daemon.is_alive().then_some(daemon))
     }
 
     /// Lists all keepalived daemons in this process's network namespace, without their child processes.
-    pub fn all() -> Result<Vec<Self>> {
+    pub fn find_all() -> Result<Vec<Self>> {
         let own_namespace = fs::read_link("/proc/self/ns/net")?;
         let mut processes: Vec<(i32, i32)> = Vec::new();
         for entry in fs::read_dir("/proc")? {
@@ -87,11 +87,11 @@ fn parent_from_stat(stat: &str) -> Option<i32> {
     let (_, rest) = stat.split_once(" (")?;
     // A program name may itself contain parentheses.
     let (name, rest) = rest.rsplit_once(") ")?;
-    let mut fields = rest.split(' ');
-    let state = fields.next()?;
+    let mut stat_fields = rest.split(' ');
+    let state = stat_fields.next()?;
     // Some builds name their child processes, for example `keepalived_vrrp`.
     let is_keepalived = name == "keepalived" || name.starts_with("keepalived_");
-    if is_keepalived && !matches!(state, "Z" | "X") { fields.next()?.parse().ok() } else { None }
+    if is_keepalived && !matches!(state, "Z" | "X") { stat_fields.next()?.parse().ok() } else { None }
 }
 
 #[cfg(test)]

@@ -55,27 +55,27 @@ fn temp_directory(daemon: &Daemon) -> PathBuf {
     let environment = fs::read(daemon.proc_path("environ")).unwrap_or_default();
     let tmpdir = environment.split(|byte| *byte == 0).find_map(|entry| entry.strip_prefix(b"TMPDIR="));
     let tmpdir = tmpdir.map(String::from_utf8_lossy).filter(|tmpdir| tmpdir.starts_with('/'));
-    let relative = tmpdir.as_deref().unwrap_or("/tmp").trim_start_matches('/').to_owned();
-    daemon.proc_path("root").join(relative)
+    let relative_path = tmpdir.as_deref().unwrap_or("/tmp").trim_start_matches('/').to_owned();
+    daemon.proc_path("root").join(relative_path)
 }
 
 /// Looks up a signal number by name with the daemon's own executable, because a wrong number would terminate
 /// the daemon. Returns `None` if it has no such signal.
 fn signal_number(daemon: &Daemon, name: &str, deadline: Instant) -> Result<Option<i32>> {
-    let remaining = deadline.saturating_duration_since(Instant::now());
+    let time_left = deadline.saturating_duration_since(Instant::now());
     let mut command = Command::new(daemon.proc_path("exe"));
     let output =
-        process::run(command.arg(format!("--signum={name}")), &process::RunOptions::with_timeout(remaining))?;
-    let number = String::from_utf8_lossy(&output.stdout).trim().parse().ok();
-    Ok(number.filter(|_| output.exit.success()))
+        process::run(command.arg(format!("--signum={name}")), &process::RunOptions::with_timeout(time_left))?;
+    let signal = String::from_utf8_lossy(&output.stdout).trim().parse().ok();
+    Ok(signal.filter(|_| output.exit.success()))
 }
 
 /// Sends the signal with kill(1), because keepalived uses real-time signals, which safe Rust cannot name.
 fn send_signal(daemon: &Daemon, signal: i32, deadline: Instant) -> Result<()> {
-    let remaining = deadline.saturating_duration_since(Instant::now());
+    let time_left = deadline.saturating_duration_since(Instant::now());
     let mut command = Command::new("kill");
     command.args([format!("-{signal}"), daemon.pid().to_string()]);
-    let output = process::run(&mut command, &process::RunOptions::with_timeout(remaining))?;
+    let output = process::run(&mut command, &process::RunOptions::with_timeout(time_left))?;
     if output.exit.success() {
         return Ok(());
     }
@@ -91,29 +91,29 @@ fn request_dump<T>(
     (timeout, deadline): (Duration, Instant),
     parse: impl Fn(&[u8], bool) -> Option<T>,
 ) -> Result<T> {
-    let timed_out = || Error::NoDump { path: path.to_owned(), timeout_ms: timeout.as_millis() };
-    let _lock = lock(path.parent().unwrap_or(path), deadline)?.ok_or_else(timed_out)?;
-    let before = owner_and_mtime(path);
+    let timeout_error = || Error::NoDump { path: path.to_owned(), timeout_ms: timeout.as_millis() };
+    let _lock = lock(path.parent().unwrap_or(path), deadline)?.ok_or_else(timeout_error)?;
+    let old_owner_and_mtime = owner_and_mtime(path);
     // After one tick, any new write has a later modification time than the old file.
     sleep(MTIME_TICK);
     send_signal(daemon, signal, deadline)?;
     let owner = fs::metadata(daemon.proc_path("")).map(|metadata| metadata.uid())?;
-    let mut previous = Vec::new();
+    let mut previous_dump = Vec::new();
     while Instant::now() < deadline {
         sleep(POLL_INTERVAL);
-        let is_fresh = |(uid, time)| uid == owner && before.is_none_or(|(_, old)| time > old);
+        let is_fresh = |(uid, time)| uid == owner && old_owner_and_mtime.is_none_or(|(_, old)| time > old);
         if !owner_and_mtime(path).is_some_and(is_fresh) {
             continue;
         }
         let dump = files::read(path, MAX_DUMP_BYTES)?;
-        let is_stable = !dump.is_empty() && dump == previous;
+        let is_stable = !dump.is_empty() && dump == previous_dump;
         if let Some(parsed) = parse(&dump, is_stable) {
             return Ok(parsed);
         }
-        previous = dump;
+        previous_dump = dump;
         sleep(MTIME_TICK);
     }
-    Err(timed_out())
+    Err(timeout_error())
 }
 
 /// Returns a file's owner and modification time (seconds and nanoseconds); `None` if it does not exist.

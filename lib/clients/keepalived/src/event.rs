@@ -18,7 +18,7 @@ pub struct Event {
     pub scope: VrrpScope,
     /// The object's name, without quotes.
     pub name: String,
-    /// The reported state.
+    /// The VRRP or server state that keepalived reported for the object.
     pub state: VrrpState,
     /// The priority of an instance; groups and servers have none.
     pub priority: Option<u8>,
@@ -52,15 +52,15 @@ impl Event {
             "GROUP" => VrrpScope::Group,
             _ => return Err(ParseEventError::Scope),
         };
-        let unquoted = name.strip_prefix('"').and_then(|name| name.strip_suffix('"')).unwrap_or(name);
-        if unquoted.is_empty() {
+        let unquoted_name = name.strip_prefix('"').and_then(|name| name.strip_suffix('"')).unwrap_or(name);
+        if unquoted_name.is_empty() {
             return Err(ParseEventError::Name);
         }
         let state = parse_scoped_state(state, false)?;
         let priority = priority.parse().map_err(|_| ParseEventError::Priority(priority.to_owned()))?;
         // keepalived writes 0 for a group, whose instances may have different priorities.
         let priority = (scope == VrrpScope::Instance).then_some(priority);
-        Ok(Self { scope, name: unquoted.to_owned(), state, priority })
+        Ok(Self { scope, name: unquoted_name.to_owned(), state, priority })
     }
 }
 
@@ -127,9 +127,9 @@ mod tests {
 
     #[test]
     fn fifo_lines_and_script_arguments_give_the_same_event() {
-        let line: Event = "INSTANCE \"VI_1\" MASTER 101\n".parse().unwrap();
-        assert_eq!(line, Event::from_arguments(["INSTANCE", "VI_1", "MASTER", "101"]).unwrap());
-        assert_eq!(line.priority, Some(101));
+        let fifo_event: Event = "INSTANCE \"VI_1\" MASTER 101\n".parse().unwrap();
+        assert_eq!(fifo_event, Event::from_arguments(["INSTANCE", "VI_1", "MASTER", "101"]).unwrap());
+        assert_eq!(fifo_event.priority, Some(101));
     }
 
     #[test]

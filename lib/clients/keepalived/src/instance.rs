@@ -9,7 +9,7 @@ use serde::Deserialize;
 /// One VRRP instance of a running keepalived.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Instance {
-    /// The instance name.
+    /// The name of the `vrrp_instance` in keepalived's configuration.
     pub name: String,
     /// The network interface; `None` if the dump does not name one.
     pub interface: Option<String>,
@@ -78,7 +78,7 @@ pub(crate) fn from_text(dump: &str) -> Vec<Instance> {
     let mut in_addresses = false;
     for line in dump.lines() {
         let (key, value) = line.split_once(" = ").map_or((line.trim(), ""), |(k, v)| (k.trim(), v.trim()));
-        let depth = line.len() - line.trim_start().len();
+        let indent = line.len() - line.trim_start().len();
         if key == "VRRP Instance" {
             instances.push(Instance {
                 name: value.to_owned(),
@@ -89,23 +89,23 @@ pub(crate) fn from_text(dump: &str) -> Vec<Instance> {
                 last_transition: None,
             });
         }
-        let Some(current) = instances.last_mut() else { continue };
+        let Some(instance) = instances.last_mut() else { continue };
         // The next section of the dump starts here; its keys do not belong to the last instance.
-        if depth < 3 && key != "VRRP Instance" {
+        if indent < 3 && key != "VRRP Instance" {
             break;
         }
         match key {
-            "State" => current.state = crate::parse_state(value),
-            "Interface" => current.interface = Some(value.to_owned()),
-            "Effective priority" => current.effective_priority = value.parse().ok(),
+            "State" => instance.state = crate::parse_state(value),
+            "Interface" => instance.interface = Some(value.to_owned()),
+            "Effective priority" => instance.effective_priority = value.parse().ok(),
             "Last transition" => {
                 let seconds = value.split(' ').next().and_then(|seconds| seconds.parse().ok());
-                current.last_transition = seconds.and_then(parse_timestamp);
+                instance.last_transition = seconds.and_then(parse_timestamp);
             }
-            _ if in_addresses && depth >= 5 => current.vips.extend(parse_address(key)),
+            _ if in_addresses && indent >= 5 => instance.vips.extend(parse_address(key)),
             _ => {}
         }
-        in_addresses = key.starts_with("Virtual IP ") || (in_addresses && depth >= 5);
+        in_addresses = key.starts_with("Virtual IP ") || (in_addresses && indent >= 5);
     }
     instances
 }
@@ -128,12 +128,12 @@ mod tests {
     use proptest::prelude::*;
 
     // Shortened from a dump of keepalived 2.2.7.
-    const JSON: &str = r#"[{"data":{"iname":"VI_4","ifp_ifname":"eth0","last_transition":1795389214.049957,
+    const JSON_DUMP: &str = r#"[{"data":{"iname":"VI_4","ifp_ifname":"eth0","last_transition":1795389214.049957,
         "effective_priority":100,"vipset":true,"state":2,
         "vips":["10.77.0.100 dev eth0 scope global set","fd77::100/64 dev eth0 scope global deprecated"]},
         "stats":{"advert_sent":27,"become_master":1,"release_master":0}}]"#;
 
-    const TEXT: &str = "\
+    const TEXT_DUMP: &str = "\
 ------< Global definitions >------
  Router ID = lb1
 ------< VRRP Topology >------
@@ -161,18 +161,24 @@ mod tests {
 
     #[test]
     fn json_and_text_dumps_agree() {
-        let json = from_json(JSON.as_bytes()).unwrap().remove(0);
-        let text = from_text(TEXT);
-        assert_eq!(text[0], json);
-        assert_eq!(text[0].vips, ["10.77.0.100".parse::<IpAddr>().unwrap(), "fd77::100".parse().unwrap()]);
-        assert_eq!((text[1].state, text[1].last_transition), (Some(VrrpState::Backup), None));
-        assert_eq!(text.len(), 2);
+        let json_instance = from_json(JSON_DUMP.as_bytes()).unwrap().remove(0);
+        let text_instances = from_text(TEXT_DUMP);
+        assert_eq!(text_instances[0], json_instance);
+        assert_eq!(
+            text_instances[0].vips,
+            ["10.77.0.100".parse::<IpAddr>().unwrap(), "fd77::100".parse().unwrap()]
+        );
+        assert_eq!(
+            (text_instances[1].state, text_instances[1].last_transition),
+            (Some(VrrpState::Backup), None)
+        );
+        assert_eq!(text_instances.len(), 2);
     }
 
     #[test]
     fn rejects_a_truncated_json_dump() {
-        for end in 0..JSON.len() {
-            assert_eq!(from_json(&JSON.as_bytes()[..end]), None);
+        for end in 0..JSON_DUMP.len() {
+            assert_eq!(from_json(&JSON_DUMP.as_bytes()[..end]), None);
         }
     }
 
