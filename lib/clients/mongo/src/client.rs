@@ -62,9 +62,9 @@ impl Client {
     /// Sends `hello` to one host after another until it has a connection to the primary.
     fn connect_to_primary(&mut self) -> Result<Connection> {
         let mut candidates = self.target.hosts.clone();
-        let (mut tried, mut last_error) = (Vec::new(), Error::NoPrimary);
+        let (mut tried_hosts, mut last_error) = (Vec::new(), Error::NoPrimary);
         while let Some(host) = (!candidates.is_empty()).then(|| candidates.remove(0)) {
-            if tried.contains(&host) || tried.len() > 64 {
+            if tried_hosts.contains(&host) || tried_hosts.len() > 64 {
                 continue;
             }
             match self.probe(&host) {
@@ -75,7 +75,7 @@ impl Client {
                 Err(error) if self.stop.is_requested() => return Err(error),
                 Err(error) => last_error = error,
             }
-            tried.push(host);
+            tried_hosts.push(host);
         }
         Err(last_error)
     }

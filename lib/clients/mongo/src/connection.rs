@@ -40,8 +40,9 @@ impl Connection {
     ) -> Result<Self> {
         let mut stream = InterruptibleSocket::connect_tcp(host, *port, stop)?;
         let stream: Box<dyn Stream> = if target.tls {
-            let name = ServerName::try_from(host.clone()).map_err(|error| Error::Tls(error.to_string()))?;
-            let mut session = ClientConnection::new(Arc::new(tls_config(target)?), name)
+            let server_name =
+                ServerName::try_from(host.clone()).map_err(|error| Error::Tls(error.to_string()))?;
+            let mut session = ClientConnection::new(Arc::new(tls_config(target)?), server_name)
                 .map_err(|error| Error::Tls(error.to_string()))?;
             while session.is_handshaking() {
                 session.complete_io(&mut stream).map_err(handshake_error)?;
@@ -58,7 +59,7 @@ impl Connection {
         let unverified_server =
             || Error::Auth("the server does not prove that it knows the password".to_owned());
         let scram = Scram::new(user).ok_or(Error::MalformedResponse)?;
-        let payload = |response: &Value| {
+        let decode_payload = |response: &Value| {
             let bytes = BASE64.decode(response["payload"].as_str()?.as_bytes()).ok()?;
             String::from_utf8(bytes).ok()
         };
@@ -72,17 +73,17 @@ impl Connection {
             .as_i64()
             .and_then(|conversation_id| i32::try_from(conversation_id).ok())
             .unwrap_or(1);
-        let proof = payload(&response)
+        let proof = decode_payload(&response)
             .and_then(|server_first| scram.prove(password, &server_first))
             .ok_or_else(unverified_server)?;
-        let sasl_continue = |payload: &str| {
+        let sasl_continue = |decode_payload: &str| {
             Document::new()
                 .int64("saslContinue", 1)
                 .int32("conversationId", conversation_id)
-                .binary("payload", payload.as_bytes())
+                .binary("payload", decode_payload.as_bytes())
         };
         let mut response = self.run(auth_source, &sasl_continue(&proof.client_final), None)?;
-        if payload(&response).as_deref() != Some(&*proof.expected_server_final) {
+        if decode_payload(&response).as_deref() != Some(&*proof.expected_server_final) {
             return Err(unverified_server());
         }
         if response["done"] != true {
@@ -118,13 +119,13 @@ impl Connection {
         command.clone().string("$db", database).write(write_buffer);
         if let Some((name, documents)) = sequence {
             write_buffer.push(1);
-            let start = write_buffer.len();
+            let section_start = write_buffer.len();
             write_buffer.extend_from_slice(&[0; 4]);
             write_buffer.extend_from_slice(name.as_bytes());
             write_buffer.push(0);
             documents.iter().for_each(|document| document.write(write_buffer));
-            let length = encode_length(write_buffer.len() - start)?;
-            write_buffer[start..start + 4].copy_from_slice(&length);
+            let length = encode_length(write_buffer.len() - section_start)?;
+            write_buffer[section_start..section_start + 4].copy_from_slice(&length);
         }
         let length = encode_length(write_buffer.len())?;
         write_buffer[..4].copy_from_slice(&length);

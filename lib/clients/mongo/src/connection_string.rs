@@ -84,8 +84,8 @@ pub(crate) fn parse_host(text: &str) -> Option<(String, u16)> {
 }
 
 fn percent_decode(text: &str) -> Result<String, String> {
-    let text = percent_encoding::percent_decode_str(text).decode_utf8();
-    text.map(Cow::into_owned).map_err(|_| "a URL must be UTF-8".to_owned())
+    let decoded_text = percent_encoding::percent_decode_str(text).decode_utf8();
+    decoded_text.map(Cow::into_owned).map_err(|_| "a URL must be UTF-8".to_owned())
 }
 
 impl fmt::Display for ConnectionString {
@@ -101,12 +101,15 @@ mod tests {
 
     #[test]
     fn parses_urls_and_defaults_to_tls_for_remote_hosts() {
-        let remote: ConnectionString =
+        let remote_target: ConnectionString =
             "mongodb://a%40b@m1.lan,[::1]:7/shop?replicaSet=rs&authSource=shop".parse().unwrap();
-        assert_eq!(remote.hosts, [("m1.lan".into(), 27017), ("::1".into(), 7)]);
-        assert_eq!((remote.user.as_deref(), &*remote.auth_source, remote.tls), (Some("a@b"), "shop", true));
-        let local: ConnectionString = "mongodb://127.0.0.1/shop".parse().unwrap();
-        assert_eq!((local.tls, local.user, &*local.auth_source), (false, None, "admin"));
+        assert_eq!(remote_target.hosts, [("m1.lan".into(), 27017), ("::1".into(), 7)]);
+        assert_eq!(
+            (remote_target.user.as_deref(), &*remote_target.auth_source, remote_target.tls),
+            (Some("a@b"), "shop", true)
+        );
+        let local_target: ConnectionString = "mongodb://127.0.0.1/shop".parse().unwrap();
+        assert_eq!((local_target.tls, local_target.user, &*local_target.auth_source), (false, None, "admin"));
         assert!("mongodb://localhost/shop?tlsCAFile=/ca".parse::<ConnectionString>().unwrap().tls);
         for bad in [
             "mongodb://me:hunter2@h/d",

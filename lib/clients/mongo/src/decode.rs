@@ -13,27 +13,27 @@ const MAX_DEPTH: usize = 128;
 /// Binary data becomes base64, times become milliseconds since 1970, and object IDs become hex strings.
 /// Decimals become `{"$numberDecimal":"1.5"}`, which keeps them distinct from strings.
 pub fn decode(bytes: &[u8]) -> Option<Value> {
-    let mut rest = bytes;
-    let value = read_document(&mut rest, false, MAX_DEPTH)?;
-    rest.is_empty().then_some(value)
+    let mut unread_bytes = bytes;
+    let document = read_document(&mut unread_bytes, false, MAX_DEPTH)?;
+    unread_bytes.is_empty().then_some(document)
 }
 
 fn read_document(rest: &mut &[u8], is_array: bool, depth: usize) -> Option<Value> {
     let length = usize::try_from(i32::from_le_bytes(take(rest, 4)?.try_into().ok()?)).ok()?;
-    let mut inner = take(rest, length.checked_sub(4)?)?;
-    let (mut fields, mut values) = (Map::new(), Vec::new());
+    let mut element_bytes = take(rest, length.checked_sub(4)?)?;
+    let (mut object_fields, mut array_items) = (Map::new(), Vec::new());
     loop {
-        let element_type = *take(&mut inner, 1)?.first()?;
+        let element_type = *take(&mut element_bytes, 1)?.first()?;
         if element_type == 0 {
-            let document = if is_array { Value::Array(values) } else { Value::Object(fields) };
-            return inner.is_empty().then_some(document);
+            let document = if is_array { Value::Array(array_items) } else { Value::Object(object_fields) };
+            return element_bytes.is_empty().then_some(document);
         }
-        let name = read_cstring(&mut inner)?;
-        let value = read_value(&mut inner, element_type, depth.checked_sub(1)?)?;
+        let name = read_cstring(&mut element_bytes)?;
+        let value = read_value(&mut element_bytes, element_type, depth.checked_sub(1)?)?;
         if is_array {
-            values.push(value);
+            array_items.push(value);
         } else {
-            fields.insert(name, value);
+            object_fields.insert(name, value);
         }
     }
 }
@@ -45,8 +45,8 @@ fn read_value(rest: &mut &[u8], element_type: u8, depth: usize) -> Option<Value>
         0x01 => json!(f64::from_le_bytes(take(rest, 8)?.try_into().ok()?)),
         0x02 | 0x0d | 0x0e => {
             let length = usize::try_from(read_i32(rest)?).ok()?;
-            let text = take(rest, length)?;
-            json!(std::str::from_utf8(text.strip_suffix(b"\0")?).ok()?)
+            let string_bytes = take(rest, length)?;
+            json!(std::str::from_utf8(string_bytes.strip_suffix(b"\0")?).ok()?)
         }
         0x03 => read_document(rest, false, depth)?,
         0x04 => read_document(rest, true, depth)?,
@@ -95,19 +95,19 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(decode(&bytes[..cut]), None);
         }
-        let mut longer = bytes.clone();
-        longer.push(0);
-        assert_eq!(decode(&longer), None);
+        let mut with_trailing_byte = bytes.clone();
+        with_trailing_byte.push(0);
+        assert_eq!(decode(&with_trailing_byte), None);
     }
 
     proptest! {
         #[test]
         fn decoding_never_panics(bytes: Vec<u8>, index: usize, byte: u8) {
             decode(&bytes);
-            let mut corrupted = Document::from_json(br#"{"a":{"b":["x",1]},"c":1.5}"#).unwrap().to_bytes();
-            let index = index % corrupted.len();
-            corrupted[index] = byte;
-            decode(&corrupted);
+            let mut corrupt_bytes = Document::from_json(br#"{"a":{"b":["x",1]},"c":1.5}"#).unwrap().to_bytes();
+            let index = index % corrupt_bytes.len();
+            corrupt_bytes[index] = byte;
+            decode(&corrupt_bytes);
         }
     }
 }

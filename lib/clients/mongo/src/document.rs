@@ -198,29 +198,29 @@ impl Document {
         value: &RawValue,
         depth: usize,
     ) -> Result<(), (&'static str, &'static str)> {
-        let unreadable = |_| ("name", "it cannot be read");
-        let text = value.get();
+        let unreadable_error = |_| ("name", "it cannot be read");
+        let json_text = value.get();
         if name.contains('\0') {
             return Err(("name", "a name has a zero byte"));
         }
         if depth >= MAX_DEPTH {
             return Err(("size", "nested deeper than 100 levels"));
         }
-        match text.as_bytes().first() {
+        match json_text.as_bytes().first() {
             Some(b'"') => {
-                let text: std::borrow::Cow<str> = if text.contains('\\') {
-                    serde_json::from_str::<String>(text).map_err(unreadable)?.into()
+                let json_text: std::borrow::Cow<str> = if json_text.contains('\\') {
+                    serde_json::from_str::<String>(json_text).map_err(unreadable_error)?.into()
                 } else {
-                    text[1..text.len() - 1].into()
+                    json_text[1..json_text.len() - 1].into()
                 };
                 self.write_element_header(0x02, name);
-                self.write_string(&text);
+                self.write_string(&json_text);
             }
             Some(b'{') => {
                 self.write_element_header(0x03, name);
                 let start = begin_document(&mut self.bytes);
                 for (name, value) in
-                    parse_fields(text.as_bytes()).map_err(|_| ("name", "a name occurs twice"))?
+                    parse_fields(json_text.as_bytes()).map_err(|_| ("name", "a name occurs twice"))?
                 {
                     self.write_json(&name, value, depth + 1)?;
                 }
@@ -229,8 +229,9 @@ impl Document {
             Some(b'[') => {
                 self.write_element_header(0x04, name);
                 let start = begin_document(&mut self.bytes);
-                let values: Vec<&RawValue> = serde_json::from_str(text).map_err(unreadable)?;
-                for (index, value) in values.into_iter().enumerate() {
+                let array_items: Vec<&RawValue> =
+                    serde_json::from_str(json_text).map_err(unreadable_error)?;
+                for (index, value) in array_items.into_iter().enumerate() {
                     self.write_json(&index.to_string(), value, depth + 1)?;
                 }
                 end_document(&mut self.bytes, start);
@@ -241,7 +242,8 @@ impl Document {
                 self.bytes.push((*first == b't').into());
             }
             _ => {
-                let number = Number::parse(text).ok_or(("number", "more than 34 digits, or out of range"))?;
+                let number =
+                    Number::parse(json_text).ok_or(("number", "more than 34 digits, or out of range"))?;
                 self.write_number(name, number);
             }
         }
@@ -310,19 +312,19 @@ mod tests {
         let row = r#"{"z":1,"a":"é\n\u0000","n":12.5,"big":12345678901234567890,"l":[1,"",[]],"m":{"a":null,"b":true}}"#;
         let document = Document::from_json(row.as_bytes()).unwrap();
         assert_eq!(document.to_bytes().len(), document.encoded_len());
-        let decoded = decode(&document.to_bytes()).unwrap().to_string();
+        let decoded_json = decode(&document.to_bytes()).unwrap().to_string();
         let decimal = r#"{"$numberDecimal":"12345678901234567890"}"#;
-        assert_eq!(decoded, row.replace("12345678901234567890", decimal));
+        assert_eq!(decoded_json, row.replace("12345678901234567890", decimal));
     }
 
     #[test]
     fn names_the_field_that_cannot_be_encoded() {
-        let deep = format!("{{\"d\":{}1{}}}", "[".repeat(100), "]".repeat(100));
+        let deeply_nested_row = format!("{{\"d\":{}1{}}}", "[".repeat(100), "]".repeat(100));
         for (row, field, rule) in [
             (r#"{"$set":{"a":1}}"#, Some("$set"), Some("name")),
             (r#"{"a":{"b\u0000":1}}"#, Some("a"), Some("name")),
             (r#"{"a":[0.12345678901234567890123456789012345]}"#, Some("a"), Some("number")),
-            (&deep, Some("d"), Some("size")),
+            (&deeply_nested_row, Some("d"), Some("size")),
             (r#"{"a":1,"a":2}"#, None, None),
             ("[1]", None, None),
             ("{} {}", None, None),

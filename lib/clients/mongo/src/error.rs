@@ -42,9 +42,9 @@ impl Error {
     /// Converts a response that is not `ok`.
     pub(crate) fn from_response(response: &Value) -> Self {
         let code = response["code"].as_i64().unwrap_or_default();
-        let text = |name: &str| response[name].as_str().unwrap_or_default().to_owned();
-        let name = Some(text("codeName")).filter(|name| !name.is_empty());
-        let message: String = text("errmsg").chars().filter(|c| !c.is_control()).collect();
+        let string_field = |name: &str| response[name].as_str().unwrap_or_default().to_owned();
+        let name = Some(string_field("codeName")).filter(|name| !name.is_empty());
+        let message: String = string_field("errmsg").chars().filter(|c| !c.is_control()).collect();
         match code {
             // Unauthorized, AuthenticationFailed.
             13 | 18 => Self::Auth(message),

@@ -16,7 +16,7 @@ pub enum Number {
 #[derive(Debug, PartialEq, Eq)]
 struct Digits {
     is_negative: bool,
-    significant: String,
+    significant_text: String,
     exponent: i64,
 }
 
@@ -29,29 +29,31 @@ impl Digits {
         if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
-        let significant = digits.trim_end_matches('0');
-        let zeros = i64::try_from(digits.len() - significant.len()).ok()?;
+        let significant_text = digits.trim_end_matches('0');
+        let trailing_zeros = i64::try_from(digits.len() - significant_text.len()).ok()?;
         let exponent = exponent.parse::<i64>().ok()?.checked_sub(i64::try_from(fraction.len()).ok()?)?;
-        let significant = significant.trim_start_matches('0').to_owned();
-        let exponent = if significant.is_empty() { 0 } else { exponent.checked_add(zeros)? };
-        Some(Self { is_negative: is_negative && !significant.is_empty(), significant, exponent })
+        let significant_text = significant_text.trim_start_matches('0').to_owned();
+        let exponent = if significant_text.is_empty() { 0 } else { exponent.checked_add(trailing_zeros)? };
+        Some(Self { is_negative: is_negative && !significant_text.is_empty(), significant_text, exponent })
     }
 
     /// Encodes the number as an IEEE 754-2008 decimal128 with a binary coefficient, which fills the 113 bits
     /// below the exponent.
     fn to_decimal128(&self) -> Option<u128> {
-        if self.significant.len() > 34 {
+        if self.significant_text.len() > 34 {
             return None;
         }
         let mut coefficient: u128 =
-            if self.significant.is_empty() { 0 } else { self.significant.parse().ok()? };
+            if self.significant_text.is_empty() { 0 } else { self.significant_text.parse().ok()? };
         let mut exponent = self.exponent;
         // Move a positive exponent into the coefficient, as far as 34 digits allow.
         while exponent > 0 && coefficient < 10_u128.pow(33) && coefficient > 0 {
             (coefficient, exponent) = (coefficient * 10, exponent - 1);
         }
-        let biased = u128::try_from(exponent.checked_add(6176)?).ok().filter(|biased| *biased <= 12_287)?;
-        Some(u128::from(self.is_negative) << 127 | biased << 113 | coefficient)
+        let biased_exponent = u128::try_from(exponent.checked_add(6176)?)
+            .ok()
+            .filter(|biased_exponent| *biased_exponent <= 12_287)?;
+        Some(u128::from(self.is_negative) << 127 | biased_exponent << 113 | coefficient)
     }
 }
 
@@ -78,9 +80,10 @@ impl Digits {
     /// Returns the number as an integer if it is one. As keys, `1.0` and `1e3` must equal `1` and `1000`.
     fn to_integer(&self) -> Option<i64> {
         let exponent = u32::try_from(self.exponent).ok()?;
-        let digits: i64 = if self.significant.is_empty() { 0 } else { self.significant.parse().ok()? };
-        let value = digits.checked_mul(10_i64.checked_pow(exponent)?)?;
-        Some(if self.is_negative { -value } else { value })
+        let digits: i64 =
+            if self.significant_text.is_empty() { 0 } else { self.significant_text.parse().ok()? };
+        let magnitude = digits.checked_mul(10_i64.checked_pow(exponent)?)?;
+        Some(if self.is_negative { -magnitude } else { magnitude })
     }
 }
 
@@ -140,9 +143,9 @@ mod tests {
     proptest! {
         #[test]
         fn decimals_round_trip(coefficient in any::<i64>(), exponent in -40_i64..40) {
-            let text = format!("{coefficient}e{exponent}");
-            let bits = Digits::parse(&text).unwrap().to_decimal128().unwrap();
-            prop_assert_eq!(Digits::parse(&format_decimal128(bits).unwrap()), Digits::parse(&text));
+            let number_text = format!("{coefficient}e{exponent}");
+            let bits = Digits::parse(&number_text).unwrap().to_decimal128().unwrap();
+            prop_assert_eq!(Digits::parse(&format_decimal128(bits).unwrap()), Digits::parse(&number_text));
         }
 
         #[test]

@@ -26,9 +26,9 @@ pub(crate) struct Proof {
 
 impl Scram {
     pub(crate) fn new(user: &str) -> Option<Self> {
-        let mut random = [0; 24];
-        SystemRandom::new().fill(&mut random).ok()?;
-        Some(Self::with_nonce(user, BASE64.encode(&random)))
+        let mut nonce_bytes = [0; 24];
+        SystemRandom::new().fill(&mut nonce_bytes).ok()?;
+        Some(Self::with_nonce(user, BASE64.encode(&nonce_bytes)))
     }
 
     fn with_nonce(user: &str, nonce: String) -> Self {
