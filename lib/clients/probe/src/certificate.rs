@@ -28,17 +28,17 @@ pub(crate) fn not_after(der: &[u8]) -> Option<SystemTime> {
 /// Splits off the first DER element and returns its tag, its content and the remaining bytes.
 fn split_element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, rest) = der.split_first()?;
-    let (&first, rest) = rest.split_first()?;
-    let (length, rest) = match first {
-        0..=0x7f => (usize::from(first), rest),
+    let (&length_byte, rest) = rest.split_first()?;
+    let (length, rest) = match length_byte {
+        0..=0x7f => (usize::from(length_byte), rest),
         0x81..=0x84 => {
-            let (bytes, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
+            let (bytes, rest) = rest.split_at_checked(usize::from(length_byte & 0x7f))?;
             (bytes.iter().fold(0, |length, &byte| length << 8 | usize::from(byte)), rest)
         }
         _ => return None,
     };
-    let (content, after) = rest.split_at_checked(length)?;
-    Some((tag, content, after))
+    let (content, trailing_bytes) = rest.split_at_checked(length)?;
+    Some((tag, content, trailing_bytes))
 }
 
 /// Parses a `UTCTime` (tag 23, `YYMMDDhhmmssZ`, 1950 to 2049) or `GeneralizedTime` (tag 24,
@@ -97,8 +97,8 @@ mod tests {
     fn reads_the_expiry_of_a_real_certificate() {
         let mut params = rcgen::CertificateParams::new(vec!["kubernetes".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2031, 7, 9);
-        let key = rcgen::KeyPair::generate().unwrap();
-        let certificate = params.self_signed(&key).unwrap();
+        let key_pair = rcgen::KeyPair::generate().unwrap();
+        let certificate = params.self_signed(&key_pair).unwrap();
         assert_eq!(seconds(not_after(certificate.der())), 1_941_321_600);
     }
 

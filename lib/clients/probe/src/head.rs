@@ -36,19 +36,21 @@ pub(crate) enum HeadStatus {
 pub(crate) fn parse(bytes: &[u8]) -> HeadStatus {
     let mut start = 0;
     loop {
-        let rest = &bytes[start..];
-        let prefix_len = rest.len().min(b"HTTP/1.".len());
-        if rest[..prefix_len] != b"HTTP/1."[..prefix_len] {
+        let unparsed_bytes = &bytes[start..];
+        let prefix_len = unparsed_bytes.len().min(b"HTTP/1.".len());
+        if unparsed_bytes[..prefix_len] != b"HTTP/1."[..prefix_len] {
             return HeadStatus::Invalid("the answer is not HTTP/1");
         }
-        let Some(length) = rest.windows(4).position(|window| window == b"\r\n\r\n").map(|end| end + 4) else {
+        let Some(length) =
+            unparsed_bytes.windows(4).position(|window| window == b"\r\n\r\n").map(|end| end + 4)
+        else {
             return if bytes.len() >= MAX_HEAD_BYTES {
                 HeadStatus::Invalid("the head of the answer is longer than 64 KiB")
             } else {
                 HeadStatus::Partial
             };
         };
-        match parse_head(&rest[..length]) {
+        match parse_head(&unparsed_bytes[..length]) {
             Some(Head { status: 100 | 102..=199, .. }) => start += length,
             Some(head) => return HeadStatus::Complete(head, start + length),
             None => return HeadStatus::Invalid("the answer has an invalid status line"),
@@ -91,24 +93,24 @@ mod tests {
 
     #[test]
     fn parses_the_status_and_body_framing() {
-        let text = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
+        let response = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
         assert_eq!(
-            parse(text),
-            HeadStatus::Complete(Head { status: 200, framing: BodyFraming::Length(2) }, text.len() - 2)
+            parse(response),
+            HeadStatus::Complete(Head { status: 200, framing: BodyFraming::Length(2) }, response.len() - 2)
         );
-        let text = b"HTTP/1.0 503\r\nTransfer-Encoding: Chunked\r\nContent-Length: 7\r\n\r\n";
+        let response = b"HTTP/1.0 503\r\nTransfer-Encoding: Chunked\r\nContent-Length: 7\r\n\r\n";
         assert_eq!(
-            parse(text),
-            HeadStatus::Complete(Head { status: 503, framing: BodyFraming::Chunked }, text.len())
+            parse(response),
+            HeadStatus::Complete(Head { status: 503, framing: BodyFraming::Chunked }, response.len())
         );
     }
 
     #[test]
     fn skips_a_100_continue_response() {
-        let text = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 401 No\r\n\r\n";
+        let response = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 401 No\r\n\r\n";
         assert_eq!(
-            parse(text),
-            HeadStatus::Complete(Head { status: 401, framing: BodyFraming::Close }, text.len())
+            parse(response),
+            HeadStatus::Complete(Head { status: 401, framing: BodyFraming::Close }, response.len())
         );
     }
 

@@ -59,7 +59,7 @@ pub enum Error {
     /// The host name could not be resolved.
     #[error("{host}: {source}")]
     Resolve {
-        /// The host name.
+        /// The host name that failed to resolve.
         host: String,
         /// The resolver's error.
         source: io::Error,

@@ -17,7 +17,7 @@ use crate::Target;
 const SPARE_WORKERS: u32 = 8;
 
 /// A worker's stack size: enough for a TLS handshake, and small enough for a thousand workers.
-const STACK_BYTES: usize = 512 << 10;
+const WORKER_STACK_BYTES: usize = 512 << 10;
 
 /// The request rate, timeout and success criteria of a load test.
 #[derive(Clone, Debug)]
@@ -33,12 +33,14 @@ pub struct LoadConfig {
 impl LoadConfig {
     /// Returns the number of workers needed so that a request never waits for one.
     pub fn workers(&self) -> u32 {
-        let busy = u128::from(self.rate) * self.timeout.as_micros();
-        u32::try_from(busy.div_ceil(1_000_000)).unwrap_or(u32::MAX).saturating_add(SPARE_WORKERS)
+        let busy_micros_per_second = u128::from(self.rate) * self.timeout.as_micros();
+        u32::try_from(busy_micros_per_second.div_ceil(1_000_000))
+            .unwrap_or(u32::MAX)
+            .saturating_add(SPARE_WORKERS)
     }
 
     /// Returns the time after the start at which request `n` is due.
-    fn due(&self, n: u32) -> Duration {
+    fn due_offset(&self, n: u32) -> Duration {
         Duration::from_secs_f64(f64::from(n) / f64::from(self.rate.max(1)))
     }
 }
@@ -81,7 +83,7 @@ impl LoadGenerator {
             let (target, config, next_request) = (target.clone(), config.clone(), Arc::clone(&next_request));
             let stop = Arc::clone(&load.stop);
             let work = move || run_worker(&target, &config, started_at, &next_request, &stop);
-            match thread::Builder::new().stack_size(STACK_BYTES).spawn(work) {
+            match thread::Builder::new().stack_size(WORKER_STACK_BYTES).spawn(work) {
                 Ok(worker) => load.workers.push(worker),
                 Err(error) => {
                     load.finish();
@@ -116,7 +118,7 @@ fn run_worker(
 ) -> Vec<Sample> {
     let mut samples = Vec::new();
     loop {
-        let due_at = started_at + config.due(next_request.fetch_add(1, Ordering::SeqCst));
+        let due_at = started_at + config.due_offset(next_request.fetch_add(1, Ordering::SeqCst));
         thread::sleep(due_at.saturating_duration_since(Instant::now()));
         if stop.load(Ordering::SeqCst) {
             return samples;
@@ -147,8 +149,8 @@ mod tests {
     #[test]
     fn keeps_the_rate_while_the_server_does_not_respond() {
         // Connections queue in the backlog and never get a response.
-        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}/", silent.local_addr().unwrap());
+        let silent_listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/", silent_listener.local_addr().unwrap());
         let target = Target::new(&url, &Trust::Insecure, None, Instant::now()).unwrap();
         let config =
             LoadConfig { rate: 50, timeout: Duration::from_millis(200), expected_statuses: vec![200] };

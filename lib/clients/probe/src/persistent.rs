@@ -100,11 +100,15 @@ fn monitor_connection(
     stop: &AtomicBool,
 ) -> ConnectionOutcome {
     loop {
-        let result = round_trip(stream, request);
+        let round_trip_result = round_trip(stream, request);
         if stop.load(Ordering::SeqCst) {
-            return if result.is_ok() { ConnectionOutcome::Alive } else { ConnectionOutcome::Hung };
+            return if round_trip_result.is_ok() {
+                ConnectionOutcome::Alive
+            } else {
+                ConnectionOutcome::Hung
+            };
         }
-        if result.is_err() {
+        if round_trip_result.is_err() {
             return ConnectionOutcome::Closed(Instant::now());
         }
         match wait_idle(stream.socket(), period) {

@@ -80,8 +80,8 @@ pub(crate) struct DeadlineSocket {
 
 impl DeadlineSocket {
     pub(crate) fn connect(address: &SocketAddr, deadline: Instant) -> io::Result<Self> {
-        let remaining = time_until(Some(deadline))?.unwrap_or(Duration::MAX);
-        let socket = TcpStream::connect_timeout(address, remaining)?;
+        let time_left = time_until(Some(deadline))?.unwrap_or(Duration::MAX);
+        let socket = TcpStream::connect_timeout(address, time_left)?;
         socket.set_nodelay(true)?;
         Ok(Self { socket, deadline: Some(deadline) })
     }

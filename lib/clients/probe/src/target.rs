@@ -45,11 +45,11 @@ impl Target {
         if addresses.is_empty() {
             return Err(resolve_error(ErrorKind::AddrNotAvailable.into()));
         }
-        let name = server_name.unwrap_or(&url.host);
+        let expected_name = server_name.unwrap_or(&url.host);
         let tls = if url.tls {
-            let tls_name = ServerName::try_from(name.to_owned());
-            let tls_name = tls_name.map_err(|_| Error::ServerName(name.to_owned()))?;
-            Some((Arc::new(trust.config()?), tls_name))
+            let tls_name = ServerName::try_from(expected_name.to_owned());
+            let tls_name = tls_name.map_err(|_| Error::ServerName(expected_name.to_owned()))?;
+            Some((Arc::new(trust.tls_config()?), tls_name))
         } else {
             None
         };
@@ -76,16 +76,16 @@ impl Target {
 
     /// Probes the target with one GET request and returns by `deadline`.
     pub fn get(&self, deadline: Instant) -> Reply {
-        let start = Instant::now();
+        let started_at = Instant::now();
         let mut reply = Reply {
             phase: Phase::Connect,
             status: None,
-            elapsed: start.elapsed(),
+            elapsed: started_at.elapsed(),
             error: None,
             not_after: None,
         };
         reply.error = self.run_probe(deadline, &mut reply).err();
-        reply.elapsed = start.elapsed();
+        reply.elapsed = started_at.elapsed();
         reply
     }
 
@@ -169,12 +169,12 @@ fn resolve_host(host: &str, port: u16, deadline: Instant) -> io::Result<Vec<Sock
         return Ok(vec![SocketAddr::new(address, port)]);
     }
     let (sender, receiver) = mpsc::channel();
-    let name = (host.to_owned(), port);
+    let host_and_port = (host.to_owned(), port);
     thread::Builder::new().spawn(move || {
-        let _ = sender.send(name.to_socket_addrs().map(Vec::from_iter));
+        let _ = sender.send(host_and_port.to_socket_addrs().map(Vec::from_iter));
     })?;
-    let remaining = deadline.saturating_duration_since(Instant::now());
-    receiver.recv_timeout(remaining).unwrap_or_else(|_| {
+    let time_left = deadline.saturating_duration_since(Instant::now());
+    receiver.recv_timeout(time_left).unwrap_or_else(|_| {
         Err(io::Error::new(ErrorKind::TimedOut, "the name service did not answer in time"))
     })
 }
@@ -191,11 +191,11 @@ pub(crate) fn round_trip(stream: &mut Stream, request: &[u8]) -> Result<(), Fail
 fn read_head(stream: &mut Stream, buffer: &mut Vec<u8>) -> Result<(Head, usize), Failure> {
     let mut chunk = [0; 4096];
     while buffer.len() < MAX_HEAD_BYTES {
-        let count = stream.read(&mut chunk)?;
-        if count == 0 {
+        let bytes_read = stream.read(&mut chunk)?;
+        if bytes_read == 0 {
             return Err(Failure::new(Cause::Eof, "closed before it had answered"));
         }
-        buffer.extend_from_slice(&chunk[..count]);
+        buffer.extend_from_slice(&chunk[..bytes_read]);
         match parse(buffer) {
             HeadStatus::Complete(head, length) => return Ok((head, length)),
             HeadStatus::Invalid(reason) => return Err(Failure::new(Cause::Garbled, reason)),
@@ -207,27 +207,27 @@ fn read_head(stream: &mut Stream, buffer: &mut Vec<u8>) -> Result<(Head, usize),
 
 fn read_body(stream: &mut Stream, framing: BodyFraming, buffered: &[u8]) -> Result<(), Failure> {
     let mut tail = buffered.to_vec();
-    let mut total = buffered.len() as u64;
+    let mut total_bytes = buffered.len() as u64;
     let mut chunk = [0; 4096];
     loop {
         let is_complete = match framing {
-            BodyFraming::Length(length) => total >= length,
+            BodyFraming::Length(length) => total_bytes >= length,
             BodyFraming::Chunked => ends_with_last_chunk(&tail),
             BodyFraming::Close => false,
         };
-        if is_complete || total >= MAX_BODY_BYTES {
+        if is_complete || total_bytes >= MAX_BODY_BYTES {
             return Ok(());
         }
-        let count = match stream.read(&mut chunk) {
+        let bytes_read = match stream.read(&mut chunk) {
             // A close without TLS `close_notify` still ends a body that is delimited by the close.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => 0,
-            count => count?,
+            bytes_read => bytes_read?,
         };
-        if count == 0 {
+        if bytes_read == 0 {
             return if framing == BodyFraming::Close { Ok(()) } else { Err(truncated_body().into()) };
         }
-        total += count as u64;
-        tail.extend_from_slice(&chunk[..count]);
+        total_bytes += bytes_read as u64;
+        tail.extend_from_slice(&chunk[..bytes_read]);
         // The longest terminator that is searched for has seven bytes.
         tail.drain(..tail.len().saturating_sub(16));
     }
@@ -251,20 +251,20 @@ mod tests {
     fn mutual_tls_server(
         version: &'static SupportedProtocolVersion,
     ) -> (SocketAddr, CertificateDer<'static>) {
-        let generated = rcgen::generate_simple_self_signed(vec!["etcd".into()]).unwrap();
-        let server_cert = generated.cert.der().clone();
+        let self_signed = rcgen::generate_simple_self_signed(vec!["etcd".into()]).unwrap();
+        let server_cert = self_signed.cert.der().clone();
         let mut roots = RootCertStore::empty();
         roots.add(server_cert.clone()).unwrap();
         let provider = Arc::new(ring::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))
             .build()
             .unwrap();
-        let key = PrivatePkcs8KeyDer::from(generated.signing_key.serialize_der()).into();
+        let private_key = PrivatePkcs8KeyDer::from(self_signed.signing_key.serialize_der()).into();
         let config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[version])
             .unwrap()
             .with_client_cert_verifier(verifier)
-            .with_single_cert(vec![server_cert.clone()], key)
+            .with_single_cert(vec![server_cert.clone()], private_key)
             .unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -284,8 +284,8 @@ mod tests {
 
     #[test]
     fn name_resolution_respects_the_deadline() {
-        let result = Target::new("http://nobody.invalid/", &Trust::Insecure, None, Instant::now());
-        let Err(Error::Resolve { source, .. }) = &result else { panic!("{result:?}") };
+        let target_result = Target::new("http://nobody.invalid/", &Trust::Insecure, None, Instant::now());
+        let Err(Error::Resolve { source, .. }) = &target_result else { panic!("{target_result:?}") };
         assert_eq!(source.kind(), ErrorKind::TimedOut);
     }
 

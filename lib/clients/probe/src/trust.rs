@@ -32,13 +32,13 @@ impl Trust {
         Ok(Self::Ca(files::read(path, MAX_CA_BYTES)?))
     }
 
-    pub(crate) fn config(&self) -> Result<ClientConfig, Error> {
+    pub(crate) fn tls_config(&self) -> Result<ClientConfig, Error> {
         let provider = Arc::new(ring::default_provider());
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::Ca(error.to_string()))?;
         let config = match self {
-            Self::Ca(pem) => builder.with_root_certificates(roots(pem)?).with_no_client_auth(),
+            Self::Ca(pem) => builder.with_root_certificates(parse_root_store(pem)?).with_no_client_auth(),
             Self::Insecure => builder
                 .dangerous()
                 .with_custom_certificate_verifier(Arc::new(InsecureVerifier(provider)))
@@ -48,7 +48,7 @@ impl Trust {
     }
 }
 
-fn roots(pem: &[u8]) -> Result<RootCertStore, Error> {
+fn parse_root_store(pem: &[u8]) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(pem) {
         let certificate = certificate.map_err(|error| Error::Ca(format!("is not PEM: {error}")))?;

@@ -18,36 +18,37 @@ pub(crate) struct Url {
 
 impl Url {
     pub(crate) fn parse(text: &str) -> Result<Self, Error> {
-        let invalid = |reason| Error::Url { url: text.to_owned(), reason };
+        let invalid_url_error = |reason| Error::Url { url: text.to_owned(), reason };
         if text.bytes().any(|byte| byte <= b' ' || byte >= 0x7f) {
-            return Err(invalid("contains blanks or characters that must be percent-encoded"));
+            return Err(invalid_url_error("contains blanks or characters that must be percent-encoded"));
         }
         let (tls, rest) = match text.split_once("://") {
             Some(("https", rest)) => (true, rest),
             Some(("http", rest)) => (false, rest),
-            _ => return Err(invalid("does not begin with https:// or http://")),
+            _ => return Err(invalid_url_error("does not begin with https:// or http://")),
         };
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') {
-            return Err(invalid("contains a user name: secrets do not belong in arguments"));
+            return Err(invalid_url_error("contains a user name: secrets do not belong in arguments"));
         }
         let (host, port) = match authority.strip_prefix('[') {
             Some(bracketed) => {
-                let (host, rest) = bracketed.split_once(']').ok_or_else(|| invalid("lacks a `]`"))?;
+                let (host, rest) =
+                    bracketed.split_once(']').ok_or_else(|| invalid_url_error("lacks a `]`"))?;
                 let address = host.parse::<std::net::Ipv6Addr>();
-                address.map_err(|_| invalid("has no IPv6 address between its brackets"))?;
+                address.map_err(|_| invalid_url_error("has no IPv6 address between its brackets"))?;
                 (host, rest)
             }
             None => authority.split_at(authority.find(':').unwrap_or(authority.len())),
         };
         if host.is_empty() {
-            return Err(invalid("has no host"));
+            return Err(invalid_url_error("has no host"));
         }
         let port = match port.strip_prefix(':').map(str::parse) {
             None if port.is_empty() => 80 + 363 * u16::from(tls),
             Some(Ok(port)) if port > 0 => port,
-            _ => return Err(invalid("has no usable port")),
+            _ => return Err(invalid_url_error("has no usable port")),
         };
         let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
         Ok(Self { tls, host: host.to_owned(), port, authority: authority.to_owned(), path })
@@ -85,8 +86,9 @@ mod tests {
 
     #[test]
     fn replaces_the_host_with_an_address() {
-        let replaced = url_with_address("https://localhost/readyz?a", "fd00::100".parse().unwrap()).unwrap();
-        assert_eq!(replaced, "https://[fd00::100]:443/readyz?a");
+        let rewritten_url =
+            url_with_address("https://localhost/readyz?a", "fd00::100".parse().unwrap()).unwrap();
+        assert_eq!(rewritten_url, "https://[fd00::100]:443/readyz?a");
     }
 
     #[test]

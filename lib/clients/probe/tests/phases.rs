@@ -21,18 +21,18 @@ fn pki(expiry_year: i32) -> Pki {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let key = KeyPair::generate().unwrap();
+    let key_pair = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec!["kubernetes".into()]).unwrap();
     params.not_before = rcgen::date_time_ymd(2020, 1, 1);
     params.not_after = rcgen::date_time_ymd(expiry_year, 1, 1);
-    let certificate = params.signed_by(&key, &ca).unwrap();
+    let certificate = params.signed_by(&key_pair, &ca).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
         .with_single_cert(
             vec![certificate.der().clone()],
-            PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der())),
+            PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key_pair.serialize_der())),
         )
         .unwrap();
     Pki { ca: ca.pem().into_bytes(), config: Arc::new(config) }
@@ -92,16 +92,16 @@ fn reports_the_expiry_of_a_verified_certificate() {
 
 #[test]
 fn rejects_an_unknown_ca_a_wrong_name_and_an_expired_certificate() {
-    let (valid, unrelated, expired) = (pki(2090), pki(2090), pki(2021));
+    let (valid_pki, unrelated_pki, expired_pki) = (pki(2090), pki(2090), pki(2021));
     for (server, ca, name) in [
-        (&valid, &unrelated.ca, "kubernetes"),
-        (&valid, &valid.ca, "localhost"),
-        (&expired, &expired.ca, "kubernetes"),
+        (&valid_pki, &unrelated_pki.ca, "kubernetes"),
+        (&valid_pki, &valid_pki.ca, "localhost"),
+        (&expired_pki, &expired_pki.ca, "kubernetes"),
     ] {
         let reply = https(server, &Trust::Ca(ca.clone()), name);
         assert_eq!(outcome(&reply), (Phase::Tls, Some(Cause::Certificate)), "{:?}", reply.error);
     }
-    assert!(https(&expired, &Trust::Insecure, "localhost").is_success(&[200]));
+    assert!(https(&expired_pki, &Trust::Insecure, "localhost").is_success(&[200]));
 }
 
 #[test]
@@ -127,16 +127,16 @@ fn follows_http_body_framing() {
     let outcome_for = |chunks| outcome(&http(chunks, Duration::ZERO));
     assert_eq!(outcome_for(&["HTTP/1.1 200 OK\r\n\r\nuntil closed"]), (Phase::Body, None));
     assert_eq!(outcome_for(&["HTTP/1.1 204 No\r\n\r\n"]), (Phase::Body, None));
-    let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n";
+    let unfinished_chunked_response = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n";
     assert_eq!(
         outcome_for(&["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n", "0\r\n\r\n"]),
         (Phase::Body, None)
     );
-    let port = server(move |stream| respond(stream, &[chunked], Duration::ZERO));
+    let port = server(move |stream| respond(stream, &[unfinished_chunked_response], Duration::ZERO));
     let target =
         Target::new(&format!("http://127.0.0.1:{port}/"), &Trust::Insecure, None, Instant::now()).unwrap();
-    let truncated = target.get(Instant::now() + Duration::from_secs(1));
-    assert_eq!(outcome(&truncated), (Phase::Body, Some(Cause::Eof)));
+    let truncated_reply = target.get(Instant::now() + Duration::from_secs(1));
+    assert_eq!(outcome(&truncated_reply), (Phase::Body, Some(Cause::Eof)));
     assert_eq!(
         outcome_for(&["HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nshort"]),
         (Phase::Body, Some(Cause::Eof))
