@@ -165,10 +165,11 @@ impl Agent {
 
     /// Sends a `GetBulk` request, halving the repetitions each time the agent cannot handle them.
     fn get_bulk(&mut self, last_oids: &[Oid]) -> Result<Pdu> {
-        let width = u32::try_from(last_oids.len()).unwrap_or(u32::MAX).max(1);
+        let oid_count = u32::try_from(last_oids.len()).unwrap_or(u32::MAX).max(1);
         while !self.uses_get_next {
             // The first request is small, so that a timeout means that the agent is unreachable.
-            let rows = if self.transport.has_responded { (self.max_repetitions / width).max(1) } else { 1 };
+            let rows =
+                if self.transport.has_responded { (self.max_repetitions / oid_count).max(1) } else { 1 };
             let request = Pdu { kind: PduType::GetBulk, error_index: rows, ..Pdu::request(last_oids) };
             let response = self.request_checked(request, if rows > 1 { 1 } else { self.max_attempts });
             let is_overload =
@@ -178,12 +179,12 @@ impl Agent {
             }
             if rows == 1 {
                 // Some agents do not support `GetBulk` at all.
-                let fallback =
+                let get_next_response =
                     self.request_checked(Pdu { kind: PduType::GetNext, ..Pdu::request(last_oids) }, 1);
-                self.uses_get_next = fallback.is_ok();
-                return fallback.or(response);
+                self.uses_get_next = get_next_response.is_ok();
+                return get_next_response.or(response);
             }
-            self.max_repetitions = rows * width / 2;
+            self.max_repetitions = rows * oid_count / 2;
         }
         self.request_checked(Pdu { kind: PduType::GetNext, ..Pdu::request(last_oids) }, self.max_attempts)
     }
@@ -202,25 +203,25 @@ fn dispatch_bindings(
     bindings: Vec<VarBind>,
     visit: &mut WalkVisitor,
 ) -> ControlFlow<()> {
-    let mut ended = vec![false; cursors.len()];
+    let mut subtree_ended = vec![false; cursors.len()];
     for (position, binding) in bindings.into_iter().enumerate() {
         let column = position % cursors.len();
-        let (root, last) = &mut cursors[column];
-        if ended[column] {
+        let (root, last_oid) = &mut cursors[column];
+        if subtree_ended[column] {
             continue;
         }
         if binding.value == Value::EndOfMibView || binding.oid.strip_prefix(&roots[*root]).is_none() {
-            ended[column] = true;
-        } else if binding.oid > *last {
-            last.clone_from(&binding.oid);
+            subtree_ended[column] = true;
+        } else if binding.oid > *last_oid {
+            last_oid.clone_from(&binding.oid);
             visit(*root, Ok(binding))?;
         } else {
-            ended[column] = true;
-            let message = format!("its values repeat: after {last} comes {}", binding.oid);
+            subtree_ended[column] = true;
+            let message = format!("its values repeat: after {last_oid} comes {}", binding.oid);
             visit(*root, Err(Error::invalid("loop", message)))?;
         }
     }
-    let mut ended = ended.into_iter();
-    cursors.retain(|_| !ended.next().unwrap_or_default());
+    let mut subtree_ended = subtree_ended.into_iter();
+    cursors.retain(|_| !subtree_ended.next().unwrap_or_default());
     CONTINUE
 }

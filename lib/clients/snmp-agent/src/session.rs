@@ -111,35 +111,39 @@ impl UserSession {
         header.user = self.login.name.clone().into_bytes();
         (header.engine_boots, header.engine_time) =
             (self.clock.boots, self.clock.time.saturating_add(elapsed));
-        let scoped = ScopedPdu {
+        let scoped_pdu = ScopedPdu {
             context_engine_id: self.engine_id.clone(),
             context_name: self.context.clone(),
             pdu: request.clone(),
         };
-        scoped.seal(&header, self.keys.as_ref(), self.salt.to_be_bytes())
+        scoped_pdu.seal(&header, self.keys.as_ref(), self.salt.to_be_bytes())
     }
 
     fn decode(&mut self, message: &V3Message, bytes: &[u8], id: i32) -> Result<Incoming> {
         let keys = if message.is_signed() { self.keys.as_ref() } else { None };
-        let scoped = match message.open(bytes, keys) {
-            Ok(scoped) => scoped,
+        let scoped_pdu = match message.open(bytes, keys) {
+            Ok(scoped_pdu) => scoped_pdu,
             // Reports about the clock are signed, but not encrypted.
             Err(SecurityError::LevelTooLow) => self.decode_signed_report(message, bytes)?,
             Err(reason) => {
                 return Err(Error::unavailable("protocol", format!("its answer is not trusted: {reason}")));
             }
         };
-        match scoped.pdu.kind {
-            PduType::Report if message.header.message_id == id => self.handle_report(message, &scoped.pdu),
-            PduType::Response if keys.is_some() || self.keys.is_none() => Ok(Incoming::Response(scoped.pdu)),
+        match scoped_pdu.pdu.kind {
+            PduType::Report if message.header.message_id == id => {
+                self.handle_report(message, &scoped_pdu.pdu)
+            }
+            PduType::Response if keys.is_some() || self.keys.is_none() => {
+                Ok(Incoming::Response(scoped_pdu.pdu))
+            }
             _ => Err(Error::unavailable("protocol", "its answer is not signed")),
         }
     }
 
     fn decode_signed_report(&self, message: &V3Message, bytes: &[u8]) -> Result<ScopedPdu> {
         let keys = self.login.without_privacy().localize(&self.engine_id);
-        let scoped = message.open(bytes, keys.as_ref()).ok();
-        let report = scoped.filter(|scoped| scoped.pdu.kind == PduType::Report);
+        let scoped_pdu = message.open(bytes, keys.as_ref()).ok();
+        let report = scoped_pdu.filter(|scoped_pdu| scoped_pdu.pdu.kind == PduType::Report);
         report.ok_or_else(|| Error::unavailable("protocol", "its answer is not encrypted"))
     }
 

@@ -37,12 +37,12 @@ pub(crate) struct Transport {
 impl Transport {
     pub(crate) fn open(address: &str, config: &AgentConfig) -> Result<Self> {
         let peer = resolve(address)?;
-        let local: SocketAddr = match peer {
+        let local_address: SocketAddr = match peer {
             SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
             SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
         };
         // The socket is not connected, because an agent with several addresses may respond from any of them.
-        let socket = UdpSocket::bind(local).map_err(|error| socket_error(&error))?;
+        let socket = UdpSocket::bind(local_address).map_err(|error| socket_error(&error))?;
         // An unconnected socket reports ICMP errors such as a closed port only with this option.
         let recv_errors = match peer {
             SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
@@ -88,8 +88,8 @@ impl Transport {
     /// Makes one attempt; `None` if the agent does not respond. An invalid datagram is recorded in
     /// `last_error` and the wait continues.
     fn attempt(&mut self, request: &Pdu, last_error: &mut Option<Error>) -> Result<Option<Incoming>> {
-        let bytes = self.session.encode(request);
-        self.socket.send_to(&bytes, self.peer).map_err(|error| socket_error(&error))?;
+        let datagram = self.session.encode(request);
+        self.socket.send_to(&datagram, self.peer).map_err(|error| socket_error(&error))?;
         let deadline = Instant::now() + self.config.attempt_timeout;
         while self.wait_readable(deadline)? {
             let length = match self.socket.recv(&mut self.buffer) {
@@ -119,17 +119,17 @@ impl Transport {
             if now >= self.config.deadline {
                 return Err(Error::unavailable("deadline", "not done within --timeout"));
             }
-            let remaining = deadline.min(self.config.deadline).saturating_duration_since(now);
-            if remaining.is_zero() {
+            let time_left = deadline.min(self.config.deadline).saturating_duration_since(now);
+            if time_left.is_zero() {
                 return Ok(false);
             }
-            let timeout = PollTimeout::try_from(remaining.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+            let timeout = PollTimeout::try_from(time_left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
             let mut fds = [
                 PollFd::new(self.socket.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.config.stop.as_fd(), PollFlags::POLLIN),
             ];
-            let ready = poll(&mut fds, timeout);
-            if ready.is_ok() && fds[0].any().unwrap_or_default() {
+            let poll_result = poll(&mut fds, timeout);
+            if poll_result.is_ok() && fds[0].any().unwrap_or_default() {
                 return Ok(true);
             }
         }
@@ -169,13 +169,13 @@ fn socket_error(error: &std::io::Error) -> Error {
 
 /// Resolves a host name or address with an optional port.
 fn resolve(address: &str) -> Result<SocketAddr> {
-    let unbracketed = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
+    let bare_host = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
     // Several colons without brackets mean an IPv6 address without a port.
-    let has_port = unbracketed == address && (address.matches(':').count() == 1 || address.contains("]:"));
-    let resolved =
-        if has_port { address.to_socket_addrs() } else { (unbracketed, DEFAULT_PORT).to_socket_addrs() };
-    match resolved.map(|mut resolved| resolved.next()) {
-        Ok(Some(resolved)) => Ok(resolved),
+    let has_port = bare_host == address && (address.matches(':').count() == 1 || address.contains("]:"));
+    let resolve_result =
+        if has_port { address.to_socket_addrs() } else { (bare_host, DEFAULT_PORT).to_socket_addrs() };
+    match resolve_result.map(|mut resolve_result| resolve_result.next()) {
+        Ok(Some(resolve_result)) => Ok(resolve_result),
         Ok(None) => Err(Error::unavailable("resolve", "cannot resolve the name")),
         Err(error) if error.kind() == ErrorKind::InvalidInput => {
             Err(Error::invalid("resolve", format!("`{address}` is not an address")))
@@ -190,11 +190,11 @@ mod tests {
 
     #[test]
     fn an_address_may_have_a_port() {
-        let resolved = |text: &str| resolve(text).unwrap().to_string();
-        assert_eq!(resolved("127.0.0.1"), "127.0.0.1:161");
-        assert_eq!(resolved("127.0.0.1:1161"), "127.0.0.1:1161");
+        let resolve_to_string = |text: &str| resolve(text).unwrap().to_string();
+        assert_eq!(resolve_to_string("127.0.0.1"), "127.0.0.1:161");
+        assert_eq!(resolve_to_string("127.0.0.1:1161"), "127.0.0.1:1161");
         assert_eq!(
-            (resolved("::1"), resolved("[::1]"), resolved("[::1]:9")),
+            (resolve_to_string("::1"), resolve_to_string("[::1]"), resolve_to_string("[::1]:9")),
             ("[::1]:161".into(), "[::1]:161".into(), "[::1]:9".into())
         );
         assert!(resolve("127.0.0.1:x").is_err());
