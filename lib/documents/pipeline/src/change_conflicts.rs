@@ -6,12 +6,12 @@ use crate::model::{Mode, Pipeline, Sink, Source, Windows};
 use crate::warnings::Warning;
 
 /// The fields of a `row_change` record.
-const ENVELOPE_FIELDS: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
+const ROW_CHANGE_FIELDS: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
 
 impl Pipeline {
     /// Returns a warning for each step that expects a column at the top level of a source's change records.
     pub fn change_conflicts(&self) -> Vec<Warning> {
-        let windows = self.windows.iter().map(|step| (&*step.name, &step.from, step.fields()));
+        let windows = self.windows.iter().map(|step| (&*step.name, &step.from, step.input_fields()));
         let sinks = self.sinks.iter().filter_map(|sink| match sink {
             Sink::Lake(lake) => {
                 let fields = lake.partition.iter().filter_map(|partition| match &partition.source {
@@ -29,10 +29,10 @@ impl Pipeline {
             Sink::Warehouse(_) => None,
         });
         let conflict = |(name, topics, fields): (&str, &Vec<String>, Vec<&String>)| {
-            let is_read =
+            let is_read_by_step =
                 |(_, source): &(usize, &Source)| source.writes_changes() && topics.contains(&source.to);
-            let (n, source) = self.sources.iter().enumerate().find(is_read)?;
-            let field = fields.into_iter().find(|field| !is_in_envelope(field))?;
+            let (n, source) = self.sources.iter().enumerate().find(is_read_by_step)?;
+            let field = fields.into_iter().find(|field| !is_row_change_field(field))?;
             Some(Warning {
                 path: format!("sources[{n}].mode"),
                 message: format!("{name} reads {field}, but {} writes change records, which have it inside the row", source.name),
@@ -44,30 +44,30 @@ impl Pipeline {
     }
 }
 
-fn is_in_envelope(path: &str) -> bool {
+fn is_row_change_field(path: &str) -> bool {
     ndjson::path_segments(path)
-        .is_ok_and(|names| names.first().is_some_and(|name| ENVELOPE_FIELDS.contains(&name.as_str())))
+        .is_ok_and(|names| names.first().is_some_and(|name| ROW_CHANGE_FIELDS.contains(&name.as_str())))
 }
 
 impl Source {
-    /// Whether the source writes change records. False if a cleaning rule may move the columns out of the
-    /// envelope.
+    /// Whether the source writes `row_change` records, which nest the columns in `before` and `after`. False
+    /// if a cleaning rule may move the columns to the top level.
     fn writes_changes(&self) -> bool {
-        let unwraps = |rule: &Rule| match rule {
+        let may_unnest_columns = |rule: &Rule| match rule {
             Rule::Jq(text) => text.contains("after"),
             Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) => {
-                rule.fields().iter().any(|field| ENVELOPE_FIELDS.contains(&field.first()))
+                rule.fields().iter().any(|field| ROW_CHANGE_FIELDS.contains(&field.top_level_name()))
             }
             _ => false,
         };
-        self.mode == Mode::Cdc && !self.clean.iter().any(unwraps)
+        self.mode == Mode::Cdc && !self.clean.iter().any(may_unnest_columns)
     }
 }
 
 impl Windows {
     /// Returns the fields that the step reads from its input topics, without those of the joined topic.
-    fn fields(&self) -> Vec<&String> {
-        let aggregated = self.aggregates.values().filter_map(|aggregate| match aggregate {
+    fn input_fields(&self) -> Vec<&String> {
+        let aggregated_fields = self.aggregates.values().filter_map(|aggregate| match aggregate {
             Aggregate::Count => None,
             Aggregate::Field(_, field) | Aggregate::Quantile { field, .. } => Some(field),
         });
@@ -75,7 +75,7 @@ impl Windows {
             self.join.as_ref().is_none_or(|join| !field.trim_start_matches('/').starts_with(&join.topic))
         };
         std::iter::once(&self.time.field)
-            .chain(self.by.iter().chain(aggregated).filter(is_not_joined))
+            .chain(self.by.iter().chain(aggregated_fields).filter(is_not_joined))
             .collect()
     }
 }
@@ -83,13 +83,13 @@ impl Windows {
 #[cfg(test)]
 mod tests {
     fn conflicts(source: &str, time: &str, by: &str) -> Vec<String> {
-        let text = format!(
+        let pipeline_yaml = format!(
             "version: 1\nname: p\ndatabases: {{d: {{url: \"postgres://a@d/d\"}}}}\ntopics: {{V: {{}}, P: {{}}}}\n\
              sources: [{{name: s, from: d, table: t, to: V, {source}}}]\n\
              windows: [{{name: w, from: [V], to: P, time: {{field: {time}, watermark: 1m}}, by: [{by}],\n\
              \x20 window: {{tumbling: 1m}}, aggregates: {{n: count}}}}]\n"
         );
-        let pipeline = crate::parse(&text).unwrap_or_else(|problems| panic!("{problems:?}"));
+        let pipeline = crate::parse(&pipeline_yaml).unwrap_or_else(|problems| panic!("{problems:?}"));
         pipeline.change_conflicts().into_iter().map(|warning| warning.message).collect()
     }
 

@@ -51,19 +51,19 @@ impl Validator<'_> {
 
     /// Checks that step names are unique, so that `--step NAME` selects one step.
     fn check_unique_names(&self) {
-        let mut seen: HashMap<&str, String> = HashMap::new();
+        let mut paths_by_name: HashMap<&str, String> = HashMap::new();
         for (path, name) in self.steps().filter(|(_, name)| !name.is_empty()) {
-            match seen.get(name) {
+            match paths_by_name.get(name) {
                 Some(first) => self.report(format!("{path}.name"), format!("{first} is also named {name}")),
-                None => drop(seen.insert(name, path)),
+                None => drop(paths_by_name.insert(name, path)),
             }
         }
     }
 
     /// Checks that every referenced database, topic and lake is defined.
     fn check_references(&self) {
-        let databases = names(&self.pipeline.databases);
-        let topics = names(&self.pipeline.topics);
+        let databases = key_set(&self.pipeline.databases);
+        let topics = key_set(&self.pipeline.topics);
         for (n, source) in self.pipeline.sources.iter().enumerate() {
             self.check_defined(format!("sources[{n}].from"), "database", &source.from, &databases);
             self.check_defined(format!("sources[{n}].to"), "topic", &source.to, &topics);
@@ -73,8 +73,8 @@ impl Validator<'_> {
                 self.check_defined(format!("windows[{n}].from[{m}]"), "topic", topic, &topics);
             }
             self.check_defined(format!("windows[{n}].to"), "topic", &step.to, &topics);
-            if let Some(late) = &step.time.late {
-                self.check_defined(format!("windows[{n}].time.late"), "topic", late, &topics);
+            if let Some(late_topic) = &step.time.late {
+                self.check_defined(format!("windows[{n}].time.late"), "topic", late_topic, &topics);
             }
             if let Some(join) = &step.join {
                 self.check_defined(format!("windows[{n}].join.topic"), "topic", &join.topic, &topics);
@@ -101,18 +101,18 @@ impl Validator<'_> {
     fn check_warehouse_topic(&self, n: usize, warehouse: &Warehouse) {
         let lake = self.pipeline.sinks.iter().find(|sink| sink.name() == warehouse.from);
         let topics = lake.map(Sink::topics).unwrap_or_default();
-        let available = topics.join(", ");
+        let available_topics = topics.join(", ");
         match &warehouse.topic {
             Some(topic) if !topics.contains(topic) && !topics.is_empty() => {
                 self.report(
                     format!("sinks[{n}].topic"),
-                    format!("{} has no `{topic}`; it has: {available}", warehouse.from),
+                    format!("{} has no `{topic}`; it has: {available_topics}", warehouse.from),
                 );
             }
             None if topics.len() > 1 => {
                 self.report(
                     format!("sinks[{n}].topic"),
-                    format!("missing: {} has several: {available}", warehouse.from),
+                    format!("missing: {} has several: {available_topics}", warehouse.from),
                 );
             }
             _ => {}
@@ -123,9 +123,9 @@ impl Validator<'_> {
         if defined.contains(name) {
             return;
         }
-        let available = defined.iter().copied().collect::<Vec<_>>().join(", ");
-        let available = if available.is_empty() { "nothing".to_owned() } else { available };
-        self.report(path, format!("no {kind} `{name}`; there are: {available}"));
+        let available_names = defined.iter().copied().collect::<Vec<_>>().join(", ");
+        let available_names = if available_names.is_empty() { "nothing".to_owned() } else { available_names };
+        self.report(path, format!("no {kind} `{name}`; there are: {available_names}"));
     }
 
     /// Checks that each source has the settings that its mode needs, and none of another mode.
@@ -162,7 +162,7 @@ impl Validator<'_> {
 
     /// Checks that no window step reads its own output, directly or through other steps.
     fn check_cycles(&self) {
-        let mut downstream: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut downstream_topics: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (n, step) in self.pipeline.windows.iter().enumerate() {
             let inputs = step.from.iter().chain(step.join.as_ref().map(|join| &join.topic));
             for topic in inputs {
@@ -170,18 +170,18 @@ impl Validator<'_> {
                     self.report(format!("windows[{n}].to"), format!("{topic} is also read by this step"));
                     return;
                 }
-                downstream.entry(topic).or_default().push(&step.to);
+                downstream_topics.entry(topic).or_default().push(&step.to);
             }
         }
         for (n, step) in self.pipeline.windows.iter().enumerate() {
-            let mut reached = BTreeSet::new();
-            let mut pending = vec![step.to.as_str()];
-            while let Some(topic) = pending.pop() {
-                if reached.insert(topic) {
-                    pending.extend(downstream.get(topic).into_iter().flatten());
+            let mut reached_topics = BTreeSet::new();
+            let mut pending_topics = vec![step.to.as_str()];
+            while let Some(topic) = pending_topics.pop() {
+                if reached_topics.insert(topic) {
+                    pending_topics.extend(downstream_topics.get(topic).into_iter().flatten());
                 }
             }
-            if let Some(topic) = step.from.iter().find(|topic| reached.contains(topic.as_str())) {
+            if let Some(topic) = step.from.iter().find(|topic| reached_topics.contains(topic.as_str())) {
                 self.report(format!("windows[{n}].to"), format!("its output comes back to it: {topic}"));
             }
         }
@@ -208,17 +208,17 @@ impl Validator<'_> {
                     }
                 }
             }
-            let lake = self.pipeline.sinks.iter().find_map(|sink| match sink {
-                Sink::Lake(lake) if lake.name == warehouse.from => Some(&*lake.url),
+            let lake_url = self.pipeline.sinks.iter().find_map(|sink| match sink {
+                Sink::Lake(lake_url) if lake_url.name == warehouse.from => Some(&*lake_url.url),
                 _ => None,
             });
-            if warehouse.url.starts_with("redshift") && lake.is_some_and(|url| url.starts_with("file:")) {
+            if warehouse.url.starts_with("redshift") && lake_url.is_some_and(|url| url.starts_with("file:")) {
                 self.report(key_path("from"), "Redshift only loads from S3, but this lake is a folder");
             }
         }
     }
 }
 
-fn names<T>(map: &BTreeMap<String, T>) -> BTreeSet<&str> {
+fn key_set<T>(map: &BTreeMap<String, T>) -> BTreeSet<&str> {
     map.keys().map(String::as_str).collect()
 }

@@ -31,7 +31,7 @@ const DATABASE_SCHEMES: [&str; 3] = ["sqlite", "postgres", "mysql"];
 const WAREHOUSE_SCHEMES: [&str; 3] = ["postgres", "redshift", "redshift-serverless"];
 
 /// Decodes the whole document. Returns `None` if it is not a mapping or is another kind of document.
-pub(crate) fn pipeline(root: &Field) -> Option<Pipeline> {
+pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
     let other_documents: [(&str, &[&str]); 2] = [
         ("a platform document, not a pipeline document", &["cluster", "hosts"]),
         ("a Kubernetes manifest, not a pipeline document", &["apiVersion", "kind"]),
@@ -44,24 +44,26 @@ pub(crate) fn pipeline(root: &Field) -> Option<Pipeline> {
         version: keys.required("version", |f| f.integer(1..=1)).unwrap_or_default(),
         name: keys.required("name", validators::label).unwrap_or_default(),
         databases: keys.optional_or("databases", BTreeMap::new(), |f| {
-            mapping(f, |name, f| Some((database_name(name, f)?, database(f)?)))
+            decode_named_entries(f, |name, f| Some((decode_database_name(name, f)?, decode_database(f)?)))
         }),
-        kafka: keys.optional("kafka", kafka),
+        kafka: keys.optional("kafka", decode_kafka),
         topics: keys
-            .required("topics", |f| mapping(f, |name, f| Some((topic_name(name, f)?, topic(f)?))))
+            .required("topics", |f| {
+                decode_named_entries(f, |name, f| Some((decode_topic_name(name, f)?, decode_topic(f)?)))
+            })
             .unwrap_or_default(),
-        sources: keys.optional_or("sources", Vec::new(), |f| f.list(|f| Some(source(f)))),
-        windows: keys.optional_or("windows", Vec::new(), |f| f.list(|f| Some(windows(f)))),
-        sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(sink(f)))),
-        schedule: keys.optional("schedule", schedule),
-        watch: keys.optional_or("watch", Watch::default(), watch),
+        sources: keys.optional_or("sources", Vec::new(), |f| f.list(|f| Some(decode_source(f)))),
+        windows: keys.optional_or("windows", Vec::new(), |f| f.list(|f| Some(decode_window_step(f)))),
+        sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(decode_sink(f)))),
+        schedule: keys.optional("schedule", decode_schedule),
+        watch: keys.optional_or("watch", Watch::default(), decode_watch),
     };
     keys.finish();
     Some(pipeline)
 }
 
 /// Decodes a mapping with user-defined keys.
-fn mapping<T>(
+fn decode_named_entries<T>(
     field: &Field,
     read: impl Fn(&str, &Field) -> Option<(String, T)>,
 ) -> Option<BTreeMap<String, T>> {
@@ -69,7 +71,7 @@ fn mapping<T>(
 }
 
 /// Validates a key of the `databases` mapping.
-fn database_name(name: &str, field: &Field) -> Option<String> {
+fn decode_database_name(name: &str, field: &Field) -> Option<String> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     let is_valid = (1..=63).contains(&name.len()) && name.chars().all(is_allowed);
     if !is_valid {
@@ -78,7 +80,7 @@ fn database_name(name: &str, field: &Field) -> Option<String> {
     is_valid.then(|| name.to_owned())
 }
 
-fn topic_name(name: &str, field: &Field) -> Option<String> {
+fn decode_topic_name(name: &str, field: &Field) -> Option<String> {
     let is_valid = validators::is_topic_name(name);
     if !is_valid {
         field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
@@ -86,7 +88,7 @@ fn topic_name(name: &str, field: &Field) -> Option<String> {
     is_valid.then(|| name.to_owned())
 }
 
-fn field_name(name: &str, field: &Field) -> Option<String> {
+fn decode_field_name(name: &str, field: &Field) -> Option<String> {
     let is_valid = validators::is_field_name(name);
     if !is_valid {
         field.report("a field's name is 1 to 256 bytes without control characters");
@@ -94,7 +96,7 @@ fn field_name(name: &str, field: &Field) -> Option<String> {
     is_valid.then(|| name.to_owned())
 }
 
-fn database(field: &Field) -> Option<Database> {
+fn decode_database(field: &Field) -> Option<Database> {
     let mut keys = field.mapping()?;
     let database = Database {
         url: keys.required("url", |f| validators::url(f, &DATABASE_SCHEMES)).unwrap_or_default(),
@@ -104,22 +106,22 @@ fn database(field: &Field) -> Option<Database> {
     Some(database)
 }
 
-fn kafka(field: &Field) -> Option<Kafka> {
+fn decode_kafka(field: &Field) -> Option<Kafka> {
     let mut keys = field.mapping()?;
     let kafka = Kafka {
         brokers: keys
             .required("brokers", |f| validators::non_empty_list(f, validators::authority))
             .unwrap_or_default(),
         security: keys.optional("security", Field::parse),
-        config: keys.optional_or("config", BTreeMap::new(), kafka_config),
+        config: keys.optional_or("config", BTreeMap::new(), decode_kafka_config),
     };
     keys.finish();
     Some(kafka)
 }
 
 /// Decodes a mapping of Kafka configuration properties.
-fn kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
-    mapping(field, |name, f| {
+fn decode_kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
+    decode_named_entries(field, |name, f| {
         let is_allowed =
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
         if name.is_empty() || !name.chars().all(is_allowed) {
@@ -138,21 +140,21 @@ fn kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
     })
 }
 
-fn topic(field: &Field) -> Option<Topic> {
+fn decode_topic(field: &Field) -> Option<Topic> {
     let mut keys = field.mapping()?;
     let topic = Topic {
         partitions: keys.optional_or("partitions", defaults::partitions(), |f| f.integer(1..=10_000)),
         replicas: keys.optional_or("replicas", defaults::replicas(), |f| f.integer(1..=100)),
         key: keys.optional_or("key", Vec::new(), names_or_empty),
         schema: keys.optional("schema", validators::file),
-        config: keys.optional_or("config", BTreeMap::new(), kafka_config),
+        config: keys.optional_or("config", BTreeMap::new(), decode_kafka_config),
     };
     keys.finish();
     Some(topic)
 }
 
 /// Decodes a source. Returns an empty one for an invalid entry, so that later sources keep their indexes.
-fn source(field: &Field) -> Source {
+fn decode_source(field: &Field) -> Source {
     let mut source = Source {
         name: String::new(),
         from: String::new(),
@@ -171,17 +173,17 @@ fn source(field: &Field) -> Source {
         to: String::new(),
     };
     let Some(mut keys) = field.mapping() else { return source };
-    let mode = [("snapshot", Mode::Snapshot), ("incremental", Mode::Incremental), ("cdc", Mode::Cdc)];
-    let role = [("transactional", Role::Transactional), ("analytical", Role::Analytical)];
+    let mode_choices = [("snapshot", Mode::Snapshot), ("incremental", Mode::Incremental), ("cdc", Mode::Cdc)];
+    let role_choices = [("transactional", Role::Transactional), ("analytical", Role::Analytical)];
     source.name = keys.required("name", validators::label).unwrap_or_default();
     source.from = keys.required("from", validators::name).unwrap_or_default();
-    source.role = keys.optional_or("role", Role::default(), |f| f.one_of(&role));
+    source.role = keys.optional_or("role", Role::default(), |f| f.one_of(&role_choices));
     source.table = keys.required("table", validators::name).unwrap_or_default();
     source.columns = keys.optional_or("columns", Vec::new(), names_or_empty);
-    source.mode = keys.optional_or("mode", Mode::default(), |f| f.one_of(&mode));
+    source.mode = keys.optional_or("mode", Mode::default(), |f| f.one_of(&mode_choices));
     source.cursor = keys.optional_or("cursor", Vec::new(), names_or_empty);
     source.overlap = keys.optional_or("overlap", Span::default(), Field::parse);
-    source.slot = keys.optional("slot", slot);
+    source.slot = keys.optional("slot", decode_slot_name);
     source.publication = keys.optional("publication", validators::name);
     source.server_id = keys.optional("server_id", |f| f.integer(1..=u32::MAX));
     source.accept_gaps = keys.optional_or("accept_gaps", false, Field::boolean);
@@ -201,17 +203,17 @@ fn names_or_empty(field: &Field) -> Option<Vec<String>> {
 }
 
 /// Decodes a replication slot name by PostgreSQL's rules.
-fn slot(field: &Field) -> Option<String> {
-    let text = field.text()?;
+fn decode_slot_name(field: &Field) -> Option<String> {
+    let slot_name = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
-    let is_valid = (1..=63).contains(&text.len()) && text.chars().all(is_allowed);
+    let is_valid = (1..=63).contains(&slot_name.len()) && slot_name.chars().all(is_allowed);
     if !is_valid {
         field.report("a slot's name is 1 to 63 of a-z, 0-9 and `_`");
     }
-    is_valid.then_some(text)
+    is_valid.then_some(slot_name)
 }
 
-fn windows(field: &Field) -> Windows {
+fn decode_window_step(field: &Field) -> Windows {
     let mut windows = Windows {
         name: String::new(),
         engine: Engine::default(),
@@ -232,37 +234,37 @@ fn windows(field: &Field) -> Windows {
         join: None,
     };
     let Some(mut keys) = field.mapping() else { return windows };
-    let engine = [("native", Engine::Native), ("spark", Engine::Spark)];
-    let emit = [("final", Emit::Final), ("update", Emit::Update), ("both", Emit::Both)];
+    let engine_choices = [("native", Engine::Native), ("spark", Engine::Spark)];
+    let emit_choices = [("final", Emit::Final), ("update", Emit::Update), ("both", Emit::Both)];
     windows.name = keys.required("name", validators::label).unwrap_or_default();
-    windows.engine = keys.optional_or("engine", Engine::default(), |f| f.one_of(&engine));
+    windows.engine = keys.optional_or("engine", Engine::default(), |f| f.one_of(&engine_choices));
     windows.from =
         keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default();
     windows.to = keys.required("to", validators::topic).unwrap_or_default();
-    if let Some(time) = keys.required("time", event_time) {
+    if let Some(time) = keys.required("time", decode_event_time) {
         windows.time = time;
     }
-    if let Some(window) = keys.required("window", shape) {
+    if let Some(window) = keys.required("window", decode_window_shape) {
         windows.window = window;
     }
     windows.by = keys.optional_or("by", Vec::new(), names_or_empty);
-    windows.aggregates = keys.required("aggregates", aggregates).unwrap_or_default();
-    windows.emit = keys.optional_or("emit", Emit::default(), |f| f.one_of(&emit));
-    windows.dedupe = keys.optional("dedupe", dedupe);
-    windows.join = keys.optional("join", join);
+    windows.aggregates = keys.required("aggregates", decode_aggregates).unwrap_or_default();
+    windows.emit = keys.optional_or("emit", Emit::default(), |f| f.one_of(&emit_choices));
+    windows.dedupe = keys.optional("dedupe", decode_dedupe);
+    windows.join = keys.optional("join", decode_join);
     keys.finish();
     windows
 }
 
-fn aggregates(field: &Field) -> Option<BTreeMap<String, Aggregate>> {
-    let aggregates = mapping(field, |name, f| Some((field_name(name, f)?, f.parse()?)))?;
+fn decode_aggregates(field: &Field) -> Option<BTreeMap<String, Aggregate>> {
+    let aggregates = decode_named_entries(field, |name, f| Some((decode_field_name(name, f)?, f.parse()?)))?;
     if matches!(field.value(), yaml::Value::Map(entries) if entries.is_empty()) {
         field.report_with_hint("at least one aggregate is required", "{n: count}");
     }
     Some(aggregates)
 }
 
-fn event_time(field: &Field) -> Option<EventTime> {
+fn decode_event_time(field: &Field) -> Option<EventTime> {
     let mut keys = field.mapping()?;
     let time = EventTime {
         field: keys.required("field", validators::name).unwrap_or_default(),
@@ -275,13 +277,13 @@ fn event_time(field: &Field) -> Option<EventTime> {
     Some(time)
 }
 
-fn shape(field: &Field) -> Option<Shape> {
+fn decode_window_shape(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
     let tumbling = keys.optional("tumbling", validators::positive_span).map(Shape::Tumbling);
     let session = keys.optional("session", validators::positive_span).map(Shape::Session);
-    let hop = keys.optional("hop", hop);
-    let day = keys.optional("day", day);
-    let week = keys.optional("week", week);
+    let hop = keys.optional("hop", decode_hopping_window);
+    let day = keys.optional("day", decode_daily_window);
+    let week = keys.optional("week", decode_weekly_window);
     keys.finish();
     let key_count = match field.value() {
         yaml::Value::Map(entries) => entries.len(),
@@ -296,14 +298,14 @@ fn shape(field: &Field) -> Option<Shape> {
     tumbling.or(session).or(hop).or(day).or(week)
 }
 
-fn day(field: &Field) -> Option<Shape> {
+fn decode_daily_window(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
     let timezone = keys.optional_or("timezone", Zone::UTC, validators::timezone);
     keys.finish();
     Some(Shape::Day { timezone })
 }
 
-fn week(field: &Field) -> Option<Shape> {
+fn decode_weekly_window(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
     let timezone = keys.optional_or("timezone", Zone::UTC, validators::timezone);
     let begins = keys.optional_or("begins", Weekday::default(), |f| f.one_of(&WEEKDAYS));
@@ -311,7 +313,7 @@ fn week(field: &Field) -> Option<Shape> {
     Some(Shape::Week { timezone, begins })
 }
 
-fn hop(field: &Field) -> Option<Shape> {
+fn decode_hopping_window(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
     let size = keys.required("size", validators::positive_span);
     let every = keys.required("every", validators::positive_span);
@@ -326,7 +328,7 @@ fn hop(field: &Field) -> Option<Shape> {
     Some(Shape::Hop { size, every })
 }
 
-fn dedupe(field: &Field) -> Option<Dedupe> {
+fn decode_dedupe(field: &Field) -> Option<Dedupe> {
     let mut keys = field.mapping()?;
     let dedupe = Dedupe {
         key: keys.required("key", validators::names).unwrap_or_default(),
@@ -336,7 +338,7 @@ fn dedupe(field: &Field) -> Option<Dedupe> {
     Some(dedupe)
 }
 
-fn join(field: &Field) -> Option<Join> {
+fn decode_join(field: &Field) -> Option<Join> {
     let mut keys = field.mapping()?;
     let join = Join {
         topic: keys.required("topic", validators::topic).unwrap_or_default(),
@@ -347,7 +349,7 @@ fn join(field: &Field) -> Option<Join> {
     Some(join)
 }
 
-fn sink(field: &Field) -> Sink {
+fn decode_sink(field: &Field) -> Sink {
     let placeholder = || {
         Sink::Lake(Lake {
             name: String::new(),
@@ -360,27 +362,27 @@ fn sink(field: &Field) -> Sink {
     let Some(mut keys) = field.mapping() else { return placeholder() };
     let kind = keys.required("kind", |f| f.one_of(&[("lake", 'l'), ("warehouse", 'w'), ("nosql", 'n')]));
     match kind {
-        Some('l') => Sink::Lake(lake(keys)),
-        Some('w') => Sink::Warehouse(warehouse(keys)),
-        Some('n') => Sink::Nosql(nosql(keys)),
+        Some('l') => Sink::Lake(decode_lake(keys)),
+        Some('w') => Sink::Warehouse(decode_warehouse(keys)),
+        Some('n') => Sink::Nosql(decode_nosql(keys)),
         // Without a valid kind, the other keys cannot be validated.
         _ => placeholder(),
     }
 }
 
-fn lake(mut keys: MappingReader) -> Lake {
+fn decode_lake(mut keys: MappingReader) -> Lake {
     let lake = Lake {
         name: keys.required("name", validators::label).unwrap_or_default(),
         from: keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default(),
         url: keys.required("url", |f| validators::url(f, &["s3", "file"])).unwrap_or_default(),
-        partition: keys.optional_or("partition", Vec::new(), partition),
-        roll: keys.optional_or("roll", Roll::default(), roll),
+        partition: keys.optional_or("partition", Vec::new(), decode_partitions),
+        roll: keys.optional_or("roll", Roll::default(), decode_roll),
     };
     keys.finish();
     lake
 }
 
-fn partition(field: &Field) -> Option<Vec<Partition>> {
+fn decode_partitions(field: &Field) -> Option<Vec<Partition>> {
     let partitions: Vec<Partition> = field.list(Field::parse)?;
     for (n, partition) in partitions.iter().enumerate() {
         if partitions[..n].iter().any(|other| other.name == partition.name) {
@@ -390,7 +392,7 @@ fn partition(field: &Field) -> Option<Vec<Partition>> {
     Some(partitions)
 }
 
-fn roll(field: &Field) -> Option<Roll> {
+fn decode_roll(field: &Field) -> Option<Roll> {
     let mut keys = field.mapping()?;
     let roll = Roll {
         size: keys.optional_or("size", defaults::roll_size(), Field::parse),
@@ -400,8 +402,8 @@ fn roll(field: &Field) -> Option<Roll> {
     Some(roll)
 }
 
-fn warehouse(mut keys: MappingReader) -> Warehouse {
-    let mode = [("append", LoadMode::Append), ("merge", LoadMode::Merge)];
+fn decode_warehouse(mut keys: MappingReader) -> Warehouse {
+    let mode_choices = [("append", LoadMode::Append), ("merge", LoadMode::Merge)];
     let warehouse = Warehouse {
         name: keys.required("name", validators::label).unwrap_or_default(),
         from: keys.required("from", validators::label).unwrap_or_default(),
@@ -412,18 +414,19 @@ fn warehouse(mut keys: MappingReader) -> Warehouse {
         table: keys.required("table", validators::name).unwrap_or_default(),
         key: keys.optional_or("key", Vec::new(), names_or_empty),
         version_field: keys.optional_with_alias("version_field", "newer_by", validators::name),
-        mode: keys.optional_or("mode", LoadMode::default(), |f| f.one_of(&mode)),
+        mode: keys.optional_or("mode", LoadMode::default(), |f| f.one_of(&mode_choices)),
     };
     keys.finish();
     warehouse
 }
 
-fn nosql(mut keys: MappingReader) -> Nosql {
-    let store = [("dynamodb", NosqlKind::Dynamodb), ("mongo", NosqlKind::Mongo), ("redis", NosqlKind::Redis)];
+fn decode_nosql(mut keys: MappingReader) -> Nosql {
+    let store_choices =
+        [("dynamodb", NosqlKind::Dynamodb), ("mongo", NosqlKind::Mongo), ("redis", NosqlKind::Redis)];
     let nosql = Nosql {
         name: keys.required("name", validators::label).unwrap_or_default(),
         from: keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default(),
-        store: keys.required("store", |f| f.one_of(&store)).unwrap_or_default(),
+        store: keys.required("store", |f| f.one_of(&store_choices)).unwrap_or_default(),
         url: keys.optional("url", |f| validators::url(f, &["http", "https", "mongodb", "redis"])),
         table: keys.required("table", validators::name).unwrap_or_default(),
         pk: keys.required("pk", validators::name).unwrap_or_default(),
@@ -435,7 +438,7 @@ fn nosql(mut keys: MappingReader) -> Nosql {
     nosql
 }
 
-fn schedule(field: &Field) -> Option<Schedule> {
+fn decode_schedule(field: &Field) -> Option<Schedule> {
     let mut keys = field.mapping()?;
     let schedule = Schedule {
         cron: keys.required("cron", validators::cron).unwrap_or_default(),
@@ -453,7 +456,7 @@ fn schedule(field: &Field) -> Option<Schedule> {
     Some(schedule)
 }
 
-fn watch(field: &Field) -> Option<Watch> {
+fn decode_watch(field: &Field) -> Option<Watch> {
     let mut keys = field.mapping()?;
     let watch = Watch {
         lag_max: keys.optional("lag_max", |f| f.integer(0..=u64::from(u32::MAX))),

@@ -10,7 +10,7 @@ pub(crate) fn replicas() -> u16 {
     1
 }
 
-/// Each remembered key takes about 100 bytes of memory.
+/// Returns the default number of keys that the `dedupe` rule remembers. Each takes about 100 bytes of memory.
 pub(crate) fn dedupe_last() -> u32 {
     1_000_000
 }

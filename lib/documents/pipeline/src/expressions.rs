@@ -12,7 +12,7 @@ use units::excerpt;
 pub enum Aggregate {
     /// The number of rows.
     Count,
-    /// A function of a field.
+    /// An aggregate function applied to the named field, such as `sum(amount)`.
     Field(Function, String),
     /// A quantile of a field's values.
     Quantile {
@@ -26,23 +26,23 @@ pub enum Aggregate {
 /// A function of a field over the rows of a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Function {
-    /// The sum.
+    /// The sum of the field's values in the window.
     Sum,
-    /// The minimum.
+    /// The smallest value of the field in the window.
     Min,
-    /// The maximum.
+    /// The largest value of the field in the window.
     Max,
-    /// The mean.
+    /// The arithmetic mean of the field's values in the window.
     Avg,
-    /// The earliest by event time.
+    /// The field's value in the window's earliest row, by event time.
     First,
-    /// The latest by event time.
+    /// The field's value in the window's latest row, by event time.
     Last,
     /// The estimated number of distinct values.
     Distinct,
 }
 
-const FUNCTIONS: [(&str, Function); 7] = [
+const AGGREGATE_FUNCTIONS: [(&str, Function); 7] = [
     ("sum", Function::Sum),
     ("min", Function::Min),
     ("max", Function::Max),
@@ -57,16 +57,16 @@ impl FromStr for Aggregate {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let syntax_error = || {
-            let functions = FUNCTIONS.map(|(name, _)| format!("{name}(FIELD)")).join(", ");
+            let functions = AGGREGATE_FUNCTIONS.map(|(name, _)| format!("{name}(FIELD)")).join(", ");
             format!("`{}` is not one of: count, {functions}, quantile(FIELD,0.99)", excerpt(text))
         };
         if text == "count" {
             return Ok(Self::Count);
         }
-        let inner = text.strip_suffix(')').and_then(|text| text.split_once('('));
-        let (name, inner) = inner.ok_or_else(syntax_error)?;
+        let call_parts = text.strip_suffix(')').and_then(|text| text.split_once('('));
+        let (name, arguments) = call_parts.ok_or_else(syntax_error)?;
         if name == "quantile" {
-            let (field, quantile) = inner.rsplit_once(',').ok_or_else(syntax_error)?;
+            let (field, quantile) = arguments.rsplit_once(',').ok_or_else(syntax_error)?;
             let digits = quantile.trim().strip_prefix("0.").filter(|digits| (1..=3).contains(&digits.len()));
             let digits = digits.filter(|digits| digits.bytes().all(|b| b.is_ascii_digit()));
             let per_mille = digits.and_then(|digits| format!("{digits:0<3}").parse().ok());
@@ -75,11 +75,13 @@ impl FromStr for Aggregate {
                 crate::validators::is_field_name(field).then(|| field.to_owned()).ok_or_else(syntax_error)?;
             return Ok(Self::Quantile { field, per_mille });
         }
-        let function =
-            FUNCTIONS.iter().find(|(candidate, _)| *candidate == name).map(|(_, function)| *function);
+        let function = AGGREGATE_FUNCTIONS
+            .iter()
+            .find(|(candidate, _)| *candidate == name)
+            .map(|(_, function)| *function);
         match function {
-            Some(function) if crate::validators::is_field_name(inner) => {
-                Ok(Self::Field(function, inner.to_owned()))
+            Some(function) if crate::validators::is_field_name(arguments) => {
+                Ok(Self::Field(function, arguments.to_owned()))
             }
             _ => Err(syntax_error()),
         }
@@ -91,7 +93,7 @@ impl fmt::Display for Aggregate {
         match self {
             Self::Count => f.write_str("count"),
             Self::Field(function, field) => {
-                let name = FUNCTIONS
+                let name = AGGREGATE_FUNCTIONS
                     .iter()
                     .find(|(_, candidate)| candidate == function)
                     .map_or("", |(name, _)| name);
@@ -143,17 +145,20 @@ impl FromStr for Partition {
                 excerpt(text)
             )
         };
-        let (name, rest) = match text.split_once('=') {
-            Some((name, rest)) => (Some(name), rest),
+        let (name, source_expression) = match text.split_once('=') {
+            Some((name, source_expression)) => (Some(name), source_expression),
             None => (None, text),
         };
-        let source = match rest.strip_suffix(')').and_then(|rest| rest.split_once('(')) {
+        let source = match source_expression
+            .strip_suffix(')')
+            .and_then(|source_expression| source_expression.split_once('('))
+        {
             Some(("day", field)) => PartitionSource::Day(field.to_owned()),
             Some(("hour", field)) => PartitionSource::Hour(field.to_owned()),
             Some(_) => return Err(syntax_error()),
-            None if rest == "topic" => PartitionSource::Topic,
-            None if rest.contains(['(', ')']) => return Err(syntax_error()),
-            None => PartitionSource::Field(rest.to_owned()),
+            None if source_expression == "topic" => PartitionSource::Topic,
+            None if source_expression.contains(['(', ')']) => return Err(syntax_error()),
+            None => PartitionSource::Field(source_expression.to_owned()),
         };
         let field = match &source {
             PartitionSource::Topic => "topic",
@@ -164,13 +169,13 @@ impl FromStr for Partition {
         if !crate::validators::is_field_name(field) {
             return Err(syntax_error());
         }
-        let name = name.unwrap_or(rest);
+        let name = name.unwrap_or(source_expression);
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
         if !(1..=128).contains(&name.len()) || !name.chars().all(is_allowed) {
             return Err(format!(
                 "`{}`: a folder's name is 1 to 128 letters, digits and `_`: NAME={}",
                 excerpt(name),
-                excerpt(rest)
+                excerpt(source_expression)
             ));
         }
         Ok(Self { name: name.to_owned(), source })

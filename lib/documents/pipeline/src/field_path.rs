@@ -16,8 +16,8 @@ pub struct FieldPath(#[cfg_attr(feature = "schema", schemars(with = "String"))] 
 /// The segments of a path. The first is stored separately for fast lookup in a row.
 #[derive(Clone, Debug)]
 struct Segments {
-    first: String,
-    rest: Vec<String>,
+    top_level_name: String,
+    nested_names: Vec<String>,
     /// Whether the path was written as a JSON Pointer, which confirms the name even if few rows have the
     /// field.
     is_pointer: bool,
@@ -25,7 +25,7 @@ struct Segments {
 
 impl Ord for Segments {
     fn cmp(&self, other: &Self) -> Ordering {
-        (&self.first, &self.rest).cmp(&(&other.first, &other.rest))
+        (&self.top_level_name, &self.nested_names).cmp(&(&other.top_level_name, &other.nested_names))
     }
 }
 
@@ -46,14 +46,14 @@ impl Eq for Segments {}
 impl FieldPath {
     /// Returns the name of the top-level field.
     #[inline]
-    pub fn first(&self) -> &str {
-        &self.0.first
+    pub fn top_level_name(&self) -> &str {
+        &self.0.top_level_name
     }
 
     /// Returns the names after the first; empty for a top-level field.
     #[inline]
-    pub fn rest(&self) -> &[String] {
-        &self.0.rest
+    pub fn nested_names(&self) -> &[String] {
+        &self.0.nested_names
     }
 
     /// Formats the path for [`ndjson::Named`], keeping pointer notation if it was written that way.
@@ -68,19 +68,23 @@ impl FieldPath {
 
     /// Returns all names, outermost first.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        std::iter::once(&self.0.first).chain(&self.0.rest).map(String::as_str)
+        std::iter::once(&self.0.top_level_name).chain(&self.0.nested_names).map(String::as_str)
     }
 
     /// Returns the path of the top-level field that contains this one.
     #[must_use]
-    pub fn top(&self) -> Self {
-        Self(Segments { rest: Vec::new(), ..self.0.clone() })
+    pub fn top_level_path(&self) -> Self {
+        Self(Segments { nested_names: Vec::new(), ..self.0.clone() })
     }
 
     /// Returns the path without its first `count` names, or `None` if none is left.
     pub fn skip(&self, count: usize) -> Option<Self> {
         let mut names = self.names().skip(count).map(str::to_owned);
-        Some(Self(Segments { first: names.next()?, rest: names.collect(), is_pointer: self.0.is_pointer }))
+        Some(Self(Segments {
+            top_level_name: names.next()?,
+            nested_names: names.collect(),
+            is_pointer: self.0.is_pointer,
+        }))
     }
 
     /// Formats the path as an RFC 6901 JSON Pointer.
@@ -90,7 +94,8 @@ impl FieldPath {
 
     /// Whether this path equals `other` or is nested in it.
     pub fn is_within(&self, other: &Self) -> bool {
-        self.first() == other.first() && self.rest().starts_with(other.rest())
+        self.top_level_name() == other.top_level_name()
+            && self.nested_names().starts_with(other.nested_names())
     }
 }
 
@@ -100,21 +105,27 @@ impl FromStr for FieldPath {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut names = ndjson::path_segments(text).map_err(|error| error.to_string())?;
         if !names.iter().all(|name| crate::validators::is_field_name(name)) {
-            let shown = excerpt(text);
-            return Err(format!("`{shown}`: a field's name is 1 to 256 bytes without control characters"));
+            let path_excerpt = excerpt(text);
+            return Err(format!(
+                "`{path_excerpt}`: a field's name is 1 to 256 bytes without control characters"
+            ));
         }
-        let rest = names.split_off(1);
-        Ok(Self(Segments { first: names.swap_remove(0), rest, is_pointer: text.starts_with('/') }))
+        let nested_names = names.split_off(1);
+        Ok(Self(Segments {
+            top_level_name: names.swap_remove(0),
+            nested_names,
+            is_pointer: text.starts_with('/'),
+        }))
     }
 }
 
 impl fmt::Display for FieldPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.names().any(|name| name.contains('.')) || self.first().starts_with('/') {
+        if self.names().any(|name| name.contains('.')) || self.top_level_name().starts_with('/') {
             return f.write_str(&self.pointer());
         }
-        f.write_str(self.first())?;
-        self.rest().iter().try_for_each(|name| write!(f, ".{name}"))
+        f.write_str(self.top_level_name())?;
+        self.nested_names().iter().try_for_each(|name| write!(f, ".{name}"))
     }
 }
 
@@ -130,7 +141,7 @@ mod tests {
 
     #[test]
     fn parses_both_notations_and_prefers_the_dotted_one() {
-        for (text, written) in [
+        for (text, canonical_text) in [
             ("country", "country"),
             ("/country", "country"),
             ("/meta/country", "meta.country"),
@@ -139,8 +150,8 @@ mod tests {
             ("/~1a", "/~1a"),
         ] {
             let path: FieldPath = text.parse().unwrap();
-            assert_eq!(path.to_string(), written);
-            assert_eq!(written.parse(), Ok(path));
+            assert_eq!(path.to_string(), canonical_text);
+            assert_eq!(canonical_text.parse(), Ok(path));
         }
         for bad in ["", "/", "a..b", "/a~2", "a\n", "a."] {
             assert!(bad.parse::<FieldPath>().is_err(), "{bad}");

@@ -47,11 +47,11 @@ impl Pipeline {
     /// Returns the settings with which the step would create its state topic: the partitions and replicas of
     /// its first input, and unlimited retention.
     fn state_topic_settings(&self, step: &Windows) -> Topic {
-        let input = step.from.first().and_then(|name| self.topics.get(name));
+        let input_topic = step.from.first().and_then(|name| self.topics.get(name));
         let config = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
         Topic {
-            partitions: input.map_or(1, |topic| topic.partitions),
-            replicas: input.map_or(1, |topic| topic.replicas),
+            partitions: input_topic.map_or(1, |topic| topic.partitions),
+            replicas: input_topic.map_or(1, |topic| topic.replicas),
             key: Vec::new(),
             schema: None,
             config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
@@ -63,7 +63,7 @@ impl Pipeline {
 mod tests {
     #[test]
     fn implicit_topics_inherit_the_replication_factor() {
-        let text = "
+        let pipeline_yaml = "
 version: 1
 name: shop
 databases: {A: {url: 'sqlite:a.db'}}
@@ -74,7 +74,7 @@ windows:
      aggregates: {n: count}}
   - {name: n, engine: spark, from: [W], to: P.reject, time: {field: ts, watermark: 1m}, window: {tumbling: 1m}, aggregates: {n: count}}
 ";
-        let pipeline = crate::parse(text).unwrap();
+        let pipeline = crate::parse(pipeline_yaml).unwrap();
         let topics = pipeline.all_topics();
         let summaries: Vec<_> = topics
             .iter()

@@ -41,7 +41,7 @@ pub use zone::{UnknownZone, Weekday, Zone};
 pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = yaml::Problems::default();
-    let pipeline = decode::pipeline(&yaml::Field::root(&tree, &problems));
+    let pipeline = decode::decode_pipeline(&yaml::Field::root(&tree, &problems));
     if let Some(pipeline) = &pipeline {
         check::check(pipeline, &tree, &problems);
     }
@@ -82,8 +82,8 @@ mod tests {
     fn the_example_round_trips_through_its_normal_form() {
         let pipeline = parse(EXAMPLE).unwrap();
         assert_eq!(pipeline.topics.len(), 8);
-        let normal = serde_json::to_string_pretty(&pipeline).unwrap();
-        assert_eq!(parse(&normal).as_ref(), Ok(&pipeline), "{normal}");
+        let normalized_json = serde_json::to_string_pretty(&pipeline).unwrap();
+        assert_eq!(parse(&normalized_json).as_ref(), Ok(&pipeline), "{normalized_json}");
     }
 
     #[test]
@@ -124,9 +124,9 @@ mod tests {
             single_problem("from: [V], to: P", "from: [P], to: P"),
             "windows[0].to: P is also read by this step"
         );
-        let cyclic = EXAMPLE.replacen("from: [V], to: P", "from: [Q], to: P", 1);
-        let cyclic = cyclic.replacen("from: [W], to: Q", "from: [P], to: Q", 1);
-        let problems = parse(&cyclic).unwrap_err();
+        let cyclic_document = EXAMPLE.replacen("from: [V], to: P", "from: [Q], to: P", 1);
+        let cyclic_document = cyclic_document.replacen("from: [W], to: Q", "from: [P], to: Q", 1);
+        let problems = parse(&cyclic_document).unwrap_err();
         assert!(problems.iter().any(|p| p.message.contains("comes back to it")), "{problems:?}");
     }
 

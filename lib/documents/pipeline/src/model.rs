@@ -448,12 +448,12 @@ pub struct Nosql {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum NosqlKind {
-    /// `DynamoDB`.
+    /// An Amazon `DynamoDB` table.
     #[default]
     Dynamodb,
-    /// `MongoDB`.
+    /// A `MongoDB` collection.
     Mongo,
-    /// Redis.
+    /// A Redis key-value store.
     Redis,
 }
 
@@ -536,11 +536,11 @@ impl Sink {
 
 /// The error for a name that no sink of the requested kind has.
 #[derive(Debug, thiserror::Error)]
-#[error("no {kind} `{name}`; there are: {available}")]
+#[error("no {kind} `{name}`; there are: {available_names}")]
 pub struct UnknownSink {
     kind: &'static str,
     name: String,
-    available: String,
+    available_names: String,
 }
 
 impl Pipeline {
@@ -557,9 +557,11 @@ impl Pipeline {
         let candidates = || self.sinks.iter().filter_map(|sink| Some((sink.name(), select(sink)?)));
         candidates().find(|(sink_name, _)| *sink_name == name).map(|(_, settings)| settings).ok_or_else(
             || {
-                let available = candidates().map(|(sink_name, _)| sink_name).collect::<Vec<_>>().join(", ");
-                let available = if available.is_empty() { "none".to_owned() } else { available };
-                UnknownSink { kind, name: name.to_owned(), available }
+                let available_names =
+                    candidates().map(|(sink_name, _)| sink_name).collect::<Vec<_>>().join(", ");
+                let available_names =
+                    if available_names.is_empty() { "none".to_owned() } else { available_names };
+                UnknownSink { kind, name: name.to_owned(), available_names }
             },
         )
     }

@@ -10,13 +10,13 @@ pub fn schema() -> Schema {
 /// Adds `newer_by` to a sink's schema as an alias of `version_field`, and forbids giving both.
 pub(crate) fn add_newer_by_alias(schema: &mut schemars::Schema) {
     if let Some(properties) = schema.get_mut("properties").and_then(serde_json::Value::as_object_mut) {
-        let alias =
+        let alias_schema =
             serde_json::json!({"description": "Alias of `version_field`.", "type": ["string", "null"]});
-        properties.insert("newer_by".to_owned(), alias);
+        properties.insert("newer_by".to_owned(), alias_schema);
     }
-    let both = serde_json::json!({
+    let both_keys_schema = serde_json::json!({
         "required": ["version_field", "newer_by"],
         "properties": {"version_field": {"type": "string"}, "newer_by": {"type": "string"}},
     });
-    schema.insert("not".to_owned(), both);
+    schema.insert("not".to_owned(), both_keys_schema);
 }

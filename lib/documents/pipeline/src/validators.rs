@@ -9,16 +9,16 @@ use crate::zone::Zone;
 /// Decodes a pipeline or step name. It must be an RFC 1123 label, because it becomes part of consumer group,
 /// DAG and file names.
 pub(crate) fn label(field: &Field) -> Option<String> {
-    let text = field.text()?;
+    let label = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    let is_valid = (1..=63).contains(&text.len())
-        && text.chars().all(is_allowed)
-        && !text.starts_with('-')
-        && !text.ends_with('-');
+    let is_valid = (1..=63).contains(&label.len())
+        && label.chars().all(is_allowed)
+        && !label.starts_with('-')
+        && !label.ends_with('-');
     if !is_valid {
         field.report("a name is 1 to 63 of a-z, 0-9 and inner hyphens (RFC 1123)");
     }
-    is_valid.then_some(text)
+    is_valid.then_some(label)
 }
 
 /// Whether Kafka accepts the text as a topic name.
@@ -29,12 +29,12 @@ pub(crate) fn is_topic_name(text: &str) -> bool {
 
 /// Decodes a topic name.
 pub(crate) fn topic(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let is_valid = is_topic_name(&text);
+    let topic_name = field.text()?;
+    let is_valid = is_topic_name(&topic_name);
     if !is_valid {
         field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
     }
-    is_valid.then_some(text)
+    is_valid.then_some(topic_name)
 }
 
 /// Whether the text is a valid name for a field of a row.
@@ -77,12 +77,12 @@ pub(crate) fn non_empty_list<'a, T>(
 
 /// Decodes a file path.
 pub(crate) fn file(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let is_valid = (1..=4096).contains(&text.len()) && !text.chars().any(char::is_control);
+    let file_path = field.text()?;
+    let is_valid = (1..=4096).contains(&file_path.len()) && !file_path.chars().any(char::is_control);
     if !is_valid {
         field.report("expected the path of a file");
     }
-    is_valid.then_some(text)
+    is_valid.then_some(file_path)
 }
 
 /// Decodes a duration that is greater than zero.
@@ -97,29 +97,29 @@ pub(crate) fn positive_span(field: &Field) -> Option<Span> {
 
 /// Decodes a URL that has one of these schemes and no password, or an `env:` or `file:` reference to a URL.
 pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
-    let text = field.text()?;
-    let scheme = text.split_once(':').map_or("", |(scheme, _)| scheme);
+    let url_text = field.text()?;
+    let scheme = url_text.split_once(':').map_or("", |(scheme, _)| scheme);
     if matches!(scheme, "env" | "file") && !(scheme == "file" && schemes.contains(&"file")) {
-        let is_valid = text.parse::<SecretRef>().is_ok();
+        let is_valid = url_text.parse::<SecretRef>().is_ok();
         if !is_valid {
             field.report("use env:NAME or file:PATH");
         }
-        return is_valid.then_some(text);
+        return is_valid.then_some(url_text);
     }
-    let authority = text.split_once("://").map_or("", |(_, rest)| rest);
+    let authority = url_text.split_once("://").map_or("", |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next().unwrap_or_default();
     if authority.rsplit_once('@').is_some_and(|(user, _)| user.contains(':')) {
         field.report_with_hint("no password in a URL here: this file is shared", "env:NAME or file:PATH");
         return None;
     }
-    let rest = text.get(scheme.len() + 1..).unwrap_or_default();
+    let after_scheme = url_text.get(scheme.len() + 1..).unwrap_or_default();
     let is_valid = schemes.contains(&scheme)
-        && !rest.trim_matches('/').is_empty()
-        && !text.chars().any(|c| c.is_control() || c.is_whitespace());
+        && !after_scheme.trim_matches('/').is_empty()
+        && !url_text.chars().any(|c| c.is_control() || c.is_whitespace());
     if !is_valid {
         field.report(format!("{} is wanted, or env:NAME, file:PATH", describe_schemes(schemes)));
     }
-    is_valid.then_some(text)
+    is_valid.then_some(url_text)
 }
 
 fn describe_schemes(schemes: &[&str]) -> String {
@@ -132,20 +132,20 @@ fn describe_schemes(schemes: &[&str]) -> String {
 
 /// Decodes `HOST:PORT`.
 pub(crate) fn authority(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let is_valid = text.rsplit_once(':').is_some_and(|(host, port)| {
-        let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let host_port = field.text()?;
+    let is_valid = host_port.rsplit_once(':').is_some_and(|(host, port)| {
+        let ipv6_text = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let is_host_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-        let host_ok = match bracketed {
+        let is_valid_host = match ipv6_text {
             Some(inner) => inner.parse::<std::net::Ipv6Addr>().is_ok(),
             None => !host.is_empty() && host.chars().all(is_host_char),
         };
-        host_ok && port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+')
+        is_valid_host && port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+')
     });
     if !is_valid {
         field.report("expected HOST:PORT, such as 127.0.0.1:9092 or [fd00::1]:9092");
     }
-    is_valid.then_some(text)
+    is_valid.then_some(host_port)
 }
 
 /// The name, minimum and maximum of each field of a cron expression.
@@ -159,37 +159,39 @@ const CRON_FIELDS: [(&str, u32, u32); 5] = [
 
 /// Decodes a cron expression of five fields, and normalizes its whitespace.
 pub(crate) fn cron(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let parts: Vec<_> = text.split_whitespace().collect();
-    if parts.len() != CRON_FIELDS.len() {
+    let cron_expression = field.text()?;
+    let cron_fields: Vec<_> = cron_expression.split_whitespace().collect();
+    if cron_fields.len() != CRON_FIELDS.len() {
         field.report("expected five fields: minute, hour, day of the month, month, day of the week");
         return None;
     }
-    for (part, (field_name, min, max)) in parts.iter().zip(CRON_FIELDS) {
+    for (part, (field_name, min, max)) in cron_fields.iter().zip(CRON_FIELDS) {
         if !part.split(',').all(|item| is_cron_item(item, min, max)) {
-            let shown = units::excerpt(part);
+            let field_excerpt = units::excerpt(part);
             field.report(format!(
-                "`{shown}` is not a valid {field_name}: use *, {min}-{max}, steps such as */5, lists with commas"
+                "`{field_excerpt}` is not a valid {field_name}: use *, {min}-{max}, steps such as */5, lists with commas"
             ));
             return None;
         }
     }
-    Some(parts.join(" "))
+    Some(cron_fields.join(" "))
 }
 
 fn is_cron_item(item: &str, min: u32, max: u32) -> bool {
-    let number = |text: &str| {
+    let parse_in_range = |text: &str| {
         let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
         is_digits.then(|| text.parse::<u32>().ok()).flatten().filter(|n| (min..=max).contains(n))
     };
     let (range, step) = item.split_once('/').map_or((item, None), |(range, step)| (range, Some(step)));
-    let range_ok = match range.split_once('-') {
+    let is_valid_range = match range.split_once('-') {
         _ if range == "*" => true,
-        Some((from, to)) => matches!((number(from), number(to)), (Some(from), Some(to)) if from <= to),
+        Some((from, to)) => {
+            matches!((parse_in_range(from), parse_in_range(to)), (Some(from), Some(to)) if from <= to)
+        }
         // Reject a step after a single number, which only some cron implementations accept.
-        None => number(range).is_some() && step.is_none(),
+        None => parse_in_range(range).is_some() && step.is_none(),
     };
-    range_ok && step.is_none_or(|step| step.parse::<u32>().is_ok_and(|step| (1..=max).contains(&step)))
+    is_valid_range && step.is_none_or(|step| step.parse::<u32>().is_ok_and(|step| (1..=max).contains(&step)))
 }
 
 /// Decodes the name of a time zone in the tz database.

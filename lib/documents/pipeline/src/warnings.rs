@@ -10,9 +10,9 @@ use crate::model::{LoadMode, Mode, Pipeline, Sink, Windows};
 pub struct Warning {
     /// The path of the setting in the document.
     pub path: String,
-    /// A description of the consequence.
+    /// A description of how the setting would distort the pipeline's results.
     pub message: String,
-    /// A suggested fix.
+    /// A suggested change to the document that avoids the problem.
     pub hint: String,
     /// The names of the affected steps.
     pub steps: Vec<String>,
@@ -25,16 +25,16 @@ impl Pipeline {
         let snapshots = self.sources.iter().enumerate().filter(|(_, source)| source.mode == Mode::Snapshot);
         snapshots
             .filter_map(|(n, source)| {
-                let affected = self.steps_counting_rows(&source.to);
-                (!affected.is_empty()).then(|| Warning {
+                let affected_steps = self.steps_counting_rows(&source.to);
+                (!affected_steps.is_empty()).then(|| Warning {
                     path: format!("sources[{n}].mode"),
                     message: format!(
                         "every run reads all of {}, so {} will have its rows once for each run",
                         source.name,
-                        affected.join(" and ")
+                        affected_steps.join(" and ")
                     ),
                     hint: "mode: incremental with a cursor, or mode: cdc, reads each change once".to_owned(),
-                    steps: affected.iter().map(|&step| step.to_owned()).collect(),
+                    steps: affected_steps.iter().map(|&step| step.to_owned()).collect(),
                 })
             })
             .collect()
@@ -42,15 +42,15 @@ impl Pipeline {
 
     /// Returns the steps that count a topic's rows, directly or downstream of other steps.
     fn steps_counting_rows(&self, topic: &str) -> Vec<&str> {
-        let (mut visited, mut steps) = (BTreeSet::from([topic]), Vec::new());
-        let mut pending = vec![topic];
-        while let Some(topic) = pending.pop() {
+        let (mut visited_topics, mut steps) = (BTreeSet::from([topic]), Vec::new());
+        let mut pending_topics = vec![topic];
+        while let Some(topic) = pending_topics.pop() {
             for step in self.windows.iter().filter(|step| step.from.iter().any(|from| from == topic)) {
                 if step.counts_rows() && !steps.contains(&&*step.name) {
                     steps.push(&step.name);
                 }
-                if visited.insert(&step.to) && !step.counts_rows() {
-                    pending.push(&step.to);
+                if visited_topics.insert(&step.to) && !step.counts_rows() {
+                    pending_topics.push(&step.to);
                 }
             }
         }
@@ -89,24 +89,24 @@ impl Windows {
 #[cfg(test)]
 mod tests {
     fn warnings(source: &str, window: &str) -> Vec<String> {
-        let text = format!(
+        let pipeline_yaml = format!(
             "version: 1\nname: p\ndatabases: {{d: {{url: \"sqlite:d.db\"}}}}\nkafka: {{brokers: [\"127.0.0.1:9092\"]}}\n\
              topics: {{V: {{}}, P: {{}}}}\nsources: [{{name: s, from: d, table: t, to: V{source}}}]\n\
              windows: [{{name: w, from: [V], to: P, time: {{field: at, watermark: 1m}}, window: {{tumbling: 1m}}{window}}}]\n"
         );
-        let pipeline = crate::parse(&text).unwrap_or_else(|problems| panic!("{problems:?}"));
+        let pipeline = crate::parse(&pipeline_yaml).unwrap_or_else(|problems| panic!("{problems:?}"));
         pipeline.warnings().into_iter().map(|warning| warning.message).collect()
     }
 
     #[test]
     fn warns_about_a_snapshot_source_only_if_its_rows_are_counted() {
-        let (sum, max) = (", aggregates: {s: sum(x)}", ", aggregates: {m: max(x)}");
+        let (sum_aggregate, max_aggregate) = (", aggregates: {s: sum(x)}", ", aggregates: {m: max(x)}");
         assert_eq!(
-            warnings("", sum),
+            warnings("", sum_aggregate),
             ["every run reads all of s, so w will have its rows once for each run"]
         );
-        assert!(warnings(", mode: incremental, cursor: [id]", sum).is_empty());
-        assert!(warnings("", max).is_empty());
-        assert!(warnings("", &format!("{sum}, dedupe: {{key: [id], within: 1d}}")).is_empty());
+        assert!(warnings(", mode: incremental, cursor: [id]", sum_aggregate).is_empty());
+        assert!(warnings("", max_aggregate).is_empty());
+        assert!(warnings("", &format!("{sum_aggregate}, dedupe: {{key: [id], within: 1d}}")).is_empty());
     }
 }

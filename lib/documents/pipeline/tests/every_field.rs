@@ -35,31 +35,31 @@ sinks:
 
 #[test]
 fn reports_every_invalid_value_at_its_path() {
-    let mut checked = 0;
+    let mut checked_count = 0;
     for text in [EXAMPLE, OTHER_FEATURES] {
         let pipeline = pipeline::parse(text).unwrap_or_else(|problems| panic!("{problems:#?}"));
-        let normal = serde_json::to_value(&pipeline).unwrap();
-        assert_eq!(pipeline::parse(&normal.to_string()).as_ref(), Ok(&pipeline));
+        let normalized_document = serde_json::to_value(&pipeline).unwrap();
+        assert_eq!(pipeline::parse(&normalized_document.to_string()).as_ref(), Ok(&pipeline));
         let mut scalars = Vec::new();
-        collect_scalars(&normal, String::new(), String::new(), &mut scalars);
+        collect_scalars(&normalized_document, String::new(), String::new(), &mut scalars);
         for (pointer, path) in scalars {
-            let mut broken = normal.clone();
-            *broken.pointer_mut(&pointer).unwrap() = json!({"zzz": [1]});
-            let problems = pipeline::parse(&broken.to_string()).expect_err(&path);
+            let mut invalid_document = normalized_document.clone();
+            *invalid_document.pointer_mut(&pointer).unwrap() = json!({"zzz": [1]});
+            let problems = pipeline::parse(&invalid_document.to_string()).expect_err(&path);
             let is_reported = problems.iter().any(|problem| {
                 let suffix = problem.path.strip_prefix(path.as_str());
                 suffix.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
             });
             assert!(is_reported, "{path}: {problems:#?}");
-            checked += 1;
+            checked_count += 1;
         }
     }
-    assert!(checked > 200, "{checked}");
+    assert!(checked_count > 200, "{checked_count}");
 }
 
 #[test]
 fn reports_every_unknown_key() {
-    let normal = serde_json::to_value(pipeline::parse(EXAMPLE).unwrap()).unwrap();
+    let normalized_document = serde_json::to_value(pipeline::parse(EXAMPLE).unwrap()).unwrap();
     for pointer in [
         "",
         "/databases/A",
@@ -73,9 +73,9 @@ fn reports_every_unknown_key() {
         "/schedule",
         "/watch",
     ] {
-        let mut broken = normal.clone();
-        broken.pointer_mut(pointer).unwrap()["zzz"] = json!(1);
-        let problems = pipeline::parse(&broken.to_string()).expect_err(pointer);
+        let mut invalid_document = normalized_document.clone();
+        invalid_document.pointer_mut(pointer).unwrap()["zzz"] = json!(1);
+        let problems = pipeline::parse(&invalid_document.to_string()).expect_err(pointer);
         assert!(problems[0].message.contains("unknown key"), "{pointer}: {problems:?}");
     }
 }

@@ -85,8 +85,8 @@ fn join_alternatives<V>(
 }
 
 fn top_level_name(path: &FieldPath) -> Result<&str, String> {
-    if path.rest().is_empty() {
-        Ok(path.first())
+    if path.nested_names().is_empty() {
+        Ok(path.top_level_name())
     } else {
         Err(format!("`{path}`: NiFi writes database objects as text, so they have no fields"))
     }

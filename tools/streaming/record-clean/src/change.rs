@@ -179,7 +179,7 @@ impl KnownColumns {
     }
 
     fn is_in_envelope(&self, path: &FieldPath, rule: &Rule, record: &Row, change: &Change) -> bool {
-        let name = path.first();
+        let name = path.top_level_name();
         let mut rows = change.after.iter().chain(&change.before);
         if self.names.contains(name) || rows.any(|row| row.field(name).is_some()) {
             return false;
@@ -189,7 +189,7 @@ impl KnownColumns {
             let is_outermost = change.format.path.is_some_and(<[_]>::is_empty);
             return is_outermost && matches!(name, "before" | "after" | "unchanged");
         }
-        if !path.rest().is_empty() {
+        if !path.nested_names().is_empty() {
             return self.has_seen_complete_row
                 || path.names().any(|name| matches!(name, "before" | "after"))
                 || change.format.is_tombstone()

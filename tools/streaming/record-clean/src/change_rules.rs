@@ -45,7 +45,7 @@ pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Resu
 }
 
 fn has_unavailable_value(row: &Row, path: &FieldPath) -> bool {
-    row.field(path.first()).is_some_and(is_unavailable)
+    row.field(path.top_level_name()).is_some_and(is_unavailable)
 }
 
 /// Applies a rule to `after`. A long value that the update did not change passes every check, and fields
@@ -70,8 +70,9 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
     match &step.rule {
         Rule::Drop(_) => return step.apply(row, now),
         Rule::Keep(paths) => {
-            let kept_path =
-                |path: &FieldPath| if has_unavailable_value(row, path) { path.top() } else { path.clone() };
+            let kept_path = |path: &FieldPath| {
+                if has_unavailable_value(row, path) { path.top_level_path() } else { path.clone() }
+            };
             let paths: Vec<_> = paths.iter().map(kept_path).collect();
             row.keep(&paths);
         }
@@ -79,7 +80,9 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
             let is_copy = matches!(step.rule, Rule::Copy(_));
             for (left, right) in names {
                 let (old, new) = if is_copy { (right, left) } else { (left, right) };
-                if has_unavailable_value(row, old) && !(old.rest().is_empty() && new.rest().is_empty()) {
+                if has_unavailable_value(row, old)
+                    && !(old.nested_names().is_empty() && new.nested_names().is_empty())
+                {
                     return needs_value(old);
                 }
             }
@@ -98,11 +101,11 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
                     return needs_value(new);
                 }
             }
-            if let Some(new) = dependent.iter().find(|new| !new.rest().is_empty()) {
+            if let Some(new) = dependent.iter().find(|new| !new.nested_names().is_empty()) {
                 return needs_value(new);
             }
             step.apply(row, now)?;
-            dependent.iter().for_each(|new| row.set_field(new.first(), UNAVAILABLE.to_owned()));
+            dependent.iter().for_each(|new| row.set_field(new.top_level_name(), UNAVAILABLE.to_owned()));
         }
         Rule::Jq(_) => {
             let Some(expression) = &step.expression else { return Ok(Verdict::Passed) };
@@ -156,8 +159,10 @@ pub(crate) fn apply_to_message_parts(
 
 /// Transforms a row that may have only its key. It is neither checked nor filtered, so that no delete is lost.
 fn apply_to_partial(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Result<(), Violation> {
-    let has_all_fields =
-        step.paths.iter().all(|path| row.field(path.first()).is_some_and(|json| !is_unavailable(json)));
+    let has_all_fields = step
+        .paths
+        .iter()
+        .all(|path| row.field(path.top_level_name()).is_some_and(|json| !is_unavailable(json)));
     match &step.rule {
         Rule::Format(templates) if !has_all_fields => {
             templates.keys().try_for_each(|new| row.take(new).map(drop))?;
@@ -178,7 +183,7 @@ fn apply_to_partial(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> R
         }
         Rule::Jq(_) => {
             let Some(expression) = &step.expression else { return Ok(()) };
-            let names = step.paths.iter().map(FieldPath::first);
+            let names = step.paths.iter().map(FieldPath::top_level_name);
             let unknown: Vec<_> = names.filter(|name| row.field(name).is_none_or(is_unavailable)).collect();
             *row = expression.apply_partial(row, &unknown)?.0;
         }

@@ -152,7 +152,8 @@ impl Cleaner {
         // The tombstone's key has no column names, so only an earlier change shows whether it repeats a
         // hidden column.
         let masks_a_column = self.steps.iter().any(|step| {
-            step.guard.is_some() && step.paths.iter().all(|path| record.field(path.first()).is_none())
+            step.guard.is_some()
+                && step.paths.iter().all(|path| record.field(path.top_level_name()).is_none())
         });
         let cleaned = match &self.last_key {
             Some((old, new)) if old == new => None,

@@ -107,7 +107,8 @@ impl MaskGuard {
 
     /// Looks for the field in a rejected change record, which may not have reached this rule.
     pub(crate) fn inspect_rejected(&mut self, record: &Row, after: &Row) {
-        let has_origin = |row: &Row| self.origins.iter().any(|path| row.field(path.first()).is_some());
+        let has_origin =
+            |row: &Row| self.origins.iter().any(|path| row.field(path.top_level_name()).is_some());
         self.has_missed |= !has_origin(record) && !has_origin(after);
     }
 
@@ -147,7 +148,7 @@ fn find_similar_field(row: &Row, path: &FieldPath) -> Option<String> {
     if let Err(misspelling) = expected.check_lines(row.json().as_bytes(), true) {
         return Some(misspelling.suggestion);
     }
-    let target: String = normalize_name(path.first()).collect();
+    let target: String = normalize_name(path.top_level_name()).collect();
     let overlaps = |field: &&Field| {
         let name: String = normalize_name(&field.name).collect();
         let is_long = name.len().min(target.len()) >= 4;

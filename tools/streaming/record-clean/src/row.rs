@@ -74,12 +74,12 @@ impl<'a> Row<'a> {
 
     /// Returns the value at `path` as JSON text.
     pub(crate) fn get(&self, path: &FieldPath) -> Result<Option<&str>, Violation> {
-        let Some(field) = self.find_field(path.first()) else { return Ok(None) };
-        if path.rest().is_empty() {
+        let Some(field) = self.find_field(path.top_level_name()) else { return Ok(None) };
+        if path.nested_names().is_empty() {
             return Ok(Some(&field.json));
         }
-        let range =
-            nested_json::find(&field.json, path.rest()).map_err(|error| traversal_violation(path, error))?;
+        let range = nested_json::find(&field.json, path.nested_names())
+            .map_err(|error| traversal_violation(path, error))?;
         Ok(range.map(|range| &field.json[range]))
     }
 
@@ -96,10 +96,10 @@ impl<'a> Row<'a> {
         change: impl FnOnce(&str) -> Result<Option<String>, String>,
     ) -> Result<(), Violation> {
         let field_error = |error| Violation::in_field(path, error);
-        let Some(field) = self.fields.iter_mut().find(|field| field.name == path.first()) else {
+        let Some(field) = self.fields.iter_mut().find(|field| field.name == path.top_level_name()) else {
             return Ok(());
         };
-        if path.rest().is_empty() {
+        if path.nested_names().is_empty() {
             if json_kind(&field.json) != JsonKind::Null
                 && let Some(json) = change(&field.json).map_err(field_error)?
             {
@@ -107,8 +107,8 @@ impl<'a> Row<'a> {
             }
             return Ok(());
         }
-        let range =
-            nested_json::find(&field.json, path.rest()).map_err(|error| traversal_violation(path, error))?;
+        let range = nested_json::find(&field.json, path.nested_names())
+            .map_err(|error| traversal_violation(path, error))?;
         let Some(range) = range.filter(|range| json_kind(&field.json[range.clone()]) != JsonKind::Null)
         else {
             return Ok(());
@@ -121,8 +121,8 @@ impl<'a> Row<'a> {
 
     /// Sets the value at `path`. An existing field keeps its position, and a new one is appended.
     pub(crate) fn set(&mut self, path: &FieldPath, json: Cow<'a, str>) -> Result<(), Violation> {
-        let subpath = path.rest();
-        match self.fields.iter_mut().find(|field| field.name == path.first()) {
+        let subpath = path.nested_names();
+        match self.fields.iter_mut().find(|field| field.name == path.top_level_name()) {
             Some(field) if subpath.is_empty() => field.json = json,
             Some(field) => {
                 let updated = nested_json::set(&field.json, subpath, &json);
@@ -131,7 +131,7 @@ impl<'a> Row<'a> {
             None => {
                 let json =
                     if subpath.is_empty() { json } else { Cow::Owned(nested_json::nest(subpath, &json)) };
-                self.fields.push(Field { name: Cow::Owned(path.first().to_owned()), json });
+                self.fields.push(Field { name: Cow::Owned(path.top_level_name().to_owned()), json });
             }
         }
         Ok(())
@@ -139,15 +139,15 @@ impl<'a> Row<'a> {
 
     /// Removes the value at `path` and returns it.
     pub(crate) fn take(&mut self, path: &FieldPath) -> Result<Option<Cow<'a, str>>, Violation> {
-        let Some(n) = self.fields.iter().position(|field| field.name == path.first()) else {
+        let Some(n) = self.fields.iter().position(|field| field.name == path.top_level_name()) else {
             return Ok(None);
         };
-        if path.rest().is_empty() {
+        if path.nested_names().is_empty() {
             return Ok(Some(self.fields.remove(n).json));
         }
         let removed = self.get(path)?.map(|json| Cow::Owned(json.to_owned()));
         let field = &mut self.fields[n];
-        let remaining = nested_json::remove(&field.json, path.rest())
+        let remaining = nested_json::remove(&field.json, path.nested_names())
             .map_err(|error| traversal_violation(path, error))?;
         if let Some(remaining) = remaining {
             field.json = Cow::Owned(remaining);
@@ -158,11 +158,11 @@ impl<'a> Row<'a> {
     /// Keeps only the fields at `paths`. An object in which nothing is kept is removed too.
     pub(crate) fn keep(&mut self, paths: &[FieldPath]) {
         self.fields.retain_mut(|field| {
-            let mut matching = paths.iter().filter(|path| path.first() == field.name).peekable();
-            if matching.peek().is_none_or(|path| path.rest().is_empty()) {
+            let mut matching = paths.iter().filter(|path| path.top_level_name() == field.name).peekable();
+            if matching.peek().is_none_or(|path| path.nested_names().is_empty()) {
                 return matching.peek().is_some();
             }
-            let subpaths: Vec<_> = matching.map(FieldPath::rest).collect();
+            let subpaths: Vec<_> = matching.map(FieldPath::nested_names).collect();
             let remaining = nested_json::retain(&field.json, &subpaths);
             remaining.map(|remaining| field.json = Cow::Owned(remaining)).is_some()
         });

@@ -50,7 +50,7 @@ impl Schema {
         let row: Value = serde_json::from_slice(row).map_err(|error| Violation::in_row(error.to_string()))?;
         let is_known = |error: &ValidationError| {
             let path = error.instance_path().to_string().parse::<FieldPath>();
-            !path.is_ok_and(|path| unknown.iter().any(|name| name == path.first()))
+            !path.is_ok_and(|path| unknown.iter().any(|name| name == path.top_level_name()))
         };
         let Some(error) = self.validator.iter_errors(&row).find(is_known) else { return Ok(()) };
         let path = error.instance_path().to_string();

@@ -285,19 +285,21 @@ fn require(row: &Row, path: &FieldPath) -> Result<(), Violation> {
 /// field that moves from or into a nested object is appended.
 fn rename(row: &mut Row, names: &BTreeMap<FieldPath, FieldPath>) -> Result<(), Violation> {
     let name_conflict = |new| Violation::in_field(new, "another field has this name already");
-    let is_top_level = |(old, new): &(&FieldPath, &FieldPath)| old.rest().is_empty() && new.rest().is_empty();
+    let is_top_level = |(old, new): &(&FieldPath, &FieldPath)| {
+        old.nested_names().is_empty() && new.nested_names().is_empty()
+    };
     let top_level_renames = || names.iter().filter(is_top_level);
     let mut moved = Vec::new();
     for (old, new) in names.iter().filter(|name| !is_top_level(name)) {
         moved.extend(row.take(old)?.map(|json| (new, json)));
     }
     for field in &mut row.fields {
-        if let Some((_, new)) = top_level_renames().find(|(old, _)| old.first() == field.name) {
-            field.name = Cow::Owned(new.first().to_owned());
+        if let Some((_, new)) = top_level_renames().find(|(old, _)| old.top_level_name() == field.name) {
+            field.name = Cow::Owned(new.top_level_name().to_owned());
         }
     }
     let is_duplicate =
-        |new: &FieldPath| row.fields.iter().filter(|field| field.name == new.first()).count() > 1;
+        |new: &FieldPath| row.fields.iter().filter(|field| field.name == new.top_level_name()).count() > 1;
     if let Some((_, new)) = top_level_renames().find(|(_, new)| is_duplicate(new)) {
         return Err(name_conflict(new));
     }

@@ -25,26 +25,30 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
         return None;
     };
     Some(match *name {
-        "require" => Rule::Require(paths(argument)?),
-        "keep" => Rule::Keep(paths(argument)?),
-        "drop" => Rule::Drop(paths(argument)?),
-        "rename" => Rule::Rename(rename(argument)?),
-        "copy" => Rule::Copy(per_field(argument, parsed)?),
-        "format" => Rule::Format(per_field(argument, parsed)?),
-        "cast" => Rule::Cast(per_field(argument, parsed)?),
-        "default" => Rule::Default(per_field(argument, scalar)?),
-        "trim" => Rule::Trim(paths(argument)?),
-        "lower" => Rule::Lower(paths(argument)?),
-        "upper" => Rule::Upper(paths(argument)?),
-        "range" => Rule::Range(per_field(argument, parsed)?),
-        "match" => Rule::Match(per_field(argument, pattern)?),
-        "one_of" => Rule::OneOf(per_field(argument, |f| validators::non_empty_list(f, scalar))?),
-        "mask" => Rule::Mask(per_field(argument, |f| f.integer(0..=64))?),
-        "hash" => Rule::Hash(hash(argument)?),
-        "discard" => Rule::Discard(per_field(argument, |f| validators::non_empty_list(f, scalar))?),
-        "purge" => Rule::Purge(per_field(argument, validators::positive_span)?),
-        "dedupe" => Rule::Dedupe(dedupe(argument)?),
-        "jq" => Rule::Jq(expression(argument)?),
+        "require" => Rule::Require(decode_field_paths(argument)?),
+        "keep" => Rule::Keep(decode_field_paths(argument)?),
+        "drop" => Rule::Drop(decode_field_paths(argument)?),
+        "rename" => Rule::Rename(decode_renames(argument)?),
+        "copy" => Rule::Copy(decode_field_map(argument, decode_from_str)?),
+        "format" => Rule::Format(decode_field_map(argument, decode_from_str)?),
+        "cast" => Rule::Cast(decode_field_map(argument, decode_from_str)?),
+        "default" => Rule::Default(decode_field_map(argument, decode_scalar)?),
+        "trim" => Rule::Trim(decode_field_paths(argument)?),
+        "lower" => Rule::Lower(decode_field_paths(argument)?),
+        "upper" => Rule::Upper(decode_field_paths(argument)?),
+        "range" => Rule::Range(decode_field_map(argument, decode_from_str)?),
+        "match" => Rule::Match(decode_field_map(argument, decode_regex)?),
+        "one_of" => {
+            Rule::OneOf(decode_field_map(argument, |f| validators::non_empty_list(f, decode_scalar))?)
+        }
+        "mask" => Rule::Mask(decode_field_map(argument, |f| f.integer(0..=64))?),
+        "hash" => Rule::Hash(decode_hash_rule(argument)?),
+        "discard" => {
+            Rule::Discard(decode_field_map(argument, |f| validators::non_empty_list(f, decode_scalar))?)
+        }
+        "purge" => Rule::Purge(decode_field_map(argument, validators::positive_span)?),
+        "dedupe" => Rule::Dedupe(decode_dedupe_rule(argument)?),
+        "jq" => Rule::Jq(decode_jq_expression(argument)?),
         "schema" => Rule::Schema(validators::file(argument)?),
         _ => {
             // Decode the name as a keyword, to reuse the YAML reader's "did you mean" hint.
@@ -65,25 +69,25 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
 }
 
 /// Decodes a non-empty mapping from distinct field paths to values.
-fn per_field<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<BTreeMap<FieldPath, T>> {
-    let mut map = BTreeMap::new();
+fn decode_field_map<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<BTreeMap<FieldPath, T>> {
+    let mut values_by_path = BTreeMap::new();
     let entries = field.entries()?;
     for (name, entry) in &entries {
         match name.parse::<FieldPath>() {
-            Ok(path) if map.contains_key(&path) => entry.report(format!("`{path}` occurs twice")),
-            Ok(path) => drop(read(entry).map(|value| map.insert(path, value))),
+            Ok(path) if values_by_path.contains_key(&path) => entry.report(format!("`{path}` occurs twice")),
+            Ok(path) => drop(read(entry).map(|value| values_by_path.insert(path, value))),
             Err(message) => entry.report(message),
         }
     }
     if entries.is_empty() {
         field.report("at least one field is required");
     }
-    Some(map)
+    Some(values_by_path)
 }
 
 /// Decodes a non-empty list of distinct field paths.
-fn paths(field: &Field) -> Option<Vec<FieldPath>> {
-    let paths: Vec<FieldPath> = validators::non_empty_list(field, parsed)?;
+fn decode_field_paths(field: &Field) -> Option<Vec<FieldPath>> {
+    let paths: Vec<FieldPath> = validators::non_empty_list(field, decode_from_str)?;
     for (n, path) in paths.iter().enumerate() {
         if paths[..n].contains(path) {
             field.report(format!("`{path}` occurs twice"));
@@ -94,10 +98,10 @@ fn paths(field: &Field) -> Option<Vec<FieldPath>> {
 
 /// Decodes a mapping of old to new names. Rejects nested paths on the same side, because the result would
 /// depend on their order.
-fn rename(field: &Field) -> Option<BTreeMap<FieldPath, FieldPath>> {
-    let names = per_field(field, parsed)?;
-    let new_names: BTreeSet<&FieldPath> = names.values().collect();
-    for side in [names.keys().collect(), new_names] {
+fn decode_renames(field: &Field) -> Option<BTreeMap<FieldPath, FieldPath>> {
+    let renames = decode_field_map(field, decode_from_str)?;
+    let new_names: BTreeSet<&FieldPath> = renames.values().collect();
+    for side in [renames.keys().collect(), new_names] {
         let nested = side.iter().find_map(|path| {
             let outer = side.iter().find(|other| path != *other && path.is_within(other))?;
             Some((path, outer))
@@ -109,16 +113,16 @@ fn rename(field: &Field) -> Option<BTreeMap<FieldPath, FieldPath>> {
             );
         }
     }
-    Some(names)
+    Some(renames)
 }
 
 /// Decodes a value from its string form.
-fn parsed<T: FromStr<Err: Display>>(field: &Field) -> Option<T> {
+fn decode_from_str<T: FromStr<Err: Display>>(field: &Field) -> Option<T> {
     field.parse()
 }
 
 /// Decodes a string, an integer or a boolean.
-fn scalar(field: &Field) -> Option<Scalar> {
+fn decode_scalar(field: &Field) -> Option<Scalar> {
     match field.value() {
         Value::Boolean(flag) => Some(Scalar::Bool(*flag)),
         Value::Number(_) => field.integer(i64::MIN..=i64::MAX).map(Scalar::Int),
@@ -131,10 +135,10 @@ fn scalar(field: &Field) -> Option<Scalar> {
 }
 
 /// Decodes a regular expression and checks that it compiles.
-fn pattern(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    match regex::Regex::new(&text) {
-        Ok(_) => Some(text),
+fn decode_regex(field: &Field) -> Option<String> {
+    let pattern = field.text()?;
+    match regex::Regex::new(&pattern) {
+        Ok(_) => Some(pattern),
         Err(error) => {
             let message = error.to_string();
             let message = message.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
@@ -148,10 +152,10 @@ fn pattern(field: &Field) -> Option<String> {
 }
 
 /// Decodes a jq expression and checks that it parses.
-fn expression(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    match jq::Filter::parse(&text) {
-        Ok(_) => Some(text),
+fn decode_jq_expression(field: &Field) -> Option<String> {
+    let expression = field.text()?;
+    match jq::Filter::parse(&expression) {
+        Ok(_) => Some(expression),
         Err(message) => {
             field.report(message);
             None
@@ -159,22 +163,22 @@ fn expression(field: &Field) -> Option<String> {
     }
 }
 
-fn hash(field: &Field) -> Option<Hash> {
+fn decode_hash_rule(field: &Field) -> Option<Hash> {
     let mut keys = field.mapping()?;
-    let fields = keys.required("fields", paths);
+    let fields = keys.required("fields", decode_field_paths);
     let key = keys.optional("key", Field::parse);
     keys.finish();
     Some(Hash { fields: fields?, key })
 }
 
-fn dedupe(field: &Field) -> Option<Dedupe> {
+fn decode_dedupe_rule(field: &Field) -> Option<Dedupe> {
     let mut keys = field.mapping()?;
-    let key = keys.required("key", paths);
-    let last = keys.optional("last", |f| f.integer(1..=10_000_000));
+    let key = keys.required("key", decode_field_paths);
+    let max_keys = keys.optional("last", |f| f.integer(1..=10_000_000));
     let within = keys.optional("within", validators::positive_span);
-    let time = keys.optional("time", parsed);
+    let time = keys.optional("time", decode_from_str);
     keys.finish();
-    match (last, within, &time) {
+    match (max_keys, within, &time) {
         (None, None, _) => {
             field.report("missing how long keys are remembered: last: N, or within: 10m with time: FIELD");
         }
@@ -184,5 +188,5 @@ fn dedupe(field: &Field) -> Option<Dedupe> {
         (_, None, Some(_)) => field.report("`time` needs `within`"),
         _ => {}
     }
-    Some(Dedupe { key: key?, last: last.unwrap_or_else(defaults::dedupe_last), within, time })
+    Some(Dedupe { key: key?, last: max_keys.unwrap_or_else(defaults::dedupe_last), within, time })
 }

@@ -72,27 +72,28 @@ pub(super) const RULE_NAMES: [&str; 21] = [
 /// Returns the fields that the rules expect in input rows, each with the rule that names it. Leaves out
 /// fields that an earlier rule creates or gives a default.
 pub fn expected_fields(rules: &[Rule]) -> ndjson::FieldNameChecker {
-    let (mut expected, mut created) = (ndjson::FieldNameChecker::new(), Vec::<&FieldPath>::new());
+    let (mut field_checker, mut created_fields) = (ndjson::FieldNameChecker::new(), Vec::<&FieldPath>::new());
     for rule in rules {
         // The fields that come out of an expression are unknown.
         if matches!(rule, Rule::Jq(_)) {
             break;
         }
         let fields = rule.fields();
-        for field in fields.into_iter().filter(|field| !created.iter().any(|parent| field.is_within(parent)))
+        for field in
+            fields.into_iter().filter(|field| !created_fields.iter().any(|parent| field.is_within(parent)))
         {
             // Cannot fail: a `FieldPath` always formats as a valid path.
-            let _ = expected.add_field(rule.name(), &field.lookup_path());
+            let _ = field_checker.add_field(rule.name(), &field.lookup_path());
         }
         match rule {
-            Rule::Rename(names) => created.extend(names.values()),
-            Rule::Copy(names) => created.extend(names.keys()),
-            Rule::Format(templates) => created.extend(templates.keys()),
-            Rule::Default(values) => created.extend(values.keys()),
+            Rule::Rename(names) => created_fields.extend(names.values()),
+            Rule::Copy(names) => created_fields.extend(names.keys()),
+            Rule::Format(templates) => created_fields.extend(templates.keys()),
+            Rule::Default(values) => created_fields.extend(values.keys()),
             _ => {}
         }
     }
-    expected
+    field_checker
 }
 
 /// The settings of the `hash` rule.
@@ -130,11 +131,11 @@ pub struct Dedupe {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Scalar {
-    /// An integer.
+    /// A whole number that a rule compares a field with, or sets it to.
     Int(i64),
-    /// A boolean.
+    /// A `true` or `false` that a rule compares a field with, or sets it to.
     Bool(bool),
-    /// A string.
+    /// A string that a rule compares a field with, or sets it to.
     Text(String),
 }
 
@@ -240,9 +241,9 @@ pub struct Template(#[cfg_attr(feature = "schema", schemars(with = "String"))] p
 /// A segment of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Segment {
-    /// Literal text.
+    /// Literal text that is copied to the output unchanged.
     Text(String),
-    /// A field's value.
+    /// A `{field}` placeholder, replaced with the field's value in the row.
     Field(FieldPath),
 }
 
@@ -264,17 +265,18 @@ impl FromStr for Template {
             || format!("`{}`: write a field in braces, and a literal brace twice", excerpt(text));
         let mut segments = Vec::new();
         let mut literal = String::new();
-        let mut rest = text;
-        while let Some(index) = rest.find(['{', '}']) {
-            literal.push_str(&rest[..index]);
-            let brace = &rest[index..=index];
-            rest = &rest[index + 1..];
-            if let Some(after) = rest.strip_prefix(brace) {
+        let mut unparsed_text = text;
+        while let Some(index) = unparsed_text.find(['{', '}']) {
+            literal.push_str(&unparsed_text[..index]);
+            let brace = &unparsed_text[index..=index];
+            unparsed_text = &unparsed_text[index + 1..];
+            if let Some(after) = unparsed_text.strip_prefix(brace) {
                 literal.push_str(brace);
-                rest = after;
+                unparsed_text = after;
                 continue;
             }
-            let (field, after) = rest.split_once('}').filter(|_| brace == "{").ok_or_else(syntax_error)?;
+            let (field, after) =
+                unparsed_text.split_once('}').filter(|_| brace == "{").ok_or_else(syntax_error)?;
             if field.contains('{') {
                 return Err(syntax_error());
             }
@@ -283,9 +285,9 @@ impl FromStr for Template {
                 segments.push(Segment::Text(std::mem::take(&mut literal)));
             }
             segments.push(Segment::Field(field));
-            rest = after;
+            unparsed_text = after;
         }
-        literal.push_str(rest);
+        literal.push_str(unparsed_text);
         if !literal.is_empty() {
             segments.push(Segment::Text(literal));
         }
@@ -305,13 +307,13 @@ impl fmt::Display for Template {
 /// The target type of a cast.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cast {
-    /// An integer.
+    /// Converts the field to an integer: `int`.
     Int,
     /// An exact decimal, optionally with precision and scale.
     Decimal(Option<(u8, u8)>),
-    /// A boolean.
+    /// Converts the field to a boolean: `bool`.
     Bool,
-    /// A string.
+    /// Converts the field to a string: `text`.
     Text,
     /// An RFC 3339 time in UTC. The input is parsed with the first of these formats that matches, or as RFC
     /// 3339 if there are none.
@@ -329,8 +331,8 @@ impl FromStr for Cast {
             )
         };
         let formats = text.strip_prefix("timestamp:");
-        let decimal = text.strip_prefix("decimal(").and_then(|text| text.strip_suffix(')'));
-        match (text, decimal, formats) {
+        let decimal_arguments = text.strip_prefix("decimal(").and_then(|text| text.strip_suffix(')'));
+        match (text, decimal_arguments, formats) {
             ("int", ..) => Ok(Self::Int),
             ("decimal", ..) => Ok(Self::Decimal(None)),
             ("bool", ..) => Ok(Self::Bool),
