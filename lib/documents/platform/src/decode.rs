@@ -71,7 +71,7 @@ fn decode_runtime(field: &Field) -> Option<Runtime> {
 
 fn decode_cni(field: &Field) -> Option<Cni> {
     let mut keys = field.mapping()?;
-    let encap = [
+    let encap_choices = [
         ("none", Encap::None),
         ("ipip", Encap::Ipip),
         ("ipip-cross-subnet", Encap::IpipCrossSubnet),
@@ -80,7 +80,7 @@ fn decode_cni(field: &Field) -> Option<Cni> {
     ];
     let cni = Cni {
         calico: keys.required("calico", rules::version).unwrap_or_default(),
-        encap: keys.optional_or("encap", Encap::default(), |f| f.one_of(&encap)),
+        encap: keys.optional_or("encap", Encap::default(), |f| f.one_of(&encap_choices)),
         block_size: keys.optional_or("block_size", defaults::block_size(), |f| f.integer(20..=32)),
         block_size6: keys.optional_or("block_size6", defaults::block_size6(), |f| f.integer(116..=128)),
         autodetect: keys.optional_or("autodetect", defaults::autodetect(), rules::autodetect),
@@ -160,23 +160,23 @@ fn decode_load_balancing(field: &Field) -> Option<LoadBalancing> {
 /// Decodes the advertisement interval, which VRRP version 3 sends as 12 bits of centiseconds (RFC 9568,
 /// section 5.2.7).
 fn decode_advert_interval(field: &Field) -> Option<u32> {
-    let ms: u32 = field.integer(10..=40950)?;
-    if !ms.is_multiple_of(10) {
-        let nearest = (ms + 5) / 10 * 10;
+    let interval_ms: u32 = field.integer(10..=40950)?;
+    if !interval_ms.is_multiple_of(10) {
+        let nearest_ms = (interval_ms + 5) / 10 * 10;
         field.report_with_hint(
-            format!("{ms} is not a multiple of 10: VRRP counts centiseconds"),
-            format!("write {nearest}"),
+            format!("{interval_ms} is not a multiple of 10: VRRP counts centiseconds"),
+            format!("write {nearest_ms}"),
         );
         return None;
     }
-    Some(ms)
+    Some(interval_ms)
 }
 
 fn decode_health_check(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
     let mode = [("track-file", CheckMode::TrackFile), ("script", CheckMode::Script)];
     let mode = keys.optional_or("mode", CheckMode::default(), |f| f.one_of(&mode));
-    let interval = |f: &Field| {
+    let decode_interval = |f: &Field| {
         let ms: u32 = f.integer(10..=60000)?;
         let is_valid = mode == CheckMode::TrackFile || ms.is_multiple_of(1000);
         if !is_valid {
@@ -187,7 +187,7 @@ fn decode_health_check(field: &Field) -> Option<Check> {
     let default_interval = if mode == CheckMode::Script { 1000 } else { defaults::interval_ms() };
     let check = Check {
         mode,
-        interval_ms: keys.optional_or("interval_ms", default_interval, interval),
+        interval_ms: keys.optional_or("interval_ms", default_interval, decode_interval),
         rise: keys.optional_or("rise", defaults::rise(), |f| f.integer(1..=100)),
         fall: keys.optional_or("fall", defaults::fall(), |f| f.integer(1..=100)),
     };
@@ -278,8 +278,8 @@ fn decode_labels(field: &Field) -> Option<BTreeMap<String, String>> {
     for (key, value) in field.entries()? {
         if !rules::is_label_key(key) {
             value.report("a label's key is 1 to 63 letters, digits, `-`, `_`, `.` and `/`");
-        } else if let Some(text) = rules::label_value(&value) {
-            labels.insert(key.to_owned(), text);
+        } else if let Some(label_value) = rules::label_value(&value) {
+            labels.insert(key.to_owned(), label_value);
         }
     }
     Some(labels)

@@ -71,9 +71,9 @@ mod tests {
         };
         let without_etcd_role = EXAMPLE.replace("[control-plane, etcd]", "[control-plane]");
         assert_eq!(members(&without_etcd_role), ["cp1", "cp2", "cp3"]);
-        let external =
+        let external_etcd_document =
             without_etcd_role.replace("hosts:\n", "hosts:\n  - {name: e1, roles: [etcd], ip: 10.77.0.41}\n");
-        assert_eq!(members(&external), ["e1"]);
+        assert_eq!(members(&external_etcd_document), ["e1"]);
     }
 
     #[test]
@@ -83,15 +83,16 @@ mod tests {
 
     #[test]
     fn three_balancers_get_priorities_ten_apart() {
-        let three = example_with("hosts:\n", "hosts:\n  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n");
-        assert_eq!(priorities(&three), [Some(254), Some(244), Some(234)]);
+        let three_balancers =
+            example_with("hosts:\n", "hosts:\n  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n");
+        assert_eq!(priorities(&three_balancers), [Some(254), Some(244), Some(234)]);
     }
 
     #[test]
     fn keeps_explicit_priorities() {
-        let text = example_with("ip: 10.77.0.11}", "ip: 10.77.0.11, priority: 100}");
-        let text = text.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, priority: 200}");
-        assert_eq!(priorities(&text), [Some(100), Some(200)]);
+        let platform_yaml = example_with("ip: 10.77.0.11}", "ip: 10.77.0.11, priority: 100}");
+        let platform_yaml = platform_yaml.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, priority: 200}");
+        assert_eq!(priorities(&platform_yaml), [Some(100), Some(200)]);
     }
 
     #[test]

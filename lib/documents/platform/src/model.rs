@@ -394,9 +394,9 @@ impl Platform {
     /// Returns whether a Kubernetes node name refers to `host`. The name may include the hosts' domain, as
     /// when kubeadm registers a fully qualified hostname. If the document has no domain, any domain matches.
     pub fn matches_node_name(&self, host: &Host, node: &str) -> bool {
-        let rest = node.strip_prefix(host.name.as_str());
-        let domain = rest.and_then(|rest| rest.strip_prefix('.'));
-        rest == Some("")
+        let name_suffix = node.strip_prefix(host.name.as_str());
+        let domain = name_suffix.and_then(|name_suffix| name_suffix.strip_prefix('.'));
+        name_suffix == Some("")
             || domain.is_some_and(|actual| {
                 self.network.domain.as_deref().is_none_or(|expected| expected == actual)
             })

@@ -6,13 +6,13 @@ use yaml::{Field, Value};
 
 /// Validates an RFC 1123 label, which Kubernetes accepts as a node name.
 pub(crate) fn dns_label(field: &Field) -> Option<String> {
-    let text = field.text()?;
+    let label = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if text.is_empty() || text.chars().count() > 63 {
+    if label.is_empty() || label.chars().count() > 63 {
         field.report("a name must have 1 to 63 characters (RFC 1123)");
-    } else if !text.chars().all(is_allowed) || text.starts_with('-') || text.ends_with('-') {
+    } else if !label.chars().all(is_allowed) || label.starts_with('-') || label.ends_with('-') {
         let suggestion: String =
-            text.to_lowercase().chars().map(|c| if is_allowed(c) { c } else { '-' }).collect::<String>();
+            label.to_lowercase().chars().map(|c| if is_allowed(c) { c } else { '-' }).collect::<String>();
         let suggestion = suggestion.trim_matches('-');
         let message = "a name must consist of a-z, 0-9 and inner hyphens (RFC 1123)";
         if suggestion.is_empty() {
@@ -21,19 +21,19 @@ pub(crate) fn dns_label(field: &Field) -> Option<String> {
             field.report_with_hint(message, format!("write {suggestion}"));
         }
     } else {
-        return Some(text);
+        return Some(label);
     }
     None
 }
 
 /// Validates a DNS name: labels joined by dots.
 pub(crate) fn domain(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = is_domain(&text);
-    if !ok {
+    let domain_name = field.text()?;
+    let is_valid = is_domain(&domain_name);
+    if !is_valid {
         field.report("a domain is labels of a-z, 0-9 and inner hyphens, joined by dots (RFC 1123)");
     }
-    ok.then_some(text)
+    is_valid.then_some(domain_name)
 }
 
 fn is_domain(text: &str) -> bool {
@@ -53,11 +53,11 @@ pub(crate) fn kubernetes_version(field: &Field) -> Option<String> {
         field.report(format!("expected a version in quotes, with its patch number, such as \"{number}.3\""));
         return None;
     }
-    let text = field.text()?;
-    let (numbers, has_valid_suffix) = split_version(text.strip_prefix('v').unwrap_or(&text));
+    let version_text = field.text()?;
+    let (numbers, has_valid_suffix) = split_version(version_text.strip_prefix('v').unwrap_or(&version_text));
     let is_valid = numbers.len() == 3 && has_valid_suffix && numbers[0] == 1;
-    match (is_valid, text.strip_prefix('v')) {
-        (true, None) => return Some(text),
+    match (is_valid, version_text.strip_prefix('v')) {
+        (true, None) => return Some(version_text),
         (true, Some(unprefixed)) => {
             field.report_with_hint("expected a version without `v`", format!("write \"{unprefixed}\""));
         }
@@ -68,13 +68,13 @@ pub(crate) fn kubernetes_version(field: &Field) -> Option<String> {
 
 /// Validates a software version, such as `2.3`, `2.3.4` or `v3.31.7`.
 pub(crate) fn version(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let (numbers, has_valid_suffix) = split_version(text.strip_prefix('v').unwrap_or(&text));
-    let ok = (2..=3).contains(&numbers.len()) && has_valid_suffix;
-    if !ok {
+    let version_text = field.text()?;
+    let (numbers, has_valid_suffix) = split_version(version_text.strip_prefix('v').unwrap_or(&version_text));
+    let is_valid = (2..=3).contains(&numbers.len()) && has_valid_suffix;
+    if !is_valid {
         field.report("expected a version such as \"2.3\" or \"v3.31.7\"");
     }
-    ok.then_some(text)
+    is_valid.then_some(version_text)
 }
 
 /// Returns the numeric components of a version that [`kubernetes_version`] or [`version`] accepted.
@@ -89,12 +89,12 @@ fn split_version(version: &str) -> (Vec<u32>, bool) {
         None => (version, None),
     };
     // Reject `01` and `+1`, which `str::parse` would accept.
-    let number = |part: &str| {
+    let parse_component = |part: &str| {
         let is_canonical =
             part.chars().all(|c| c.is_ascii_digit()) && (part == "0" || !part.starts_with('0'));
         is_canonical.then(|| part.parse().ok()).flatten()
     };
-    let numbers: Option<Vec<u32>> = release.split('.').map(number).collect();
+    let numbers: Option<Vec<u32>> = release.split('.').map(parse_component).collect();
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+');
     let has_valid_suffix = suffix.is_none_or(|suffix| !suffix.is_empty() && suffix.chars().all(is_allowed));
     (numbers.unwrap_or_default(), has_valid_suffix)
@@ -103,57 +103,57 @@ fn split_version(version: &str) -> (Vec<u32>, bool) {
 /// Validates a network interface name. The kernel allows 15 bytes (IFNAMSIZ without the NUL), and
 /// keepalived.conf allows no braces or comment characters.
 pub(crate) fn interface(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = (1..=15).contains(&text.len())
-        && text.chars().all(|c| c.is_ascii_graphic() && !"/:{}!".contains(c))
-        && is_config_safe(&text)
-        && !matches!(text.as_str(), "." | "..");
-    if !ok {
+    let interface_name = field.text()?;
+    let is_valid = (1..=15).contains(&interface_name.len())
+        && interface_name.chars().all(|c| c.is_ascii_graphic() && !"/:{}!".contains(c))
+        && is_config_safe(&interface_name)
+        && !matches!(interface_name.as_str(), "." | "..");
+    if !is_valid {
         field.report("an interface's name is 1 to 15 letters, digits, `.`, `-`, `_` and the like");
     }
-    ok.then_some(text)
+    is_valid.then_some(interface_name)
 }
 
 /// Validates an absolute path that is safe to write into a configuration file.
 pub(crate) fn path(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = text.starts_with('/') && is_config_safe(&text);
-    if !ok {
+    let path_text = field.text()?;
+    let is_valid = path_text.starts_with('/') && is_config_safe(&path_text);
+    if !is_valid {
         field.report("expected an absolute path without blanks and quotes");
     }
-    ok.then_some(text)
+    is_valid.then_some(path_text)
 }
 
 /// Validates a path that is absolute or relative to the user's home (`~/`).
 pub(crate) fn key_file(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = (text.starts_with('/') || text.starts_with("~/")) && is_config_safe(&text);
-    if !ok {
+    let key_path = field.text()?;
+    let is_valid = (key_path.starts_with('/') || key_path.starts_with("~/")) && is_config_safe(&key_path);
+    if !is_valid {
         field.report("expected a path that begins with / or ~/, without blanks and quotes");
     }
-    ok.then_some(text)
+    is_valid.then_some(key_path)
 }
 
 /// Validates a Unix socket path. `sun_path` holds 108 bytes including the NUL, and haproxy first binds the
 /// path with the suffix `.PID.tmp` and then renames it.
 pub(crate) fn socket_path(field: &Field) -> Option<String> {
-    let text = path(field)?;
-    if text.len() > 91 {
+    let path_text = path(field)?;
+    if path_text.len() > 91 {
         field.report("a socket's path is at most 91 bytes long");
         return None;
     }
-    Some(text)
+    Some(path_text)
 }
 
 /// Validates a value that is written unquoted into configuration files: no whitespace, quotes or control
 /// characters.
 pub(crate) fn config_token(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = is_config_safe(&text);
-    if !ok {
+    let token = field.text()?;
+    let is_valid = is_config_safe(&token);
+    if !is_valid {
         field.report("expected one word without blanks, quotes and control characters");
     }
-    ok.then_some(text)
+    is_valid.then_some(token)
 }
 
 fn is_config_safe(text: &str) -> bool {
@@ -166,12 +166,12 @@ fn is_config_safe(text: &str) -> bool {
 
 /// Validates a label's value: one line of printable text.
 pub(crate) fn label_value(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = text.chars().count() <= 63 && !text.chars().any(char::is_control);
-    if !ok {
+    let label_text = field.text()?;
+    let is_valid = label_text.chars().count() <= 63 && !label_text.chars().any(char::is_control);
+    if !is_valid {
         field.report("expected one line of at most 63 characters");
     }
-    ok.then_some(text)
+    is_valid.then_some(label_text)
 }
 
 /// Returns whether `key` is a valid label key, such as `zone` or `topology.kubernetes.io/zone`.
@@ -182,14 +182,14 @@ pub(crate) fn is_label_key(key: &str) -> bool {
 
 /// Validates a login name.
 pub(crate) fn user(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = (1..=32).contains(&text.len())
-        && !text.starts_with('-')
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
-    if !ok {
+    let login_name = field.text()?;
+    let is_valid = (1..=32).contains(&login_name.len())
+        && !login_name.starts_with('-')
+        && login_name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
+    if !is_valid {
         field.report("a login name is 1 to 32 letters, digits, `-`, `_` and `.`");
     }
-    ok.then_some(text)
+    is_valid.then_some(login_name)
 }
 
 /// Validates a host's IPv4 address.
@@ -216,10 +216,10 @@ pub(crate) fn ipv6(field: &Field) -> Option<Ipv6Addr> {
 
 /// Validates an IP address that other hosts can reach.
 pub(crate) fn address(field: &Field) -> Option<IpAddr> {
-    let text = field.text()?;
-    let Ok(address) = text.parse::<IpAddr>() else {
-        let excerpt: String = text.chars().take(64).collect();
-        match text.split_once('/') {
+    let address_text = field.text()?;
+    let Ok(address) = address_text.parse::<IpAddr>() else {
+        let excerpt: String = address_text.chars().take(64).collect();
+        match address_text.split_once('/') {
             Some((without_prefix, _)) if without_prefix.parse::<IpAddr>().is_ok() => {
                 field.report_with_hint(
                     format!("{excerpt} is a network, not an address"),
@@ -244,60 +244,61 @@ pub(crate) fn address(field: &Field) -> Option<IpAddr> {
 
 /// Validates HOST:PORT, or a bare HOST if `is_port_optional`.
 pub(crate) fn authority(field: &Field, is_port_optional: bool) -> Option<String> {
-    let text = field.text()?;
-    let (host, port) = match text.rsplit_once(':') {
+    let host_port = field.text()?;
+    let (host, port) = match host_port.rsplit_once(':') {
         Some((host, port)) if !host.ends_with(':') && !port.ends_with(']') => (host, Some(port)),
-        _ => (text.as_str(), None),
+        _ => (host_port.as_str(), None),
     };
-    let bracketed = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
-    let host_ok = match bracketed {
-        Some(bracketed) => bracketed.parse::<Ipv6Addr>().is_ok(),
+    let ipv6_text = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
+    let is_valid_host = match ipv6_text {
+        Some(ipv6_text) => ipv6_text.parse::<Ipv6Addr>().is_ok(),
         None => is_domain(host),
     };
-    let port_ok = match port {
+    let is_valid_port = match port {
         Some(port) => port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+'),
         None => is_port_optional,
     };
-    let ok = host_ok && port_ok;
-    if !ok {
+    let is_valid = is_valid_host && is_valid_port;
+    if !is_valid {
         let syntax = if is_port_optional { "HOST or HOST:PORT" } else { "HOST:PORT" };
         field.report(format!("expected {syntax}, such as zabbix.lan:10051 or [fd00::1]:10051"));
     }
-    ok.then_some(text)
+    is_valid.then_some(host_port)
 }
 
 /// Validates an http or https URL without user and password.
 pub(crate) fn url(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let rest = text.strip_prefix("https://").or(text.strip_prefix("http://"));
-    let host = rest.and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
+    let url_text = field.text()?;
+    let after_scheme = url_text.strip_prefix("https://").or(url_text.strip_prefix("http://"));
+    let host =
+        after_scheme.and_then(|after_scheme| after_scheme.split(['/', '?']).next()).unwrap_or_default();
     if host.contains('@') {
         // The document is widely readable, so secrets must come from separate files.
         field.report("no user or password in a URL here");
         return None;
     }
-    let ok = !host.is_empty() && is_config_safe(&text);
-    if !ok {
+    let is_valid = !host.is_empty() && is_config_safe(&url_text);
+    if !is_valid {
         field.report("expected a URL that begins with https:// or http://");
     }
-    ok.then_some(text)
+    is_valid.then_some(url_text)
 }
 
 /// Validates Calico's method for detecting a node's address.
 pub(crate) fn autodetect(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let ok = match text.split_once('=') {
-        None => matches!(text.as_str(), "first-found" | "kubernetes-internal-ip"),
+    let method_text = field.text()?;
+    let is_valid = match method_text.split_once('=') {
+        None => matches!(method_text.as_str(), "first-found" | "kubernetes-internal-ip"),
         Some((method, value)) => {
             matches!(method, "can-reach" | "interface" | "skip-interface" | "cidr") && !value.is_empty()
         }
     };
-    if !ok {
+    if !is_valid {
         field.report(
             "expected first-found, kubernetes-internal-ip, can-reach=…, interface=…, skip-interface=… or cidr=…",
         );
     }
-    ok.then_some(text)
+    is_valid.then_some(method_text)
 }
 
 #[cfg(test)]
@@ -307,9 +308,13 @@ mod tests {
     fn validate<T>(text: &str, rule: impl Fn(&Field) -> Option<T>) -> Option<T> {
         let tree = yaml::parse(&format!("\"{text}\"")).unwrap();
         let problems = yaml::Problems::default();
-        let value = rule(&Field::root(&tree, &problems));
-        assert_eq!(value.is_none(), !problems.is_empty(), "{text}: a rejected value must report a problem");
-        value
+        let validated_value = rule(&Field::root(&tree, &problems));
+        assert_eq!(
+            validated_value.is_none(),
+            !problems.is_empty(),
+            "{text}: a rejected value must report a problem"
+        );
+        validated_value
     }
 
     #[test]

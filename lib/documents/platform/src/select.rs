@@ -70,16 +70,16 @@ fn key_values(host: &HostEntry, key: &str) -> Vec<String> {
 /// Returns whether a value matches a pattern in which `*` matches any text.
 fn matches_glob(value: &str, pattern: &str) -> bool {
     let Some((head, tail)) = pattern.split_once('*') else { return value == pattern };
-    let Some(rest) = value.strip_prefix(head) else { return false };
+    let Some(unmatched_text) = value.strip_prefix(head) else { return false };
     // Match each literal at its first occurrence, which leaves the most text for the later ones.
-    let mut rest = rest;
+    let mut unmatched_text = unmatched_text;
     let mut literals = tail.split('*').peekable();
     while let Some(literal) = literals.next() {
         if literals.peek().is_none() {
-            return rest.ends_with(literal);
+            return unmatched_text.ends_with(literal);
         }
-        let Some(start) = rest.find(literal) else { return false };
-        rest = &rest[start + literal.len()..];
+        let Some(start) = unmatched_text.find(literal) else { return false };
+        unmatched_text = &unmatched_text[start + literal.len()..];
     }
     true
 }
@@ -105,18 +105,18 @@ type Tokens<'a> = std::iter::Peekable<std::vec::IntoIter<&'a str>>;
 /// Splits an expression into operators and operands, skipping whitespace.
 fn tokenize(text: &str) -> Vec<&str> {
     let mut tokens = Vec::new();
-    let mut rest = text.trim_start();
-    while !rest.is_empty() {
+    let mut remaining_text = text.trim_start();
+    while !remaining_text.is_empty() {
         let operators = ["&&", "||", "!=", "=", "!", "(", ")"];
-        let length = match operators.iter().find(|operator| rest.starts_with(**operator)) {
+        let token_length = match operators.iter().find(|operator| remaining_text.starts_with(**operator)) {
             Some(operator) => operator.len(),
-            None => rest
+            None => remaining_text
                 .find(|c: char| c.is_whitespace() || "&|!=()".contains(c))
                 // A single `&` or `|` becomes a token of its own, which the parser rejects.
-                .map_or(rest.len(), |end| end.max(1)),
+                .map_or(remaining_text.len(), |end| end.max(1)),
         };
-        tokens.push(&rest[..length]);
-        rest = rest[length..].trim_start();
+        tokens.push(&remaining_text[..token_length]);
+        remaining_text = remaining_text[token_length..].trim_start();
     }
     tokens
 }
@@ -143,9 +143,9 @@ fn parse_term(tokens: &mut Tokens, depth: usize) -> Result<Selector, String> {
         None => Err("expected KEY=VALUE at the end, such as role=worker".into()),
         Some("!") => Ok(Selector::Not(Box::new(parse_term(tokens, depth)?))),
         Some("(") => {
-            let inner = parse_or(tokens, depth)?;
+            let inner_selector = parse_or(tokens, depth)?;
             tokens.next_if_eq(&")").ok_or("a `)` is missing")?;
-            Ok(inner)
+            Ok(inner_selector)
         }
         Some(key) if is_operand(key) => {
             let operator = tokens.next();
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
     use crate::tests::EXAMPLE;
 
-    fn selected(expression: &str) -> String {
+    fn selected_hosts(expression: &str) -> String {
         let selector: Selector = expression.parse().unwrap();
         let platform = crate::parse(EXAMPLE).unwrap();
         let names: Vec<_> =
@@ -188,16 +188,16 @@ mod tests {
 
     #[test]
     fn operators_have_the_usual_precedence() {
-        assert_eq!(selected("role=worker && zone!=b"), "w1");
-        assert_eq!(selected("role=lb||zone=a&&role=etcd"), "lb1 lb2 cp1");
-        assert_eq!(selected("(role=lb || zone=a) && !role=etcd"), "lb1 lb2 w1");
-        assert_eq!(selected("name=*1&&name!=lb*"), "cp1 w1");
+        assert_eq!(selected_hosts("role=worker && zone!=b"), "w1");
+        assert_eq!(selected_hosts("role=lb||zone=a&&role=etcd"), "lb1 lb2 cp1");
+        assert_eq!(selected_hosts("(role=lb || zone=a) && !role=etcd"), "lb1 lb2 w1");
+        assert_eq!(selected_hosts("name=*1&&name!=lb*"), "cp1 w1");
     }
 
     #[test]
     fn missing_label_matches_no_value() {
-        assert_eq!(selected("zone!=a && role=lb"), "lb1 lb2");
-        assert_eq!(selected("rack=*"), "");
+        assert_eq!(selected_hosts("zone!=a && role=lb"), "lb1 lb2");
+        assert_eq!(selected_hosts("rack=*"), "");
     }
 
     #[test]
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_expressions() {
-        let deep = format!("{}role=lb{}", "(".repeat(100), ")".repeat(100));
+        let deeply_nested = format!("{}role=lb{}", "(".repeat(100), ")".repeat(100));
         for text in [
             "",
             "role",
@@ -232,7 +232,7 @@ mod tests {
             "role=lb & zone=a",
             "role=lbb",
             "zone=a || role!=work",
-            &deep,
+            &deeply_nested,
         ] {
             assert!(text.parse::<Selector>().is_err(), "{text}");
         }

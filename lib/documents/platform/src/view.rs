@@ -10,7 +10,7 @@ use crate::model::{BmcKind, Host, Platform};
 /// A line of /etc/hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostsLine {
-    /// The IP address.
+    /// The IP address that the line's names resolve to.
     pub address: IpAddr,
     /// The address's names. The fully qualified name comes first, because `hostname -f` returns the first.
     pub names: Vec<String>,
@@ -40,13 +40,13 @@ impl Platform {
 
     /// Returns a name with and without the hosts' domain.
     fn qualified_and_short_names(&self, name: &str) -> Vec<String> {
-        let short = self
+        let short_name = self
             .network
             .domain
             .as_ref()
             .and_then(|domain| name.strip_suffix(domain.as_str())?.strip_suffix('.'));
-        match (short, &self.network.domain) {
-            (Some(short), _) => vec![name.to_owned(), short.to_owned()],
+        match (short_name, &self.network.domain) {
+            (Some(short_name), _) => vec![name.to_owned(), short_name.to_owned()],
             (None, Some(domain)) if !name.contains('.') => vec![format!("{name}.{domain}"), name.to_owned()],
             _ => vec![name.to_owned()],
         }
@@ -92,7 +92,7 @@ impl BmcKind {
 mod tests {
     use crate::tests::example_with;
 
-    fn lines(network: &str) -> Vec<String> {
+    fn etc_hosts_lines(network: &str) -> Vec<String> {
         let platform = crate::parse(&example_with("network:\n", &format!("network:\n{network}"))).unwrap();
         let host = platform.host("lb1").unwrap();
         platform.hosts_lines(host).chain(platform.api_hosts_lines()).map(|line| line.to_string()).collect()
@@ -100,16 +100,16 @@ mod tests {
 
     #[test]
     fn lists_the_fully_qualified_name_first() {
-        assert_eq!(lines(""), ["10.77.0.11 lb1"]);
+        assert_eq!(etc_hosts_lines(""), ["10.77.0.11 lb1"]);
         let expected = ["10.77.0.11 lb1.lab.example lb1", "10.77.0.100 api.lab.example api"];
-        assert_eq!(lines("  domain: lab.example\n  api_name: api\n"), expected);
-        assert_eq!(lines("  domain: lab.example\n  api_name: api.lab.example\n"), expected);
+        assert_eq!(etc_hosts_lines("  domain: lab.example\n  api_name: api\n"), expected);
+        assert_eq!(etc_hosts_lines("  domain: lab.example\n  api_name: api.lab.example\n"), expected);
     }
 
     #[test]
     fn keeps_a_name_in_another_domain_unchanged() {
         let expected = ["10.77.0.11 lb1.lab.example lb1", "10.77.0.100 k8s.example.org"];
-        assert_eq!(lines("  domain: lab.example\n  api_name: k8s.example.org\n"), expected);
-        assert_eq!(lines("  api_name: api\n"), ["10.77.0.11 lb1", "10.77.0.100 api"]);
+        assert_eq!(etc_hosts_lines("  domain: lab.example\n  api_name: k8s.example.org\n"), expected);
+        assert_eq!(etc_hosts_lines("  api_name: api\n"), ["10.77.0.11 lb1", "10.77.0.100 api"]);
     }
 }

@@ -40,17 +40,17 @@ fn requires_the_vip_family_on_every_balancer() {
         "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]\n  bmc_cidrs: [10.78.0.0/24]",
     );
     assert_eq!(problems, [""; 0]);
-    let dual_stack = EXAMPLE
+    let dual_stack_yaml = EXAMPLE
         .replace("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]")
         .replace("vips: [10.77.0.100]", "vips: [10.77.0.100, \"fd77::100\"]")
         .replace("ip: 10.77.0.11}", "ip: 10.77.0.11, ip6: \"fd77::11\"}");
-    let problems = platform::parse(&dual_stack).unwrap_err();
+    let problems = platform::parse(&dual_stack_yaml).unwrap_err();
     assert_eq!(
         problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
         ["line 23 column 5: hosts[1].ip6: missing: fd77::100 needs an IPv6 address on every balancer"]
     );
-    let fixed = dual_stack.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, ip6: \"fd77::12\"}");
-    assert!(platform::parse(&fixed).is_ok());
+    let fixed_yaml = dual_stack_yaml.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, ip6: \"fd77::12\"}");
+    assert!(platform::parse(&fixed_yaml).is_ok());
 }
 
 #[test]
@@ -76,16 +76,16 @@ fn rejects_an_even_number_of_control_planes_with_a_hint() {
 
 #[test]
 fn balancer_on_a_control_plane_needs_another_port() {
-    let stacked = EXAMPLE
+    let colocated_yaml = EXAMPLE
         .replace("  - {name: lb1, roles: [lb], ip: 10.77.0.11}\n", "")
         .replace("  - {name: lb2, roles: [lb], ip: 10.77.0.12}\n", "")
         .replace("[control-plane, etcd]", "[lb, control-plane, etcd]");
-    let problems = platform::parse(&stacked).unwrap_err();
+    let problems = platform::parse(&colocated_yaml).unwrap_err();
     assert_eq!(
         problems.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(),
         ["hosts[0].roles", "hosts[1].roles", "hosts[2].roles"]
     );
-    let platform = platform::parse(&stacked.replace("vrid: 51", "vrid: 51\n  port: 8443")).unwrap();
+    let platform = platform::parse(&colocated_yaml.replace("vrid: 51", "vrid: 51\n  port: 8443")).unwrap();
     assert_eq!((platform.balanced_port(), platform.network.api_port), (8443, 6443));
 }
 
@@ -110,9 +110,9 @@ fn reports_a_missing_role_unless_it_is_misspelt() {
             "line 24 column 25: hosts[2].roles[0]: `control-plan` is not one of: lb, control-plane, etcd, worker; did you mean `control-plane`?"
         ]
     );
-    let workers = EXAMPLE.replace("[control-plane, etcd]", "[worker]");
+    let workers_only_yaml = EXAMPLE.replace("[control-plane, etcd]", "[worker]");
     assert_eq!(
-        platform::parse(&workers).unwrap_err()[0].to_string(),
+        platform::parse(&workers_only_yaml).unwrap_err()[0].to_string(),
         "line 21 column 1: hosts: no host has the role control-plane"
     );
 }
@@ -133,8 +133,8 @@ fn requires_priorities_on_all_balancers_and_no_other_hosts() {
 
 #[test]
 fn parses_unquoted_swap_off_as_a_string() {
-    let text = EXAMPLE.replace("  name: lab\n", "  name: lab\n  swap: off\n");
-    assert_eq!(platform::parse(&text).unwrap().cluster.swap, platform::Swap::Off);
+    let platform_yaml = EXAMPLE.replace("  name: lab\n", "  name: lab\n  swap: off\n");
+    assert_eq!(platform::parse(&platform_yaml).unwrap().cluster.swap, platform::Swap::Off);
 }
 
 #[test]

@@ -127,11 +127,11 @@ fn collect_paths(value: &Value, path: &str, paths: &mut BTreeSet<String>) {
             }
         }
         Value::Array(items) => {
-            let last = items.last().unwrap_or_else(|| panic!("{path} is empty in full.yaml"));
-            if !last.is_object() {
+            let last_item = items.last().unwrap_or_else(|| panic!("{path} is empty in full.yaml"));
+            if !last_item.is_object() {
                 paths.insert(path.to_owned());
             }
-            collect_paths(last, &format!("{path}[{}]", items.len() - 1), paths);
+            collect_paths(last_item, &format!("{path}[{}]", items.len() - 1), paths);
         }
         leaf => {
             assert!(!leaf.is_null(), "{path} is null in full.yaml");
@@ -163,15 +163,15 @@ fn invalid_values_cover_exactly_the_fields() {
 #[test]
 fn reports_an_invalid_value_at_its_field() {
     for (path, values) in invalid_values() {
-        for bad in values {
+        for invalid_value in values {
             let mut document = full_document();
-            *value_at(&mut document, path) = bad.clone();
-            let reported = problems(&document);
-            assert!(!reported.is_empty(), "{path}: {bad} was accepted");
-            for problem in reported {
-                assert_eq!(problem.path, path, "{path}: {bad}: {problem}");
+            *value_at(&mut document, path) = invalid_value.clone();
+            let reported_problems = problems(&document);
+            assert!(!reported_problems.is_empty(), "{path}: {invalid_value} was accepted");
+            for problem in reported_problems {
+                assert_eq!(problem.path, path, "{path}: {invalid_value}: {problem}");
                 assert_eq!(problem.line, 1);
-                assert!(problem.column > 1, "{path}: {bad}: {problem}");
+                assert!(problem.column > 1, "{path}: {invalid_value}: {problem}");
             }
         }
     }
@@ -181,11 +181,11 @@ fn reports_an_invalid_value_at_its_field() {
 fn reports_a_value_of_the_wrong_type_at_its_field() {
     for (path, _) in invalid_values() {
         let mut document = full_document();
-        let value = value_at(&mut document, path);
-        *value = if value.is_array() { json!({"a": 1}) } else { json!([[1]]) };
-        let reported = problems(&document);
-        assert!(!reported.is_empty(), "{path}");
-        reported.iter().for_each(|problem| assert_eq!(problem.path, path, "{problem}"));
+        let field_value = value_at(&mut document, path);
+        *field_value = if field_value.is_array() { json!({"a": 1}) } else { json!([[1]]) };
+        let reported_problems = problems(&document);
+        assert!(!reported_problems.is_empty(), "{path}");
+        reported_problems.iter().for_each(|problem| assert_eq!(problem.path, path, "{problem}"));
     }
 }
 
@@ -209,18 +209,21 @@ fn reports_an_unknown_key_in_every_mapping() {
     ];
     for path in mappings {
         let mut document = full_document();
-        let map = if path.is_empty() { &mut document } else { value_at(&mut document, path) };
-        map["surprise"] = json!(1);
+        let mapping = if path.is_empty() { &mut document } else { value_at(&mut document, path) };
+        mapping["surprise"] = json!(1);
         let expected = if path.is_empty() { "surprise".to_owned() } else { format!("{path}.surprise") };
-        let reported = problems(&document);
-        assert_eq!(reported.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), [expected.as_str()]);
-        assert_eq!(reported[0].message, "unknown key");
+        let reported_problems = problems(&document);
+        assert_eq!(
+            reported_problems.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(),
+            [expected.as_str()]
+        );
+        assert_eq!(reported_problems[0].message, "unknown key");
     }
 }
 
 #[test]
 fn reports_each_missing_required_field() {
-    let required = [
+    let required_paths = [
         "version",
         "cluster",
         "cluster.name",
@@ -243,14 +246,14 @@ fn reports_each_missing_required_field() {
         "hosts[2].bmc.address",
         "endpoints.zabbix.server",
     ];
-    for path in required {
+    for path in required_paths {
         let mut document = full_document();
         let (parent, key) = path.rsplit_once('.').unwrap_or(("", path));
-        let map = if parent.is_empty() { &mut document } else { value_at(&mut document, parent) };
-        map.as_object_mut().expect("a mapping").remove(key).expect("a key");
-        let reported = problems(&document);
-        assert_eq!(reported.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), [path]);
-        assert!(reported[0].message.starts_with("missing"), "{}", reported[0]);
+        let parent_mapping = if parent.is_empty() { &mut document } else { value_at(&mut document, parent) };
+        parent_mapping.as_object_mut().expect("a mapping").remove(key).expect("a key");
+        let reported_problems = problems(&document);
+        assert_eq!(reported_problems.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), [path]);
+        assert!(reported_problems[0].message.starts_with("missing"), "{}", reported_problems[0]);
     }
 }
 
@@ -263,25 +266,26 @@ fn normalised_form_round_trips() {
 #[test]
 fn reports_all_invalid_fields_at_once() {
     let mut document = full_document();
-    let values = invalid_values();
-    let leaves = values.iter().filter(|(path, _)| !path.ends_with("cidrs") && !path.contains("endpoints."));
+    let invalid_cases = invalid_values();
+    let leaves =
+        invalid_cases.iter().filter(|(path, _)| !path.ends_with("cidrs") && !path.contains("endpoints."));
     let mut invalid_paths: BTreeSet<&str> = BTreeSet::new();
     for (path, _) in leaves.filter(|(path, _)| !value_at(&mut full_document(), path).is_array()) {
         *value_at(&mut document, path) = json!([[1]]);
         invalid_paths.insert(path);
     }
-    let reported = problems(&document);
-    let reported_paths: BTreeSet<&str> = reported.iter().map(|p| p.path.as_str()).collect();
+    let reported_problems = problems(&document);
+    let reported_paths: BTreeSet<&str> = reported_problems.iter().map(|p| p.path.as_str()).collect();
     assert_eq!(reported_paths, invalid_paths);
 }
 
 /// Returns the schema's entry for a path, following references.
 fn schema_entry<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
     fn resolve_ref<'a>(root: &'a Value, entry: &'a Value) -> &'a Value {
-        let one_of = entry["anyOf"]
+        let ref_variant = entry["anyOf"]
             .as_array()
             .and_then(|variants| variants.iter().find(|variant| variant.get("$ref").is_some()));
-        let reference = one_of.unwrap_or(entry)["$ref"].as_str();
+        let reference = ref_variant.unwrap_or(entry)["$ref"].as_str();
         reference.and_then(|name| root.pointer(name.trim_start_matches('#'))).unwrap_or(entry)
     }
     path.split(['.', '[']).try_fold(schema, |entry, step| {
@@ -303,9 +307,9 @@ fn read_project_file(path: &str) -> String {
 
 #[test]
 fn schema_and_man_page_cover_every_field() {
-    let read = read_project_file;
-    let schema: Value = serde_json::from_str(&read("schemas/platform.json")).expect("a schema is JSON");
-    let page = read("man/bareplane-platform.5");
+    let read_file = read_project_file;
+    let schema: Value = serde_json::from_str(&read_file("schemas/platform.json")).expect("a schema is JSON");
+    let man_page = read_file("man/bareplane-platform.5");
     let mut all_paths = BTreeSet::new();
     collect_paths(&full_document(), "", &mut all_paths);
     for path in all_paths {
@@ -315,14 +319,17 @@ fn schema_and_man_page_cover_every_field() {
         // A host's ssh is documented under the defaults, and label keys are arbitrary.
         let documented_parent =
             ["hosts[].ssh", "hosts[].labels"].into_iter().find(|parent| name.starts_with(parent));
-        assert!(page.contains(documented_parent.unwrap_or(name)), "man/bareplane-platform.5 lacks {path}");
+        assert!(
+            man_page.contains(documented_parent.unwrap_or(name)),
+            "man/bareplane-platform.5 lacks {path}"
+        );
     }
 }
 
 #[test]
 fn man_page_example_is_valid() {
-    let page = read_project_file("man/bareplane-platform.5");
-    let example = page.split(".SH EXAMPLE\n.nf\n").nth(1).and_then(|rest| rest.split(".fi").next());
+    let man_page = read_project_file("man/bareplane-platform.5");
+    let example = man_page.split(".SH EXAMPLE\n.nf\n").nth(1).and_then(|rest| rest.split(".fi").next());
     let example = example.expect("the page has an example").replace("\\-", "-");
     assert_eq!(platform::parse(&example).err(), None);
 }

@@ -48,8 +48,8 @@ impl Validator<'_> {
         let cidrs = &self.platform.network.node_cidrs;
         let Some(subnet) = cidrs.iter().find(|cidr| cidr.contains(vip)) else {
             if !cidrs.is_empty() && !self.problems.any_under("network.node_cidrs") {
-                let list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                self.report(path, format!("{vip} is in none of network.node_cidrs: {list}"));
+                let cidr_list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+                self.report(path, format!("{vip} is in none of network.node_cidrs: {cidr_list}"));
             }
             return;
         };
@@ -67,8 +67,8 @@ impl Validator<'_> {
     /// Checks that there are balancers for the VIPs, and that each has an interface and the needed addresses.
     pub(super) fn check_balancers(&self) {
         let vips = &self.platform.network.vips;
-        let balancers = self.indexed_balancers().count();
-        match (balancers, vips.is_empty()) {
+        let balancer_count = self.indexed_balancers().count();
+        match (balancer_count, vips.is_empty()) {
             (0, true) => return,
             (0, false) => self.report_with_hint(
                 "hosts",
@@ -78,10 +78,10 @@ impl Validator<'_> {
             (_, true) => self.report("network.vips", "missing: the balancers share no address"),
             _ => {}
         }
-        if balancers > MAX_BALANCERS {
+        if balancer_count > MAX_BALANCERS {
             self.report(
                 "hosts",
-                format!("{balancers} hosts have the role lb: at most {MAX_BALANCERS} are supported"),
+                format!("{balancer_count} hosts have the role lb: at most {MAX_BALANCERS} are supported"),
             );
         }
         let Some(balancing) = &self.platform.load_balancing else {

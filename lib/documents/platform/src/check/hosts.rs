@@ -9,14 +9,14 @@ use crate::model::Role;
 impl Validator<'_> {
     /// Checks that no two hosts share a name or an address.
     pub(super) fn check_unique_hosts(&self) {
-        let mut names: HashMap<&str, usize> = HashMap::new();
+        let mut indexes_by_name: HashMap<&str, usize> = HashMap::new();
         for (n, host) in self.platform.hosts.iter().enumerate().filter(|(_, host)| !host.name.is_empty()) {
-            match names.get(host.name.as_str()) {
+            match indexes_by_name.get(host.name.as_str()) {
                 Some(first) => {
                     let message = format!("hosts[{first}] is also named {}", host.name);
                     self.report(format!("hosts[{n}].name"), message);
                 }
-                None => drop(names.insert(&host.name, n)),
+                None => drop(indexes_by_name.insert(&host.name, n)),
             }
         }
         let mut paths_by_address: HashMap<IpAddr, String> = HashMap::new();
@@ -64,8 +64,8 @@ impl Validator<'_> {
             // If no BMC networks are configured, a BMC may have any address.
             let has_valid_cidrs = !cidrs.is_empty() && !self.problems.any_under(&format!("network.{key}"));
             if has_valid_cidrs && !cidrs.iter().any(|cidr| cidr.contains(address)) {
-                let list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                self.report(path, format!("{address} is in none of network.{key}: {list}"));
+                let cidr_list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+                self.report(path, format!("{address} is in none of network.{key}: {cidr_list}"));
             }
         }
     }
@@ -74,20 +74,20 @@ impl Validator<'_> {
     /// An even number tolerates no more failures than the odd number below it.
     pub(super) fn check_quorum(&self) {
         for role in [Role::ControlPlane, Role::Etcd] {
-            let count = self.platform.with_role(role).count();
-            let name = role.name();
-            if count == 0 && role == Role::ControlPlane {
+            let host_count = self.platform.with_role(role).count();
+            let role_name = role.name();
+            if host_count == 0 && role == Role::ControlPlane {
                 self.report("hosts", "no host has the role control-plane");
-            } else if count > 0 && count.is_multiple_of(2) {
-                let last =
+            } else if host_count > 0 && host_count.is_multiple_of(2) {
+                let last_host_index =
                     self.platform.hosts.iter().rposition(|host| host.has_role(role)).unwrap_or_default();
                 self.report_with_hint(
-                    format!("hosts[{last}].roles"),
+                    format!("hosts[{last_host_index}].roles"),
                     format!(
-                        "{count} hosts have the role {name}: an even number adds no fault tolerance over {}",
-                        count - 1
+                        "{host_count} hosts have the role {role_name}: an even number adds no fault tolerance over {}",
+                        host_count - 1
                     ),
-                    format!("give the role to {} or {} hosts", count - 1, count + 1),
+                    format!("give the role to {} or {} hosts", host_count - 1, host_count + 1),
                 );
             }
         }

@@ -10,11 +10,11 @@ impl Validator<'_> {
     pub(super) fn check_overlaps(&self) {
         let networks = list_networks(self.platform);
         for (n, (path, cidr)) in networks.iter().enumerate() {
-            for (other_path, other) in &networks[..n] {
+            for (other_path, other_cidr) in &networks[..n] {
                 let is_cluster_network =
                     |path: &str| path.contains("pod_cidr") || path.contains("service_cidr");
-                if (is_cluster_network(path) || is_cluster_network(other_path)) && cidr.overlaps(other) {
-                    self.report(path, format!("{cidr} overlaps {other_path} {other}"));
+                if (is_cluster_network(path) || is_cluster_network(other_path)) && cidr.overlaps(other_cidr) {
+                    self.report(path, format!("{cidr} overlaps {other_path} {other_cidr}"));
                 }
             }
         }
@@ -58,7 +58,7 @@ pub fn list_networks(platform: &Platform) -> Vec<(String, Cidr)> {
     let with_paths = |key: &str, cidrs: &[Cidr]| -> Vec<_> {
         cidrs.iter().enumerate().map(|(n, cidr)| (format!("network.{key}[{n}]"), *cidr)).collect()
     };
-    let single = [
+    let cluster_cidrs = [
         ("pod_cidr", network.pod_cidr),
         ("pod_cidr6", network.pod_cidr6),
         ("service_cidr", network.service_cidr),
@@ -66,6 +66,7 @@ pub fn list_networks(platform: &Platform) -> Vec<(String, Cidr)> {
     ];
     let mut networks = with_paths("node_cidrs", &network.node_cidrs);
     networks.extend(with_paths("bmc_cidrs", &network.bmc_cidrs));
-    networks.extend(single.into_iter().filter_map(|(key, cidr)| Some((format!("network.{key}"), cidr?))));
+    networks
+        .extend(cluster_cidrs.into_iter().filter_map(|(key, cidr)| Some((format!("network.{key}"), cidr?))));
     networks
 }
