@@ -26,32 +26,32 @@ pub enum Mode {
 #[derive(Clone, Debug)]
 pub struct Chunk {
     mode: Mode,
-    events: Vec<u8>,
-    count: usize,
+    encoded_events: Vec<u8>,
+    event_count: usize,
 }
 
 impl Chunk {
     /// Creates an empty chunk.
     pub fn new(mode: Mode) -> Self {
-        Self { mode, events: Vec::new(), count: 0 }
+        Self { mode, encoded_events: Vec::new(), event_count: 0 }
     }
 
     /// Appends an event, using `now` if it has no time.
     pub fn push(&mut self, event: &Event, now: EventTime) {
-        self.events.push(0x92);
-        event.time.unwrap_or(now).pack(&mut self.events);
-        event.pack(&mut self.events);
-        self.count += 1;
+        self.encoded_events.push(0x92);
+        event.time.unwrap_or(now).pack(&mut self.encoded_events);
+        event.pack(&mut self.encoded_events);
+        self.event_count += 1;
     }
 
     /// Returns the number of events.
     pub fn count(&self) -> usize {
-        self.count
+        self.event_count
     }
 
     /// Whether the chunk has reached `max_bytes`, or holds its single event in `Message` mode.
     pub fn is_full(&self, max_bytes: usize) -> bool {
-        self.events.len() >= max_bytes || self.mode == Mode::Message && self.count > 0
+        self.encoded_events.len() >= max_bytes || self.mode == Mode::Message && self.event_count > 0
     }
 
     /// Encodes the chunk as a message that requests an acknowledgement for the chunk ID `id`.
@@ -59,35 +59,37 @@ impl Chunk {
     /// # Errors
     /// Fails if the events exceed the 4 GiB limit of a `MessagePack` value.
     pub fn encode(&self, tag: &str, id: &str) -> Result<Vec<u8>> {
-        if u32::try_from(self.events.len()).is_err() {
+        if u32::try_from(self.encoded_events.len()).is_err() {
             return Err(Error::TooLong(u32::MAX as usize));
         }
-        let mut out = Vec::with_capacity(self.events.len() + tag.len() + id.len() + 64);
+        let mut out = Vec::with_capacity(self.encoded_events.len() + tag.len() + id.len() + 64);
         pack::array_header(if self.mode == Mode::Message { 4 } else { 3 }, &mut out);
         pack::string(tag, &mut out);
         match self.mode {
             Mode::Packed => {
-                pack::binary_header(self.events.len(), &mut out);
-                out.extend_from_slice(&self.events);
+                pack::binary_header(self.encoded_events.len(), &mut out);
+                out.extend_from_slice(&self.encoded_events);
             }
             Mode::Gzip => {
                 let mut encoder =
-                    GzEncoder::new(Vec::with_capacity(self.events.len() / 4), Compression::fast());
-                let compressed = encoder.write_all(&self.events).and_then(|()| encoder.finish());
-                let compressed = compressed.map_err(|error| Error::Compression(error.to_string()))?;
-                pack::binary_header(compressed.len(), &mut out);
-                out.extend_from_slice(&compressed);
+                    GzEncoder::new(Vec::with_capacity(self.encoded_events.len() / 4), Compression::fast());
+                let compressed_events =
+                    encoder.write_all(&self.encoded_events).and_then(|()| encoder.finish());
+                let compressed_events =
+                    compressed_events.map_err(|error| Error::Compression(error.to_string()))?;
+                pack::binary_header(compressed_events.len(), &mut out);
+                out.extend_from_slice(&compressed_events);
             }
             Mode::Forward => {
-                pack::array_header(self.count, &mut out);
-                out.extend_from_slice(&self.events);
+                pack::array_header(self.event_count, &mut out);
+                out.extend_from_slice(&self.encoded_events);
             }
             // `Message` mode inlines time and record, so skip the entry's array header.
-            Mode::Message => out.extend_from_slice(self.events.get(1..).unwrap_or_default()),
+            Mode::Message => out.extend_from_slice(self.encoded_events.get(1..).unwrap_or_default()),
         }
         pack::map_header(if self.mode == Mode::Gzip { 3 } else { 2 }, &mut out);
         pack::string("size", &mut out);
-        pack::signed(i64::try_from(self.count).unwrap_or(i64::MAX), &mut out);
+        pack::signed(i64::try_from(self.event_count).unwrap_or(i64::MAX), &mut out);
         pack::string("chunk", &mut out);
         pack::string(id, &mut out);
         if self.mode == Mode::Gzip {
@@ -112,10 +114,15 @@ mod tests {
     fn round_trip(mode: Mode, line: &str) -> String {
         let (mut chunk, parser) = (Chunk::new(mode), EventParser::default());
         chunk.push(&parser.parse(line.as_bytes()).unwrap(), EventTime { seconds: 1, nanos: 5 });
-        let encoded = chunk.encode("t", "c").unwrap();
-        let Ok(Message::Events(events)) = Message::parse(&encoded, 1 << 20) else { panic!("{encoded:x?}") };
+        let encoded_message = chunk.encode("t", "c").unwrap();
+        let Ok(Message::Events(events)) = Message::parse(&encoded_message, 1 << 20) else {
+            panic!("{encoded_message:x?}")
+        };
         let mut rows = NdjsonRows::new(EventTime::default());
-        assert_eq!((events.chunk_id, events.size, events.append_to(&mut rows)), (Some("c"), Some(1), Ok(1)));
+        assert_eq!(
+            (events.chunk_id, events.declared_count, events.append_to(&mut rows)),
+            (Some("c"), Some(1), Ok(1))
+        );
         String::from_utf8(rows.bytes).unwrap()
     }
 
@@ -126,8 +133,11 @@ mod tests {
             line.replace("\\u00e9", "é").replace("12345678901234567890123", "\"12345678901234567890123\"");
         for mode in MODES {
             assert_eq!(round_trip(mode, line), format!("{expected}\n"));
-            let untimed = round_trip(mode, "{ }");
-            assert_eq!(untimed, "{\"@timestamp\":\"1970-01-01T00:00:01.000000005Z\",\"fluent.tag\":\"t\"}\n");
+            let untimed_row = round_trip(mode, "{ }");
+            assert_eq!(
+                untimed_row,
+                "{\"@timestamp\":\"1970-01-01T00:00:01.000000005Z\",\"fluent.tag\":\"t\"}\n"
+            );
         }
     }
 
@@ -137,7 +147,7 @@ mod tests {
         assert_eq!(round_trip(Mode::Packed, &line), format!("{line}\n"));
     }
 
-    fn json() -> impl Strategy<Value = Value> {
+    fn arbitrary_json() -> impl Strategy<Value = Value> {
         let leaf = prop_oneof![
             Just(Value::Null),
             any::<bool>().prop_map(Value::from),
@@ -157,10 +167,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_json_round_trips(value in json()) {
+        fn arbitrary_json_round_trips(value in arbitrary_json()) {
             let line = serde_json::json!({"@timestamp": "x", "fluent.tag": "t", "v": value});
-            let decoded: Value = serde_json::from_str(&round_trip(Mode::Packed, &line.to_string())).unwrap();
-            prop_assert_eq!(decoded, line);
+            let decoded_line: Value = serde_json::from_str(&round_trip(Mode::Packed, &line.to_string())).unwrap();
+            prop_assert_eq!(decoded_line, line);
         }
     }
 }

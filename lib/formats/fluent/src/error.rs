@@ -31,7 +31,7 @@ pub enum Error {
     Compression(String),
 }
 
-/// The result type of this crate.
+/// The result of encoding or decoding a message of Fluentd's forward protocol.
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {

@@ -29,8 +29,8 @@ impl Framer {
             check_protocol(bytes)?;
         }
         while self.pending_values > 0 {
-            let Some(rest) = bytes.get(self.offset..) else { break };
-            let Some(header) = Header::parse(rest)? else { break };
+            let Some(unread_bytes) = bytes.get(self.offset..) else { break };
+            let Some(header) = Header::parse(unread_bytes)? else { break };
             self.offset = self.offset.saturating_add(header.encoded_len());
             self.pending_values = (self.pending_values - 1).saturating_add(header.child_count());
             // Each pending value needs at least one byte.

@@ -38,7 +38,7 @@ fn read_string(decoder: &mut Decoder) -> Result<String> {
 /// A user name and password for the handshake.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Login {
-    /// The user name.
+    /// The name of the user whom the sender authenticates as.
     pub user: String,
     /// The password, which `Debug` output omits.
     pub password: String,
@@ -120,14 +120,15 @@ impl Ping {
     pub fn new(hello: &Hello, host: &str, salt: &str, key: &str, login: Option<&Login>) -> Self {
         let key_digest = sha512_hex(&[salt.as_bytes(), host.as_bytes(), &hello.nonce, key.as_bytes()]);
         let login = login.filter(|_| hello.requires_login());
-        let password = login
-            .map(|Login { user, password }| sha512_hex(&[&hello.salt, user.as_bytes(), password.as_bytes()]));
+        let password_digest = login.map(|Login { user, password: password_digest }| {
+            sha512_hex(&[&hello.salt, user.as_bytes(), password_digest.as_bytes()])
+        });
         Self {
             host: host.to_owned(),
             salt: salt.into(),
             digest: key_digest,
             user: login.map(|login| login.user.clone()).unwrap_or_default(),
-            password_digest: password.unwrap_or_default(),
+            password_digest: password_digest.unwrap_or_default(),
         }
     }
 
@@ -163,13 +164,15 @@ impl Ping {
     /// # Errors
     /// Returns the reason for the rejection, in Fluentd's wording.
     pub fn verify(&self, hello: &Hello, key: &str, users: &[Login]) -> std::result::Result<(), &'static str> {
-        let expected = sha512_hex(&[&self.salt, self.host.as_bytes(), &hello.nonce, key.as_bytes()]);
-        if !constant_time_eq(&expected, &self.digest) {
+        let expected_key_digest =
+            sha512_hex(&[&self.salt, self.host.as_bytes(), &hello.nonce, key.as_bytes()]);
+        if !constant_time_eq(&expected_key_digest, &self.digest) {
             return Err("shared_key mismatch");
         }
         let matches_login = |login: &Login| {
-            let expected = sha512_hex(&[&hello.salt, login.user.as_bytes(), login.password.as_bytes()]);
-            login.user == self.user && constant_time_eq(&expected, &self.password_digest)
+            let expected_password_digest =
+                sha512_hex(&[&hello.salt, login.user.as_bytes(), login.password.as_bytes()]);
+            login.user == self.user && constant_time_eq(&expected_password_digest, &self.password_digest)
         };
         if hello.requires_login() && !users.iter().any(matches_login) {
             return Err("username/password mismatch");
@@ -251,8 +254,8 @@ mod tests {
         let hello = Hello::new("nonce", (!users.is_empty()).then_some("salt"));
         let Ok(Response::Hello(received_hello)) = Response::parse(&hello.encode()) else { panic!() };
         let ping = Ping::new(&received_hello, "web1", "s", sender_key, Some(&login(&("u", "p"))));
-        let encoded = ping.encode();
-        let Ok(Message::Ping(received_ping)) = Message::parse(&encoded, 1000) else { panic!() };
+        let encoded_ping = ping.encode();
+        let Ok(Message::Ping(received_ping)) = Message::parse(&encoded_ping, 1000) else { panic!() };
         let response = Pong::new(
             received_ping.verify(&hello, receiver_key, &users),
             &received_ping,
@@ -286,9 +289,9 @@ mod tests {
     fn accepts_a_salt_that_is_not_utf8() {
         let ping =
             Ping { salt: b"\xff\x00".to_vec(), ..Ping::new(&Hello::new("n", None), "h", "", "k", None) };
-        let encoded = b"\x96\xa4PING\xa1h\xa2\xff\x00\xa0\xa0\xa0";
-        let Ok(Message::Ping(decoded)) = Message::parse(encoded, 1000) else { panic!() };
-        assert_eq!(decoded.salt, ping.salt);
+        let encoded_ping = b"\x96\xa4PING\xa1h\xa2\xff\x00\xa0\xa0\xa0";
+        let Ok(Message::Ping(decoded_ping)) = Message::parse(encoded_ping, 1000) else { panic!() };
+        assert_eq!(decoded_ping.salt, ping.salt);
     }
 
     #[test]

@@ -75,8 +75,8 @@ pub(crate) fn write_as_string(
     let start = out.len();
     write_value(decoder, formatter, 0, out)?;
     if out[start] != b'"' {
-        let serialized = out.split_off(start);
-        write_string(&serialized, out);
+        let serialized_value = out.split_off(start);
+        write_string(&serialized_value, out);
     }
     Ok(())
 }
@@ -111,7 +111,7 @@ fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    fn json(bytes: &[u8]) -> Result<String> {
+    fn convert_to_json(bytes: &[u8]) -> Result<String> {
         let mut out = Vec::new();
         write_value(&mut Decoder::new(bytes), &mut TimeFormatter::default(), 0, &mut out)?;
         Ok(String::from_utf8(out).unwrap())
@@ -132,14 +132,14 @@ mod tests {
             (b"\xd5\x07\x01\x02", "\"AQI=\""),
             (b"\x82\x07\x01\x92\x01\x02\xc0", r#"{"7":1,"[1,2]":null}"#),
         ] {
-            assert_eq!(json(bytes).as_deref(), Ok(expected), "{bytes:x?}");
+            assert_eq!(convert_to_json(bytes).as_deref(), Ok(expected), "{bytes:x?}");
         }
     }
 
     #[test]
     fn rejects_nesting_deeper_than_100_levels() {
-        let nested = |levels| [vec![0x91; levels], vec![0xc0]].concat();
-        assert!(json(&nested(100)).is_ok());
-        assert_eq!(json(&nested(101)), Err(Error::TooDeep));
+        let nested_arrays = |levels| [vec![0x91; levels], vec![0xc0]].concat();
+        assert!(convert_to_json(&nested_arrays(100)).is_ok());
+        assert_eq!(convert_to_json(&nested_arrays(101)), Err(Error::TooDeep));
     }
 }

@@ -22,14 +22,14 @@ pub enum Message<'a> {
 /// The events of one message, which share a tag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Events<'a> {
-    /// The tag of the events.
+    /// The Fluentd tag by which the events are routed, such as `app.web`.
     pub tag: Cow<'a, str>,
     /// The chunk ID, if the sender expects an acknowledgement. Without one, the sender resends the chunk.
     pub chunk_id: Option<&'a str>,
     /// The number of events that the sender declares in the `size` option.
-    pub size: Option<u64>,
+    pub declared_count: Option<u64>,
     /// The encoded events after decompression. A resent chunk has the same bytes.
-    pub content: Cow<'a, [u8]>,
+    pub encoded_events: Cow<'a, [u8]>,
     layout: Layout,
     max_bytes: usize,
 }
@@ -64,23 +64,25 @@ impl<'a> Message<'a> {
     /// Fails if the message is malformed, or if its events cannot be decompressed within the limit.
     pub fn parse(bytes: &'a [u8], max_bytes: usize) -> Result<Self> {
         let mut decoder = Decoder::new(bytes);
-        let count = match decoder.read_item()? {
+        let element_count = match decoder.read_item()? {
             Item::Nil => return Ok(Self::Heartbeat),
-            Item::Array(count @ 2..) => count,
+            Item::Array(element_count @ 2..) => element_count,
             _ => return Err(Error::Malformed("not a list of a tag and events")),
         };
         let (Item::Text(tag) | Item::Bytes(tag)) = decoder.read_item()? else {
             return Err(Error::Malformed("its tag is not text"));
         };
-        if (tag, count) == (b"PING", 6) {
+        if (tag, element_count) == (b"PING", 6) {
             return Ping::decode(&mut decoder).map(Self::Ping);
         }
-        let start = decoder.rest;
+        let bytes_after_tag = decoder.unread_bytes;
         let mut lookahead = decoder;
-        let second = lookahead.read_item()?;
+        let second_element = lookahead.read_item()?;
         let second_bytes = decoder.skip()?;
-        let (layout, content, consumed_elements) = match second {
-            Item::Array(_) => (Layout::Entries, &second_bytes[start.len() - lookahead.rest.len()..], 2),
+        let (layout, content, consumed_elements) = match second_element {
+            Item::Array(_) => {
+                (Layout::Entries, &second_bytes[bytes_after_tag.len() - lookahead.unread_bytes.len()..], 2)
+            }
             Item::Bytes(events) => (Layout::Entries, events, 2),
             // Senders that predate the binary type pack events in a string. A string that starts with a
             // printable character is a time instead.
@@ -88,13 +90,15 @@ impl<'a> Message<'a> {
                 (Layout::Entries, events, 2)
             }
             Item::Map(_) => (Layout::Untimed, second_bytes, 2),
-            _ if count == 2 => return Err(Error::Malformed("its events are neither a list nor bytes")),
+            _ if element_count == 2 => {
+                return Err(Error::Malformed("its events are neither a list nor bytes"));
+            }
             _ => {
                 decoder.skip()?;
-                (Layout::Single, &start[..start.len() - decoder.rest.len()], 3)
+                (Layout::Single, &bytes_after_tag[..bytes_after_tag.len() - decoder.unread_bytes.len()], 3)
             }
         };
-        let options = if count > consumed_elements {
+        let options = if element_count > consumed_elements {
             MessageOptions::decode(&mut decoder)?
         } else {
             MessageOptions::default()
@@ -114,8 +118,8 @@ impl<'a> Message<'a> {
         Ok(Self::Events(Events {
             tag,
             chunk_id: options.chunk_id,
-            size: options.size,
-            content,
+            declared_count: options.size,
+            encoded_events: content,
             layout,
             max_bytes,
         }))
@@ -132,43 +136,43 @@ impl Events<'_> {
         let start = rows.bytes.len();
         let mut tag = Vec::new();
         ndjson::quote(&self.tag, &mut tag);
-        let result = self.append_all(rows, &tag);
-        if result.is_err() {
+        let append_result = self.append_all(rows, &tag);
+        if append_result.is_err() {
             rows.bytes.truncate(start);
         }
-        result
+        append_result
     }
 
     fn append_all(&self, rows: &mut NdjsonRows, tag: &[u8]) -> Result<u64> {
-        let (mut decoder, mut count) = (Decoder::new(&self.content), 1);
+        let (mut decoder, mut event_count) = (Decoder::new(&self.encoded_events), 1);
         let max_len = rows.bytes.len().saturating_add(self.max_bytes.saturating_mul(MAX_EXPANSION_FACTOR));
         match self.layout {
             Layout::Single => rows.push_event(&mut decoder, tag)?,
             Layout::Untimed => rows.push_record(&mut decoder, None, tag, None)?,
             Layout::Entries => {
-                count = 0;
-                while !decoder.rest.is_empty() {
+                event_count = 0;
+                while !decoder.unread_bytes.is_empty() {
                     rows.push_entry(&mut decoder, tag)?;
-                    count += 1;
+                    event_count += 1;
                     if rows.bytes.len() > max_len {
                         return Err(Error::TooLong(self.max_bytes));
                     }
                 }
             }
         }
-        Ok(count)
+        Ok(event_count)
     }
 }
 
 impl<'a> MessageOptions<'a> {
     fn decode(decoder: &mut Decoder<'a>) -> Result<Self> {
         let mut options = Self::default();
-        let count = match decoder.read_item()? {
-            Item::Map(count) => count,
+        let option_count = match decoder.read_item()? {
+            Item::Map(option_count) => option_count,
             Item::Nil => 0,
             _ => return Err(Error::Malformed("the element after its events is not a map")),
         };
-        for _ in 0..count {
+        for _ in 0..option_count {
             let name = decoder.read_item()?;
             let mut lookahead = *decoder;
             decoder.skip()?;
@@ -194,10 +198,10 @@ impl<'a> MessageOptions<'a> {
 
 /// Reads a decompressed stream of one or more frames, up to `max_bytes`.
 fn decompress(reader: impl Read, max_bytes: usize) -> Result<Vec<u8>> {
-    let mut content = Vec::new();
-    let result = reader.take(max_bytes as u64 + 1).read_to_end(&mut content);
-    result.map_err(|error| Error::Compression(error.to_string()))?;
-    if content.len() > max_bytes { Err(Error::TooLong(max_bytes)) } else { Ok(content) }
+    let mut decompressed_bytes = Vec::new();
+    let read_result = reader.take(max_bytes as u64 + 1).read_to_end(&mut decompressed_bytes);
+    read_result.map_err(|error| Error::Compression(error.to_string()))?;
+    if decompressed_bytes.len() > max_bytes { Err(Error::TooLong(max_bytes)) } else { Ok(decompressed_bytes) }
 }
 
 #[cfg(test)]
@@ -212,15 +216,15 @@ mod tests {
 
     const MAX_BYTES: usize = 1000;
 
-    fn rows(message: &[u8]) -> Result<String> {
+    fn decode_rows(message: &[u8]) -> Result<String> {
         let Message::Events(events) = Message::parse(message, MAX_BYTES)? else {
             return Ok("none".to_owned());
         };
         let mut rows = NdjsonRows::new(EventTime { seconds: 60, nanos: 0 });
         let count = events.append_to(&mut rows)?;
-        let text = String::from_utf8(rows.bytes).unwrap();
-        assert_eq!(text.lines().count() as u64, count);
-        Ok(text.replace(r#","fluent.tag":"t""#, "").replace(r#""@timestamp":"1970-01-01T00:0"#, "\"@"))
+        let rows_text = String::from_utf8(rows.bytes).unwrap();
+        assert_eq!(rows_text.lines().count() as u64, count);
+        Ok(rows_text.replace(r#","fluent.tag":"t""#, "").replace(r#""@timestamp":"1970-01-01T00:0"#, "\"@"))
     }
 
     fn compress_gzip(content: &[u8]) -> Vec<u8> {
@@ -235,7 +239,7 @@ mod tests {
 
     #[test]
     fn decodes_the_same_events_in_every_mode() {
-        let packed = |kind: &[u8], content: &[u8], option: &[u8]| {
+        let packed_message = |kind: &[u8], content: &[u8], option: &[u8]| {
             let size = u8::try_from(content.len()).unwrap();
             [b"\x93\xa1t", kind, &[size], content, option].concat()
         };
@@ -246,23 +250,23 @@ mod tests {
             (b"\x94\xa1t\x01\x81\xa1a\x01\xc0".to_vec(), 1),
             ([b"\x92\xa1t\x92", ENTRY, ENTRY].concat(), 2),
             (b"\x92\xa1t\x90".to_vec(), 0),
-            (packed(b"\xc4", &two_entries, b"\x80"), 2),
-            (packed(b"\xd9", &two_entries, b"\xc0"), 2),
-            (packed(b"\xc4", b"", b"\x80"), 0),
-            (packed(b"\xc4", &compress_gzip(&two_entries), gzip), 2),
+            (packed_message(b"\xc4", &two_entries, b"\x80"), 2),
+            (packed_message(b"\xd9", &two_entries, b"\xc0"), 2),
+            (packed_message(b"\xc4", b"", b"\x80"), 0),
+            (packed_message(b"\xc4", &compress_gzip(&two_entries), gzip), 2),
             // Fluentd compresses each event separately when it appends to a chunk.
-            (packed(b"\xc4", &[compress_gzip(ENTRY), compress_gzip(ENTRY)].concat(), gzip), 2),
+            (packed_message(b"\xc4", &[compress_gzip(ENTRY), compress_gzip(ENTRY)].concat(), gzip), 2),
             (
-                packed(
+                packed_message(
                     b"\xc4",
                     &[zstd::encode_all(ENTRY, 1).unwrap(), zstd::encode_all(ENTRY, 1).unwrap()].concat(),
                     zstd,
                 ),
                 2,
             ),
-            (packed(b"\xc4", b"", zstd), 0),
+            (packed_message(b"\xc4", b"", zstd), 0),
         ] {
-            assert_eq!(rows(&message).as_deref(), Ok(&*EXPECTED_ROW.repeat(count)), "{message:x?}");
+            assert_eq!(decode_rows(&message).as_deref(), Ok(&*EXPECTED_ROW.repeat(count)), "{message:x?}");
         }
     }
 
@@ -279,21 +283,21 @@ mod tests {
             (b"\x92\xa1t\x91\x92\x92\x01\x80\x81\xa1a\x01", EXPECTED_ROW),
             (b"\x92\xa1t\x91\x92\x92\x01\x81\xa1k\x02\x80", "{\"fluent.metadata\":{\"k\":2},\"@0:01Z\"}\n"),
         ] {
-            assert_eq!(rows(event).as_deref(), Ok(expected), "{event:x?}");
+            assert_eq!(decode_rows(event).as_deref(), Ok(expected), "{event:x?}");
         }
     }
 
     #[test]
     fn keeps_the_timestamp_and_tag_fields_of_a_record() {
         let event = b"\x93\xa1t\x01\x82\xaa@timestamp\xa1x\xaafluent.tag\xa1y";
-        assert_eq!(rows(event).as_deref(), Ok("{\"@timestamp\":\"x\",\"fluent.tag\":\"y\"}\n"));
+        assert_eq!(decode_rows(event).as_deref(), Ok("{\"@timestamp\":\"x\",\"fluent.tag\":\"y\"}\n"));
     }
 
     #[test]
     fn parses_message_options_and_heartbeats() {
         let message = b"\x93\xa1t\x90\x83\xa5chunk\xa2c1\xa4size\x07\xa1x\x91\x01";
         let Ok(Message::Events(events)) = Message::parse(message, MAX_BYTES) else { panic!() };
-        assert_eq!((events.chunk_id, events.size), (Some("c1"), Some(7)));
+        assert_eq!((events.chunk_id, events.declared_count), (Some("c1"), Some(7)));
         assert_eq!(Message::parse(b"\xc0", 1), Ok(Message::Heartbeat));
     }
 
@@ -314,14 +318,14 @@ mod tests {
         let bomb = compress_gzip(&[0; 5000]);
         let option = b"\x81\xaacompressed\xa4gzip";
         let message = [b"\x93\xa1t\xc4", &[u8::try_from(bomb.len()).unwrap()][..], &bomb, option].concat();
-        assert_eq!(rows(&message), Err(Error::TooLong(MAX_BYTES)));
+        assert_eq!(decode_rows(&message), Err(Error::TooLong(MAX_BYTES)));
         let long_tag =
             [b"\x92\xda\x01\x00", &[b't'; 256][..], b"\xdc\x00\x20", &b"\x92\x01\x80".repeat(32)].concat();
-        assert_eq!(rows(&long_tag), Err(Error::TooLong(MAX_BYTES)));
-        let truncated = [b"\x93\xa1t\xc4\x0c", &bomb[..12], option].concat();
-        assert!(matches!(rows(&truncated), Err(Error::Compression(_))));
+        assert_eq!(decode_rows(&long_tag), Err(Error::TooLong(MAX_BYTES)));
+        let truncated_message = [b"\x93\xa1t\xc4\x0c", &bomb[..12], option].concat();
+        assert!(matches!(decode_rows(&truncated_message), Err(Error::Compression(_))));
         assert!(matches!(
-            rows(b"\x93\xa1t\x91\x01\x81\xaacompressed\xa3lz4"),
+            decode_rows(b"\x93\xa1t\x91\x01\x81\xaacompressed\xa3lz4"),
             Err(Error::UnsupportedCompression(_))
         ));
     }

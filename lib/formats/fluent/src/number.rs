@@ -25,13 +25,15 @@ pub(crate) fn pack(literal: &str, out: &mut Vec<u8>) {
 
 fn is_lossless(literal: &str, number: f64) -> bool {
     let mantissa = literal.split(['e', 'E']).next().unwrap_or_default();
-    let digits = mantissa.trim_start_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit).count();
-    match digits {
+    let significant_digits =
+        mantissa.trim_start_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit).count();
+    match significant_digits {
         0 => true,
         // Subnormal numbers have less precision.
         1..=F64_EXACT_DIGITS => number.is_normal(),
         16..=F64_MAX_DIGITS => {
-            number.is_normal() && canonical(&format!("{number:.*e}", digits - 1)) == canonical(literal)
+            number.is_normal()
+                && canonical(&format!("{number:.*e}", significant_digits - 1)) == canonical(literal)
         }
         _ => false,
     }

@@ -2,7 +2,7 @@
 
 /// Writes the header of a sized value: the one-byte `fix_marker` if given, or else `marker32` and a 32-bit
 /// size.
-fn header(fix_marker: Option<u8>, marker32: u8, size: usize, out: &mut Vec<u8>) {
+fn write_sized_header(fix_marker: Option<u8>, marker32: u8, size: usize, out: &mut Vec<u8>) {
     if let Some(marker) = fix_marker {
         out.push(marker);
     } else {
@@ -17,21 +17,21 @@ fn fix_marker(base: u8, max_size: u8, size: usize) -> Option<u8> {
 }
 
 pub(crate) fn array_header(count: usize, out: &mut Vec<u8>) {
-    header(fix_marker(0x90, 15, count), 0xdd, count, out);
+    write_sized_header(fix_marker(0x90, 15, count), 0xdd, count, out);
 }
 
 pub(crate) fn map_header(count: usize, out: &mut Vec<u8>) {
-    header(fix_marker(0x80, 15, count), 0xdf, count, out);
+    write_sized_header(fix_marker(0x80, 15, count), 0xdf, count, out);
 }
 
 pub(crate) fn string(text: &str, out: &mut Vec<u8>) {
-    header(fix_marker(0xa0, 31, text.len()), 0xdb, text.len(), out);
+    write_sized_header(fix_marker(0xa0, 31, text.len()), 0xdb, text.len(), out);
     out.extend_from_slice(text.as_bytes());
 }
 
 /// Writes the header of a binary value. The caller appends the bytes.
 pub(crate) fn binary_header(length: usize, out: &mut Vec<u8>) {
-    header(None, 0xc6, length, out);
+    write_sized_header(None, 0xc6, length, out);
 }
 
 pub(crate) fn signed(number: i64, out: &mut Vec<u8>) {

@@ -41,8 +41,8 @@ impl NdjsonRows {
             let time = EventTime::from_item(&lookahead.read_item()?);
             let mut metadata = lookahead;
             decoder.skip()?;
-            let is_empty = matches!(lookahead.read_item()?, Item::Map(0) | Item::Nil);
-            return self.push_record(decoder, time, tag, (!is_empty).then_some(&mut metadata));
+            let is_metadata_empty = matches!(lookahead.read_item()?, Item::Map(0) | Item::Nil);
+            return self.push_record(decoder, time, tag, (!is_metadata_empty).then_some(&mut metadata));
         }
         let time = EventTime::from_item(&decoder.read_item()?);
         self.push_record(decoder, time, tag, None)
@@ -68,9 +68,9 @@ impl NdjsonRows {
                 for _ in 0..count {
                     let key_start = out.len();
                     json::write_key(decoder, formatter, out)?;
-                    let key = &out[key_start + 1..out.len() - 2];
-                    has_time |= key == TIME_FIELD.as_bytes();
-                    has_tag |= key == TAG_FIELD.as_bytes();
+                    let field_name = &out[key_start + 1..out.len() - 2];
+                    has_time |= field_name == TIME_FIELD.as_bytes();
+                    has_tag |= field_name == TAG_FIELD.as_bytes();
                     json::write_value(decoder, formatter, 1, out)?;
                     out.push(b',');
                 }

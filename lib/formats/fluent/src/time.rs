@@ -21,8 +21,8 @@ impl EventTime {
     /// Converts nanoseconds since the Unix epoch. If the year would exceed four digits, the sender's
     /// "seconds" are reinterpreted as milliseconds, microseconds or nanoseconds.
     fn from_nanos(nanos: i128) -> Option<Self> {
-        let units = [1, 1_000, 1_000_000, NANOS_PER_SECOND];
-        let nanos = units
+        let unit_divisors = [1, 1_000, 1_000_000, NANOS_PER_SECOND];
+        let nanos = unit_divisors
             .into_iter()
             .map(|unit| nanos.div_euclid(unit))
             .find(|nanos| RFC3339_SECONDS.contains(&nanos.div_euclid(NANOS_PER_SECOND)))?;
@@ -34,8 +34,8 @@ impl EventTime {
 
     /// Parses decimal seconds since the Unix epoch. Works on the text, because an `f64` would lose digits.
     pub(crate) fn parse_number(text: &str) -> Option<Self> {
-        let unsigned = text.strip_prefix('-').unwrap_or(text);
-        let (integer, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+        let unsigned_text = text.strip_prefix('-').unwrap_or(text);
+        let (integer, fraction) = unsigned_text.split_once('.').unwrap_or((unsigned_text, ""));
         if !(integer.bytes().chain(fraction.bytes())).all(|byte| byte.is_ascii_digit()) || integer.is_empty()
         {
             // The number may have an exponent: expand it to plain decimal and parse that.
@@ -50,9 +50,10 @@ impl EventTime {
     /// Parses a timestamp in a format that bareplane(7) documents, or a number.
     pub(crate) fn parse_text(text: &str) -> Option<Self> {
         let Some(micros) = time::parse_micros(text) else { return Self::parse_number(text) };
-        let digits = text.split_once(['.', ',']).map_or("", |(_, digits)| digits);
-        let digits = &digits[..digits.bytes().take_while(u8::is_ascii_digit).count()];
-        let nanos = format!("{digits:0<9.9}").parse().ok()?;
+        let fraction_digits = text.split_once(['.', ',']).map_or("", |(_, fraction_digits)| fraction_digits);
+        let fraction_digits =
+            &fraction_digits[..fraction_digits.bytes().take_while(u8::is_ascii_digit).count()];
+        let nanos = format!("{fraction_digits:0<9.9}").parse().ok()?;
         Some(Self { seconds: micros.div_euclid(1_000_000), nanos })
     }
 
@@ -78,8 +79,8 @@ impl EventTime {
             (0, 8) => (read_big_endian(&bytes[..4]).cast_signed(), low_32_bits(read_big_endian(bytes))),
             (-1, 4) => (read_big_endian(bytes).cast_signed(), 0),
             (-1, 8) => {
-                let combined = read_big_endian(bytes);
-                ((combined & ((1 << 34) - 1)).cast_signed(), low_32_bits(combined >> 34))
+                let nanos_and_seconds = read_big_endian(bytes);
+                ((nanos_and_seconds & ((1 << 34) - 1)).cast_signed(), low_32_bits(nanos_and_seconds >> 34))
             }
             (-1, 12) => {
                 (read_big_endian(&bytes[4..]).cast_signed(), low_32_bits(read_big_endian(&bytes[..4])))
@@ -108,23 +109,23 @@ impl EventTime {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TimeFormatter {
     seconds: i64,
-    text: String,
+    cached_text: String,
 }
 
 impl TimeFormatter {
     /// Writes a time with 0, 3, 6 or 9 fractional digits, as needed.
     pub(crate) fn write(&mut self, time: EventTime, out: &mut Vec<u8>) {
-        if self.text.is_empty() || time.seconds != self.seconds {
-            self.text.clear();
-            time::write_rfc3339(time.seconds * 1_000_000, &mut self.text);
-            self.text.pop();
+        if self.cached_text.is_empty() || time.seconds != self.seconds {
+            self.cached_text.clear();
+            time::write_rfc3339(time.seconds * 1_000_000, &mut self.cached_text);
+            self.cached_text.pop();
             self.seconds = time.seconds;
         }
-        out.extend_from_slice(self.text.as_bytes());
+        out.extend_from_slice(self.cached_text.as_bytes());
         if time.nanos > 0 {
-            let digits = format!(".{:09}", time.nanos);
-            let zeros = digits.bytes().rev().take_while(|digit| *digit == b'0').count();
-            out.extend_from_slice(&digits.as_bytes()[..digits.len() - zeros / 3 * 3]);
+            let fraction_text = format!(".{:09}", time.nanos);
+            let trailing_zeros = fraction_text.bytes().rev().take_while(|digit| *digit == b'0').count();
+            out.extend_from_slice(&fraction_text.as_bytes()[..fraction_text.len() - trailing_zeros / 3 * 3]);
         }
         out.push(b'Z');
     }
@@ -135,9 +136,9 @@ mod tests {
     use super::*;
 
     fn format_time(time: EventTime) -> String {
-        let mut text = Vec::new();
-        TimeFormatter::default().write(time, &mut text);
-        String::from_utf8(text).unwrap()
+        let mut formatted_time = Vec::new();
+        TimeFormatter::default().write(time, &mut formatted_time);
+        String::from_utf8(formatted_time).unwrap()
     }
 
     #[test]
@@ -182,9 +183,9 @@ mod tests {
     #[test]
     fn times_before_1970_and_after_2106_round_trip() {
         for (seconds, expected) in [(-1, "1969-12-31T23:59:59Z"), (1 << 32, "2106-02-07T06:28:16Z")] {
-            let mut packed = Vec::new();
-            EventTime { seconds, nanos: 0 }.pack(&mut packed);
-            let item = crate::unpack::Decoder::new(&packed).read_item().unwrap();
+            let mut encoded_time = Vec::new();
+            EventTime { seconds, nanos: 0 }.pack(&mut encoded_time);
+            let item = crate::unpack::Decoder::new(&encoded_time).read_item().unwrap();
             assert_eq!(format_time(EventTime::from_item(&item).unwrap()), expected);
         }
         assert_eq!(format_time(EventTime::parse_number("-0.5").unwrap()), "1969-12-31T23:59:59.500Z");

@@ -49,43 +49,44 @@ impl Header {
     /// Parses a header. Returns `None` if more bytes are needed.
     #[inline]
     pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Self>> {
-        let Some(&first) = bytes.first() else { return Ok(None) };
-        let low_bits = |mask: u8| usize::from(first & mask);
+        let Some(&marker) = bytes.first() else { return Ok(None) };
+        let low_bits = |mask: u8| usize::from(marker & mask);
         let marker_only = |kind, size| Ok(Some(Self { kind, length: 1, size }));
         // The marker is followed by a big-endian size of `width` bytes.
-        let sized = |kind, width: usize| {
+        let sized_header = |kind, width: usize| {
             let size = bytes.get(1..=width)?;
             let size = size.iter().fold(0, |size, byte| size << 8 | usize::from(*byte));
             Some(Self { kind, length: 1 + width, size })
         };
-        match first {
-            0x00..=0x7f | 0xe0..=0xff => marker_only(Kind::FixInt(first.cast_signed()), 0),
+        match marker {
+            0x00..=0x7f | 0xe0..=0xff => marker_only(Kind::FixInt(marker.cast_signed()), 0),
             0x80..=0x8f => marker_only(Kind::Map, low_bits(15)),
             0x90..=0x9f => marker_only(Kind::Array, low_bits(15)),
             0xa0..=0xbf => marker_only(Kind::Text, low_bits(31)),
             0xc0 => marker_only(Kind::Nil, 0),
             0xc1 => Err(Error::NotMessagePack),
-            0xc2 | 0xc3 => marker_only(Kind::Bool(first == 0xc3), 0),
-            0xc4..=0xc6 => Ok(sized(Kind::Bytes, 1 << (first - 0xc4))),
+            0xc2 | 0xc3 => marker_only(Kind::Bool(marker == 0xc3), 0),
+            0xc4..=0xc6 => Ok(sized_header(Kind::Bytes, 1 << (marker - 0xc4))),
             0xc7..=0xc9 => {
-                let width = 1 << (first - 0xc7);
-                let ext = bytes.get(1 + width).and_then(|kind| sized(Kind::Ext(kind.cast_signed()), width));
+                let width = 1 << (marker - 0xc7);
+                let ext =
+                    bytes.get(1 + width).and_then(|kind| sized_header(Kind::Ext(kind.cast_signed()), width));
                 Ok(ext.map(|ext| Self { length: ext.length + 1, ..ext }))
             }
-            0xca | 0xcb => marker_only(Kind::Float, 4 << (first - 0xca)),
-            0xcc..=0xcf => marker_only(Kind::Unsigned, 1 << (first - 0xcc)),
-            0xd0..=0xd3 => marker_only(Kind::Signed, 1 << (first - 0xd0)),
+            0xca | 0xcb => marker_only(Kind::Float, 4 << (marker - 0xca)),
+            0xcc..=0xcf => marker_only(Kind::Unsigned, 1 << (marker - 0xcc)),
+            0xd0..=0xd3 => marker_only(Kind::Signed, 1 << (marker - 0xd0)),
             0xd4..=0xd8 => {
                 let ext = |kind: &u8| Self {
                     kind: Kind::Ext(kind.cast_signed()),
                     length: 2,
-                    size: 1 << (first - 0xd4),
+                    size: 1 << (marker - 0xd4),
                 };
                 Ok(bytes.get(1).map(ext))
             }
-            0xd9..=0xdb => Ok(sized(Kind::Text, 1 << (first - 0xd9))),
-            0xdc | 0xdd => Ok(sized(Kind::Array, 2 << (first - 0xdc))),
-            0xde | 0xdf => Ok(sized(Kind::Map, 2 << (first - 0xde))),
+            0xd9..=0xdb => Ok(sized_header(Kind::Text, 1 << (marker - 0xd9))),
+            0xdc | 0xdd => Ok(sized_header(Kind::Array, 2 << (marker - 0xdc))),
+            0xde | 0xdf => Ok(sized_header(Kind::Map, 2 << (marker - 0xde))),
         }
     }
 
@@ -107,24 +108,25 @@ impl Header {
 /// Reads `MessagePack` values in sequence from a byte slice.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Decoder<'a> {
-    pub(crate) rest: &'a [u8],
+    pub(crate) unread_bytes: &'a [u8],
 }
 
 impl<'a> Decoder<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes }
+        Self { unread_bytes: bytes }
     }
 
     #[inline]
     pub(crate) fn read_item(&mut self) -> Result<Item<'a>> {
-        let header = Header::parse(self.rest)?.ok_or(Error::Truncated)?;
-        let (value, rest) = self.rest.split_at_checked(header.encoded_len()).ok_or(Error::Truncated)?;
-        self.rest = rest;
-        let body = &value[header.length..];
+        let header = Header::parse(self.unread_bytes)?.ok_or(Error::Truncated)?;
+        let (encoded_value, rest) =
+            self.unread_bytes.split_at_checked(header.encoded_len()).ok_or(Error::Truncated)?;
+        self.unread_bytes = rest;
+        let body = &encoded_value[header.length..];
         Ok(match header.kind {
             Kind::Nil => Item::Nil,
-            Kind::Bool(value) => Item::Bool(value),
-            Kind::FixInt(value) => Item::Signed(value.into()),
+            Kind::Bool(encoded_value) => Item::Bool(encoded_value),
+            Kind::FixInt(encoded_value) => Item::Signed(encoded_value.into()),
             Kind::Unsigned => Item::Unsigned(read_big_endian(body)),
             Kind::Signed => {
                 let unused_bits = 64 - 8 * body.len();
@@ -139,7 +141,7 @@ impl<'a> Decoder<'a> {
             Kind::Ext(kind) => Item::Ext(kind, body),
             // Each element needs at least one byte. Reject an impossible count before a caller allocates for
             // it.
-            Kind::Array | Kind::Map if header.child_count() > self.rest.len() => {
+            Kind::Array | Kind::Map if header.child_count() > self.unread_bytes.len() => {
                 return Err(Error::Truncated);
             }
             Kind::Array => Item::Array(header.size),
@@ -149,16 +151,16 @@ impl<'a> Decoder<'a> {
 
     /// Skips a value, including nested values, and returns its encoded bytes.
     pub(crate) fn skip(&mut self) -> Result<&'a [u8]> {
-        let (start, mut pending_values) = (self.rest, 1_usize);
+        let (start, mut pending_values) = (self.unread_bytes, 1_usize);
         while pending_values > 0 {
-            let header = Header::parse(self.rest)?.ok_or(Error::Truncated)?;
-            self.rest = self.rest.get(header.encoded_len()..).ok_or(Error::Truncated)?;
+            let header = Header::parse(self.unread_bytes)?.ok_or(Error::Truncated)?;
+            self.unread_bytes = self.unread_bytes.get(header.encoded_len()..).ok_or(Error::Truncated)?;
             pending_values = (pending_values - 1).saturating_add(header.child_count());
-            if pending_values > self.rest.len() {
+            if pending_values > self.unread_bytes.len() {
                 return Err(Error::Truncated);
             }
         }
-        Ok(&start[..start.len() - self.rest.len()])
+        Ok(&start[..start.len() - self.unread_bytes.len()])
     }
 }
 

@@ -225,7 +225,7 @@ impl<'a> Connection<'a> {
             Message::Events(events) => events,
         };
         let count = events.append_to(&mut self.rows)?;
-        if let Some(size) = events.size.filter(|size| *size != count) {
+        if let Some(size) = events.declared_count.filter(|size| *size != count) {
             self.warning = Some(format!("a chunk of {} declares {size} events, but has {count}", events.tag));
         }
         if let Some(chunk) = events.chunk_id {

@@ -17,12 +17,12 @@ pub(crate) struct Fingerprint([u8; 8]);
 impl Fingerprint {
     /// Hashes both the chunk ID and the content, because some senders use the same ID for all chunks.
     pub(crate) fn new(chunk_id: &str, events: &Events) -> Self {
-        let content_crc = crc32fast::hash(&events.content);
+        let content_crc = crc32fast::hash(&events.encoded_events);
         let hash = Sha512::new()
             .chain_update(chunk_id)
             .chain_update([0])
             .chain_update(content_crc.to_be_bytes())
-            .chain_update(events.content.len().to_be_bytes())
+            .chain_update(events.encoded_events.len().to_be_bytes())
             .finalize();
         Self(std::array::from_fn(|i| hash[i]))
     }
