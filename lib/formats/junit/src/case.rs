@@ -13,7 +13,7 @@ pub struct TestCase {
     pub file: Option<String>,
     /// The duration in seconds, or `None` if it is missing or invalid.
     pub time_s: Option<f64>,
-    /// The result of the test.
+    /// Whether the test passed, was flaky, was skipped, failed or ended with an error.
     pub outcome: Outcome,
 }
 
@@ -40,7 +40,7 @@ pub struct Cause {
     /// A one-sentence summary.
     pub message: String,
     /// The full details, such as a stack trace.
-    pub text: String,
+    pub details: String,
 }
 
 impl TestCase {
@@ -59,7 +59,7 @@ impl TestCase {
 impl Cause {
     /// Creates a cause from its type, summary and details.
     pub fn new(kind: impl Into<String>, message: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { kind: kind.into(), message: message.into(), text: text.into() }
+        Self { kind: kind.into(), message: message.into(), details: text.into() }
     }
 }
 
@@ -69,18 +69,20 @@ impl From<&Finding> for TestCase {
     fn from(finding: &Finding) -> Self {
         let subject = finding.file.as_ref().unwrap_or(&finding.target);
         let line = finding.line.map(|line| format!("line {line}"));
-        let parts = [
+        let labeled_fields = [
             ("at", &line),
             ("is", &finding.current),
             ("should be", &finding.want),
             ("fix", &finding.fix),
             ("see", &finding.reference),
         ];
-        let text = parts.iter().filter_map(|(label, value)| Some(format!("{label}: {}\n", value.as_ref()?)));
-        let cause = Cause::new(finding.severity.as_str(), &finding.why, text.collect::<String>());
+        let detail_lines = labeled_fields
+            .iter()
+            .filter_map(|(label, value)| Some(format!("{label}: {}\n", value.as_ref()?)));
+        let cause = Cause::new(finding.severity.as_str(), &finding.why, detail_lines.collect::<String>());
         let outcome = match finding.status {
             Status::Pass => Outcome::Passed(String::new()),
-            Status::Warn => Outcome::Passed(format!("warning: {}\n{}", cause.message, cause.text)),
+            Status::Warn => Outcome::Passed(format!("warning: {}\n{}", cause.message, cause.details)),
             Status::Fail => Outcome::Failed(cause),
             Status::Unknown => Outcome::Error(cause),
             Status::NotApplicable => Outcome::Skipped(cause),
@@ -96,20 +98,24 @@ mod tests {
 
     #[test]
     fn maps_finding_statuses_to_outcomes() {
-        let case = |status| TestCase::from(&Finding { status, why: "it leaks".into(), ..Finding::default() });
-        assert!(matches!(case(Status::Unknown).outcome, Outcome::Error(_)));
-        assert!(matches!(case(Status::Fail).outcome, Outcome::Failed(_)));
-        assert!(matches!(case(Status::NotApplicable).outcome, Outcome::Skipped(_)));
-        assert_eq!(case(Status::Warn).outcome, Outcome::Passed("warning: it leaks\n".into()));
+        let case_with_status =
+            |status| TestCase::from(&Finding { status, why: "it leaks".into(), ..Finding::default() });
+        assert!(matches!(case_with_status(Status::Unknown).outcome, Outcome::Error(_)));
+        assert!(matches!(case_with_status(Status::Fail).outcome, Outcome::Failed(_)));
+        assert!(matches!(case_with_status(Status::NotApplicable).outcome, Outcome::Skipped(_)));
+        assert_eq!(case_with_status(Status::Warn).outcome, Outcome::Passed("warning: it leaks\n".into()));
     }
 
     #[test]
     fn test_name_does_not_depend_on_the_line() {
         let mut finding = Finding { check: "tabs".into(), ..Finding::default() };
-        let first = TestCase::from(&*finding.file("a.yaml").line(3));
-        let second = TestCase::from(&*finding.line(9));
-        assert_eq!((&first.name, &first.file), (&"tabs: a.yaml".to_owned(), &Some("a.yaml".to_owned())));
-        assert_eq!(first.name, second.name);
-        assert_ne!(first.outcome, second.outcome);
+        let case_at_line_3 = TestCase::from(&*finding.file("a.yaml").line(3));
+        let case_at_line_9 = TestCase::from(&*finding.line(9));
+        assert_eq!(
+            (&case_at_line_3.name, &case_at_line_3.file),
+            (&"tabs: a.yaml".to_owned(), &Some("a.yaml".to_owned()))
+        );
+        assert_eq!(case_at_line_3.name, case_at_line_9.name);
+        assert_ne!(case_at_line_3.outcome, case_at_line_9.outcome);
     }
 }

@@ -27,9 +27,9 @@ pub struct CounterMismatch {
     /// The attribute name: `tests`, `failures`, `errors` or `skipped`.
     pub counter: &'static str,
     /// The value of the attribute.
-    pub declared: u64,
+    pub declared_count: u64,
     /// The actual number of matching test cases.
-    pub counted: u64,
+    pub actual_count: u64,
 }
 
 /// An error from parsing a report.
@@ -59,9 +59,9 @@ const SUITE_ELEMENTS: [&str; 3] = ["testsuites", "testsuite", "testrun"];
 pub fn parse(text: &str) -> Result<Report, Error> {
     let report = parse_strict(text);
     if matches!(report, Err(Error::Xml(xml::Error::Invalid(_))))
-        && let Some(repaired) = xml::replace_invalid_chars(text)
+        && let Some(repaired_xml) = xml::replace_invalid_chars(text)
     {
-        return parse_strict(&repaired);
+        return parse_strict(&repaired_xml);
     }
     report
 }
@@ -86,9 +86,9 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             suite_indices.insert(node.id(), suites.len());
             suites.push(Suite {
                 node,
-                parent: parent_index,
-                direct: Counts::default(),
-                total: Counts::default(),
+                parent_index,
+                direct_counts: Counts::default(),
+                total_counts: Counts::default(),
             });
             let index = suites.len() - 1;
             // Ant and Jenkins put the error of a class that failed to start directly in the suite.
@@ -97,16 +97,16 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             }
         } else if let (Some(parent_index), "testcase") = (parent_index, node.tag_name().name()) {
             let (case, runs) = parse_case(node, self::suite_name(suites[parent_index].node));
-            suites[parent_index].direct.record(&case.outcome, runs);
+            suites[parent_index].direct_counts.record(&case.outcome, runs);
             report.cases.push(case);
         }
     }
     for index in (0..suites.len()).rev() {
-        let direct = suites[index].direct;
-        suites[index].total.merge(direct);
-        let (total, parent_index) = (suites[index].total, suites[index].parent);
+        let direct = suites[index].direct_counts;
+        suites[index].total_counts.merge(direct);
+        let (total, parent_index) = (suites[index].total_counts, suites[index].parent_index);
         if let Some(parent_index) = parent_index {
-            suites[parent_index].total.merge(total);
+            suites[parent_index].total_counts.merge(total);
         }
     }
     report.mismatches = suites.iter().flat_map(Suite::mismatches).collect();
@@ -115,7 +115,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
 
 /// Records a suite-level failure as a synthetic test case.
 fn add_suite_failure(report: &mut Report, suite: &mut Suite, class: String, outcome: Outcome) {
-    suite.direct.record(&outcome, [1, 0]);
+    suite.direct_counts.record(&outcome, [1, 0]);
     report.cases.push(TestCase::new(class, "(the suite itself)", outcome));
 }
 
@@ -129,10 +129,11 @@ fn suite_name<'a>(node: Node<'a, '_>) -> &'a str {
 
 /// Parses a test case. Also returns its number of runs and of failed reruns.
 fn parse_case(node: Node, suite: &str) -> (TestCase, [u64; 2]) {
-    let flaky = retry_elements(node, &["flakyFailure", "flakyError"]).next().map(parse_cause);
+    let flaky_cause = retry_elements(node, &["flakyFailure", "flakyError"]).next().map(parse_cause);
     let reruns =
         retry_elements(node, &["flakyFailure", "flakyError", "rerunFailure", "rerunError"]).count() as u64;
-    let outcome = parse_failure(node).or_else(|| parse_skipped(node)).or_else(|| flaky.map(Outcome::Flaky));
+    let outcome =
+        parse_failure(node).or_else(|| parse_skipped(node)).or_else(|| flaky_cause.map(Outcome::Flaky));
     let name = non_empty_attribute(node, "name").unwrap_or_default();
     // Some runners put the class into the test name and omit the attribute; use the suite name then.
     let class = non_empty_attribute(node, "classname")
@@ -184,34 +185,34 @@ fn parse_skipped(node: Node) -> Option<Outcome> {
 
 fn parse_cause(node: Node) -> Cause {
     // Surefire puts the trace of a rerun in a `stackTrace` element.
-    let text = xml::children(node, "stackTrace").next().map_or_else(|| xml::text(node), xml::text);
+    let details = xml::children(node, "stackTrace").next().map_or_else(|| xml::text(node), xml::text);
     let message = non_empty_attribute(node, "message")
-        .map_or_else(|| text.lines().next().unwrap_or_default(), str::trim);
+        .map_or_else(|| details.lines().next().unwrap_or_default(), str::trim);
     Cause {
         kind: non_empty_attribute(node, "type").unwrap_or_default().to_owned(),
         message: message.to_owned(),
-        text,
+        details,
     }
 }
 
 /// Parses a duration such as `0.063`, `2,503.1`, or `0,063` with a decimal comma. Rejects negative values.
 fn parse_seconds(text: &str) -> Option<f64> {
     let text = text.trim();
-    let normalized = if text.contains('.') { text.replace(',', "") } else { text.replace(',', ".") };
-    normalized.parse().ok().filter(|time: &f64| time.is_finite() && *time >= 0.0)
+    let normalized_number = if text.contains('.') { text.replace(',', "") } else { text.replace(',', ".") };
+    normalized_number.parse().ok().filter(|time: &f64| time.is_finite() && *time >= 0.0)
 }
 
 struct Suite<'a, 'b> {
     node: Node<'a, 'b>,
     /// The index of the enclosing suite.
-    parent: Option<usize>,
+    parent_index: Option<usize>,
     /// The counts of this suite's own test cases, excluding nested suites.
-    direct: Counts,
+    direct_counts: Counts,
     /// The counts including nested suites.
-    total: Counts,
+    total_counts: Counts,
 }
 
-/// The numbers of tests, failures, errors and skipped tests, in the order of `COUNTERS`.
+/// The numbers of tests, failures, errors and skipped tests, in the order of `COUNTER_ATTRIBUTES`.
 #[derive(Clone, Copy, Default)]
 struct Counts {
     cases: [u64; 4],
@@ -219,7 +220,7 @@ struct Counts {
     runs: [u64; 4],
 }
 
-const COUNTERS: [&str; 4] = ["tests", "failures", "errors", "skipped"];
+const COUNTER_ATTRIBUTES: [&str; 4] = ["tests", "failures", "errors", "skipped"];
 
 impl Counts {
     fn record(&mut self, outcome: &Outcome, [runs, failed_reruns]: [u64; 2]) {
@@ -251,15 +252,20 @@ impl Suite<'_, '_> {
     /// without reruns.
     fn mismatches(&self) -> impl Iterator<Item = CounterMismatch> {
         (0..4).filter_map(|index| {
-            let declared: u64 = self.node.attribute(COUNTERS[index])?.trim().parse().ok()?;
-            let counted = [self.total.cases, self.direct.cases, self.total.runs, self.direct.runs]
-                .map(|counts| counts[index]);
+            let declared_count: u64 = self.node.attribute(COUNTER_ATTRIBUTES[index])?.trim().parse().ok()?;
+            let plausible_counts = [
+                self.total_counts.cases,
+                self.direct_counts.cases,
+                self.total_counts.runs,
+                self.direct_counts.runs,
+            ]
+            .map(|counts| counts[index]);
             let suite = suite_name(self.node).to_owned();
-            (!counted.contains(&declared)).then_some(CounterMismatch {
+            (!plausible_counts.contains(&declared_count)).then_some(CounterMismatch {
                 suite,
-                counter: COUNTERS[index],
-                declared,
-                counted: counted[0],
+                counter: COUNTER_ATTRIBUTES[index],
+                declared_count,
+                actual_count: plausible_counts[0],
             })
         })
     }
@@ -275,12 +281,12 @@ mod tests {
 
     #[test]
     fn passing_retry_is_flaky_and_failing_retry_is_failed() {
-        let parsed = cases(
+        let parsed_cases = cases(
             "<testcase name='a'><flakyFailure message='once'><stackTrace>at A</stackTrace></flakyFailure></testcase>\
              <testcase name='b'><failure message='no'/><rerunFailure message='again'/></testcase>",
         );
-        assert_eq!(parsed[0].outcome, Outcome::Flaky(Cause::new("", "once", "at A")));
-        assert_eq!(parsed[1].outcome, Outcome::Failed(Cause::new("", "no", "")));
+        assert_eq!(parsed_cases[0].outcome, Outcome::Flaky(Cause::new("", "once", "at A")));
+        assert_eq!(parsed_cases[1].outcome, Outcome::Failed(Cause::new("", "no", "")));
     }
 
     #[test]
@@ -291,21 +297,21 @@ mod tests {
             mismatches(&format!("<testsuite tests='1' failures='1' errors='0'>{failing_case}</testsuite>")),
             []
         );
-        let reported =
+        let reported_mismatches =
             mismatches(&format!("<testsuite name='s' tests='4' failures='0'>{failing_case}</testsuite>"));
         assert_eq!(
-            reported
+            reported_mismatches
                 .iter()
-                .map(|mismatch| (mismatch.counter, mismatch.declared, mismatch.counted))
+                .map(|mismatch| (mismatch.counter, mismatch.declared_count, mismatch.actual_count))
                 .collect::<Vec<_>>(),
             [("tests", 4, 1), ("failures", 0, 1)]
         );
         // An outer suite may or may not count its nested suites, and Surefire counts reruns.
-        for outer in ["1", "2"] {
-            let text = format!(
-                "<testsuite tests='{outer}'>{failing_case}<testsuite tests='1'>{failing_case}</testsuite></testsuite>"
+        for outer_count in ["1", "2"] {
+            let report_xml = format!(
+                "<testsuite tests='{outer_count}'>{failing_case}<testsuite tests='1'>{failing_case}</testsuite></testsuite>"
             );
-            assert_eq!(mismatches(&text), []);
+            assert_eq!(mismatches(&report_xml), []);
         }
         let retried_case = "<testcase name='a'><flakyFailure/><flakyFailure/></testcase>";
         assert_eq!(mismatches(&format!("<testsuite tests='3' failures='2'>{retried_case}</testsuite>")), []);
@@ -313,9 +319,9 @@ mod tests {
 
     #[test]
     fn parses_suite_errors_and_status_attributes() {
-        let parsed = cases("<error message='no database'/><testcase name='a' status='notrun'/>");
-        assert!(matches!(&parsed[0].outcome, Outcome::Error(cause) if cause.message == "no database"));
-        assert!(matches!(parsed[1].outcome, Outcome::Skipped(_)));
+        let parsed_cases = cases("<error message='no database'/><testcase name='a' status='notrun'/>");
+        assert!(matches!(&parsed_cases[0].outcome, Outcome::Error(cause) if cause.message == "no database"));
+        assert!(matches!(parsed_cases[1].outcome, Outcome::Skipped(_)));
         assert!(matches!(
             cases("<testcase name='a' status='run' result='completed'/>")[0].outcome,
             Outcome::Passed(_)
@@ -370,7 +376,8 @@ mod tests {
 
     #[test]
     fn parses_deeply_nested_suites() {
-        let deep = "<testsuite>".repeat(100_000) + "<testcase name='a'/>" + &"</testsuite>".repeat(100_000);
-        assert_eq!(parse(&deep).unwrap().cases.len(), 1);
+        let nested_xml =
+            "<testsuite>".repeat(100_000) + "<testcase name='a'/>" + &"</testsuite>".repeat(100_000);
+        assert_eq!(parse(&nested_xml).unwrap().cases.len(), 1);
     }
 }

@@ -9,18 +9,18 @@ use crate::{Cause, Outcome, TestCase};
 ///
 /// Duplicate test names get a numeric suffix, because GitLab shows only the first test with a given name.
 pub fn write(suite: &str, cases: &[TestCase]) -> String {
-    let count =
+    let count_cases =
         |predicate: fn(&Outcome) -> bool| cases.iter().filter(|case| predicate(&case.outcome)).count();
-    let counts = format!(
+    let counter_attributes = format!(
         r#"tests="{}" failures="{}" errors="{}" skipped="{}""#,
         cases.len(),
-        count(|outcome| matches!(outcome, Outcome::Failed(_))),
-        count(|outcome| matches!(outcome, Outcome::Error(_))),
-        count(|outcome| matches!(outcome, Outcome::Skipped(_))),
+        count_cases(|outcome| matches!(outcome, Outcome::Failed(_))),
+        count_cases(|outcome| matches!(outcome, Outcome::Error(_))),
+        count_cases(|outcome| matches!(outcome, Outcome::Skipped(_))),
     );
     let suite = escape(suite, true);
-    let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n");
-    let _ = writeln!(xml, "  <testsuite name=\"{suite}\" {counts}>");
+    let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counter_attributes}>\n");
+    let _ = writeln!(xml, "  <testsuite name=\"{suite}\" {counter_attributes}>");
     let mut names = UniqueNames::default();
     cases.iter().for_each(|case| write_case(&mut xml, case, &names.assign(case)));
     xml.push_str("  </testsuite>\n</testsuites>\n");
@@ -56,11 +56,11 @@ fn write_case(xml: &mut String, case: &TestCase, name: &str) {
 /// Writes a failure, error or skip element. The body starts with the message, because GitLab shows only the
 /// body while Jenkins shows both.
 fn write_cause(xml: &mut String, element: &str, cause: &Cause) {
-    let Cause { kind, message, text } = cause;
-    let body = match (text.starts_with(message.as_str()), text.is_empty()) {
-        (true, _) => text.clone(),
+    let Cause { kind, message, details } = cause;
+    let body = match (details.starts_with(message.as_str()), details.is_empty()) {
+        (true, _) => details.clone(),
         (_, true) => message.clone(),
-        _ => format!("{message}\n{text}"),
+        _ => format!("{message}\n{details}"),
     };
     let _ = write!(
         xml,
@@ -98,17 +98,17 @@ fn escape(text: &str, in_attribute: bool) -> String {
 /// Assigns unique test names within each class.
 #[derive(Default)]
 struct UniqueNames {
-    used: HashSet<(String, String)>,
+    used_names: HashSet<(String, String)>,
     last_suffix: std::collections::HashMap<(String, String), u32>,
 }
 
 impl UniqueNames {
     /// Returns the name of the test case, with a numeric suffix if its class already has a test of that name.
     fn assign(&mut self, case: &TestCase) -> String {
-        let key = (case.class.clone(), case.name.clone());
-        let suffix = self.last_suffix.entry(key.clone()).or_insert(1);
-        let mut name = key;
-        while !self.used.insert(name.clone()) {
+        let class_and_name = (case.class.clone(), case.name.clone());
+        let suffix = self.last_suffix.entry(class_and_name.clone()).or_insert(1);
+        let mut name = class_and_name;
+        while !self.used_names.insert(name.clone()) {
             *suffix += 1;
             name.1 = format!("{} ({suffix})", case.name);
         }
@@ -120,7 +120,7 @@ impl UniqueNames {
 mod tests {
     use super::*;
 
-    fn passed(name: &str) -> TestCase {
+    fn passed_case(name: &str) -> TestCase {
         TestCase::new("c", name, Outcome::Passed(String::new()))
     }
 
@@ -133,9 +133,9 @@ mod tests {
 
     #[test]
     fn numbers_duplicate_test_names() {
-        let text = write("s", &["a", "a (2)", "a", "a"].map(passed));
+        let report_xml = write("s", &["a", "a (2)", "a", "a"].map(passed_case));
         let names: Vec<_> =
-            text.split(" name=\"").skip(2).filter_map(|rest| rest.split('"').next()).collect();
+            report_xml.split(" name=\"").skip(2).filter_map(|rest| rest.split('"').next()).collect();
         assert_eq!(names, ["a", "a (2)", "a (3)", "a (4)"]);
     }
 

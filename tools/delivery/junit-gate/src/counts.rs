@@ -33,18 +33,20 @@ impl Tally {
         }
         for mismatch in report.mismatches {
             // A failure that appears only in a counter still fails the build.
-            if mismatch.declared > mismatch.counted && matches!(mismatch.counter, "failures" | "errors") {
+            if mismatch.declared_count > mismatch.actual_count
+                && matches!(mismatch.counter, "failures" | "errors")
+            {
                 counts.why.push(format!(
                     "{file} claims {} {}, but contains {}",
-                    mismatch.declared, mismatch.counter, mismatch.counted
+                    mismatch.declared_count, mismatch.counter, mismatch.actual_count
                 ));
             }
             counts.mismatches.push(CounterMismatch {
                 file: file.to_owned(),
                 suite: mismatch.suite,
                 counter: mismatch.counter.to_owned(),
-                said: mismatch.declared,
-                counted: mismatch.counted,
+                said: mismatch.declared_count,
+                counted: mismatch.actual_count,
             });
         }
         for case in report.cases {
