@@ -10,7 +10,7 @@ pub(crate) fn parse(root: Node) -> Report {
     for file in children(root, "file") {
         let location = FileLocation {
             path: non_empty_attribute(file, "name").unwrap_or_default().to_owned(),
-            roots: Vec::new(),
+            source_roots: Vec::new(),
         };
         report.findings.extend(children(file, "error").map(|error| parse_finding(error, &location)));
         let exceptions =
@@ -41,7 +41,7 @@ fn parse_finding(error: Node, location: &FileLocation) -> Diagnostic {
         location: location.clone(),
         line: parse_line_number(non_empty_attribute(error, "line")),
         help_url: None,
-        suppressed: (severity == "ignore").then(|| "its severity is `ignore`".to_owned()),
+        suppression_reason: (severity == "ignore").then(|| "its severity is `ignore`".to_owned()),
         is_in_baseline: None,
     }
 }
@@ -52,12 +52,16 @@ mod tests {
 
     #[test]
     fn shortens_check_class_names_to_module_names() {
-        let rule = |source: &str| {
-            let text = format!("<checkstyle><file name='a'><error source='{source}'/></file></checkstyle>");
-            parse(&text).unwrap().findings.remove(0).rule
+        let rule_of_source = |source: &str| {
+            let report_xml =
+                format!("<checkstyle><file name='a'><error source='{source}'/></file></checkstyle>");
+            parse(&report_xml).unwrap().findings.remove(0).rule
         };
-        assert_eq!(rule("com.puppycrawl.tools.checkstyle.checks.blocks.NeedBracesCheck"), "NeedBraces");
-        assert_eq!(rule("eslint.rules.semi"), "eslint.rules.semi");
+        assert_eq!(
+            rule_of_source("com.puppycrawl.tools.checkstyle.checks.blocks.NeedBracesCheck"),
+            "NeedBraces"
+        );
+        assert_eq!(rule_of_source("eslint.rules.semi"), "eslint.rules.semi");
     }
 
     #[test]

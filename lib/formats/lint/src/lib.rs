@@ -38,7 +38,7 @@ pub struct Diagnostic {
     pub rule: String,
     /// The severity that the linter assigned.
     pub level: Level,
-    /// The linter's message.
+    /// The linter's description of the violation.
     pub message: String,
     /// The file that contains the violation.
     pub location: FileLocation,
@@ -47,7 +47,7 @@ pub struct Diagnostic {
     /// The URL of the rule's documentation.
     pub help_url: Option<String>,
     /// The reason for suppression, if the finding is suppressed.
-    pub suppressed: Option<String>,
+    pub suppression_reason: Option<String>,
     /// Whether the finding is in the baseline. `None` if the linter did not compare with a baseline.
     pub is_in_baseline: Option<bool>,
 }
@@ -58,7 +58,7 @@ pub struct FileLocation {
     /// The path, which is empty if the finding does not refer to a file.
     pub path: String,
     /// The source directories that a relative path may be based on.
-    pub roots: Vec<String>,
+    pub source_roots: Vec<String>,
 }
 
 /// An error from parsing a report.
@@ -91,9 +91,9 @@ const ROOT_ELEMENTS: [&str; 3] = ["checkstyle", "BugCollection", "pmd"];
 pub fn parse(text: &str) -> Result<Report, Error> {
     let report = parse_strict(text);
     if matches!(report, Err(Error::Xml(xml::Error::Invalid(_))))
-        && let Some(repaired) = xml::replace_invalid_chars(text)
+        && let Some(repaired_xml) = xml::replace_invalid_chars(text)
     {
-        return parse_strict(&repaired);
+        return parse_strict(&repaired_xml);
     }
     report
 }

@@ -26,7 +26,7 @@ pub(crate) fn parse(root: Node) -> Report {
             .or_else(|| non_empty_attribute(suppressed, "suppressiontype"));
         Diagnostic {
             level: Level::Note,
-            suppressed: Some(reason.unwrap_or("suppressed").to_owned()),
+            suppression_reason: Some(reason.unwrap_or("suppressed").to_owned()),
             ..base_finding(
                 non_empty_attribute(suppressed, "msg").unwrap_or_default().to_owned(),
                 parse_location(suppressed, "filename"),
@@ -47,7 +47,7 @@ pub(crate) fn parse(root: Node) -> Report {
 fn parse_location(node: Node, attribute: &str) -> FileLocation {
     FileLocation {
         path: non_empty_attribute(node, attribute).unwrap_or_default().to_owned(),
-        roots: Vec::new(),
+        source_roots: Vec::new(),
     }
 }
 
@@ -60,7 +60,7 @@ fn base_finding(message: String, location: FileLocation) -> Diagnostic {
         location,
         line: None,
         help_url: None,
-        suppressed: None,
+        suppression_reason: None,
         is_in_baseline: None,
     }
 }
@@ -83,7 +83,7 @@ mod tests {
             (violation.level, violation.line, violation.message.as_str()),
             (Level::Warning, Some(7), "Avoid x")
         );
-        assert_eq!(suppressed.suppressed.as_deref(), Some("later"));
+        assert_eq!(suppressed.suppression_reason.as_deref(), Some("later"));
         assert_eq!(report.analysis_errors, ["/w/C.java: cannot be parsed"]);
     }
 }

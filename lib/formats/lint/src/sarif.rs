@@ -33,8 +33,8 @@ fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
 /// Converts a result to a finding. Returns `None` if it passed, does not apply, or exists only in the
 /// baseline.
 fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> {
-    let state = result["baselineState"].as_str();
-    if state == Some("absent") {
+    let baseline_state = result["baselineState"].as_str();
+    if baseline_state == Some("absent") {
         return None;
     }
     let rule = find_rule(run, result);
@@ -42,9 +42,9 @@ fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> 
         "pass" | "notApplicable" => return None,
         // §3.27.10: the level defaults to the rule's level, and then to `warning`.
         "fail" => {
-            let configured =
+            let configured_level =
                 result["level"].as_str().or_else(|| rule["defaultConfiguration"]["level"].as_str());
-            match configured.unwrap_or("warning") {
+            match configured_level.unwrap_or("warning") {
                 "error" => Level::Error,
                 "note" | "none" => Level::Note,
                 _ => Level::Warning,
@@ -54,18 +54,18 @@ fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> 
     };
     let physical_location = &result["locations"][0]["physicalLocation"];
     let line = physical_location["region"]["startLine"].as_u64().and_then(|line| u32::try_from(line).ok());
-    let name =
+    let rule_id =
         result["ruleId"].as_str().or_else(|| result["rule"]["id"].as_str()).or_else(|| rule["id"].as_str());
     Some(Diagnostic {
         tool: tool.to_owned(),
-        rule: name.unwrap_or("unnamed").to_owned(),
+        rule: rule_id.unwrap_or("unnamed").to_owned(),
         level,
         message: format_message(&result["message"], rule),
         location: self::parse_location(run, &physical_location["artifactLocation"]),
         line,
         help_url: rule["helpUri"].as_str().map(str::to_owned),
-        suppressed: suppression_reason(result),
-        is_in_baseline: state.map(|state| state != "new"),
+        suppression_reason: suppression_reason(result),
+        is_in_baseline: baseline_state.map(|baseline_state| baseline_state != "new"),
     })
 }
 
@@ -79,13 +79,15 @@ fn find_rule<'a>(run: &'a Value, result: &Value) -> &'a Value {
     if let Some(rule_index) = rule_index {
         return &component["rules"][to_index(rule_index)];
     }
-    let Some(name) = result["ruleId"].as_str().or_else(|| result["rule"]["id"].as_str()) else {
+    let Some(rule_id) = result["ruleId"].as_str().or_else(|| result["rule"]["id"].as_str()) else {
         return &Value::Null;
     };
     // Rule IDs are hierarchical: `CA1000/1` belongs to the rule `CA1000`.
-    let is_match = |id: &str| id == name || name.strip_prefix(id).is_some_and(|rest| rest.starts_with('/'));
-    let rules = || array_items(&component["rules"]).filter(|rule| rule["id"].as_str().is_some_and(is_match));
-    rules().max_by_key(|rule| rule["id"].as_str().map(str::len)).unwrap_or(&Value::Null)
+    let is_match =
+        |id: &str| id == rule_id || rule_id.strip_prefix(id).is_some_and(|rest| rest.starts_with('/'));
+    let matching_rules =
+        || array_items(&component["rules"]).filter(|rule| rule["id"].as_str().is_some_and(is_match));
+    matching_rules().max_by_key(|rule| rule["id"].as_str().map(str::len)).unwrap_or(&Value::Null)
 }
 
 fn to_index(index: u64) -> usize {
@@ -99,27 +101,28 @@ fn format_message(message: &Value, rule: &Value) -> String {
         return text.to_owned();
     }
     let id = message["id"].as_str().unwrap_or_default();
-    let mut text = rule["messageStrings"][id]["text"].as_str().unwrap_or(id).to_owned();
+    let mut message_text = rule["messageStrings"][id]["text"].as_str().unwrap_or(id).to_owned();
     for (index, argument) in array_items(&message["arguments"]).enumerate() {
-        text = text.replace(&format!("{{{index}}}"), argument.as_str().unwrap_or_default());
+        message_text = message_text.replace(&format!("{{{index}}}"), argument.as_str().unwrap_or_default());
     }
-    text
+    message_text
 }
 
 fn parse_location(run: &Value, artifact: &Value) -> FileLocation {
     let uri_path = |artifact: &Value| artifact["uri"].as_str().map(uri_to_path);
     let indexed_path = || uri_path(&run["artifacts"][to_index(artifact["index"].as_u64()?)]["location"]);
-    let base = artifact["uriBaseId"].as_str().and_then(|base| uri_path(&run["originalUriBaseIds"][base]));
+    let base_path =
+        artifact["uriBaseId"].as_str().and_then(|base_path| uri_path(&run["originalUriBaseIds"][base_path]));
     FileLocation {
         path: uri_path(artifact).or_else(indexed_path).unwrap_or_default(),
-        roots: base.into_iter().collect(),
+        source_roots: base_path.into_iter().collect(),
     }
 }
 
 /// Converts a URI to a path: `file:///w/a%20b.c` becomes `/w/a b.c`.
 fn uri_to_path(uri: &str) -> String {
-    let encoded = uri.strip_prefix("file://").unwrap_or(uri);
-    percent_decode_str(encoded).decode_utf8_lossy().into_owned()
+    let encoded_path = uri.strip_prefix("file://").unwrap_or(uri);
+    percent_decode_str(encoded_path).decode_utf8_lossy().into_owned()
 }
 
 /// Returns the justification if the result has suppressions and none of them is under review or rejected.
@@ -150,9 +153,9 @@ mod tests {
     fn level_defaults_to_the_rule_level_and_then_to_warning() {
         let level = |result, rule| finding_for(result, rule).unwrap().level;
         assert_eq!(level(json!({"ruleId": "r"}), json!({"id": "r"})), Level::Warning);
-        let strict = json!({"id": "r", "defaultConfiguration": {"level": "error"}});
-        assert_eq!(level(json!({"ruleId": "r/2"}), strict.clone()), Level::Error);
-        assert_eq!(level(json!({"ruleIndex": 0, "level": "note"}), strict), Level::Note);
+        let error_level_rule = json!({"id": "r", "defaultConfiguration": {"level": "error"}});
+        assert_eq!(level(json!({"ruleId": "r/2"}), error_level_rule.clone()), Level::Error);
+        assert_eq!(level(json!({"ruleIndex": 0, "level": "note"}), error_level_rule), Level::Note);
     }
 
     #[test]
@@ -175,7 +178,7 @@ mod tests {
     #[test]
     fn suppresses_only_if_all_suppressions_are_accepted() {
         let reason = |suppressions: Value| {
-            finding_for(json!({"suppressions": suppressions}), json!({})).unwrap().suppressed
+            finding_for(json!({"suppressions": suppressions}), json!({})).unwrap().suppression_reason
         };
         assert_eq!(
             reason(json!([{"kind": "inSource", "justification": "a test"}])).as_deref(),

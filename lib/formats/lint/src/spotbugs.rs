@@ -6,9 +6,9 @@ use xml::{Node, children, non_empty_attribute};
 use crate::{Diagnostic, FileLocation, Level, Report, parse_line_number};
 
 pub(crate) fn parse(root: Node) -> Report {
-    let sources = children(root, "Project").flat_map(|project| children(project, "SrcDir"));
-    let roots: Vec<_> = sources.map(xml::text).filter(|root| !root.is_empty()).collect();
-    let findings = children(root, "BugInstance").map(|bug| parse_finding(bug, &roots)).collect();
+    let source_dirs = children(root, "Project").flat_map(|project| children(project, "SrcDir"));
+    let source_roots: Vec<_> = source_dirs.map(xml::text).filter(|root| !root.is_empty()).collect();
+    let findings = children(root, "BugInstance").map(|bug| parse_finding(bug, &source_roots)).collect();
     let mut analysis_errors = Vec::new();
     for errors in children(root, "Errors") {
         let messages = children(errors, "Error").filter_map(|error| children(error, "ErrorMessage").next());
@@ -27,8 +27,8 @@ pub(crate) fn parse(root: Node) -> Report {
 fn parse_finding(bug: Node, roots: &[String]) -> Diagnostic {
     let rule = non_empty_attribute(bug, "type").unwrap_or("unnamed");
     let message = ["LongMessage", "ShortMessage"].into_iter().find_map(|name| children(bug, name).next());
-    let source = primary_source_line(bug);
-    let path = source.and_then(|line| {
+    let source_line = primary_source_line(bug);
+    let path = source_line.and_then(|line| {
         non_empty_attribute(line, "relSourcepath").or_else(|| non_empty_attribute(line, "sourcepath"))
     });
     Diagnostic {
@@ -40,10 +40,11 @@ fn parse_finding(bug: Node, roots: &[String]) -> Diagnostic {
             _ => Level::Warning,
         },
         message: message.map_or_else(|| rule.to_owned(), xml::text),
-        location: FileLocation { path: path.unwrap_or_default().to_owned(), roots: roots.to_vec() },
-        line: source.and_then(|source| parse_line_number(non_empty_attribute(source, "start"))),
+        location: FileLocation { path: path.unwrap_or_default().to_owned(), source_roots: roots.to_vec() },
+        line: source_line
+            .and_then(|source_line| parse_line_number(non_empty_attribute(source_line, "start"))),
         help_url: None,
-        suppressed: None,
+        suppression_reason: None,
         is_in_baseline: None,
     }
 }
@@ -51,11 +52,11 @@ fn parse_finding(bug: Node, roots: &[String]) -> Diagnostic {
 /// Returns the most specific `SourceLine`: that of the bug, or else of its method, field or class.
 fn primary_source_line<'a, 'b>(bug: Node<'a, 'b>) -> Option<Node<'a, 'b>> {
     let direct_lines = || children(bug, "SourceLine");
-    let primary = direct_lines()
+    let primary_line = direct_lines()
         .find(|line| non_empty_attribute(*line, "primary").is_some())
         .or_else(|| direct_lines().next());
     let line_in = |name| children(bug, name).find_map(|part| children(part, "SourceLine").next());
-    primary.or_else(|| line_in("Method")).or_else(|| line_in("Field")).or_else(|| line_in("Class"))
+    primary_line.or_else(|| line_in("Method")).or_else(|| line_in("Field")).or_else(|| line_in("Class"))
 }
 
 #[cfg(test)]
@@ -67,11 +68,11 @@ mod tests {
         let method = "<Class><SourceLine start='1' sourcepath='a/B.java'/></Class><Method><SourceLine start='7' sourcepath='a/B.java'/></Method>";
         let line = |source_line: &str| {
             let bug = format!("<BugInstance type='NP' priority='1'>{method}{source_line}</BugInstance>");
-            let text =
+            let report_xml =
                 format!("<BugCollection><Project><SrcDir>/w/src</SrcDir></Project>{bug}</BugCollection>");
-            let finding = parse(&text).unwrap().findings.remove(0);
+            let finding = parse(&report_xml).unwrap().findings.remove(0);
             assert_eq!(
-                (finding.level, finding.location.roots.len(), finding.location.path.as_str()),
+                (finding.level, finding.location.source_roots.len(), finding.location.path.as_str()),
                 (Level::Error, 1, "a/B.java")
             );
             finding.line
@@ -87,8 +88,8 @@ mod tests {
         };
         assert!(analysis_errors("<Errors errors='0' missingClasses='4'/>").is_empty());
         assert_eq!(analysis_errors("<Errors errors='1'/>"), ["SpotBugs could not analyse all classes"]);
-        let with_message =
+        let errors_with_message =
             "<Errors errors='1'><Error><ErrorMessage>Unable to read a/B</ErrorMessage></Error></Errors>";
-        assert_eq!(analysis_errors(with_message), ["SpotBugs: Unable to read a/B"]);
+        assert_eq!(analysis_errors(errors_with_message), ["SpotBugs: Unable to read a/B"]);
     }
 }

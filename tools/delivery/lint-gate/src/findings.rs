@@ -93,7 +93,7 @@ impl Collector {
             tool: "lint-gate".to_owned(),
             target: reported.tool,
             check: reported.rule,
-            status: if reported.suppressed.is_some() { Status::NotApplicable } else { Status::Warn },
+            status: if reported.suppression_reason.is_some() { Status::NotApplicable } else { Status::Warn },
             severity: match reported.level {
                 LintLevel::Error => Severity::High,
                 LintLevel::Warning => Severity::Medium,

@@ -23,7 +23,7 @@ impl Sources {
     /// container, in another checkout, on Windows), so the longest suffix of the path that exists is used.
     pub(crate) fn resolve_path(&self, location: &FileLocation) -> String {
         let roots = location
-            .roots
+            .source_roots
             .iter()
             .map(|root| format!("{}/{}", root.trim_end_matches(['/', '\\']), location.path));
         let candidates: Vec<_> =
@@ -71,7 +71,7 @@ mod tests {
         let mut sources = Sources::new(dir.path());
         let path = |path: &str, roots: &[&str]| {
             let roots = roots.iter().map(|root| (*root).to_owned()).collect();
-            sources.resolve_path(&FileLocation { path: path.to_owned(), roots })
+            sources.resolve_path(&FileLocation { path: path.to_owned(), source_roots: roots })
         };
         let local_path = "src/main/A.java";
         assert_eq!(path("/builds/shop/src/main/A.java", &[]), local_path);
