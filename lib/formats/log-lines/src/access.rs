@@ -9,19 +9,20 @@ const TIME_BYTES: usize = 26;
 /// Writes the fields of an access log line and returns its raw timestamp, for [`normalize_time`]. Returns
 /// `None` if the line has another format.
 pub(crate) fn parse<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<&'a str> {
-    let (address, rest) = line.split_once(' ')?;
-    let (_, rest) = rest.split_once(' ')?;
-    let bracket = memchr::memchr_iter(b'[', rest.as_bytes()).find(|index| rest[..*index].ends_with(' '))?;
-    let (user, rest) = (&rest[..bracket - 1], &rest[bracket + 1..]);
-    let (time, rest) = rest.split_at_checked(TIME_BYTES)?;
-    let rest = rest.strip_prefix("] \"")?;
+    let (address, remaining_line) = line.split_once(' ')?;
+    let (_, remaining_line) = remaining_line.split_once(' ')?;
+    let bracket_index = memchr::memchr_iter(b'[', remaining_line.as_bytes())
+        .find(|index| remaining_line[..*index].ends_with(' '))?;
+    let (user, remaining_line) = (&remaining_line[..bracket_index - 1], &remaining_line[bracket_index + 1..]);
+    let (time, remaining_line) = remaining_line.split_at_checked(TIME_BYTES)?;
+    let remaining_line = remaining_line.strip_prefix("] \"")?;
     if time.as_bytes()[2] != b'/' || time.get(3..6).and_then(parse_month).is_none() {
         return None;
     }
-    let (request, rest) = split_at_quote(rest)?;
-    let (status, rest) = rest.strip_prefix(' ')?.split_once(' ')?;
-    let (bytes, rest) = rest.split_once(' ').unwrap_or((rest, ""));
-    if status.len() != 3 || !is_number(status) || bytes != "-" && !is_number(bytes) {
+    let (request, remaining_line) = split_at_quote(remaining_line)?;
+    let (status, remaining_line) = remaining_line.strip_prefix(' ')?.split_once(' ')?;
+    let (body_bytes, remaining_line) = remaining_line.split_once(' ').unwrap_or((remaining_line, ""));
+    if status.len() != 3 || !is_number(status) || body_bytes != "-" && !is_number(body_bytes) {
         return None;
     }
     row::write_string("source.address", address, out);
@@ -29,11 +30,11 @@ pub(crate) fn parse<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<&'a str> {
         row::write_string("user.name", user, out);
     }
     // A malformed request line, such as a port scanner sends, is kept as the URL.
-    let parts = request.split_once(' ').and_then(|(method, rest)| {
-        let (url, version) = rest.rsplit_once(' ')?;
+    let request_parts = request.split_once(' ').and_then(|(method, remaining_line)| {
+        let (url, version) = remaining_line.rsplit_once(' ')?;
         Some((method, url, version.strip_prefix("HTTP/")?))
     });
-    match parts {
+    match request_parts {
         Some((method, url, version)) => {
             row::write_string("http.request.method", method, out);
             row::write_string("url.original", url, out);
@@ -42,21 +43,22 @@ pub(crate) fn parse<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<&'a str> {
         None => row::write_string("url.original", request, out),
     }
     row::write_raw("http.response.status_code", status, out);
-    if bytes != "-" {
-        row::write_raw("http.response.body.bytes", bytes, out);
+    if body_bytes != "-" {
+        row::write_raw("http.response.body.bytes", body_bytes, out);
     }
-    let combined_fields = rest.strip_prefix('"').and_then(split_at_quote).and_then(|(referrer, rest)| {
-        let (agent, rest) = split_at_quote(rest.strip_prefix(" \"")?)?;
-        Some((referrer, agent, rest))
-    });
-    let (referrer, agent, rest) = combined_fields.unwrap_or(("-", "-", rest));
+    let combined_fields =
+        remaining_line.strip_prefix('"').and_then(split_at_quote).and_then(|(referrer, remaining_line)| {
+            let (agent, remaining_line) = split_at_quote(remaining_line.strip_prefix(" \"")?)?;
+            Some((referrer, agent, remaining_line))
+        });
+    let (referrer, agent, remaining_line) = combined_fields.unwrap_or(("-", "-", remaining_line));
     for (name, value) in [("http.request.referrer", referrer), ("user_agent.original", agent)] {
         if value != "-" {
             row::write_string(name, value, out);
         }
     }
-    if !rest.trim().is_empty() {
-        row::write_string("message", rest.trim(), out);
+    if !remaining_line.trim().is_empty() {
+        row::write_string("message", remaining_line.trim(), out);
     }
     Some(time)
 }
@@ -82,9 +84,9 @@ fn split_at_quote(text: &str) -> Option<(&str, &str)> {
 
 /// Converts `31/Jan/2026:12:00:00 +0100` to `2026-01-31 12:00:00 +0100`.
 pub(crate) fn normalize_time(time: &str) -> String {
-    let part = |start, end| time.get(start..end).unwrap_or_default();
-    let month = parse_month(part(3, 6)).unwrap_or_default();
-    format!("{}-{month:02}-{} {}", part(7, 11), part(0, 2), part(12, 26))
+    let substring = |start, end| time.get(start..end).unwrap_or_default();
+    let month = parse_month(substring(3, 6)).unwrap_or_default();
+    format!("{}-{month:02}-{} {}", substring(7, 11), substring(0, 2), substring(12, 26))
 }
 
 /// Returns the 1-based number of a three-letter month name.
@@ -108,9 +110,9 @@ mod tests {
         let line = r#"10.0.0.7 - ada [31/Jan/2026:12:00:00 +0100] "GET /a?b=\x22 HTTP/1.1" 200 612 "-" "curl/8 (\"x\")" 0.003"#;
         let expected = r#"2026-01-31 12:00:00 +0100 "source.address":"10.0.0.7","user.name":"ada","http.request.method":"GET","url.original":"/a?b=\\x22","http.version":"1.1","http.response.status_code":200,"http.response.body.bytes":612,"user_agent.original":"curl/8 (\\\"x\\\")","message":"0.003","#;
         assert_eq!(parse_to_text(line).as_deref(), Some(expected));
-        let common = r#"::1 - - [31/Jan/2026:12:00:00 +0100] "\x16\x03" 400 -"#;
+        let common_format_line = r#"::1 - - [31/Jan/2026:12:00:00 +0100] "\x16\x03" 400 -"#;
         assert!(
-            parse_to_text(common)
+            parse_to_text(common_format_line)
                 .unwrap()
                 .ends_with(r#""url.original":"\\x16\\x03","http.response.status_code":400,"#)
         );

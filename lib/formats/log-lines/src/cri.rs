@@ -32,22 +32,22 @@ pub(crate) fn parse(text: &str) -> Option<CriLine<'_>> {
         return None;
     }
     let end = 20 + memchr::memchr(b' ', bytes.get(20..bytes.len().min(36))?)?;
-    let rest = &bytes[end..];
-    let stream = match rest.get(..8)? {
+    let after_timestamp = &bytes[end..];
+    let stream = match after_timestamp.get(..8)? {
         b" stdout " => Stream::Stdout,
         b" stderr " => Stream::Stderr,
         _ => return None,
     };
     // More tags may follow after a colon.
-    let is_partial = match rest.get(8)? {
+    let is_partial = match after_timestamp.get(8)? {
         b'F' => false,
         b'P' => true,
         _ => return None,
     };
-    let message_start = match rest.get(9) {
+    let message_start = match after_timestamp.get(9) {
         Some(b' ') => end + 10,
         None => end + 9,
-        Some(b':') => end + 10 + memchr::memchr(b' ', &rest[9..])?,
+        Some(b':') => end + 10 + memchr::memchr(b' ', &after_timestamp[9..])?,
         Some(_) => return None,
     };
     Some(CriLine { time: text.get(..end)?, stream, is_partial, message: text.get(message_start..)? })

@@ -5,13 +5,13 @@ use data_encoding::BASE64URL_NOPAD;
 /// Writes a 20-character ID: the 8-character file ID, followed by the line's offset and hash in base64url.
 /// The search server stores such an ID in 15 bytes.
 pub(crate) fn write(file_id: &str, offset: u64, line: &str, out: &mut Vec<u8>) {
-    let mut bytes = [0; 9];
-    bytes[..5].copy_from_slice(&offset.to_be_bytes()[3..]);
-    bytes[5..].copy_from_slice(&hash_line(line.as_bytes()).to_be_bytes()[4..]);
+    let mut offset_and_hash = [0; 9];
+    offset_and_hash[..5].copy_from_slice(&offset.to_be_bytes()[3..]);
+    offset_and_hash[5..].copy_from_slice(&hash_line(line.as_bytes()).to_be_bytes()[4..]);
     out.extend_from_slice(file_id.as_bytes());
     let start = out.len();
     out.resize(start + 12, 0);
-    BASE64URL_NOPAD.encode_mut(&bytes, &mut out[start..]);
+    BASE64URL_NOPAD.encode_mut(&offset_and_hash, &mut out[start..]);
 }
 
 /// Hashes a line's length and its first 64 bytes, which include the timestamp. The algorithm must never
@@ -24,8 +24,8 @@ fn hash_line(line: &[u8]) -> u64 {
         u64::from_le_bytes(word)
     });
     words.fold(line.len() as u64, |hash, word| {
-        let mixed = u128::from(hash ^ word ^ 0x9e37_79b9_7f4a_7c15) * 0xd6e8_feb8_6659_fd93;
-        mixed as u64 ^ (mixed >> 64) as u64
+        let product = u128::from(hash ^ word ^ 0x9e37_79b9_7f4a_7c15) * 0xd6e8_feb8_6659_fd93;
+        product as u64 ^ (product >> 64) as u64
     })
 }
 

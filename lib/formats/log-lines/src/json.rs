@@ -20,17 +20,17 @@ const FIELD_COUNT: usize = 18;
 /// A parser for JSON log lines.
 #[derive(Debug)]
 pub(crate) struct JsonParser {
-    fields: FieldSelector,
+    field_selector: FieldSelector,
     /// For each group in [`FIELD_ALIASES`], the indices of its fields in the extracted values.
     slots: [Vec<usize>; 3],
 }
 
 impl Default for JsonParser {
     fn default() -> Self {
-        let mut fields = FieldSelector::new();
-        let slots =
-            FIELD_ALIASES.map(|names| names.iter().filter_map(|name| fields.select(name).ok()).collect());
-        Self { fields, slots }
+        let mut field_selector = FieldSelector::new();
+        let slots = FIELD_ALIASES
+            .map(|names| names.iter().filter_map(|name| field_selector.select(name).ok()).collect());
+        Self { field_selector, slots }
     }
 }
 
@@ -44,14 +44,15 @@ impl JsonParser {
         time_output: Option<(&mut TimestampParser, &mut Vec<u8>)>,
         out: &mut Vec<u8>,
     ) -> bool {
-        let mut values = [Value::Missing; FIELD_COUNT];
+        let mut field_values = [Value::Missing; FIELD_COUNT];
         let line = line.trim_end();
-        let (length, result) = self.fields.extract_first_line(line, shape_cache, &mut values);
-        if result.is_err() || length < line.len() {
+        let (length, scan_result) =
+            self.field_selector.extract_first_line(line, shape_cache, &mut field_values);
+        if scan_result.is_err() || length < line.len() {
             return false;
         }
         let first_present = |group: usize| {
-            self.slots[group].iter().map(|slot| values[*slot]).find(|value| *value != Value::Missing)
+            self.slots[group].iter().map(|slot| field_values[*slot]).find(|value| *value != Value::Missing)
         };
         if let Some(Value::Text(message)) = first_present(0) {
             row::write_raw("message", message.quoted(), out);
@@ -61,12 +62,12 @@ impl JsonParser {
             Some(Value::Number(level)) => row::write_string("log.level", level, out),
             _ => {}
         }
-        if let Some((clock, time_buffer)) = time_output {
+        if let Some((timestamp_parser, time_buffer)) = time_output {
             match first_present(2) {
                 Some(Value::Text(text)) => {
-                    let text = text.decode();
-                    _ = time::write_utc(&text, clock, time_buffer)
-                        || time::write_from_unix(&text, time_buffer);
+                    let time_text = text.decode();
+                    _ = time::write_utc(&time_text, timestamp_parser, time_buffer)
+                        || time::write_from_unix(&time_text, time_buffer);
                 }
                 Some(Value::Number(number)) => _ = time::write_from_unix(number, time_buffer),
                 _ => {}

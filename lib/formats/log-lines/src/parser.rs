@@ -23,23 +23,27 @@ pub struct Counts {
     /// The number of lines read.
     pub lines: u64,
     /// The number of lines that were appended to an earlier line.
-    pub joined: u64,
+    pub joined_lines: u64,
     /// The number of JSON events.
-    pub json: u64,
+    pub json_events: u64,
     /// The number of access log events.
-    pub access: u64,
+    pub access_events: u64,
     /// The number of syslog events.
-    pub syslog: u64,
+    pub syslog_events: u64,
     /// The number of plain text events, which matched no format.
-    pub text: u64,
+    pub text_events: u64,
     /// The number of events that matched each user-defined rule.
-    pub rules: Vec<u64>,
+    pub events_per_rule: Vec<u64>,
 }
 
 impl Counts {
     /// Returns the total number of events.
     pub fn events(&self) -> u64 {
-        self.json + self.access + self.syslog + self.text + self.rules.iter().sum::<u64>()
+        self.json_events
+            + self.access_events
+            + self.syslog_events
+            + self.text_events
+            + self.events_per_rule.iter().sum::<u64>()
     }
 }
 
@@ -113,14 +117,14 @@ enum EventStart<'a> {
 #[derive(Debug)]
 pub struct LogParser {
     logs: BTreeMap<String, LogState>,
-    json: JsonParser,
+    json_parser: JsonParser,
     rules: Rules,
-    clock: TimestampParser,
+    timestamp_parser: TimestampParser,
     /// The fallback timestamp for lines without one: the read time of the latest batch, or else the initial
     /// value.
     default_time: String,
     /// A scratch buffer for the fields of the current row.
-    fields: Vec<u8>,
+    field_buffer: Vec<u8>,
     parsed_time: Vec<u8>,
     counts: Counts,
 }
@@ -129,14 +133,14 @@ impl LogParser {
     /// Creates a parser that tries `rules` before the built-in formats. `now` is the timestamp for lines
     /// without one.
     pub fn new(rules: Rules, now: &str) -> Self {
-        let counts = Counts { rules: vec![0; rules.rules.len()], ..Counts::default() };
+        let counts = Counts { events_per_rule: vec![0; rules.rules.len()], ..Counts::default() };
         Self {
             logs: BTreeMap::new(),
-            json: JsonParser::default(),
+            json_parser: JsonParser::default(),
             rules,
-            clock: TimestampParser::default(),
+            timestamp_parser: TimestampParser::default(),
             default_time: now.to_owned(),
-            fields: Vec::new(),
+            field_buffer: Vec::new(),
             parsed_time: Vec::new(),
             counts,
         }
@@ -165,12 +169,12 @@ impl LogParser {
             self.default_time.clone_from(&header.time);
         }
         // Most batches are valid UTF-8, and validating a batch at once is faster than line by line.
-        let text = std::str::from_utf8(lines).ok();
+        let batch_text = std::str::from_utf8(lines).ok();
         let mut start = 0;
         let unterminated_end = (!lines.is_empty() && !lines.ends_with(b"\n")).then_some(lines.len());
         for end in memchr::memchr_iter(b'\n', lines).chain(unterminated_end) {
-            let line = match text {
-                Some(text) => Cow::Borrowed(&text[start..end]),
+            let line = match batch_text {
+                Some(batch_text) => Cow::Borrowed(&batch_text[start..end]),
                 None => String::from_utf8_lossy(&lines[start..end]),
             };
             self.parse_line(
@@ -215,7 +219,7 @@ impl LogParser {
     #[inline]
     fn parse_line(&mut self, log: &mut LogState, offset: u64, line: &str, rows: &mut Vec<u8>) {
         self.counts.lines += 1;
-        let Some(cri) = cri::parse(line) else {
+        let Some(cri_line) = cri::parse(line) else {
             return self.parse_message(
                 log,
                 Stream::Unspecified,
@@ -224,24 +228,26 @@ impl LogParser {
                 rows,
             );
         };
-        let event_start = EventStart::Line { offset, line, time: Some(cri.time) };
-        let pending = &mut log.pending.streams[cri.stream as usize];
-        if !cri.is_partial && pending.partial_row_prefix.is_empty() {
-            return self.parse_message(log, cri.stream, event_start, cri.message, rows);
+        let event_start = EventStart::Line { offset, line, time: Some(cri_line.time) };
+        let pending_stream = &mut log.pending.streams[cri_line.stream as usize];
+        if !cri_line.is_partial && pending_stream.partial_row_prefix.is_empty() {
+            return self.parse_message(log, cri_line.stream, event_start, cri_line.message, rows);
         }
-        if pending.partial_row_prefix.is_empty() {
+        if pending_stream.partial_row_prefix.is_empty() {
             let mut prefix = Vec::new();
             self.parsed_time.clear();
             self.write_row_prefix(&log.pending.header.id, event_start, &mut prefix);
-            pending.partial_row_prefix = String::from_utf8(prefix).unwrap_or_default();
+            pending_stream.partial_row_prefix = String::from_utf8(prefix).unwrap_or_default();
         } else {
-            self.counts.joined += 1;
+            self.counts.joined_lines += 1;
         }
-        pending.partial_line.push_str(cri.message);
-        if !cri.is_partial || pending.partial_line.len() >= MAX_EVENT_BYTES {
-            let (joined, prefix) =
-                (std::mem::take(&mut pending.partial_line), std::mem::take(&mut pending.partial_row_prefix));
-            self.parse_message(log, cri.stream, EventStart::Rendered(&prefix), &joined, rows);
+        pending_stream.partial_line.push_str(cri_line.message);
+        if !cri_line.is_partial || pending_stream.partial_line.len() >= MAX_EVENT_BYTES {
+            let (joined_message, prefix) = (
+                std::mem::take(&mut pending_stream.partial_line),
+                std::mem::take(&mut pending_stream.partial_row_prefix),
+            );
+            self.parse_message(log, cri_line.stream, EventStart::Rendered(&prefix), &joined_message, rows);
         }
     }
 
@@ -255,19 +261,19 @@ impl LogParser {
         message: &str,
         rows: &mut Vec<u8>,
     ) {
-        let pending = &mut log.pending.streams[stream as usize];
-        if !pending.row.is_empty() {
+        let pending_stream = &mut log.pending.streams[stream as usize];
+        if !pending_stream.row.is_empty() {
             let is_continuation = match &self.rules.multiline_start {
                 Some(pattern) => !pattern.is_match(message),
-                None => pending.trace.continues_with(message),
+                None => pending_stream.trace.continues_with(message),
             };
-            if is_continuation && pending.row.len() < MAX_EVENT_BYTES {
-                self.counts.joined += 1;
-                pending.row.extend_from_slice(b"\\n");
-                ndjson::escape(message, &mut pending.row);
+            if is_continuation && pending_stream.row.len() < MAX_EVENT_BYTES {
+                self.counts.joined_lines += 1;
+                pending_stream.row.extend_from_slice(b"\\n");
+                ndjson::escape(message, &mut pending_stream.row);
                 return;
             }
-            finish_event(pending, &log.row_suffixes[stream as usize], rows);
+            finish_event(pending_stream, &log.row_suffixes[stream as usize], rows);
         }
         let (start, has_cri_time) = (rows.len(), !matches!(event_start, EventStart::Line { time: None, .. }));
         rows.push(b'{');
@@ -278,21 +284,21 @@ impl LogParser {
             self.write_fields(shape_cache, message, has_cri_time, rows)
         } else {
             // The timestamp comes first in the row but may come from the message, so buffer the fields.
-            let mut fields = std::mem::take(&mut self.fields);
-            let is_structured = self.write_fields(shape_cache, message, has_cri_time, &mut fields);
+            let mut field_buffer = std::mem::take(&mut self.field_buffer);
+            let is_structured = self.write_fields(shape_cache, message, has_cri_time, &mut field_buffer);
             self.write_row_prefix(id, event_start, rows);
-            rows.append(&mut fields);
-            self.fields = fields;
+            rows.append(&mut field_buffer);
+            self.field_buffer = field_buffer;
             is_structured
         };
         if !is_structured {
             // Hold back a plain text event, because later lines may continue it.
-            self.counts.text += 1;
+            self.counts.text_events += 1;
             rows.extend_from_slice(b"\"message\":\"");
             ndjson::escape(message, rows);
-            let pending = &mut log.pending.streams[stream as usize];
-            pending.row.extend_from_slice(&rows[start..]);
-            pending.trace = Trace::detect(message);
+            let pending_stream = &mut log.pending.streams[stream as usize];
+            pending_stream.row.extend_from_slice(&rows[start..]);
+            pending_stream.trace = Trace::detect(message);
             rows.truncate(start);
             return;
         }
@@ -313,32 +319,35 @@ impl LogParser {
         if !self.rules.rules.is_empty()
             && let Some((rule, time)) = self.rules.apply(line, out)
         {
-            self.counts.rules[rule] += 1;
+            self.counts.events_per_rule[rule] += 1;
             if let Some(text) = time.filter(|_| !has_cri_time) {
-                time::write_utc(text, &mut self.clock, &mut self.parsed_time);
+                time::write_utc(text, &mut self.timestamp_parser, &mut self.parsed_time);
             }
             return true;
         }
         if line.as_bytes().first() == Some(&b'{') {
-            let time_output = (!has_cri_time).then_some((&mut self.clock, &mut self.parsed_time));
-            let is_json = self.json.parse(line, shape_cache, time_output, out);
-            self.counts.json += u64::from(is_json);
+            let time_output = (!has_cri_time).then_some((&mut self.timestamp_parser, &mut self.parsed_time));
+            let is_json = self.json_parser.parse(line, shape_cache, time_output, out);
+            self.counts.json_events += u64::from(is_json);
             return is_json;
         }
-        let (time, count) = if let Some(time) = access::parse(line, out) {
-            (if has_cri_time { String::new() } else { access::normalize_time(time) }, &mut self.counts.access)
+        let (time, format_counter) = if let Some(time) = access::parse(line, out) {
+            (
+                if has_cri_time { String::new() } else { access::normalize_time(time) },
+                &mut self.counts.access_events,
+            )
         } else if !has_cri_time && let Some(time) = syslog::parse(line, &self.default_time, out) {
-            (time, &mut self.counts.syslog)
+            (time, &mut self.counts.syslog_events)
         } else {
             out.truncate(start);
             if !has_cri_time {
-                time::write_leading(line, &mut self.clock, &mut self.parsed_time);
+                time::write_leading(line, &mut self.timestamp_parser, &mut self.parsed_time);
             }
             return false;
         };
-        *count += 1;
+        *format_counter += 1;
         if !has_cri_time {
-            time::write_utc(&time, &mut self.clock, &mut self.parsed_time);
+            time::write_utc(&time, &mut self.timestamp_parser, &mut self.parsed_time);
         }
         true
     }
@@ -356,28 +365,28 @@ impl LogParser {
         }
         row::write_key("@timestamp", row);
         row.push(b'"');
-        let has_time = time.is_some_and(|time| time::write_utc(time, &mut self.clock, row));
+        let has_time = time.is_some_and(|time| time::write_utc(time, &mut self.timestamp_parser, row));
         if !has_time {
-            let fallback: &[u8] =
+            let fallback_time: &[u8] =
                 if self.parsed_time.is_empty() { self.default_time.as_bytes() } else { &self.parsed_time };
-            row.extend_from_slice(fallback);
+            row.extend_from_slice(fallback_time);
         }
         row.extend_from_slice(b"\",");
     }
 
     fn flush_log(&mut self, log: &mut LogState, rows: &mut Vec<u8>) {
         for stream in [Stream::Unspecified, Stream::Stdout, Stream::Stderr] {
-            let pending = &mut log.pending.streams[stream as usize];
-            if !pending.partial_row_prefix.is_empty() {
-                let (joined, prefix) = (
-                    std::mem::take(&mut pending.partial_line),
-                    std::mem::take(&mut pending.partial_row_prefix),
+            let pending_stream = &mut log.pending.streams[stream as usize];
+            if !pending_stream.partial_row_prefix.is_empty() {
+                let (joined_message, prefix) = (
+                    std::mem::take(&mut pending_stream.partial_line),
+                    std::mem::take(&mut pending_stream.partial_row_prefix),
                 );
-                self.parse_message(log, stream, EventStart::Rendered(&prefix), &joined, rows);
+                self.parse_message(log, stream, EventStart::Rendered(&prefix), &joined_message, rows);
             }
-            let pending = &mut log.pending.streams[stream as usize];
-            if !pending.row.is_empty() {
-                finish_event(pending, &log.row_suffixes[stream as usize], rows);
+            let pending_stream = &mut log.pending.streams[stream as usize];
+            if !pending_stream.row.is_empty() {
+                finish_event(pending_stream, &log.row_suffixes[stream as usize], rows);
             }
         }
     }

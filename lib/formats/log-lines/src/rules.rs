@@ -91,31 +91,31 @@ impl Rule {
 
 /// Returns the last line of the regex crate's multiline error, which holds the description.
 fn error_summary(error: &regex::Error) -> String {
-    let text = error.to_string();
-    text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
+    let error_text = error.to_string();
+    error_text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
 }
 
 /// Expands `%{NAME:field}` to a named group and `%{NAME}` to a non-capturing group.
 fn expand_grok(text: &str) -> Result<String, RuleError> {
-    let mut expanded = String::new();
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once("%{") {
+    let mut expanded_regex = String::new();
+    let mut remaining_pattern = text;
+    while let Some((before, after)) = remaining_pattern.split_once("%{") {
         let Some((name, after)) = after.split_once('}') else { break };
-        let mut parts = name.split(':');
-        let name = parts.next().unwrap_or_default();
+        let mut grok_segments = name.split(':');
+        let name = grok_segments.next().unwrap_or_default();
         let (_, regex) = GROK_PATTERNS
             .iter()
             .find(|(candidate, _)| *candidate == name)
             .ok_or_else(|| RuleError::UnknownPattern(name.to_owned()))?;
-        expanded.push_str(before);
+        expanded_regex.push_str(before);
         // Ignore a type suffix such as `:int`, because the index mapping determines types.
-        match parts.next() {
-            Some(field) => expanded.push_str(&format!("(?<{field}>{regex})")),
-            None => expanded.push_str(&format!("(?:{regex})")),
+        match grok_segments.next() {
+            Some(field) => expanded_regex.push_str(&format!("(?<{field}>{regex})")),
+            None => expanded_regex.push_str(&format!("(?:{regex})")),
         }
-        rest = after;
+        remaining_pattern = after;
     }
-    Ok(expanded + rest)
+    Ok(expanded_regex + remaining_pattern)
 }
 
 /// The user-defined formats and multiline pattern.
@@ -133,22 +133,24 @@ impl Rules {
     pub(crate) fn apply<'a>(&self, line: &'a str, out: &mut Vec<u8>) -> Option<(usize, Option<&'a str>)> {
         let mut matches = self.rules.iter().map(|rule| rule.captures(line)).enumerate();
         let (index, fields) = matches.find_map(|(index, fields)| Some((index, fields?)))?;
-        let value = |field: &str| fields.iter().find(|(name, _)| *name == field).map(|(_, value)| *value);
-        if let Some(level) = value("level") {
+        let captured_value = |field: &str| {
+            fields.iter().find(|(name, _)| *name == field).map(|(_, captured_value)| *captured_value)
+        };
+        if let Some(level) = captured_value("level") {
             row::write_string("log.level", level, out);
         }
         // Without a `message` group, keep the entire line so that nothing is lost.
-        row::write_string("message", value("message").unwrap_or(line), out);
-        let reserved = ["time", "timestamp", "level", "message"];
-        let mut others = fields.iter().filter(|(name, _)| !reserved.contains(name)).peekable();
-        if others.peek().is_some() {
+        row::write_string("message", captured_value("message").unwrap_or(line), out);
+        let reserved_names = ["time", "timestamp", "level", "message"];
+        let mut app_fields = fields.iter().filter(|(name, _)| !reserved_names.contains(name)).peekable();
+        if app_fields.peek().is_some() {
             row::write_key("app", out);
             out.push(b'{');
-            others.for_each(|(name, value)| row::write_string(name, value, out));
+            app_fields.for_each(|(name, captured_value)| row::write_string(name, captured_value, out));
             out.pop();
             out.extend_from_slice(b"},");
         }
-        Some((index, value("time").or_else(|| value("timestamp"))))
+        Some((index, captured_value("time").or_else(|| captured_value("timestamp"))))
     }
 }
 

@@ -6,17 +6,19 @@ use crate::row;
 /// Writes the fields of a syslog line and returns its timestamp, or `None` if the line has another format.
 /// `now` supplies the year, which RFC 3164 omits.
 pub(crate) fn parse(line: &str, now: &str, out: &mut Vec<u8>) -> Option<String> {
-    let (priority, rest) = match line.strip_prefix('<').and_then(|line| line.split_once('>')) {
-        Some((priority, rest)) => (Some(priority.parse::<u8>().ok().filter(|number| *number < 192)?), rest),
+    let (priority, after_priority) = match line.strip_prefix('<').and_then(|line| line.split_once('>')) {
+        Some((priority, after_priority)) => {
+            (Some(priority.parse::<u8>().ok().filter(|number| *number < 192)?), after_priority)
+        }
         None => (None, line),
     };
     let start = out.len();
     if let Some(priority) = priority {
         row::write_raw("log.syslog.priority", &priority.to_string(), out);
     }
-    let time = match rest.strip_prefix("1 ").filter(|_| priority.is_some()) {
-        Some(rest) => parse_rfc5424(rest, out),
-        None => parse_rfc3164(rest, now, out),
+    let time = match after_priority.strip_prefix("1 ").filter(|_| priority.is_some()) {
+        Some(after_priority) => parse_rfc5424(after_priority, out),
+        None => parse_rfc3164(after_priority, now, out),
     };
     if time.is_none() {
         out.truncate(start);
@@ -26,22 +28,22 @@ pub(crate) fn parse(line: &str, now: &str, out: &mut Vec<u8>) -> Option<String> 
 
 /// Parses `TIME HOST APP PROCESS ID DATA MESSAGE`. Any field but the last is `-` if absent.
 fn parse_rfc5424(rest: &str, out: &mut Vec<u8>) -> Option<String> {
-    let mut parts = rest.splitn(6, ' ');
-    let time = parts.next()?;
-    let names = ["log.syslog.hostname", "process.name", "process.pid", "log.syslog.msgid"];
-    for name in names {
-        let value = parts.next()?;
+    let mut header_fields = rest.splitn(6, ' ');
+    let time = header_fields.next()?;
+    let field_names = ["log.syslog.hostname", "process.name", "process.pid", "log.syslog.msgid"];
+    for name in field_names {
+        let value = header_fields.next()?;
         if value != "-" {
             row::write_string(name, value, out);
         }
     }
-    let rest = parts.next()?;
-    let (data, message) = match rest.strip_prefix('-') {
+    let after_header = header_fields.next()?;
+    let (structured_data, message) = match after_header.strip_prefix('-') {
         Some(message) => ("", message),
-        None => rest.split_at(structured_data_len(rest)?),
+        None => after_header.split_at(structured_data_len(after_header)?),
     };
-    if !data.is_empty() {
-        row::write_string("log.syslog.structured_data", data, out);
+    if !structured_data.is_empty() {
+        row::write_string("log.syslog.structured_data", structured_data, out);
     }
     row::write_string(
         "message",
@@ -77,9 +79,9 @@ fn structured_data_len(text: &str) -> Option<usize> {
 fn parse_rfc3164(rest: &str, now: &str, out: &mut Vec<u8>) -> Option<String> {
     let (time, rest) = match rest.get(..3).and_then(parse_month) {
         Some(month) => {
-            let (day, clock) = (rest.get(4..6)?.trim_start(), rest.get(7..15)?);
+            let (day, time_of_day) = (rest.get(4..6)?.trim_start(), rest.get(7..15)?);
             let date = format!("{month:02}-{day:0>2}");
-            (format!("{}-{date} {clock}", infer_year(&date, now)?), rest.get(15..)?.strip_prefix(' ')?)
+            (format!("{}-{date} {time_of_day}", infer_year(&date, now)?), rest.get(15..)?.strip_prefix(' ')?)
         }
         None if rest.as_bytes().get(10) == Some(&b'T') => {
             let (time, rest) = rest.split_once(' ')?;

@@ -4,8 +4,8 @@ use values::time;
 
 /// Parses a timestamp and writes it in UTC. Returns false and writes nothing if the text is not a timestamp.
 #[inline]
-pub(crate) fn write_utc(text: &str, clock: &mut time::TimestampParser, out: &mut Vec<u8>) -> bool {
-    let Some(micros) = clock.parse(text) else { return false };
+pub(crate) fn write_utc(text: &str, timestamp_parser: &mut time::TimestampParser, out: &mut Vec<u8>) -> bool {
+    let Some(micros) = timestamp_parser.parse(text) else { return false };
     let bytes = text.as_bytes();
     if bytes.last() == Some(&b'Z')
         && bytes.get(10) == Some(&b'T')
@@ -21,25 +21,29 @@ pub(crate) fn write_utc(text: &str, clock: &mut time::TimestampParser, out: &mut
 
 /// Writes the timestamp at the start of a line, such as `2026-01-31 12:00:00,123` or `[2026/01/31 12:00:00]`.
 /// Returns false if there is none.
-pub(crate) fn write_leading(line: &str, clock: &mut time::TimestampParser, out: &mut Vec<u8>) -> bool {
+pub(crate) fn write_leading(
+    line: &str,
+    timestamp_parser: &mut time::TimestampParser,
+    out: &mut Vec<u8>,
+) -> bool {
     let line = line.strip_prefix('[').unwrap_or(line);
     let Some(date_time) =
         line.get(..19).filter(|date_time| date_time.starts_with(|first: char| first.is_ascii_digit()))
     else {
         return false;
     };
-    let rest = &line[19..];
+    let after_seconds = &line[19..];
     let count_digits =
         |text: &str| text.bytes().position(|byte| !byte.is_ascii_digit()).unwrap_or(text.len());
-    let fraction_len = rest
+    let fraction_len = after_seconds
         .strip_prefix(['.', ','])
         .map(count_digits)
         .filter(|count| *count > 0)
         .map_or(0, |count| count + 1);
-    let zone_len = match rest.as_bytes().get(fraction_len) {
+    let zone_len = match after_seconds.as_bytes().get(fraction_len) {
         Some(b'Z') => 1,
         Some(b'+' | b'-') => {
-            1 + rest[fraction_len + 1..]
+            1 + after_seconds[fraction_len + 1..]
                 .bytes()
                 .take_while(|byte| byte.is_ascii_digit() || *byte == b':')
                 .count()
@@ -48,13 +52,13 @@ pub(crate) fn write_leading(line: &str, clock: &mut time::TimestampParser, out: 
     };
     if date_time.contains('/') {
         return write_utc(
-            &format!("{}{}", date_time.replace('/', "-"), &rest[..fraction_len + zone_len]),
-            clock,
+            &format!("{}{}", date_time.replace('/', "-"), &after_seconds[..fraction_len + zone_len]),
+            timestamp_parser,
             out,
         );
     }
-    write_utc(&line[..19 + fraction_len + zone_len], clock, out)
-        || write_utc(&line[..19 + fraction_len], clock, out)
+    write_utc(&line[..19 + fraction_len + zone_len], timestamp_parser, out)
+        || write_utc(&line[..19 + fraction_len], timestamp_parser, out)
 }
 
 /// Writes a Unix timestamp, inferring its unit (seconds to nanoseconds) from the number of digits. Returns
@@ -76,22 +80,28 @@ pub(crate) fn write_from_unix(number: &str, out: &mut Vec<u8>) -> bool {
 
 /// Returns up to nine digits of the fraction of a second.
 fn fraction(text: &str) -> &str {
-    let rest = text.get(19..).and_then(|rest| rest.strip_prefix(['.', ','])).unwrap_or_default();
-    let end = rest.bytes().position(|byte| !byte.is_ascii_digit()).unwrap_or(rest.len());
-    &rest[..end.min(9)]
+    let after_decimal_point = text
+        .get(19..)
+        .and_then(|after_decimal_point| after_decimal_point.strip_prefix(['.', ',']))
+        .unwrap_or_default();
+    let end = after_decimal_point
+        .bytes()
+        .position(|byte| !byte.is_ascii_digit())
+        .unwrap_or(after_decimal_point.len());
+    &after_decimal_point[..end.min(9)]
 }
 
 pub(crate) fn write_rfc3339(seconds: i64, fraction: &str, out: &mut Vec<u8>) {
-    let mut text = String::with_capacity(32);
+    let mut timestamp = String::with_capacity(32);
     // Clamp the seconds, so that the conversion to microseconds cannot overflow.
-    time::write_rfc3339(seconds.clamp(-62_000_000_000, 253_402_300_799) * 1_000_000, &mut text);
-    text.pop();
+    time::write_rfc3339(seconds.clamp(-62_000_000_000, 253_402_300_799) * 1_000_000, &mut timestamp);
+    timestamp.pop();
     if !fraction.is_empty() {
-        text.push('.');
-        text.push_str(fraction);
+        timestamp.push('.');
+        timestamp.push_str(fraction);
     }
-    text.push('Z');
-    out.extend_from_slice(text.as_bytes());
+    timestamp.push('Z');
+    out.extend_from_slice(timestamp.as_bytes());
 }
 
 #[cfg(test)]

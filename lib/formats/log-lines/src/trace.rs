@@ -82,10 +82,10 @@ fn starts_with_any(line: &str, prefixes: &[&str]) -> bool {
 /// follows the logger's message.
 fn is_exception(line: &str) -> bool {
     let end = line.bytes().position(|byte| matches!(byte, b':' | b' ')).unwrap_or(line.len());
-    let name = &line[..end];
+    let class_name = &line[..end];
     !line[end..].starts_with(' ')
-        && name.contains('.')
-        && ["Exception", "Error", "Throwable"].iter().any(|kind| name.ends_with(kind))
+        && class_name.contains('.')
+        && ["Exception", "Error", "Throwable"].iter().any(|kind| class_name.ends_with(kind))
 }
 
 #[cfg(test)]
@@ -106,23 +106,23 @@ mod tests {
 
     #[test]
     fn joins_a_stack_trace_into_one_event() {
-        let java = "12:00 ERROR no order\njava.lang.IllegalStateException: closed\n\tat a.B.c(B.java:1)\n\
+        let java_log = "12:00 ERROR no order\njava.lang.IllegalStateException: closed\n\tat a.B.c(B.java:1)\n\
             Caused by: java.io.IOException\n\tat a.B.d(B.java:2)\n\t... 17 more\n12:01 INFO on";
-        assert_eq!(events(java), ["12:00 ERROR no order", "12:01 INFO on"]);
-        let python = "ERROR:root:no\nTraceback (most recent call last):\n  File \"a.py\", line 1, in f\n    g()\n\
+        assert_eq!(events(java_log), ["12:00 ERROR no order", "12:01 INFO on"]);
+        let python_log = "ERROR:root:no\nTraceback (most recent call last):\n  File \"a.py\", line 1, in f\n    g()\n\
             KeyError: 'x'\n\nDuring handling of the above exception, another exception occurred:\n\n\
             Traceback (most recent call last):\n  File \"a.py\", line 2\nValueError: y\nINFO:root:on";
-        assert_eq!(events(python), ["ERROR:root:no", "INFO:root:on"]);
-        let go = "starting\npanic: no\n\ngoroutine 1 [running]:\nmain.f(0x1, {0x2, 0x3})\n\t/a/b.go:7 +0x1d\n\
+        assert_eq!(events(python_log), ["ERROR:root:no", "INFO:root:on"]);
+        let go_log = "starting\npanic: no\n\ngoroutine 1 [running]:\nmain.f(0x1, {0x2, 0x3})\n\t/a/b.go:7 +0x1d\n\
             created by main.main in goroutine 1\n\t/a/b.go:9\nexit status 2\nstarting";
-        assert_eq!(events(go), ["starting", "panic: no", "starting"]);
+        assert_eq!(events(go_log), ["starting", "panic: no", "starting"]);
     }
 
     #[test]
     fn does_not_join_lines_that_only_resemble_a_trace() {
-        let text =
+        let log_text =
             "listening on :80\nlistening on :81\norg.example.Error happened today\n[2026] x\n{\"a\":1}";
-        assert_eq!(events(text).len(), 5);
+        assert_eq!(events(log_text).len(), 5);
         assert_eq!(events("{\n  \"a\": 1\n}\n{").len(), 2);
     }
 }

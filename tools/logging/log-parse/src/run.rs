@@ -103,12 +103,13 @@ fn open_input(lines: &Input) -> cli::Result<BlockReader<InputReader<Interruptibl
 
 /// Names the format of a line, by finding the counter that parsing it has increased.
 fn detected_format(before: &Counts, after: &Counts) -> String {
-    let rule_index = before.rules.iter().zip(&after.rules).position(|(before, after)| before < after);
+    let rule_index =
+        before.events_per_rule.iter().zip(&after.events_per_rule).position(|(before, after)| before < after);
     let kinds = [
-        (before.json < after.json, "json"),
-        (before.access < after.access, "access"),
-        (before.syslog < after.syslog, "syslog"),
-        (before.text < after.text, "text"),
+        (before.json_events < after.json_events, "json"),
+        (before.access_events < after.access_events, "access"),
+        (before.syslog_events < after.syslog_events, "syslog"),
+        (before.text_events < after.text_events, "text"),
     ];
     match (rule_index, kinds.iter().find(|(has_increased, _)| *has_increased)) {
         (Some(rule), _) => format!("rule {}", rule + 1),
@@ -119,17 +120,25 @@ fn detected_format(before: &Counts, after: &Counts) -> String {
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
 fn report_counts(args: &Args, counts: &Counts) -> cli::Result {
-    let Counts { lines, joined, json, access, syslog, text, rules } = counts;
-    let by_rules: u64 = rules.iter().sum();
+    let Counts {
+        lines,
+        joined_lines,
+        json_events,
+        access_events,
+        syslog_events,
+        text_events,
+        events_per_rule,
+    } = counts;
+    let by_rules: u64 = events_per_rule.iter().sum();
     let (text_label, events) = ("of no known form", counts.events());
     cli::verbose(format!(
-        "{lines} lines = {events} events + {joined} joined; {json} JSON, {access} requests, {syslog} syslog, {by_rules} by rules, {text} {text_label}"
+        "{lines} lines = {events} events + {joined_lines} joined; {json_events} JSON, {access_events} requests, {syslog_events} syslog, {by_rules} by rules, {text_events} {text_label}"
     ));
     args.metrics.write(&[
         ("log_parse_lines_total", "Lines read.", *lines as f64),
-        ("log_parse_joined_total", "Lines joined to the event before them.", *joined as f64),
+        ("log_parse_joined_total", "Lines joined to the event before them.", *joined_lines as f64),
         ("log_parse_events_total", "Events printed.", events as f64),
-        ("log_parse_unparsed_total", "Events without a known format.", *text as f64),
+        ("log_parse_unparsed_total", "Events without a known format.", *text_events as f64),
     ])?;
     Ok(Answer::Yes)
 }
