@@ -87,16 +87,16 @@ impl<'s, 't> Editor<'s, 't> {
                 self.edits.replace(map.range.clone(), render_flow_mapping(parent_keys, entries, false));
             }
             Value::Map(existing) => {
-                let (first, last) = (&existing[0].0, &existing[existing.len() - 1].1);
-                let after = after.unwrap_or(last);
+                let (first_key, last_value) = (&existing[0].0, &existing[existing.len() - 1].1);
+                let after = after.unwrap_or(last_value);
                 if map_text.starts_with('{') {
-                    let is_json = matches!(first.value, Value::Scalar(_, Style::Double));
-                    let flow = render_flow_mapping(parent_keys, entries, is_json);
+                    let is_json = matches!(first_key.value, Value::Scalar(_, Style::Double));
+                    let flow_mapping = render_flow_mapping(parent_keys, entries, is_json);
                     let end = after.range.end;
-                    self.edits.replace(end..end, format!(", {}", &flow[1..flow.len() - 1]));
+                    self.edits.replace(end..end, format!(", {}", &flow_mapping[1..flow_mapping.len() - 1]));
                 } else {
-                    let start = self.stream.line_range(first.line).start;
-                    let indent = self.stream.text[start..first.range.start].chars().count();
+                    let start = self.stream.line_range(first_key.line).start;
+                    let indent = self.stream.text[start..first_key.range.start].chars().count();
                     let end = after.range.end.saturating_sub(1).max(after.range.start);
                     self.edits.add_lines(
                         self.stream.line_at(end),
@@ -118,16 +118,16 @@ impl<'s, 't> Editor<'s, 't> {
     /// Fails if the result differs from the original in anything but the requested edits.
     pub fn finish(self) -> Result<String, Error> {
         let Self { stream, edits, new_scalars, additions } = self;
-        let text = edits.apply()?;
-        let edited = Stream::parse(&text)?;
+        let edited_text = edits.apply()?;
+        let edited_stream = Stream::parse(&edited_text)?;
         let verifier = EditVerifier { new_scalars, additions };
-        let pairs = stream.documents.iter().zip(&edited.documents);
-        for (index, (old, new)) in pairs.enumerate() {
-            if !verifier.node_matches(&old.root, &new.root) {
+        let document_pairs = stream.documents.iter().zip(&edited_stream.documents);
+        for (index, (old_document, new_document)) in document_pairs.enumerate() {
+            if !verifier.node_matches(&old_document.root, &new_document.root) {
                 return Err(Error::UnintendedChange(format!("document {}", index + 1)));
             }
         }
-        Ok(text)
+        Ok(edited_text)
     }
 }
 
@@ -157,12 +157,12 @@ impl EditVerifier {
     }
 
     fn map_matches(&self, old: &[(Node, Node)], new: &Node, additions: &[Addition]) -> bool {
-        let is_new =
+        let is_added_entry =
             |(key, value): &(Node, Node)| additions.iter().any(|addition| addition.matches_entry(key, value));
         let mut old_entries = old.iter();
         let mut added_count = 0;
         let all_match = new.entries().iter().all(|entry| {
-            if is_new(entry) {
+            if is_added_entry(entry) {
                 added_count += 1;
                 return true;
             }
@@ -183,17 +183,17 @@ impl Addition {
     }
 
     fn matches_entry(&self, key: &Node, value: &Node) -> bool {
-        let Some((first, rest)) = self.parent_keys.split_first() else {
+        let Some((outer_key, inner_keys)) = self.parent_keys.split_first() else {
             return self.contains_entry(key, value);
         };
         let mut node = value;
-        for parent_key in rest {
+        for parent_key in inner_keys {
             match node.entries() {
                 [(key, value)] if key.text() == Some(parent_key) => node = value,
                 _ => return false,
             }
         }
-        key.text() == Some(first)
+        key.text() == Some(outer_key)
             && node.entries().len() == self.entries.len()
             && node.entries().iter().all(|(key, value)| self.contains_entry(key, value))
     }
@@ -210,8 +210,8 @@ fn render_flow_mapping(parent_keys: &[&str], entries: &[(String, String)], is_js
     let quote = if is_json { double_quote } else { format_scalar };
     let entries: Vec<_> =
         entries.iter().map(|(key, text)| format!("{}: {}", quote(key), quote(text))).collect();
-    let innermost = format!("{{{}}}", entries.join(", "));
-    parent_keys.iter().rev().fold(innermost, |nested, key| format!("{{{}: {nested}}}", quote(key)))
+    let innermost_mapping = format!("{{{}}}", entries.join(", "));
+    parent_keys.iter().rev().fold(innermost_mapping, |nested, key| format!("{{{}: {nested}}}", quote(key)))
 }
 
 /// Renders entries as the lines of a block mapping.
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn adds_keys_in_the_style_of_the_mapping() {
-        for (before, after) in [
+        for (original_yaml, expected_yaml) in [
             ("a:\n  b: 1 # c\n# d\n", "a:\n  b: 1 # c\n  app: api\n  version: \"1.10\"\n# d\n"),
             ("a:\r\n    b: 1\r\nc: 2", "a:\r\n    b: 1\r\n    app: api\r\n    version: \"1.10\"\r\nc: 2"),
             ("a: {b: 1} # c\n", "a: {b: 1, app: api, version: \"1.10\"} # c\n"),
@@ -255,19 +255,23 @@ mod tests {
             ("a: {}\n", "a: {app: api, version: \"1.10\"}\n"),
             ("a:\n  b: |\n    x\n\nc: 1\n", "a:\n  b: |\n    x\n  app: api\n  version: \"1.10\"\n\nc: 1\n"),
         ] {
-            assert_eq!(add_test_entries(before, &["a"], &[]).as_deref(), Ok(after), "{before:?}");
+            assert_eq!(
+                add_test_entries(original_yaml, &["a"], &[]).as_deref(),
+                Ok(expected_yaml),
+                "{original_yaml:?}"
+            );
         }
     }
 
     #[test]
     fn creates_missing_parent_keys() {
-        let after = "a:\n- b: 1\n  metadata:\n    labels:\n      app: api\n      version: \"1.10\"\n";
+        let expected_yaml = "a:\n- b: 1\n  metadata:\n    labels:\n      app: api\n      version: \"1.10\"\n";
         let stream = Stream::parse("a:\n- b: 1\n").unwrap();
         let mut editor = Editor::new(&stream);
-        let item = &stream.documents[0].root.get("a").unwrap().items()[0];
+        let list_item = &stream.documents[0].root.get("a").unwrap().items()[0];
         let entries = [("app".to_owned(), "api".to_owned()), ("version".to_owned(), "1.10".to_owned())];
-        editor.add_entries(item, None, &["metadata", "labels"], &entries).unwrap();
-        assert_eq!(editor.finish().as_deref(), Ok(after));
+        editor.add_entries(list_item, None, &["metadata", "labels"], &entries).unwrap();
+        assert_eq!(editor.finish().as_deref(), Ok(expected_yaml));
         assert_eq!(
             add_test_entries("a: {b: 1}", &["a"], &["labels"]).as_deref(),
             Ok("a: {b: 1, labels: {app: api, version: \"1.10\"}}")
@@ -282,14 +286,14 @@ mod tests {
             let mut editor = Editor::new(&stream);
             let label = [("app".to_owned(), "a: b".to_owned())];
             for document in &stream.documents {
-                let values = ResolvedDocument::new(&document.root);
-                for object in objects(&values) {
+                let resolved_document = ResolvedDocument::new(&document.root);
+                for object in objects(&resolved_document) {
                     assert!(object.display_name().starts_with(object.kind));
                     let _result = editor.add_entries(object.node, None, &["fuzzed", "labels"], &label);
                 }
             }
-            if let Ok(edited) = editor.finish() {
-                prop_assert!(Stream::parse(&edited).is_ok());
+            if let Ok(edited_text) = editor.finish() {
+                prop_assert!(Stream::parse(&edited_text).is_ok());
             }
         }
     }

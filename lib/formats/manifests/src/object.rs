@@ -15,7 +15,7 @@ pub struct Object<'n> {
     pub kind: &'n str,
     /// `metadata.name`, or else `metadata.generateName`. `None` if both are absent, as in some patches.
     pub name: Option<&'n str>,
-    /// `metadata.namespace`.
+    /// The object's `metadata.namespace`, or `None` if the manifest omits it.
     pub namespace: Option<&'n str>,
     /// The YAML node of the entire object.
     pub node: &'n Node,
@@ -113,28 +113,28 @@ mod tests {
 
     fn names_and_template_paths(text: &str) -> Vec<(String, Option<&'static [&'static str]>)> {
         let stream = Stream::parse(text).unwrap();
-        let values = ResolvedDocument::new(&stream.documents[0].root);
-        objects(&values).iter().map(|object| (object.display_name(), object.pod_template_path())).collect()
+        let document = ResolvedDocument::new(&stream.documents[0].root);
+        objects(&document).iter().map(|object| (object.display_name(), object.pod_template_path())).collect()
     }
 
     #[test]
     fn expands_a_list_into_its_items() {
-        let text = "apiVersion: v1\nkind: List\nitems:\n- {apiVersion: v1, kind: Pod, metadata: {name: a}}\n- {apiVersion: batch/v1, kind: Job, metadata: {name: b, namespace: c}}\n";
+        let list_yaml = "apiVersion: v1\nkind: List\nitems:\n- {apiVersion: v1, kind: Pod, metadata: {name: a}}\n- {apiVersion: batch/v1, kind: Job, metadata: {name: b, namespace: c}}\n";
         assert_eq!(
-            names_and_template_paths(text),
+            names_and_template_paths(list_yaml),
             [("Pod a".to_owned(), Some(&[][..])), ("Job c/b".to_owned(), Some(&["spec", "template"]))]
         );
-        let typed = "{apiVersion: apps/v1, kind: DeploymentList, items: [{metadata: {name: a}}]}";
+        let typed_list_yaml = "{apiVersion: apps/v1, kind: DeploymentList, items: [{metadata: {name: a}}]}";
         assert_eq!(
-            names_and_template_paths(typed),
+            names_and_template_paths(typed_list_yaml),
             [("Deployment a".to_owned(), Some(&["spec", "template"][..]))]
         );
     }
 
     #[test]
     fn a_kind_of_another_api_group_has_no_pod_template_path() {
-        let text = "{apiVersion: batch.volcano.sh/v1alpha1, kind: Job, metadata: {name: a}}";
-        assert_eq!(names_and_template_paths(text), [("Job a".to_owned(), None)]);
+        let job_yaml = "{apiVersion: batch.volcano.sh/v1alpha1, kind: Job, metadata: {name: a}}";
+        assert_eq!(names_and_template_paths(job_yaml), [("Job a".to_owned(), None)]);
         assert!(
             names_and_template_paths("image: {repository: a}").is_empty()
                 && names_and_template_paths("- a").is_empty()

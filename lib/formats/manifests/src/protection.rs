@@ -16,9 +16,9 @@ pub fn edit_protection(text: &str) -> Option<(&'static str, &'static str)> {
     // k8s-manifest-sigstore, whose signatures Kyverno verifies, signs all objects of a file together.
     let stream = Stream::parse(text).ok().filter(|_| text.contains("/signature"))?;
     let is_signed = stream.documents.iter().any(|document| {
-        let values = ResolvedDocument::new(&document.root);
-        objects(&values).iter().any(|object| {
-            values
+        let resolved_document = ResolvedDocument::new(&document.root);
+        objects(&resolved_document).iter().any(|object| {
+            resolved_document
                 .get_path(object.node, &["metadata", "annotations", "cosign.sigstore.dev/signature"])
                 .is_some()
         })
@@ -45,10 +45,10 @@ mod tests {
 
     #[test]
     fn protects_a_file_only_if_the_signature_is_an_annotation() {
-        let object = |rest: &str| format!("apiVersion: v1\nkind: ConfigMap\n{rest}\n");
+        let config_map = |rest: &str| format!("apiVersion: v1\nkind: ConfigMap\n{rest}\n");
         let signature = "{cosign.sigstore.dev/signature: MEUCIQ==}";
-        assert!(edit_protection(&object(&format!("metadata: {{annotations: {signature}}}"))).is_some());
-        assert_eq!(edit_protection(&object(&format!("data: {signature}"))), None);
+        assert!(edit_protection(&config_map(&format!("metadata: {{annotations: {signature}}}"))).is_some());
+        assert_eq!(edit_protection(&config_map(&format!("data: {signature}"))), None);
     }
 
     #[test]
@@ -60,8 +60,8 @@ mod tests {
             ("{app: api}", false),
             ("Always", false),
         ] {
-            let text = format!("a: {value}");
-            let stream = Stream::parse(&text).unwrap();
+            let yaml = format!("a: {value}");
+            let stream = Stream::parse(&yaml).unwrap();
             assert_eq!(is_placeholder(stream.documents[0].root.get("a").unwrap()), expected, "{value}");
         }
     }

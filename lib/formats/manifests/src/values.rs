@@ -55,9 +55,9 @@ impl<'n> ResolvedDocument<'n> {
                     key.text().filter(|key| keys.insert(key)).map(|key| (key, self.resolve_alias(value))),
                 );
             }
-            if let Some(merged) = map.get("<<") {
-                match merged.items() {
-                    [] => stack.push(merged),
+            if let Some(merge_source) = map.get("<<") {
+                match merge_source.items() {
+                    [] => stack.push(merge_source),
                     sources => stack.extend(sources.iter().rev()),
                 }
             }
@@ -86,9 +86,9 @@ impl<'n> ResolvedDocument<'n> {
             if let Some(value) = map.get(key) {
                 return Some(self.resolve_alias(value));
             }
-            if let Some(merged) = map.get("<<") {
-                match merged.items() {
-                    [] => stack.push(merged),
+            if let Some(merge_source) = map.get("<<") {
+                match merge_source.items() {
+                    [] => stack.push(merge_source),
                     sources => stack.extend(sources.iter().rev()),
                 }
             }
@@ -119,23 +119,23 @@ mod tests {
 
     fn lookup(text: &str, path: &[&str]) -> Option<String> {
         let stream = Stream::parse(text).unwrap();
-        let values = ResolvedDocument::new(&stream.documents[0].root);
-        values.get_path(values.root, path).and_then(Node::text).map(str::to_owned)
+        let document = ResolvedDocument::new(&stream.documents[0].root);
+        document.get_path(document.root, path).and_then(Node::text).map(str::to_owned)
     }
 
     #[test]
     fn an_alias_refers_to_the_latest_anchor_of_its_name() {
-        let text = "a: &x 1\nb: *x\nc: &x 2\nd: *x\ne: &m {f: *x}\ng: *m\n";
+        let yaml = "a: &x 1\nb: *x\nc: &x 2\nd: *x\ne: &m {f: *x}\ng: *m\n";
         for (path, value) in [(&["b"][..], "1"), (&["d"], "2"), (&["g", "f"], "2")] {
-            assert_eq!(lookup(text, path).as_deref(), Some(value), "{path:?}");
+            assert_eq!(lookup(yaml, path).as_deref(), Some(value), "{path:?}");
         }
     }
 
     #[test]
     fn own_keys_override_merged_keys_and_earlier_merges_override_later_ones() {
-        let text = "x: &x {a: 1, b: 1, c: 1}\ny: &y {<<: *x, b: 2, d: 2}\nz: {<<: [*y, *x], c: 3}\n";
+        let yaml = "x: &x {a: 1, b: 1, c: 1}\ny: &y {<<: *x, b: 2, d: 2}\nz: {<<: [*y, *x], c: 3}\n";
         for (key, value) in [("a", "1"), ("b", "2"), ("c", "3"), ("d", "2")] {
-            assert_eq!(lookup(text, &["z", key]).as_deref(), Some(value), "{key}");
+            assert_eq!(lookup(yaml, &["z", key]).as_deref(), Some(value), "{key}");
         }
     }
 
