@@ -6,9 +6,9 @@
 //! use message::change::{self, Op};
 //!
 //! let line = br#"{"payload":{"op":"d","before":{"id":7},"after":null,"source":{}}}"#;
-//! let change = change::read(line).unwrap();
+//! let change = parse_change::read(line).unwrap();
 //! assert_eq!((change.op, change.path, change.row()), (Op::Delete, &["payload"][..], Some(r#"{"id":7}"#)));
-//! assert!(change::read(br#"{"id":7,"op":"d"}"#).is_none());
+//! assert!(parse_change::read(br#"{"id":7,"op":"d"}"#).is_none());
 //! ```
 
 use memchr::memmem::Finder;
@@ -47,11 +47,11 @@ pub enum Op {
 /// A change record, borrowed from its line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Change<'a> {
-    /// The operation.
+    /// Whether the change is an insert, update, delete, truncate or logical decoding message.
     pub op: Op,
     /// True for `row_change`, false for Debezium.
     pub is_native: bool,
-    /// The field path from the root of the line to the envelope.
+    /// The field path from the root of the line to the `row_change` or Debezium envelope.
     pub path: &'static [&'static str],
     /// The row before the change; often only its key.
     pub before: Option<&'a str>,
@@ -68,11 +68,12 @@ impl<'a> Change<'a> {
 
 /// Parses a change record. Returns `None` if the line is not one.
 pub fn read(line: &[u8]) -> Option<Change<'_>> {
-    let outer = ObjectFields::parse(line)?;
-    if !outer.is_record("message") {
-        return outer.change(&[], &["payload"]);
+    let top_level_fields = ObjectFields::parse(line)?;
+    if !top_level_fields.is_record("message") {
+        return top_level_fields.parse_change(&[], &["payload"]);
     }
-    ObjectFields::parse(as_object(outer.get("value"))?.as_bytes())?.change(&["value"], &["value", "payload"])
+    ObjectFields::parse(as_object(top_level_fields.get("value"))?.as_bytes())?
+        .parse_change(&["value"], &["value", "payload"])
 }
 
 /// The top-level fields of a JSON object, in order.
@@ -101,7 +102,7 @@ impl<'a> ObjectFields<'a> {
     }
 
     /// Parses this object, or its Debezium `payload`, as a change envelope.
-    fn change(
+    fn parse_change(
         &self,
         envelope_path: &'static [&'static str],
         payload_path: &'static [&'static str],
@@ -205,16 +206,21 @@ impl PlainRowGuard {
         let Some((change, row)) = read(line).and_then(|change| Some((change, change.row()?))) else {
             return Ok(());
         };
-        let value = ObjectFields::parse(line).and_then(|message| as_object(message.get("value")));
-        let record = value.filter(|_| change.path.first() == Some(&"value")).map_or(line, str::as_bytes);
-        let (mut outside, mut inside) = (self.selector.empty_slots(), self.selector.empty_slots());
+        let message_value = ObjectFields::parse(line).and_then(|message| as_object(message.get("value")));
+        let record =
+            message_value.filter(|_| change.path.first() == Some(&"value")).map_or(line, str::as_bytes);
+        let (mut envelope_values, mut row_values) =
+            (self.selector.empty_slots(), self.selector.empty_slots());
         // Cannot fail: both objects were parsed above.
-        let _ =
-            (self.selector.extract(record, &mut outside), self.selector.extract(row.as_bytes(), &mut inside));
-        let is_inside = |slot: usize| outside[slot] == Value::Missing && inside[slot] != Value::Missing;
+        let _ = (
+            self.selector.extract(record, &mut envelope_values),
+            self.selector.extract(row.as_bytes(), &mut row_values),
+        );
+        let is_only_in_row =
+            |slot: usize| envelope_values[slot] == Value::Missing && row_values[slot] != Value::Missing;
         self.paths
             .iter()
-            .find(|(_, slot)| is_inside(*slot))
+            .find(|(_, slot)| is_only_in_row(*slot))
             .map_or(Ok(()), |(path, _)| Err(UnexpectedChangeRecord(path.clone())))
     }
 }
@@ -223,9 +229,9 @@ impl PlainRowGuard {
 mod tests {
     use super::*;
 
-    const NATIVE: &str =
+    const ROW_CHANGE_RECORD: &str =
         r#"{"record":"row_change","op":"u","before":null,"after":{"id":1},"src":{"lsn":"0/1"}}"#;
-    const DEBEZIUM: &str = r#"{"before":null,"after":{"id":1},"source":{},"op":"u","ts_ms":1}"#;
+    const DEBEZIUM_RECORD: &str = r#"{"before":null,"after":{"id":1},"source":{},"op":"u","ts_ms":1}"#;
 
     fn message(value: &str) -> String {
         format!(r#"{{"record":"message","offset":1,"value":{value}}}"#)
@@ -233,13 +239,13 @@ mod tests {
 
     #[test]
     fn finds_a_change_in_every_wrapper() {
-        let with_schema = format!(r#"{{"schema":null,"payload":{DEBEZIUM}}}"#);
+        let record_with_schema = format!(r#"{{"schema":null,"payload":{DEBEZIUM_RECORD}}}"#);
         for (line, path) in [
-            (NATIVE.to_owned(), &[][..]),
-            (DEBEZIUM.to_owned(), &[]),
-            (message(NATIVE), &["value"]),
-            (message(&with_schema), &["value", "payload"]),
-            (with_schema, &["payload"]),
+            (ROW_CHANGE_RECORD.to_owned(), &[][..]),
+            (DEBEZIUM_RECORD.to_owned(), &[]),
+            (message(ROW_CHANGE_RECORD), &["value"]),
+            (message(&record_with_schema), &["value", "payload"]),
+            (record_with_schema, &["payload"]),
         ] {
             let change = read(line.as_bytes()).unwrap();
             assert_eq!(
@@ -257,7 +263,7 @@ mod tests {
             r#"{"id":1,"op":"u","before":{"a":1},"after":{"a":2}}"#.to_owned(),
             r#"{"op":"c","source":{"app":"web"}}"#.to_owned(),
             r#"{"op":"add","before":1,"after":2}"#.to_owned(),
-            format!(r#"{{"id":1,"payload":{DEBEZIUM}}}"#),
+            format!(r#"{{"id":1,"payload":{DEBEZIUM_RECORD}}}"#),
             message("null"),
         ] {
             assert_eq!(read(line.as_bytes()), None, "{line}");
@@ -271,7 +277,7 @@ mod tests {
             guard.add_path(path).unwrap();
             guard.check(line.as_bytes())
         };
-        for line in [NATIVE.to_owned(), message(NATIVE)] {
+        for line in [ROW_CHANGE_RECORD.to_owned(), message(ROW_CHANGE_RECORD)] {
             assert_eq!(check("id", &line), Err(UnexpectedChangeRecord("id".to_owned())));
             assert_eq!([check("after.id", &line), check("op", &line)], [Ok(()), Ok(())]);
         }

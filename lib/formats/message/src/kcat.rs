@@ -22,8 +22,9 @@ pub fn read(line: &[u8]) -> Result<Message<'static>, DecodeError> {
         return parse_escaped(line);
     }
     let escape_byte = |byte: u8| char::from_u32(ESCAPED_BYTE_BASE + u32::from(byte)).filter(|_| byte >= 0x80);
-    let text: String = line.iter().map(|&byte| escape_byte(byte).unwrap_or(char::from(byte))).collect();
-    parse_escaped(text.as_bytes())
+    let escaped_line: String =
+        line.iter().map(|&byte| escape_byte(byte).unwrap_or(char::from(byte))).collect();
+    parse_escaped(escaped_line.as_bytes())
 }
 
 fn parse_escaped(line: &[u8]) -> Result<Message<'static>, DecodeError> {
@@ -89,13 +90,13 @@ fn parse_headers(
     json: &Value,
 ) -> Result<Vec<(MessageBytes<'static>, Option<MessageBytes<'static>>)>, DecodeError> {
     let error = DecodeError::InvalidField("headers", "not names and values in turn");
-    let Value::Array(list) = json else { return Err(error) };
-    let list: Vec<Option<String>> = serde_json::from_str(list).map_err(|_| error.clone())?;
-    let pairs = list.chunks(2).map(|pair| match pair {
+    let Value::Array(list_json) = json else { return Err(error) };
+    let names_and_values: Vec<Option<String>> = serde_json::from_str(list_json).map_err(|_| error.clone())?;
+    let headers = names_and_values.chunks(2).map(|pair| match pair {
         [Some(name), value] => Ok((unescape_bytes(name), value.as_deref().map(unescape_bytes))),
         _ => Err(error.clone()),
     });
-    pairs.collect()
+    headers.collect()
 }
 
 #[cfg(test)]

@@ -73,17 +73,17 @@ mod tests {
                 value: value.as_deref(),
             };
             let mut line = Vec::new();
-            let borrowed = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
-            Writer::default().write(&message, borrowed, &mut line);
+            let borrowed_headers = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
+            Writer::default().write(&message, borrowed_headers, &mut line);
             prop_assert!(!line.contains(&b'\n') && !line.contains(&b'\r'));
             let json: serde_json::Value = serde_json::from_slice(&line).unwrap();
             prop_assert_eq!(json["record"].as_str(), Some("message"));
-            let decoded = read(&line).unwrap();
-            prop_assert_eq!(decoded.topic.as_deref(), Some("V"));
-            prop_assert_eq!((decoded.partition, decoded.offset, decoded.time_ms), (Some(3), Some(offset), time_ms));
-            prop_assert_eq!(decoded.key.as_deref(), key.as_deref());
-            prop_assert_eq!(decoded.value.as_deref(), value.as_deref());
-            let decoded_headers: Vec<_> = decoded.headers.iter().map(|(name, value)| (name.to_vec(), value.as_deref().map(<[u8]>::to_vec))).collect();
+            let decoded_message = read(&line).unwrap();
+            prop_assert_eq!(decoded_message.topic.as_deref(), Some("V"));
+            prop_assert_eq!((decoded_message.partition, decoded_message.offset, decoded_message.time_ms), (Some(3), Some(offset), time_ms));
+            prop_assert_eq!(decoded_message.key.as_deref(), key.as_deref());
+            prop_assert_eq!(decoded_message.value.as_deref(), value.as_deref());
+            let decoded_headers: Vec<_> = decoded_message.headers.iter().map(|(name, value)| (name.to_vec(), value.as_deref().map(<[u8]>::to_vec))).collect();
             prop_assert_eq!(decoded_headers, headers);
         }
 

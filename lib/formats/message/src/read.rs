@@ -19,7 +19,7 @@ pub struct Message<'a> {
     pub offset: Option<i64>,
     /// The timestamp, in milliseconds since the Unix epoch.
     pub time_ms: Option<i64>,
-    /// The message key.
+    /// The key by which Kafka partitions and compacts messages, or `None` for a null key.
     pub key: Option<MessageBytes<'a>>,
     /// The headers as name and value, in their original order.
     pub headers: Vec<(MessageBytes<'a>, Option<MessageBytes<'a>>)>,
@@ -58,26 +58,30 @@ impl DecodeError {
 pub fn read(line: &[u8]) -> Result<Message<'_>, DecodeError> {
     let mut message = Message::default();
     let mut is_message = false;
-    let mut value: Option<Option<MessageBytes>> = None;
+    let mut message_value: Option<Option<MessageBytes>> = None;
     let mut first_error = None;
     ndjson::for_each_field(line, |name, field_value| {
-        let result = name.as_plain_str().map_or(Ok(()), |name| match name {
+        let field_result = name.as_plain_str().map_or(Ok(()), |name| match name {
             "record" => {
                 is_message = field_value.text().as_deref() == Some("message");
                 Ok(())
             }
-            "value" | "value_text" | "value_b64" if value.is_some() => {
+            "value" | "value_text" | "value_b64" if message_value.is_some() => {
                 Err(DecodeError::InvalidField("value", "only one of value, value_text, value_b64 is allowed"))
             }
             "value" => {
-                value = Some(raw_json(&field_value));
+                message_value = Some(raw_json(&field_value));
                 Ok(())
             }
-            "value_text" => parse_string("value_text", &field_value).map(|text| value = Some(Some(text))),
-            "value_b64" => parse_base64("value_b64", &field_value).map(|bytes| value = Some(Some(bytes))),
+            "value_text" => {
+                parse_string("value_text", &field_value).map(|text| message_value = Some(Some(text)))
+            }
+            "value_b64" => {
+                parse_base64("value_b64", &field_value).map(|bytes| message_value = Some(Some(bytes)))
+            }
             _ => set_field(&mut message, name, &field_value),
         });
-        if let Err(error) = result {
+        if let Err(error) = field_result {
             first_error.get_or_insert(error);
         }
     })?;
@@ -87,7 +91,7 @@ pub fn read(line: &[u8]) -> Result<Message<'_>, DecodeError> {
     if let Some(error) = first_error {
         return Err(error);
     }
-    message.value = value
+    message.value = message_value
         .ok_or(DecodeError::InvalidField("value", "missing; use null for a message that deletes its key"))?;
     Ok(message)
 }
@@ -145,14 +149,14 @@ fn parse_timestamp_ms(value: &Value) -> Option<i64> {
 
 /// Returns the bytes of a JSON value exactly as written in the line, or `None` for null.
 fn raw_json<'a>(value: &Value<'a>) -> Option<MessageBytes<'a>> {
-    let text = match value {
+    let json_text = match value {
         Value::Missing | Value::Null => return None,
         Value::Bool(true) => "true",
         Value::Bool(false) => "false",
-        Value::Number(text) | Value::Array(text) | Value::Object(text) => text,
-        Value::Text(text) => text.quoted(),
+        Value::Number(json_text) | Value::Array(json_text) | Value::Object(json_text) => json_text,
+        Value::Text(json_text) => json_text.quoted(),
     };
-    Some(Cow::Borrowed(text.as_bytes()))
+    Some(Cow::Borrowed(json_text.as_bytes()))
 }
 
 fn string_bytes(text: RawString<'_>) -> MessageBytes<'_> {
@@ -170,29 +174,29 @@ fn parse_string<'a>(name: &'static str, value: &Value<'a>) -> Result<MessageByte
 }
 
 fn parse_base64<'a>(name: &'static str, value: &Value<'a>) -> Result<MessageBytes<'a>, DecodeError> {
-    let text = parse_string(name, value)?;
-    BASE64.decode(&text).map(Cow::Owned).map_err(|_| DecodeError::InvalidField(name, "not base64"))
+    let base64_text = parse_string(name, value)?;
+    BASE64.decode(&base64_text).map(Cow::Owned).map_err(|_| DecodeError::InvalidField(name, "not base64"))
 }
 
 /// Parses a header list: `[["name","value"],["name",{"b64":"…"}],["name",null]]`.
 fn parse_headers<'a>(
     json: &Value<'a>,
 ) -> Result<Vec<(MessageBytes<'a>, Option<MessageBytes<'a>>)>, DecodeError> {
-    let list = match json {
+    let list_json = match json {
         Value::Null | Value::Array("[]") => return Ok(Vec::new()),
-        Value::Array(list) => list,
+        Value::Array(list_json) => list_json,
         _ => return Err(DecodeError::InvalidField("headers", "not a list")),
     };
     let shape_error =
         DecodeError::InvalidField("headers", "each header must be a name and a value: [\"name\",\"value\"]");
-    let list: Vec<(serde_json::Value, serde_json::Value)> =
-        serde_json::from_str(list).map_err(|_| shape_error.clone())?;
+    let header_pairs: Vec<(serde_json::Value, serde_json::Value)> =
+        serde_json::from_str(list_json).map_err(|_| shape_error.clone())?;
     let decode_bytes = |value: serde_json::Value| match value {
         serde_json::Value::String(text) => Ok(Cow::Owned(text.into_bytes())),
         serde_json::Value::Object(object) => {
-            let text =
+            let base64_text =
                 object.get("b64").and_then(serde_json::Value::as_str).ok_or_else(|| shape_error.clone())?;
-            let bytes = BASE64.decode(text.as_bytes());
+            let bytes = BASE64.decode(base64_text.as_bytes());
             bytes.map(Cow::Owned).map_err(|_| DecodeError::InvalidField("headers", "not base64"))
         }
         _ => Err(shape_error.clone()),
@@ -205,7 +209,7 @@ fn parse_headers<'a>(
         }
         Ok((name, if value.is_null() { None } else { Some(decode_bytes(value)?) }))
     };
-    list.into_iter().map(decode_header).collect()
+    header_pairs.into_iter().map(decode_header).collect()
 }
 
 #[cfg(test)]
@@ -214,17 +218,18 @@ mod tests {
 
     #[test]
     fn keeps_json_verbatim_and_distinguishes_text_from_json_strings() {
-        let value = |line: &str| {
+        let decoded_value = |line: &str| {
             let line = format!("{{\"record\":\"message\",{line}}}");
-            read(line.as_bytes())
-                .map(|message| message.value.map(|value| String::from_utf8_lossy(&value).into_owned()))
+            read(line.as_bytes()).map(|message| {
+                message.value.map(|decoded_value| String::from_utf8_lossy(&decoded_value).into_owned())
+            })
         };
-        assert_eq!(value(r#""value": {"a": 1.50} "#), Ok(Some(r#"{"a": 1.50}"#.into())));
-        assert_eq!(value(r#""value":"a\u0062""#), Ok(Some(r#""a\u0062""#.into())));
-        assert_eq!(value(r#""value_text":"a\u0062""#), Ok(Some("ab".into())));
-        assert_eq!(value(r#""value_b64":"AGE=""#), Ok(Some("\0a".into())));
-        assert_eq!(value(r#""value":null"#), Ok(None));
-        assert_eq!(value(r#""value_text":"null""#), Ok(Some("null".into())));
+        assert_eq!(decoded_value(r#""value": {"a": 1.50} "#), Ok(Some(r#"{"a": 1.50}"#.into())));
+        assert_eq!(decoded_value(r#""value":"a\u0062""#), Ok(Some(r#""a\u0062""#.into())));
+        assert_eq!(decoded_value(r#""value_text":"a\u0062""#), Ok(Some("ab".into())));
+        assert_eq!(decoded_value(r#""value_b64":"AGE=""#), Ok(Some("\0a".into())));
+        assert_eq!(decoded_value(r#""value":null"#), Ok(None));
+        assert_eq!(decoded_value(r#""value_text":"null""#), Ok(Some("null".into())));
     }
 
     #[test]

@@ -6,15 +6,15 @@ use ndjson::{Value, quote};
 /// A borrowed message to encode, without its headers.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MessageRef<'a> {
-    /// The topic.
+    /// The Kafka topic that the message was read from, if known.
     pub topic: Option<&'a str>,
-    /// The partition.
+    /// The partition of the topic that holds the message, if known.
     pub partition: Option<i32>,
-    /// The offset.
+    /// The position of the message in its partition, if known.
     pub offset: Option<i64>,
     /// The timestamp, in milliseconds since the Unix epoch.
     pub time_ms: Option<i64>,
-    /// The key.
+    /// The key by which Kafka partitions and compacts messages, or `None` for a null key.
     pub key: Option<&'a [u8]>,
     /// The value; `None` is a tombstone.
     pub value: Option<&'a [u8]>,
@@ -154,12 +154,12 @@ fn write_integer(number: Option<i64>, line: &mut Vec<u8>) {
     let Some(number) = number else { return line.extend_from_slice(b"null") };
     let mut digits = [0; 20];
     let mut start = digits.len();
-    let mut rest = number.unsigned_abs();
+    let mut remaining_magnitude = number.unsigned_abs();
     loop {
         start -= 1;
-        digits[start] = b'0' + u8::try_from(rest % 10).unwrap_or_default();
-        rest /= 10;
-        if rest == 0 {
+        digits[start] = b'0' + u8::try_from(remaining_magnitude % 10).unwrap_or_default();
+        remaining_magnitude /= 10;
+        if remaining_magnitude == 0 {
             break;
         }
     }
