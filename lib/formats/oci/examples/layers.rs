@@ -17,7 +17,7 @@ fn main() -> Result<()> {
     };
     let source = location.parse::<ImageLocation>()?.open_source()?;
     let image = Image::open(&source, None)?;
-    let count: u64 = if mode == "walk" {
+    let entries_or_bytes: u64 = if mode == "walk" {
         let outlines =
             oci::par_map_layers(&image.layers, |layer| layer.walk(&Limits::default(), |_, _| Ok(())))?;
         let overlay = Overlay::new(&outlines);
@@ -26,17 +26,17 @@ fn main() -> Result<()> {
     } else {
         let unpack = |layer: &oci::Layer| -> Result<u64> {
             let Some(blob) = &layer.blob else { return Ok(0) };
-            let compressed = BufReader::with_capacity(256 << 10, source.store.open_blob(blob, 0)?);
-            let (mut stream, mut buffer, mut total) =
-                (MultiGzDecoder::new(compressed), vec![0; 256 << 10], 0);
+            let compressed_blob = BufReader::with_capacity(256 << 10, source.store.open_blob(blob, 0)?);
+            let (mut stream, mut buffer, mut total_bytes) =
+                (MultiGzDecoder::new(compressed_blob), vec![0; 256 << 10], 0);
             loop {
                 match stream.read(&mut buffer)? {
-                    0 => return Ok(total),
-                    read => total += read as u64,
+                    0 => return Ok(total_bytes),
+                    read => total_bytes += read as u64,
                 }
             }
         };
         oci::par_map_layers(&image.layers, unpack)?.iter().sum()
     };
-    Ok(writeln!(io::stdout(), "{count}")?)
+    Ok(writeln!(io::stdout(), "{entries_or_bytes}")?)
 }

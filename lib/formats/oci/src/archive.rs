@@ -23,10 +23,10 @@ const MAX_FILES: usize = 100_000;
 pub(crate) fn lock_archive(path: &Path) -> Result<Lock> {
     let inode = || fs::metadata(path).map(|metadata| metadata.ino()).map_err(Error::io(path));
     loop {
-        let before = inode()?;
+        let inode_before_lock = inode()?;
         let lock = lock_with_retries(path)?;
         // The previous lock holder may have replaced the file. In that case, lock the new one.
-        if inode()? == before {
+        if inode()? == inode_before_lock {
             return Ok(lock);
         }
     }
@@ -80,10 +80,10 @@ impl Archive {
     }
 
     pub(crate) fn contains(&self, name: &str) -> bool {
-        self.find(name).is_ok()
+        self.find_extent(name).is_ok()
     }
 
-    fn find(&self, name: &str) -> Result<(u64, u64)> {
+    fn find_extent(&self, name: &str) -> Result<(u64, u64)> {
         let mut name = name.as_bytes();
         for _ in 0..8 {
             if let Some(extent) = self.files.get(name) {
@@ -100,16 +100,16 @@ impl Archive {
 
     /// Returns the offset of a file in a compressed archive, where the read order matters; otherwise 0.
     pub(crate) fn position_of(&self, name: &str) -> u64 {
-        if self.reader.is_compressed() { self.find(name).map_or(0, |(start, _)| start) } else { 0 }
+        if self.reader.is_compressed() { self.find_extent(name).map_or(0, |(start, _)| start) } else { 0 }
     }
 
     pub(crate) fn size(&self, name: &str) -> Result<u64> {
-        Ok(self.find(name)?.1)
+        Ok(self.find_extent(name)?.1)
     }
 
     /// Opens a file of the archive for reading from `offset`.
     pub(crate) fn open_file(&self, name: &str, offset: u64) -> Result<Box<dyn Read + Send>> {
-        let (start, size) = self.find(name)?;
+        let (start, size) = self.find_extent(name)?;
         let offset = offset.min(size);
         self.reader.read_range(start + offset, size - offset)
     }
@@ -127,10 +127,10 @@ impl Archive {
     /// Rewrites the archive. A change with content replaces or adds a file at the end, and `None` removes it.
     /// All other entries are copied byte for byte.
     pub(crate) fn rewrite(&self, changes: &BTreeMap<String, Option<Vec<u8>>>) -> Result<()> {
-        let original = self.reader.uncompressed_file()?;
-        let mut draft = AtomicFile::create(&self.path, &Attributes::from_path(&self.path)?)?;
+        let original_file = self.reader.uncompressed_file()?;
+        let mut new_archive = AtomicFile::create(&self.path, &Attributes::from_path(&self.path)?)?;
         let mut tar = TarReader::new(self.reader.scan()?);
-        let mut copied = 0;
+        let mut copied_offset = 0;
         let mut name = Vec::new();
         while let Some(member) = tar.next_entry()? {
             normalize_path(&tar.path, &mut name, &Limits::default())?;
@@ -138,22 +138,23 @@ impl Archive {
             let is_unchanged = member.type_flag != b'0'
                 || !changes.keys().any(|changed_name| changed_name.as_bytes() == name);
             if is_unchanged {
-                (&*original).seek(SeekFrom::Start(copied))?;
-                let length = io::copy(&mut (&*original).take(end - copied), &mut draft.file())?;
+                (&*original_file).seek(SeekFrom::Start(copied_offset))?;
+                let length =
+                    io::copy(&mut (&*original_file).take(end - copied_offset), &mut new_archive.file())?;
                 // The last entry's padding may be missing from the original.
-                io::copy(&mut io::repeat(0).take(end - copied - length), &mut draft.file())?;
+                io::copy(&mut io::repeat(0).take(end - copied_offset - length), &mut new_archive.file())?;
             }
-            copied = end;
+            copied_offset = end;
         }
         for (name, content) in changes {
             if let Some(content) = content {
-                draft.write_all(&ustar_header(name, content.len() as u64)?)?;
-                draft.write_all(content)?;
-                draft.write_all(&[0; BLOCK_BYTES][..content.len().wrapping_neg() % BLOCK_BYTES])?;
+                new_archive.write_all(&ustar_header(name, content.len() as u64)?)?;
+                new_archive.write_all(content)?;
+                new_archive.write_all(&[0; BLOCK_BYTES][..content.len().wrapping_neg() % BLOCK_BYTES])?;
             }
         }
-        draft.write_all(&[0; 2 * BLOCK_BYTES])?;
-        Ok(draft.commit()?)
+        new_archive.write_all(&[0; 2 * BLOCK_BYTES])?;
+        Ok(new_archive.commit()?)
     }
 
     /// Reads the `index.json` of the OCI layout in the archive.

@@ -20,15 +20,15 @@ pub(crate) enum Compression {
 impl Compression {
     /// Detects the compression from the first bytes of a stream that should contain a tar archive.
     pub(crate) fn detect(magic: &[u8]) -> Result<Self> {
-        let unsupported = |name| {
+        let unsupported_error = |name| {
             Err(Error::Unsupported(format!("compressed with {name}; only gzip and zstd are supported")))
         };
         match magic {
             [0x1f, 0x8b, ..] => Ok(Self::Gzip),
             // A zstd frame, or a skippable frame before it.
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Ok(Self::Zstd),
-            [0xfd, b'7', b'z', b'X', b'Z', ..] => unsupported("xz"),
-            [b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, ..] => unsupported("bzip2"),
+            [0xfd, b'7', b'z', b'X', b'Z', ..] => unsupported_error("xz"),
+            [b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, ..] => unsupported_error("bzip2"),
             _ => Ok(Self::Uncompressed),
         }
     }

@@ -19,9 +19,9 @@ pub struct Digest(String);
 /// A digest algorithm that an image may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Algorithm {
-    /// SHA-256, the usual algorithm.
+    /// SHA-256, which almost all images use.
     Sha256,
-    /// SHA-512.
+    /// SHA-512, which the OCI image specification also registers.
     Sha512,
 }
 
@@ -50,7 +50,7 @@ impl Digest {
         hasher.finalize()
     }
 
-    /// The algorithm.
+    /// Returns the hash algorithm that the digest's prefix names.
     pub fn algorithm(&self) -> Algorithm {
         if self.0.starts_with("sha256:") { Algorithm::Sha256 } else { Algorithm::Sha512 }
     }
@@ -75,9 +75,9 @@ impl FromStr for Digest {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let invalid =
+        let invalid_digest_error =
             || Error::Unreadable(format!("`{text}` is not a digest, such as sha256: and 64 hex digits"));
-        let (name, hex) = text.split_once(':').ok_or_else(invalid)?;
+        let (name, hex) = text.split_once(':').ok_or_else(invalid_digest_error)?;
         let algorithm = match name {
             "sha256" => Algorithm::Sha256,
             "sha512" => Algorithm::Sha512,
@@ -87,7 +87,7 @@ impl FromStr for Digest {
         if hex.len() == algorithm.hex_length() && hex.bytes().all(is_lower_hex) {
             Ok(Self(text.to_owned()))
         } else {
-            Err(invalid())
+            Err(invalid_digest_error())
         }
     }
 }
@@ -141,14 +141,14 @@ impl Hasher {
 
     /// Returns the digest of all bytes added.
     pub fn finalize(self) -> Digest {
-        let (mut text, bytes) = match self.0 {
+        let (mut digest_text, hash_bytes) = match self.0 {
             HasherState::Sha256(state) => ("sha256:".to_owned(), state.finalize().to_vec()),
             HasherState::Sha512(state) => ("sha512:".to_owned(), state.finalize().to_vec()),
         };
-        for byte in bytes {
-            let _ = write!(text, "{byte:02x}");
+        for byte in hash_bytes {
+            let _ = write!(digest_text, "{byte:02x}");
         }
-        Digest(text)
+        Digest(digest_text)
     }
 }
 
@@ -169,15 +169,15 @@ impl Write for Hasher {
 pub struct VerifyingReader<R> {
     inner: R,
     hasher: Option<Hasher>,
-    expected: Digest,
-    remaining: u64,
+    expected_digest: Digest,
+    remaining_bytes: u64,
 }
 
 impl<R: Read> VerifyingReader<R> {
     /// Wraps `inner`, which must yield the content that `blob` describes.
     pub fn new(inner: R, blob: &Descriptor) -> Self {
         let hasher = Some(Hasher::new(blob.digest.algorithm()));
-        Self { inner, hasher, expected: blob.digest.clone(), remaining: blob.size }
+        Self { inner, hasher, expected_digest: blob.digest.clone(), remaining_bytes: blob.size }
     }
 }
 
@@ -186,24 +186,25 @@ impl<R: Read> Read for VerifyingReader<R> {
         if buffer.is_empty() {
             return Ok(0);
         }
-        let read = self.inner.read(buffer)?;
-        let Some(hasher) = &mut self.hasher else { return Ok(read) };
-        let Some(remaining) = self.remaining.checked_sub(read as u64) else {
+        let bytes_read = self.inner.read(buffer)?;
+        let Some(hasher) = &mut self.hasher else { return Ok(bytes_read) };
+        let Some(remaining_bytes) = self.remaining_bytes.checked_sub(bytes_read as u64) else {
             let limit = "its descriptor says".to_owned();
-            return Err(Error::TooLarge { subject: self.expected.to_string(), limit }.into());
+            return Err(Error::TooLarge { subject: self.expected_digest.to_string(), limit }.into());
         };
-        self.remaining = remaining;
-        if read > 0 {
-            hasher.update(&buffer[..read]);
-            return Ok(read);
+        self.remaining_bytes = remaining_bytes;
+        if bytes_read > 0 {
+            hasher.update(&buffer[..bytes_read]);
+            return Ok(bytes_read);
         }
-        if self.remaining > 0 {
-            return Err(Error::Truncated(self.expected.to_string()).into());
+        if self.remaining_bytes > 0 {
+            return Err(Error::Truncated(self.expected_digest.to_string()).into());
         }
-        let actual = self.hasher.take().map(Hasher::finalize);
-        match actual {
-            Some(actual) if actual != self.expected => {
-                Err(Error::DigestMismatch { expected: self.expected.clone(), found: actual }.into())
+        let actual_digest = self.hasher.take().map(Hasher::finalize);
+        match actual_digest {
+            Some(actual_digest) if actual_digest != self.expected_digest => {
+                Err(Error::DigestMismatch { expected: self.expected_digest.clone(), found: actual_digest }
+                    .into())
             }
             _ => Ok(0),
         }
@@ -214,15 +215,21 @@ impl<R: Read> Read for VerifyingReader<R> {
 mod tests {
     use super::*;
 
-    const EMPTY: &str = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+    const EMPTY_CONTENT_DIGEST: &str =
+        "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
     #[test]
     fn parsing_validates_a_digest() {
-        assert_eq!(Digest::sha256(b"").as_str(), EMPTY);
-        assert_eq!(EMPTY.parse::<Digest>().unwrap().hex(), &EMPTY[7..]);
-        for invalid in
-            ["", "sha256:", "sha256:../../etc/passwd", &EMPTY.to_uppercase(), &EMPTY[..70], "md5:00"]
-        {
+        assert_eq!(Digest::sha256(b"").as_str(), EMPTY_CONTENT_DIGEST);
+        assert_eq!(EMPTY_CONTENT_DIGEST.parse::<Digest>().unwrap().hex(), &EMPTY_CONTENT_DIGEST[7..]);
+        for invalid in [
+            "",
+            "sha256:",
+            "sha256:../../etc/passwd",
+            &EMPTY_CONTENT_DIGEST.to_uppercase(),
+            &EMPTY_CONTENT_DIGEST[..70],
+            "md5:00",
+        ] {
             assert!(invalid.parse::<Digest>().is_err(), "{invalid}");
         }
     }
@@ -230,12 +237,12 @@ mod tests {
     #[test]
     fn rejects_a_blob_with_the_wrong_size_or_digest() {
         let blob = Descriptor::from_content("text/plain", b"hello");
-        let read = |content: &[u8]| {
+        let read_verified = |content: &[u8]| {
             io::copy(&mut VerifyingReader::new(content, &blob), &mut io::sink()).map_err(Error::from)
         };
-        assert_eq!(read(b"hello").unwrap(), 5);
-        assert_eq!(read(b"hell").unwrap_err().code(), "truncated");
-        assert_eq!(read(b"hello!").unwrap_err().code(), "too_large");
-        assert_eq!(read(b"HELLO").unwrap_err().code(), "digest_mismatch");
+        assert_eq!(read_verified(b"hello").unwrap(), 5);
+        assert_eq!(read_verified(b"hell").unwrap_err().code(), "truncated");
+        assert_eq!(read_verified(b"hello!").unwrap_err().code(), "too_large");
+        assert_eq!(read_verified(b"HELLO").unwrap_err().code(), "digest_mismatch");
     }
 }

@@ -37,25 +37,26 @@ struct DockerArchive {
 
 /// Opens the image with this name in a `docker save` archive.
 pub(crate) fn open_source(archive: Archive, name: Option<&str>) -> Result<ImageSource> {
-    let invalid = |error: serde_json::Error| Error::Unreadable(format!("manifest.json: {error}"));
+    let invalid_manifest_error =
+        |error: serde_json::Error| Error::Unreadable(format!("manifest.json: {error}"));
     let bytes = archive.read_document("manifest.json")?;
-    let saved: Vec<SavedImage> = serde_json::from_slice(&bytes).map_err(invalid)?;
+    let saved_images: Vec<SavedImage> = serde_json::from_slice(&bytes).map_err(invalid_manifest_error)?;
     reject_case_variants(&parse_json(&bytes)?, &["Config", "RepoTags", "Layers"])?;
-    let candidates = saved
+    let candidates = saved_images
         .into_iter()
         .map(|image| NamedImage { names: image.repo_tags.clone().unwrap_or_default(), image });
-    let NamedImage { names, image: saved } = select_image(candidates.collect(), name)?;
+    let NamedImage { names, image: saved_image } = select_image(candidates.collect(), name)?;
 
-    let config_bytes = archive.read_document(&saved.config)?;
+    let config_bytes = archive.read_document(&saved_image.config)?;
     let config = Config::parse(&config_bytes)?;
     let diff_ids = config.rootfs.diff_ids;
-    if diff_ids.len() != saved.layers.len() {
-        let reason = format!("{} layers, but {} in its config", saved.layers.len(), diff_ids.len());
+    if diff_ids.len() != saved_image.layers.len() {
+        let reason = format!("{} layers, but {} in its config", saved_image.layers.len(), diff_ids.len());
         return Err(Error::Unreadable(reason));
     }
     let mut layers = HashMap::new();
     let mut blobs = Vec::new();
-    for (diff_id, name) in diff_ids.into_iter().zip(saved.layers) {
+    for (diff_id, name) in diff_ids.into_iter().zip(saved_image.layers) {
         let (compression, stream) = Compression::peek(archive.open_file(&name, 0)?)?;
         let mut size = archive.size(&name)?;
         // Compressed layers are rare here. Their uncompressed size is not recorded, so measure it.
@@ -97,8 +98,8 @@ impl BlobStore for DockerArchive {
             let start = usize::try_from(offset).unwrap_or(usize::MAX).min(document.len());
             return Ok(Box::new(io::Cursor::new(document[start..].to_vec())));
         }
-        let missing = || Error::Unreadable(format!("{}: not in the archive", blob.digest));
-        let (name, compression) = self.layers.get(&blob.digest).ok_or_else(missing)?;
+        let missing_blob_error = || Error::Unreadable(format!("{}: not in the archive", blob.digest));
+        let (name, compression) = self.layers.get(&blob.digest).ok_or_else(missing_blob_error)?;
         if *compression == Compression::Uncompressed {
             return self.archive.open_file(name, offset);
         }

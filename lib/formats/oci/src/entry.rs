@@ -8,7 +8,7 @@ pub struct Entry<'a> {
     /// The normalized path from the root: no leading or trailing slash, with `.` and `..` resolved. The root
     /// itself is empty. May contain any byte except NUL.
     pub path: &'a [u8],
-    /// The type of the entry.
+    /// Whether the entry is a file, directory, link, special file or whiteout.
     pub kind: EntryKind<'a>,
     /// The permission bits, also for directories.
     pub mode: u32,
@@ -21,9 +21,9 @@ pub struct Entry<'a> {
 pub enum EntryKind<'a> {
     /// A regular file.
     File {
-        /// The size in bytes.
+        /// The size of the file's content in bytes.
         size: u64,
-        /// The permission bits.
+        /// The Unix permission bits of the file.
         mode: u32,
     },
     /// A directory.
@@ -73,7 +73,7 @@ pub struct Limits {
     /// The maximum uncompressed size in bytes.
     pub max_bytes: u64,
     /// The maximum ratio of uncompressed to compressed size. It applies only above 4 GiB uncompressed.
-    pub compression_ratio: u64,
+    pub max_compression_ratio: u64,
     /// The maximum number of entries.
     pub max_entries: u64,
     /// The maximum length of a path in bytes.
@@ -88,7 +88,8 @@ const RATIO_EXEMPT_BYTES: u64 = 4 << 30;
 impl Limits {
     /// Returns the maximum uncompressed size allowed for a compressed size.
     pub(crate) fn max_uncompressed_bytes(&self, compressed_bytes: u64) -> u64 {
-        self.max_bytes.min(compressed_bytes.saturating_mul(self.compression_ratio).max(RATIO_EXEMPT_BYTES))
+        self.max_bytes
+            .min(compressed_bytes.saturating_mul(self.max_compression_ratio).max(RATIO_EXEMPT_BYTES))
     }
 }
 
@@ -96,7 +97,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             max_bytes: 256 << 30,
-            compression_ratio: 200,
+            max_compression_ratio: 200,
             max_entries: 20_000_000,
             max_path_bytes: 4096,
             max_path_depth: 512,

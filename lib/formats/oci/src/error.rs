@@ -8,7 +8,7 @@ use fault::{Fault, FaultKind};
 
 use crate::Digest;
 
-/// The result type of this crate.
+/// The result of reading or writing a container image.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// The reason why an image could not be read or written.
@@ -42,7 +42,7 @@ pub enum Error {
     /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The file concerned.
+        /// The path of the file on which the operation failed.
         path: PathBuf,
         /// The underlying I/O error.
         source: io::Error,

@@ -15,15 +15,15 @@ use crate::{
 /// An image for one platform, or a root file system directory (a tree) treated as an image.
 #[derive(Clone, Debug)]
 pub struct Image {
-    /// The manifest's digest; `None` for a tree or a `docker save` archive, which have no manifest.
+    /// The manifest's digest; `None` for a root file system directory or a `docker save` archive, which have
+    /// no manifest.
     pub digest: Option<Digest>,
-    /// The manifest; `None` for a tree.
+    /// The image manifest, which lists the config and layers; `None` for a root file system directory.
     pub manifest: Option<Manifest>,
-    /// The config; `None` for a tree.
+    /// The image configuration; `None` for a root file system directory.
     pub config: Option<Config>,
     /// The layers, the lowest first.
     pub layers: Vec<Layer>,
-    /// The descriptor of the manifest.
     manifest_descriptor: Option<Descriptor>,
 }
 
@@ -32,9 +32,9 @@ pub struct Image {
 pub struct Layer {
     /// The position in the image; 0 is the bottom layer.
     pub index: usize,
-    /// The digest of the uncompressed tar stream; `None` for a tree.
+    /// The digest of the uncompressed tar stream; `None` for a root file system directory.
     pub diff_id: Option<Digest>,
-    /// The descriptor of the stored blob; `None` for a tree.
+    /// The descriptor of the stored blob; `None` for a root file system directory.
     pub blob: Option<Descriptor>,
     /// The build command that created the layer; `None` if the history does not record it.
     pub created_by: Option<String>,
@@ -61,15 +61,20 @@ impl Image {
             return Err(Error::Unsupported(format!("{}: not an image, but {kind}", descriptor.digest)));
         }
         let config = Config::parse(&source.read_document(&manifest.config)?)?;
-        if let Some(requested) = platform.filter(|requested| !config.platform.satisfies(requested)) {
-            return Err(Error::Unreadable(format!("no image for {requested}, only for {}", config.platform)));
+        if let Some(requested_platform) =
+            platform.filter(|requested_platform| !config.platform.satisfies(requested_platform))
+        {
+            return Err(Error::Unreadable(format!(
+                "no image for {requested_platform}, only for {}",
+                config.platform
+            )));
         }
         let (blobs, diff_ids) = (&manifest.layers, &config.rootfs.diff_ids);
         if blobs.len() != diff_ids.len() {
             let reason = format!("{} layers, but {} in its config", blobs.len(), diff_ids.len());
             return Err(Error::Unreadable(format!("{}: {reason}", descriptor.digest)));
         }
-        let layer =
+        let build_layer =
             |((index, (blob, diff_id)), step): ((usize, (&Descriptor, &Digest)), Option<&str>)| Layer {
                 index,
                 diff_id: Some(diff_id.clone()),
@@ -77,7 +82,8 @@ impl Image {
                 created_by: step.map(str::to_owned),
                 origin: LayerOrigin::Store(source.store.clone()),
             };
-        let layers = blobs.iter().zip(diff_ids).enumerate().zip(config.layer_commands()).map(layer).collect();
+        let layers =
+            blobs.iter().zip(diff_ids).enumerate().zip(config.layer_commands()).map(build_layer).collect();
         let digest = (!source.is_synthesized).then(|| descriptor.digest.clone());
         Ok(Self {
             digest,
@@ -95,12 +101,12 @@ impl Image {
         Self { digest: None, manifest: None, config: None, layers: vec![layer], manifest_descriptor: None }
     }
 
-    /// Builds the `image` output record, or returns `None` for a tree. `target` is the location as the user
-    /// wrote it, and `tags` are the image's names at that location.
+    /// Builds the `image` output record, or returns `None` for a root file system directory. `target` is the
+    /// location as the user wrote it, and `tags` are the image's names at that location.
     pub fn to_record(&self, target: &str, tags: &[String]) -> Option<image_records::Image> {
         let (manifest, config, descriptor) =
             (self.manifest.as_ref()?, self.config.as_ref()?, self.manifest_descriptor.as_ref()?);
-        let layer = |(blob, diff_id): (&Descriptor, &Digest)| image_records::ImageLayer {
+        let layer_record = |(blob, diff_id): (&Descriptor, &Digest)| image_records::ImageLayer {
             digest: blob.digest.to_string(),
             diff_id: diff_id.to_string(),
             size_bytes: blob.size,
@@ -113,7 +119,7 @@ impl Image {
             media_type: descriptor.media_type.clone(),
             platform: Some(config.platform.to_string()).filter(|_| !config.platform.os.is_empty()),
             size_bytes: manifest.size().saturating_add(descriptor.size),
-            layers: manifest.layers.iter().zip(&config.rootfs.diff_ids).map(layer).collect(),
+            layers: manifest.layers.iter().zip(&config.rootfs.diff_ids).map(layer_record).collect(),
             tags: tags.to_owned(),
         })
     }
@@ -142,19 +148,23 @@ fn select_platform(manifests: Vec<Descriptor>, platform: Option<&Platform>) -> R
     if images.len() == 1 && (platform.is_none() || images[0].platform.is_none()) {
         return Ok(images.remove(0));
     }
-    let host = Platform::host();
-    let requested = platform.unwrap_or(&host);
-    let is_match =
-        |image: &Descriptor| image.platform.as_ref().is_some_and(|platform| platform.satisfies(requested));
+    let host_platform = Platform::host();
+    let requested_platform = platform.unwrap_or(&host_platform);
+    let is_match = |image: &Descriptor| {
+        image.platform.as_ref().is_some_and(|platform| platform.satisfies(requested_platform))
+    };
     if let Some(index) = images.iter().position(is_match) {
         return Ok(images.swap_remove(index));
     }
-    let mut available: Vec<_> =
+    let mut available_platforms: Vec<_> =
         images.iter().filter_map(|image| image.platform.as_ref()).map(Platform::to_string).collect();
-    available.dedup();
-    let available =
-        if available.is_empty() { "none that says what it is for".to_owned() } else { available.join(", ") };
-    Err(Error::Unreadable(format!("no image for {requested}, only for {available}")))
+    available_platforms.dedup();
+    let available_platforms = if available_platforms.is_empty() {
+        "none that says what it is for".to_owned()
+    } else {
+        available_platforms.join(", ")
+    };
+    Err(Error::Unreadable(format!("no image for {requested_platform}, only for {available_platforms}")))
 }
 
 impl Layer {
@@ -197,12 +207,12 @@ pub fn par_map_layers<T: Send>(
     layers: &[Layer],
     work: impl Fn(&Layer) -> Result<T> + Sync,
 ) -> Result<Vec<T>> {
-    let mut order: Vec<usize> = (0..layers.len()).collect();
-    order.sort_by_key(|&layer| layers[layer].read_order());
+    let mut layer_order: Vec<usize> = (0..layers.len()).collect();
+    layer_order.sort_by_key(|&layer| layers[layer].read_order());
     let (next_index, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
     let results = Mutex::new(Vec::with_capacity(layers.len()));
     let worker = || {
-        while let Some(&layer) = order.get(next_index.fetch_add(1, Ordering::Relaxed))
+        while let Some(&layer) = layer_order.get(next_index.fetch_add(1, Ordering::Relaxed))
             && !has_failed.load(Ordering::Relaxed)
         {
             let result = work(&layers[layer]);

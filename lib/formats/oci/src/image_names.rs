@@ -5,9 +5,9 @@ use std::sync::Arc;
 use crate::{BlobStore, Descriptor, Error, ImageSource, Index, Reference, Result};
 
 /// The annotation with the name of an image in a layout; by convention a tag.
-pub(crate) const REF_NAME: &str = "org.opencontainers.image.ref.name";
+pub(crate) const REF_NAME_ANNOTATION: &str = "org.opencontainers.image.ref.name";
 /// The annotation with the full reference, in layouts written by containerd or Docker.
-const IMAGE_NAME: &str = "io.containerd.image.name";
+const IMAGE_NAME_ANNOTATION: &str = "io.containerd.image.name";
 
 /// An image with its names.
 pub(crate) struct NamedImage<T> {
@@ -34,7 +34,7 @@ pub(crate) fn select_image<T>(mut images: Vec<NamedImage<T>>, name: Option<&str>
         let matcher = find_matcher(&images.iter().flat_map(|image| &image.names), name)?;
         images.iter().position(|image| image.names.iter().any(|stored| matcher(stored, name)))
     };
-    let selected = match name {
+    let selected_position = match name {
         None if images.len() == 1 => Some(0),
         None => None,
         Some(name) => match name.strip_prefix('@').and_then(|index| index.parse().ok()) {
@@ -42,7 +42,7 @@ pub(crate) fn select_image<T>(mut images: Vec<NamedImage<T>>, name: Option<&str>
             None => find_by_name(name),
         },
     };
-    if let Some(index) = selected {
+    if let Some(index) = selected_position {
         return Ok(images.swap_remove(index));
     }
     let names: Vec<_> = images
@@ -69,7 +69,11 @@ fn matches_reference(stored: &str, requested: &str) -> bool {
 
 /// Returns the name from the annotations of an index entry, preferring the full reference.
 pub(crate) fn annotated_names(image: &Descriptor) -> Vec<String> {
-    [IMAGE_NAME, REF_NAME].iter().filter_map(|key| image.annotations.get(*key).cloned()).take(1).collect()
+    [IMAGE_NAME_ANNOTATION, REF_NAME_ANNOTATION]
+        .iter()
+        .filter_map(|key| image.annotations.get(*key).cloned())
+        .take(1)
+        .collect()
 }
 
 /// Opens the image with this name in a layout.
@@ -96,9 +100,11 @@ mod tests {
     use super::*;
 
     fn selected_index(images: &[&[&str]], name: Option<&str>) -> Result<usize> {
-        let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect();
-        let images =
-            images.iter().enumerate().map(|(index, names)| NamedImage { names: owned(names), image: index });
+        let to_owned_names = |names: &[&str]| names.iter().map(ToString::to_string).collect();
+        let images = images
+            .iter()
+            .enumerate()
+            .map(|(index, names)| NamedImage { names: to_owned_names(names), image: index });
         select_image(images.collect(), name).map(|image| image.image)
     }
 

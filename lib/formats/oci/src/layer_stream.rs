@@ -23,15 +23,15 @@ pub(crate) fn walk_blob(
     limits: &Limits,
     visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
 ) -> Result<LayerOutline> {
-    let (compression, compressed) = Compression::peek(store.open_blob(blob, 0)?)?;
+    let (compression, blob_stream) = Compression::peek(store.open_blob(blob, 0)?)?;
     // An uncompressed blob equals its tar stream, so the consumer hashes it once for both digests.
     let shares_digest =
         compression == Compression::Uncompressed && blob.digest.algorithm() == diff_id.algorithm();
     let (chunk_sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
-    let (recycle_sender, recycled) = channel();
+    let (recycle_sender, recycled_buffers) = channel();
     thread::scope(|scope| {
         scope.spawn(move || {
-            decompress_blob(compressed, compression, shares_digest, blob, &chunk_sender, &recycled);
+            decompress_blob(blob_stream, compression, shares_digest, blob, &chunk_sender, &recycled_buffers);
         });
         let mut stream = LayerStream {
             chunks,
@@ -42,15 +42,15 @@ pub(crate) fn walk_blob(
             max_bytes: limits.max_uncompressed_bytes(blob.size),
             hasher: Hasher::new(diff_id.algorithm()),
         };
-        let walked = walk_tar(&mut TarReader::new(&mut stream), limits, visit);
+        let walk_result = walk_tar(&mut TarReader::new(&mut stream), limits, visit);
         // Drain the stream after a tar error too: a digest mismatch explains a corrupt blob better.
-        let is_malformed = matches!(walked, Err(Error::Unreadable(_) | Error::Truncated(_)));
-        let drained = if walked.is_ok() || is_malformed {
+        let is_malformed = matches!(walk_result, Err(Error::Unreadable(_) | Error::Truncated(_)));
+        let drain_result = if walk_result.is_ok() || is_malformed {
             stream.skip_bytes(u64::MAX).map_err(Error::from)
         } else {
             Ok(0)
         };
-        let outline = drained.and(walked.map_err(|error| add_blob_context(error, blob)))?;
+        let outline = drain_result.and(walk_result.map_err(|error| add_blob_context(error, blob)))?;
         stream.verify(diff_id, shares_digest.then_some(blob))?;
         Ok(outline)
     })
@@ -71,25 +71,27 @@ type ChunkResult = io::Result<Vec<u8>>;
 
 /// Sends the uncompressed bytes until the stream ends or the receiver is dropped.
 fn decompress_blob(
-    compressed: impl Read + Send,
+    blob_stream: impl Read + Send,
     compression: Compression,
     shares_digest: bool,
     blob: &Descriptor,
     chunk_sender: &SyncSender<ChunkResult>,
-    recycled: &Receiver<Vec<u8>>,
+    recycled_buffers: &Receiver<Vec<u8>>,
 ) {
     if shares_digest {
-        let _ =
-            send_chunks(compressed, chunk_sender, recycled).map_err(|error| chunk_sender.send(Err(error)));
+        let _ = send_chunks(blob_stream, chunk_sender, recycled_buffers)
+            .map_err(|error| chunk_sender.send(Err(error)));
         return;
     }
-    let mut compressed = BufReader::with_capacity(CHUNK_BYTES, VerifyingReader::new(compressed, blob));
-    let sent =
-        compression.decoder(&mut compressed).and_then(|stream| send_chunks(stream, chunk_sender, recycled));
+    let mut blob_stream = BufReader::with_capacity(CHUNK_BYTES, VerifyingReader::new(blob_stream, blob));
+    let send_result = compression
+        .decoder(&mut blob_stream)
+        .and_then(|stream| send_chunks(stream, chunk_sender, recycled_buffers));
     // Read any trailing bytes to verify the digest. A mismatch takes precedence over other errors.
-    let has_receiver = !matches!(sent, Ok(false));
-    let drained = if has_receiver { io::copy(&mut compressed, &mut io::sink()).map(|_| ()) } else { Ok(()) };
-    if let Err(error) = drained.and(sent) {
+    let has_receiver = !matches!(send_result, Ok(false));
+    let drain_result =
+        if has_receiver { io::copy(&mut blob_stream, &mut io::sink()).map(|_| ()) } else { Ok(()) };
+    if let Err(error) = drain_result.and(send_result) {
         let _ = chunk_sender.send(Err(map_decoder_error(error, blob.digest.as_str()).into()));
     }
 }
@@ -98,10 +100,10 @@ fn decompress_blob(
 fn send_chunks(
     mut stream: impl Read,
     chunk_sender: &SyncSender<ChunkResult>,
-    recycled: &Receiver<Vec<u8>>,
+    recycled_buffers: &Receiver<Vec<u8>>,
 ) -> io::Result<bool> {
     loop {
-        let mut chunk = recycled.try_recv().unwrap_or_default();
+        let mut chunk = recycled_buffers.try_recv().unwrap_or_default();
         chunk.resize(CHUNK_BYTES, 0);
         let mut length = 0;
         while length < CHUNK_BYTES {
@@ -139,10 +141,12 @@ impl LayerStream {
         if let Some(blob) = blob.filter(|blob| self.total_bytes < blob.size) {
             return Err(Error::Truncated(blob.digest.to_string()));
         }
-        let actual = self.hasher.finalize();
-        match std::iter::once(diff_id).chain(blob.map(|blob| &blob.digest)).find(|digest| **digest != actual)
+        let actual_digest = self.hasher.finalize();
+        match std::iter::once(diff_id)
+            .chain(blob.map(|blob| &blob.digest))
+            .find(|digest| **digest != actual_digest)
         {
-            Some(expected) => Err(Error::DigestMismatch { expected: expected.clone(), found: actual }),
+            Some(expected) => Err(Error::DigestMismatch { expected: expected.clone(), found: actual_digest }),
             None => Ok(()),
         }
     }
@@ -171,9 +175,9 @@ impl BufRead for LayerStream {
 
 impl Read for LayerStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.fill_buf()?.read(buffer)?;
-        self.consume(read);
-        Ok(read)
+        let bytes_read = self.fill_buf()?.read(buffer)?;
+        self.consume(bytes_read);
+        Ok(bytes_read)
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use files::{AtomicFile, Attributes, Lock};
 use serde_json::Value;
 
-use crate::image_names::{REF_NAME, annotated_names};
+use crate::image_names::{REF_NAME_ANNOTATION, annotated_names};
 use crate::{
     BlobStore, Descriptor, Error, Hasher, ImageSink, Index, MAX_DOCUMENT_BYTES, Result, VerifyingReader,
     parse_json, to_json,
@@ -85,13 +85,13 @@ impl Layout {
     /// Fails if the index cannot be read or written, or if `edit` fails.
     pub fn edit_index(&self, edit: impl FnOnce(&mut Value) -> Result<()>) -> Result<bool> {
         let _lock = self.lock()?;
-        let before = parse_json(&files::read(&self.index_file(), MAX_DOCUMENT_BYTES)?)?;
-        let mut after = before.clone();
-        edit(&mut after)?;
-        if after == before {
+        let original_index = parse_json(&files::read(&self.index_file(), MAX_DOCUMENT_BYTES)?)?;
+        let mut edited_index = original_index.clone();
+        edit(&mut edited_index)?;
+        if edited_index == original_index {
             return Ok(false);
         }
-        self.write_index(&to_json(&after)?)?;
+        self.write_index(&to_json(&edited_index)?)?;
         Ok(true)
     }
 
@@ -106,8 +106,9 @@ impl Layout {
         blob: &Descriptor,
         mut open_at: impl FnMut(u64) -> Result<Box<dyn Read + Send>>,
     ) -> Result<()> {
-        let target = self.prepare_blob_file(blob)?;
-        let sibling_path = |extension| target.with_file_name(format!(".{}.{extension}", blob.digest.hex()));
+        let blob_path = self.prepare_blob_file(blob)?;
+        let sibling_path =
+            |extension| blob_path.with_file_name(format!(".{}.{extension}", blob.digest.hex()));
         let (partial_path, lock_path) = (sibling_path("part"), sibling_path("lock"));
         let _lock = Lock::acquire(&lock_path)?;
         if !self.has_blob(blob)? {
@@ -124,8 +125,8 @@ impl Layout {
                     Ok(()) => break,
                 }
             }
-            fs::rename(&partial_path, &target).map_err(Error::io(&target))?;
-            files::sync_directory(&target)?;
+            fs::rename(&partial_path, &blob_path).map_err(Error::io(&blob_path))?;
+            files::sync_directory(&blob_path)?;
         }
         // Removing the lock file is safe: a process that already opened it will find the complete blob.
         Ok(files::remove(&lock_path)?)
@@ -199,17 +200,17 @@ fn complete_partial_blob(
     }
     file.seek(SeekFrom::Start(length)).map_err(io_error(partial_path))?;
     if length < blob.size {
-        let mut open_at = open_at(length)?.take(blob.size - length + 1);
+        let mut remaining_content = open_at(length)?.take(blob.size - length + 1);
         let mut buffer = vec![0; 1 << 18];
         loop {
-            let read = match open_at.read(&mut buffer) {
+            let bytes_read = match remaining_content.read(&mut buffer) {
                 Ok(0) => break,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                read => read?,
+                bytes_read => bytes_read?,
             };
-            file.write_all(&buffer[..read]).map_err(io_error(partial_path))?;
-            hasher.update(&buffer[..read]);
-            length += read as u64;
+            file.write_all(&buffer[..bytes_read]).map_err(io_error(partial_path))?;
+            hasher.update(&buffer[..bytes_read]);
+            length += bytes_read as u64;
         }
     }
     file.sync_all().map_err(io_error(partial_path))?;
@@ -223,11 +224,11 @@ fn complete_partial_blob(
         }
         std::cmp::Ordering::Equal => {}
     }
-    let actual = hasher.finalize();
-    if actual == blob.digest {
+    let actual_digest = hasher.finalize();
+    if actual_digest == blob.digest {
         Ok(())
     } else {
-        Err(Error::DigestMismatch { expected: blob.digest.clone(), found: actual })
+        Err(Error::DigestMismatch { expected: blob.digest.clone(), found: actual_digest })
     }
 }
 
@@ -263,9 +264,12 @@ impl ImageSink for Layout {
         if self.has_blob(blob)? {
             return Ok(());
         }
-        let mut draft = AtomicFile::create(&self.prepare_blob_file(blob)?, &Attributes::mode(0o644))?;
-        io::copy(&mut BufReader::with_capacity(1 << 18, VerifyingReader::new(content, blob)), &mut draft)?;
-        Ok(draft.commit()?)
+        let mut blob_file = AtomicFile::create(&self.prepare_blob_file(blob)?, &Attributes::mode(0o644))?;
+        io::copy(
+            &mut BufReader::with_capacity(1 << 18, VerifyingReader::new(content, blob)),
+            &mut blob_file,
+        )?;
+        Ok(blob_file.commit()?)
     }
 
     fn publish(&self, root: &Descriptor, name: Option<&str>) -> Result<()> {
@@ -289,19 +293,20 @@ impl ImageSink for Layout {
 
 /// Returns the `manifests` list of an index. A missing or null list, as Go writes it, becomes an empty one.
 pub(crate) fn manifests_mut(index: &mut Value) -> Result<&mut Vec<Value>> {
-    let invalid = || Error::Unreadable("index.json: `manifests` is not a list".to_owned());
-    let list = index.as_object_mut().ok_or_else(invalid)?.entry("manifests").or_insert(Value::Null);
-    if list.is_null() {
-        *list = Value::Array(Vec::new());
+    let invalid_index_error = || Error::Unreadable("index.json: `manifests` is not a list".to_owned());
+    let manifests =
+        index.as_object_mut().ok_or_else(invalid_index_error)?.entry("manifests").or_insert(Value::Null);
+    if manifests.is_null() {
+        *manifests = Value::Array(Vec::new());
     }
-    list.as_array_mut().ok_or_else(invalid)
+    manifests.as_array_mut().ok_or_else(invalid_index_error)
 }
 
 /// Builds the `index.json` entry for an image, with its name as an annotation.
 pub(crate) fn index_entry(root: &Descriptor, name: Option<&str>) -> Result<Value> {
     let mut root = root.clone();
-    root.annotations.retain(|key, _| key != "io.containerd.image.name" && key != REF_NAME);
-    root.annotations.extend(name.map(|name| (REF_NAME.to_owned(), name.to_owned())));
+    root.annotations.retain(|key, _| key != "io.containerd.image.name" && key != REF_NAME_ANNOTATION);
+    root.annotations.extend(name.map(|name| (REF_NAME_ANNOTATION.to_owned(), name.to_owned())));
     serde_json::to_value(&root).map_err(|error| Error::Unreadable(error.to_string()))
 }
 

@@ -27,14 +27,14 @@ pub enum ImageLocation {
     },
     /// `oci-archive:FILE[:NAME]`: an OCI layout in a tar file.
     Archive {
-        /// The tar file.
+        /// The path of the tar archive that contains the OCI layout.
         file: PathBuf,
         /// The image name in the archive; `None` selects the only image.
         name: Option<String>,
     },
     /// `docker-archive:FILE[:REFERENCE]`: an archive written by `docker save`.
     DockerArchive {
-        /// The tar file.
+        /// The path of the tar archive that `docker save` wrote.
         file: PathBuf,
         /// The image reference in the archive; `None` selects the only image.
         name: Option<String>,
@@ -119,8 +119,8 @@ impl ImageLocation {
     /// Opens the image for `platform`. Without a platform, selects the only image, or else the host's.
     ///
     /// # Errors
-    /// Same as [`ImageLocation::open_source`], except that a tree is accepted. Also fails if no image matches
-    /// the platform.
+    /// Same as [`ImageLocation::open_source`], except that a root file system directory is accepted. Also
+    /// fails if no image matches the platform.
     pub fn open_image(&self, platform: Option<&Platform>) -> Result<Image> {
         match self.resolve_transport()? {
             Self::Tree(directory) => Ok(Image::from_tree(&directory)),

@@ -51,23 +51,23 @@ const CONFIG_FIELDS: [&str; 13] = [
 
 /// The media types of documents and layers.
 pub mod media_type {
-    /// An OCI index.
+    /// The media type of an OCI image index.
     pub const INDEX: &str = "application/vnd.oci.image.index.v1+json";
-    /// An OCI manifest.
+    /// The media type of an OCI image manifest.
     pub const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
-    /// An OCI config.
+    /// The media type of an OCI image configuration.
     pub const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
-    /// An OCI layer; compressed ones end in `+gzip` or `+zstd`.
+    /// The media type of an uncompressed OCI layer; those of compressed layers end in `+gzip` or `+zstd`.
     pub const LAYER: &str = "application/vnd.oci.image.layer.v1.tar";
-    /// Docker's manifest list, the equivalent of an index.
+    /// The media type of a Docker manifest list, the equivalent of an OCI index.
     pub const DOCKER_INDEX: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
-    /// Docker's manifest, version 2, schema 2.
+    /// The media type of a Docker image manifest, version 2, schema 2.
     pub const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
-    /// Docker's config.
+    /// The media type of a Docker image configuration.
     pub const DOCKER_CONFIG: &str = "application/vnd.docker.container.image.v1+json";
-    /// Docker's layer, gzipped.
+    /// The media type of a gzip-compressed Docker layer.
     pub const DOCKER_LAYER: &str = "application/vnd.docker.image.rootfs.diff.tar.gzip";
-    /// The empty JSON object, used as the config of artifacts.
+    /// The media type of the empty JSON object, which artifacts use as their config.
     pub const EMPTY: &str = "application/vnd.oci.empty.v1+json";
 }
 
@@ -131,7 +131,7 @@ impl Descriptor {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
-    /// Always 2.
+    /// The version of the manifest schema, which is always 2.
     pub schema_version: u32,
     /// The media type of the manifest; optional in OCI.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -139,9 +139,9 @@ pub struct Manifest {
     /// The artifact type, if this is not an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact_type: Option<String>,
-    /// The config.
+    /// The descriptor of the blob that holds the image configuration.
     pub config: Descriptor,
-    /// The layers, the lowest first.
+    /// The descriptors of the layer blobs, the lowest layer first.
     #[serde(default, deserialize_with = "null_as_default")]
     pub layers: Vec<Descriptor>,
     /// The manifest that this one refers to, such as the image of a signature.
@@ -171,7 +171,7 @@ impl Manifest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Index {
-    /// Always 2.
+    /// The version of the index schema, which is always 2.
     pub schema_version: u32,
     /// The media type of the index; optional in OCI.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -179,7 +179,7 @@ pub struct Index {
     /// The artifact type, if this is not an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact_type: Option<String>,
-    /// The manifests.
+    /// The descriptors of the listed manifests or nested indexes, typically one per platform.
     #[serde(default, deserialize_with = "null_as_default")]
     pub manifests: Vec<Descriptor>,
     /// The manifest that this index refers to.
@@ -221,7 +221,7 @@ pub struct Config {
     /// The platform that the image runs on.
     #[serde(flatten)]
     pub platform: Platform,
-    /// The runtime settings.
+    /// The settings for containers that are started from the image, such as the user.
     #[serde(default, deserialize_with = "null_as_default")]
     pub config: RuntimeConfig,
     /// The diff IDs of the layers.
@@ -235,7 +235,7 @@ pub struct Config {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RuntimeConfig {
-    /// The image labels.
+    /// The key-value metadata of the image, as set by `LABEL` in a Dockerfile.
     #[serde(default, deserialize_with = "null_as_default")]
     pub labels: BTreeMap<String, String>,
     /// The user that the container runs as.
@@ -254,7 +254,7 @@ pub struct RootFs {
 /// One build step in the history of an image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct History {
-    /// The command of the step.
+    /// The command that the build step ran, such as a Dockerfile instruction.
     #[serde(default)]
     pub created_by: Option<String>,
     /// Whether the step created no layer.
@@ -298,14 +298,15 @@ fn parse_document<T: DeserializeOwned>(
     if bytes.len() as u64 > MAX_DOCUMENT_BYTES {
         return Err(Error::TooLarge { subject: kind.to_owned(), limit: "4 MiB".to_owned() });
     }
-    let invalid = |error: serde_json::Error| Error::Unreadable(format!("not {kind}: {error}"));
+    let invalid_document_error = |error: serde_json::Error| Error::Unreadable(format!("not {kind}: {error}"));
     // A map accepts duplicate fields, as Go does.
-    let fields: Map<String, Value> = serde_json::from_slice(bytes).map_err(invalid)?;
-    if forbidden_fields.iter().any(|name| fields.get(*name).is_some_and(|field| !field.is_null())) {
+    let document_fields: Map<String, Value> =
+        serde_json::from_slice(bytes).map_err(invalid_document_error)?;
+    if forbidden_fields.iter().any(|name| document_fields.get(*name).is_some_and(|field| !field.is_null())) {
         return Err(Error::Unreadable(format!("not {kind}: it also has fields of another document")));
     }
-    reject_case_variants(&Value::Object(fields), known_fields)?;
-    serde_json::from_slice(bytes).map_err(invalid)
+    reject_case_variants(&Value::Object(document_fields), known_fields)?;
+    serde_json::from_slice(bytes).map_err(invalid_document_error)
 }
 
 /// Rejects known fields that are written in a different letter case. Container runtimes are written in Go,
@@ -322,8 +323,8 @@ pub(crate) fn reject_case_variants(document: &Value, known_fields: &[&str]) -> R
                 return reject_case_variants(value, known_fields);
             }
             // Go's case folding also maps the long s to `s` and the Kelvin sign to `k`.
-            let folded = name.replace('\u{17f}', "s").replace('\u{212a}', "k");
-            if known_fields.iter().any(|field| field.eq_ignore_ascii_case(&folded)) {
+            let folded_name = name.replace('\u{17f}', "s").replace('\u{212a}', "k");
+            if known_fields.iter().any(|field| field.eq_ignore_ascii_case(&folded_name)) {
                 let reason = "a field with wrong upper or lower case: other tools may read another image";
                 return Err(Error::Unreadable(format!("`{name}`: {reason}")));
             }
@@ -370,8 +371,8 @@ mod tests {
 
     #[test]
     fn accepts_null_for_empty_lists_and_maps() {
-        let parsed = Manifest::parse(manifest_json(r#","annotations":null"#).as_bytes()).unwrap();
-        assert_eq!((parsed.layers.len(), parsed.annotations.len(), parsed.size()), (0, 0, 7));
+        let manifest = Manifest::parse(manifest_json(r#","annotations":null"#).as_bytes()).unwrap();
+        assert_eq!((manifest.layers.len(), manifest.annotations.len(), manifest.size()), (0, 0, 7));
         let config = r#"{"architecture":"amd64","os":"linux","config":{"Labels":null},"rootfs":{"diff_ids":[]},"history":null}"#;
         assert!(Config::parse(config.as_bytes()).unwrap().config.labels.is_empty());
     }
@@ -399,8 +400,9 @@ mod tests {
 
     #[test]
     fn rejects_a_document_over_4_mib() {
-        let long = manifest_json(&format!(r#","annotations":{{"a":"{}"}}"#, "x".repeat(4 << 20)));
-        assert_eq!(Manifest::parse(long.as_bytes()).unwrap_err().code(), "too_large");
+        let oversized_manifest =
+            manifest_json(&format!(r#","annotations":{{"a":"{}"}}"#, "x".repeat(4 << 20)));
+        assert_eq!(Manifest::parse(oversized_manifest.as_bytes()).unwrap_err().code(), "too_large");
     }
 
     #[test]

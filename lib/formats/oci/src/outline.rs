@@ -12,9 +12,9 @@ use crate::{Error, Result};
 
 /// The flag bits for the entry type: none, directory, file (or special file), or link.
 pub(crate) const TYPE_MASK: u64 = 0b011;
-const DIRECTORY: u64 = 0b001;
-pub(crate) const FILE: u64 = 0b010;
-pub(crate) const LINK: u64 = 0b011;
+const DIRECTORY_TYPE: u64 = 0b001;
+pub(crate) const FILE_TYPE: u64 = 0b010;
+pub(crate) const LINK_TYPE: u64 = 0b011;
 /// The flag for an entry that hides this path, and everything under it, in the lower layers.
 pub(crate) const HIDES_LOWER: u64 = 0b100;
 const FLAGS_MASK: u64 = 0b111;
@@ -22,7 +22,7 @@ const FLAGS_MASK: u64 = 0b111;
 /// The maximum total length of the link targets in a layer.
 const MAX_LINK_TARGET_BYTES: usize = 64 << 20;
 /// The magic bytes of a serialized outline; the digit is the format version.
-const MAGIC: &[u8; 8] = b"outline1";
+const OUTLINE_MAGIC: &[u8; 8] = b"outline1";
 
 /// A compact index of a layer's paths, without content: eight bytes per entry, plus the links.
 ///
@@ -34,16 +34,16 @@ pub struct LayerOutline {
     /// The links, sorted by the hash of their path.
     links: Vec<Link>,
     /// The concatenated link targets.
-    targets: Vec<u8>,
+    link_targets: Vec<u8>,
 }
 
 /// A link, symbolic or hard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Link {
     hash: u64,
-    /// The offset of the target in `LayerOutline::targets`.
-    start: u32,
-    length: u32,
+    /// The offset of the link's target in `LayerOutline::link_targets`.
+    target_offset: u32,
+    target_len: u32,
     is_hard: bool,
 }
 
@@ -66,19 +66,19 @@ impl OutlineBuilder {
             return Err(too_large("a layer", format!("{} entries", self.max_entries)));
         }
         outline.entries.push(match entry.kind {
-            EntryKind::File { .. } | EntryKind::Special => hash | FILE | HIDES_LOWER,
-            EntryKind::Directory => hash | DIRECTORY,
-            EntryKind::Symlink { .. } | EntryKind::HardLink { .. } => hash | LINK | HIDES_LOWER,
+            EntryKind::File { .. } | EntryKind::Special => hash | FILE_TYPE | HIDES_LOWER,
+            EntryKind::Directory => hash | DIRECTORY_TYPE,
+            EntryKind::Symlink { .. } | EntryKind::HardLink { .. } => hash | LINK_TYPE | HIDES_LOWER,
             EntryKind::Whiteout => hash | HIDES_LOWER,
-            EntryKind::Opaque => hash | DIRECTORY | HIDES_LOWER,
+            EntryKind::Opaque => hash | DIRECTORY_TYPE | HIDES_LOWER,
         });
         if let EntryKind::Symlink { target } | EntryKind::HardLink { target } = entry.kind {
             let is_hard = matches!(entry.kind, EntryKind::HardLink { .. });
-            let start = u32::try_from(outline.targets.len()).unwrap_or(u32::MAX);
+            let start = u32::try_from(outline.link_targets.len()).unwrap_or(u32::MAX);
             let length = u32::try_from(target.len()).unwrap_or(u32::MAX);
-            outline.targets.extend_from_slice(target);
-            outline.links.push(Link { hash, start, length, is_hard });
-            if outline.targets.len() > MAX_LINK_TARGET_BYTES {
+            outline.link_targets.extend_from_slice(target);
+            outline.links.push(Link { hash, target_offset: start, target_len: length, is_hard });
+            if outline.link_targets.len() > MAX_LINK_TARGET_BYTES {
                 return Err(too_large("the links of a layer", "64 MiB".to_owned()));
             }
         }
@@ -123,30 +123,30 @@ impl LayerOutline {
     }
 
     pub(crate) fn flags(&self, hash: u64) -> u64 {
-        let search = self.entries.binary_search_by_key(&hash, |entry| entry & !FLAGS_MASK);
-        search.map_or(0, |index| self.entries[index] & FLAGS_MASK)
+        let search_result = self.entries.binary_search_by_key(&hash, |entry| entry & !FLAGS_MASK);
+        search_result.map_or(0, |index| self.entries[index] & FLAGS_MASK)
     }
 
     /// Returns the target of a link and whether it is a hard link.
     pub(crate) fn link(&self, hash: u64) -> Option<(&[u8], bool)> {
         let link = self.links[self.links.binary_search_by_key(&hash, |link| link.hash).ok()?];
-        let start = link.start as usize;
-        Some((self.targets.get(start..start + link.length as usize)?, link.is_hard))
+        let start = link.target_offset as usize;
+        Some((self.link_targets.get(start..start + link.target_len as usize)?, link.is_hard))
     }
 
     /// Serializes the outline for caching.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = MAGIC.to_vec();
-        for count in [self.entries.len(), self.links.len(), self.targets.len()] {
+        let mut bytes = OUTLINE_MAGIC.to_vec();
+        for count in [self.entries.len(), self.links.len(), self.link_targets.len()] {
             bytes.extend_from_slice(&(count as u64).to_le_bytes());
         }
         bytes.extend(self.entries.iter().flat_map(|entry| entry.to_le_bytes()));
         for link in &self.links {
             bytes.extend_from_slice(&(link.hash | u64::from(link.is_hard)).to_le_bytes());
-            bytes.extend_from_slice(&link.start.to_le_bytes());
-            bytes.extend_from_slice(&link.length.to_le_bytes());
+            bytes.extend_from_slice(&link.target_offset.to_le_bytes());
+            bytes.extend_from_slice(&link.target_len.to_le_bytes());
         }
-        bytes.extend_from_slice(&self.targets);
+        bytes.extend_from_slice(&self.link_targets);
         bytes
     }
 
@@ -159,29 +159,29 @@ impl LayerOutline {
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let rest = bytes.strip_prefix(MAGIC)?;
-        let (counts, rest) = rest.split_at_checked(24)?;
+        let unread_bytes = bytes.strip_prefix(OUTLINE_MAGIC)?;
+        let (counts, unread_bytes) = unread_bytes.split_at_checked(24)?;
         let counts: Vec<usize> =
             le_words(counts).map(|count| usize::try_from(count).ok()).collect::<Option<_>>()?;
-        let (entries, rest) = rest.split_at_checked(counts[0].checked_mul(8)?)?;
-        let (links, targets) = rest.split_at_checked(counts[1].checked_mul(16)?)?;
+        let (entries, unread_bytes) = unread_bytes.split_at_checked(counts[0].checked_mul(8)?)?;
+        let (links, targets) = unread_bytes.split_at_checked(counts[1].checked_mul(16)?)?;
         let links = links.chunks_exact(16).map(|link| {
             let hash = le_words(link).next().unwrap_or_default();
             let read_u32 = |offset| link[offset..].first_chunk().copied().map_or(0, u32::from_le_bytes);
             Link {
                 hash: hash & !FLAGS_MASK,
-                start: read_u32(8),
-                length: read_u32(12),
+                target_offset: read_u32(8),
+                target_len: read_u32(12),
                 is_hard: hash & 1 == 1,
             }
         });
         let outline = Self {
             entries: le_words(entries).collect(),
             links: links.collect(),
-            targets: targets.to_owned(),
+            link_targets: targets.to_owned(),
         };
         let is_sorted = outline.entries.is_sorted() && outline.links.is_sorted_by_key(|link| link.hash);
-        (is_sorted && outline.targets.len() == counts[2]).then_some(outline)
+        (is_sorted && outline.link_targets.len() == counts[2]).then_some(outline)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Resolves paths in the merged file system of an image's layers.
 
-use crate::outline::{FILE, HIDES_LOWER, LINK, LayerOutline, TYPE_MASK, path_hash};
+use crate::outline::{FILE_TYPE, HIDES_LOWER, LINK_TYPE, LayerOutline, TYPE_MASK, path_hash};
 
 /// The maximum number of links followed for one path, as in the Linux kernel.
 const MAX_LINKS_FOLLOWED: usize = 40;
@@ -73,41 +73,41 @@ impl<'a> Overlay<'a> {
 
     /// Resolves `path` to a file, using only the lowest `layer_count` layers.
     fn resolve(&self, layer_count: usize, path: &[u8], links_followed: &mut usize) -> Option<FileLocation> {
-        let mut resolved = Vec::new();
-        let mut pending: Vec<Vec<u8>> = reversed_components(path);
-        while let Some(component) = pending.pop() {
+        let mut resolved_path = Vec::new();
+        let mut pending_components: Vec<Vec<u8>> = reversed_components(path);
+        while let Some(component) = pending_components.pop() {
             if component == b".." {
-                resolved.truncate(resolved.iter().rposition(|&byte| byte == b'/').unwrap_or(0));
+                resolved_path.truncate(resolved_path.iter().rposition(|&byte| byte == b'/').unwrap_or(0));
                 continue;
             }
-            let parent_len = resolved.len();
+            let parent_len = resolved_path.len();
             if parent_len > 0 {
-                resolved.push(b'/');
+                resolved_path.push(b'/');
             }
-            resolved.extend_from_slice(&component);
-            let Some((layer, LINK)) = self.topmost_entry(layer_count, &resolved) else { continue };
-            let (target, is_hard) = self.layers[layer].link(path_hash(&resolved))?;
+            resolved_path.extend_from_slice(&component);
+            let Some((layer, LINK_TYPE)) = self.topmost_entry(layer_count, &resolved_path) else { continue };
+            let (target, is_hard) = self.layers[layer].link(path_hash(&resolved_path))?;
             *links_followed += 1;
             if *links_followed > MAX_LINKS_FOLLOWED {
                 return None;
             }
             if is_hard {
-                return if pending.is_empty() {
+                return if pending_components.is_empty() {
                     self.follow_hard_link(layer, target, links_followed)
                 } else {
                     None
                 };
             }
-            resolved.truncate(if target.starts_with(b"/") { 0 } else { parent_len });
-            pending.extend(reversed_components(target));
+            resolved_path.truncate(if target.starts_with(b"/") { 0 } else { parent_len });
+            pending_components.extend(reversed_components(target));
         }
         // A layer built from bare paths may store a file under a symlinked directory, such as `lib/x` over
         // `lib -> usr/lib`. Try the unresolved path too.
         let file_at = |path: &[u8]| match self.topmost_entry(layer_count, path)? {
-            (layer, FILE) => Some(FileLocation { layer, path: path.to_owned() }),
+            (layer, FILE_TYPE) => Some(FileLocation { layer, path: path.to_owned() }),
             _ => None,
         };
-        file_at(&resolved).or_else(|| file_at(path))
+        file_at(&resolved_path).or_else(|| file_at(path))
     }
 
     fn follow_hard_link(
@@ -153,7 +153,7 @@ mod tests {
         builder.finish()
     }
 
-    const A_FILE: EntryKind<'_> = EntryKind::File { size: 1, mode: 0o644 };
+    const FILE_ENTRY: EntryKind<'_> = EntryKind::File { size: 1, mode: 0o644 };
 
     fn symlink(target: &str) -> EntryKind<'_> {
         EntryKind::Symlink { target: target.as_bytes() }
@@ -169,18 +169,23 @@ mod tests {
 
     #[test]
     fn whiteouts_opaque_directories_and_replacements_hide_lower_entries() {
-        let base =
-            outline(&[("a/b/c", A_FILE), ("d", A_FILE), ("e/f", A_FILE), ("g", A_FILE), ("h/i", A_FILE)]);
-        let top = outline(&[
+        let base_layer = outline(&[
+            ("a/b/c", FILE_ENTRY),
+            ("d", FILE_ENTRY),
+            ("e/f", FILE_ENTRY),
+            ("g", FILE_ENTRY),
+            ("h/i", FILE_ENTRY),
+        ]);
+        let top_layer = outline(&[
             ("a/b", EntryKind::Whiteout),
             ("d", EntryKind::Directory),
             ("e", EntryKind::Opaque),
-            ("e/f2", A_FILE),
+            ("e/f2", FILE_ENTRY),
             ("h", EntryKind::Directory),
         ]);
-        let overlay = Overlay::new([&base, &top]);
-        let visible = ["a/b/c", "d", "e/f", "g", "h/i"].map(|path| overlay.is_visible(0, path.as_bytes()));
-        assert_eq!(visible, [false, false, false, true, true]);
+        let overlay = Overlay::new([&base_layer, &top_layer]);
+        let visibility = ["a/b/c", "d", "e/f", "g", "h/i"].map(|path| overlay.is_visible(0, path.as_bytes()));
+        assert_eq!(visibility, [false, false, false, true, true]);
         assert_eq!(locate(&overlay, "e/f2"), Some((1, "e/f2".into())));
         assert_eq!(locate(&overlay, "e/f"), None);
         assert_eq!(locate(&overlay, "h/i"), Some((0, "h/i".into())));
@@ -188,44 +193,46 @@ mod tests {
 
     #[test]
     fn replacing_a_directory_with_a_file_hides_its_content() {
-        let (base, top) = (outline(&[("a/b", A_FILE)]), outline(&[("a", A_FILE)]));
-        assert!(!Overlay::new([&base, &top]).is_visible(0, b"a/b"));
+        let (base_layer, top_layer) = (outline(&[("a/b", FILE_ENTRY)]), outline(&[("a", FILE_ENTRY)]));
+        assert!(!Overlay::new([&base_layer, &top_layer]).is_visible(0, b"a/b"));
         // If a higher layer recreates the directory, only the new content is visible.
-        let last = outline(&[("a", EntryKind::Directory), ("a/c", A_FILE)]);
-        let overlay = Overlay::new([&base, &top, &last]);
+        let third_layer = outline(&[("a", EntryKind::Directory), ("a/c", FILE_ENTRY)]);
+        let overlay = Overlay::new([&base_layer, &top_layer, &third_layer]);
         assert_eq!((locate(&overlay, "a/b"), locate(&overlay, "a")), (None, None));
         assert_eq!(locate(&overlay, "a/c"), Some((2, "a/c".into())));
     }
 
     #[test]
     fn the_whole_root_can_be_opaque() {
-        let (base, top) = (outline(&[("a", A_FILE)]), outline(&[("", EntryKind::Opaque), ("b", A_FILE)]));
-        let overlay = Overlay::new([&base, &top]);
+        let (base_layer, top_layer) =
+            (outline(&[("a", FILE_ENTRY)]), outline(&[("", EntryKind::Opaque), ("b", FILE_ENTRY)]));
+        let overlay = Overlay::new([&base_layer, &top_layer]);
         assert!(!overlay.is_visible(0, b"a") && overlay.is_visible(1, b"b"));
         assert_eq!(locate(&overlay, "a"), None);
     }
 
     #[test]
     fn a_whiteout_does_not_affect_its_own_layer() {
-        let (base, top) = (
-            outline(&[("a/b", A_FILE)]),
-            outline(&[("a", EntryKind::Whiteout), ("a", EntryKind::Directory), ("a/c", A_FILE)]),
+        let (base_layer, top_layer) = (
+            outline(&[("a/b", FILE_ENTRY)]),
+            outline(&[("a", EntryKind::Whiteout), ("a", EntryKind::Directory), ("a/c", FILE_ENTRY)]),
         );
-        let overlay = Overlay::new([&base, &top]);
+        let overlay = Overlay::new([&base_layer, &top_layer]);
         assert_eq!((locate(&overlay, "a/b"), locate(&overlay, "a/c")), (None, Some((1, "a/c".into()))));
     }
 
     #[test]
     fn links_are_followed_inside_the_image() {
-        let base = outline(&[
-            ("usr/lib/os-release", A_FILE),
+        let base_layer = outline(&[
+            ("usr/lib/os-release", FILE_ENTRY),
             ("etc/os-release", symlink("../usr/lib/os-release")),
             ("lib", symlink("usr/lib")),
             ("up", symlink("../../../../usr/lib/os-release")),
             ("loop", symlink("loop")),
         ]);
-        let top = outline(&[("usr/lib/os-release", A_FILE), ("lib/x", A_FILE), ("abs", symlink("/lib"))]);
-        let overlay = Overlay::new([&base, &top]);
+        let top_layer =
+            outline(&[("usr/lib/os-release", FILE_ENTRY), ("lib/x", FILE_ENTRY), ("abs", symlink("/lib"))]);
+        let overlay = Overlay::new([&base_layer, &top_layer]);
         for path in ["etc/os-release", "lib/os-release", "abs/os-release", "up", "/etc/../lib/./os-release"] {
             assert_eq!(locate(&overlay, path), Some((1, "usr/lib/os-release".into())), "{path}");
         }
@@ -238,10 +245,10 @@ mod tests {
 
     #[test]
     fn a_hard_link_refers_to_the_file_as_of_its_own_layer() {
-        let base = outline(&[("a", A_FILE)]);
-        let middle = outline(&[("b", hard_link("a")), ("a", EntryKind::Whiteout)]);
-        let top = outline(&[("a", A_FILE), ("c", hard_link("b"))]);
-        let overlay = Overlay::new([&base, &middle, &top]);
+        let base_layer = outline(&[("a", FILE_ENTRY)]);
+        let middle_layer = outline(&[("b", hard_link("a")), ("a", EntryKind::Whiteout)]);
+        let top_layer = outline(&[("a", FILE_ENTRY), ("c", hard_link("b"))]);
+        let overlay = Overlay::new([&base_layer, &middle_layer, &top_layer]);
         assert_eq!(locate(&overlay, "b"), Some((0, "a".into())));
         assert_eq!(locate(&overlay, "c"), Some((0, "a".into())));
         assert_eq!(overlay.resolve_hard_link(1, b"a"), Some(FileLocation { layer: 0, path: b"a".to_vec() }));
@@ -250,15 +257,15 @@ mod tests {
 
     #[test]
     fn an_outline_round_trips_through_bytes() {
-        let original = outline(&[
-            ("a", A_FILE),
+        let original_outline = outline(&[
+            ("a", FILE_ENTRY),
             ("b", hard_link("a")),
             ("c", symlink("/x")),
             ("d", EntryKind::Opaque),
             ("a", symlink("c")),
         ]);
-        let bytes = original.to_bytes();
-        assert_eq!(LayerOutline::from_bytes(&bytes).unwrap(), original);
+        let bytes = original_outline.to_bytes();
+        assert_eq!(LayerOutline::from_bytes(&bytes).unwrap(), original_outline);
         for length in 0..bytes.len() {
             assert!(LayerOutline::from_bytes(&bytes[..length]).is_err());
         }

@@ -21,26 +21,27 @@ impl ImageSource {
             return Ok((self, Vec::new()));
         }
         let bytes = self.read_document(&self.root)?;
-        let (present, missing): (Vec<_>, Vec<_>) = Index::parse(&bytes)?
+        let (present_manifests, missing_manifests): (Vec<_>, Vec<_>) = Index::parse(&bytes)?
             .manifests
             .into_iter()
             .partition(|manifest| !self.store.is_known_missing(manifest));
         // BuildKit lists attestations next to the image, with the platform `unknown`.
         let is_image =
             |image: &&Descriptor| image.platform.as_ref().is_none_or(|platform| platform.os != "unknown");
-        let images: Vec<_> = present.iter().filter(is_image).collect();
-        if missing.is_empty() || images.is_empty() {
+        let images: Vec<_> = present_manifests.iter().filter(is_image).collect();
+        if missing_manifests.is_empty() || images.is_empty() {
             return Ok((self, Vec::new()));
         }
-        let dropped = missing.iter().filter(is_image);
-        let dropped = dropped
+        let dropped_platforms = missing_manifests.iter().filter(is_image);
+        let dropped_platforms = dropped_platforms
             .map(|image| image.platform.as_ref().map_or(image.digest.to_string(), ToString::to_string));
-        let dropped = dropped.collect();
-        if let [only] = images[..] {
-            return Ok((Self { root: only.clone(), ..self }, dropped));
+        let dropped_platforms = dropped_platforms.collect();
+        if let [only_image] = images[..] {
+            return Ok((Self { root: only_image.clone(), ..self }, dropped_platforms));
         }
         let mut index = parse_json(&bytes)?;
-        let is_present = |entry: &Value| present.iter().any(|image| entry["digest"] == image.digest.as_str());
+        let is_present =
+            |entry: &Value| present_manifests.iter().any(|image| entry["digest"] == image.digest.as_str());
         manifests_mut(&mut index)?.retain(is_present);
         let bytes = to_json(&index)?;
         let root = Descriptor {
@@ -48,7 +49,7 @@ impl ImageSource {
             ..Descriptor::from_content(&self.root.media_type, &bytes)
         };
         let store = Arc::new(StoreWithDocument { store: self.store, document: root.clone(), bytes });
-        Ok((Self { store, root, ..self }, dropped))
+        Ok((Self { store, root, ..self }, dropped_platforms))
     }
 }
 
@@ -118,23 +119,23 @@ mod tests {
     #[test]
     fn drops_and_reports_platforms_that_were_not_pulled() {
         let (_first_dir, source) = partial_layout(&["amd64", "arm64", "s390x"], &["arm64"]);
-        let (source, dropped) = source.drop_missing_platforms().unwrap();
+        let (source, dropped_platforms) = source.drop_missing_platforms().unwrap();
         assert!(source.root.is_manifest());
-        assert_eq!(dropped, ["linux/amd64", "linux/s390x"]);
+        assert_eq!(dropped_platforms, ["linux/amd64", "linux/s390x"]);
 
         let (_second_dir, source) = partial_layout(&["amd64", "arm64", "s390x"], &["amd64", "arm64"]);
-        let (source, dropped) = source.drop_missing_platforms().unwrap();
+        let (source, dropped_platforms) = source.drop_missing_platforms().unwrap();
         let index = Index::parse(&source.read_document(&source.root).unwrap()).unwrap();
-        assert_eq!((index.manifests.len(), dropped.len()), (2, 1));
+        assert_eq!((index.manifests.len(), dropped_platforms.len()), (2, 1));
     }
 
     #[test]
     fn keeps_an_index_with_all_or_none_of_its_platforms() {
         for stored in [&["amd64", "arm64"][..], &[]] {
             let (_dir, source) = partial_layout(&["amd64", "arm64"], stored);
-            let before = source.root.clone();
-            let (source, dropped) = source.drop_missing_platforms().unwrap();
-            assert_eq!((source.root, dropped.len()), (before, 0));
+            let original_root = source.root.clone();
+            let (source, dropped_platforms) = source.drop_missing_platforms().unwrap();
+            assert_eq!((source.root, dropped_platforms.len()), (original_root, 0));
         }
     }
 }

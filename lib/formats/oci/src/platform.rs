@@ -13,7 +13,7 @@ pub struct Platform {
     /// The CPU architecture: `amd64`, `arm64`, …
     #[serde(default)]
     pub architecture: String,
-    /// The operating system.
+    /// The operating system that the image runs on, such as `linux`.
     #[serde(default)]
     pub os: String,
     /// The version of the operating system, used by Windows images.
@@ -60,8 +60,8 @@ impl FromStr for Platform {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let parts: Vec<_> = text.split('/').collect();
-        let (os, architecture, variant) = match parts[..] {
+        let components: Vec<_> = text.split('/').collect();
+        let (os, architecture, variant) = match components[..] {
             [os, architecture] => (os, architecture, None),
             [os, architecture, variant] => (os, architecture, Some(variant)),
             _ => ("", "", None),

@@ -49,11 +49,12 @@ impl FromStr for Reference {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let invalid = |reason| Error::Unreadable(format!("`{text}` is not an image reference: {reason}"));
+        let invalid_reference_error =
+            |reason| Error::Unreadable(format!("`{text}` is not an image reference: {reason}"));
         let (name, tag, digest) = Self::split(text);
         let digest = digest.map(str::parse).transpose()?;
         if tag.is_some_and(|tag| !is_tag(tag)) {
-            return Err(invalid("a tag has up to 128 letters, digits and any of _.- inside"));
+            return Err(invalid_reference_error("a tag has up to 128 letters, digits and any of _.- inside"));
         }
         let (registry, path) = match name.split_once('/') {
             Some((first, rest)) if is_registry(first) => (first, rest),
@@ -61,12 +62,12 @@ impl FromStr for Reference {
         };
         let registry = if registry == "index.docker.io" { "docker.io" } else { registry };
         if !is_host(registry) {
-            return Err(invalid("the registry is not a host"));
+            return Err(invalid_reference_error("the registry is not a host"));
         }
         let is_official_image = registry == "docker.io" && !path.contains('/');
         let repository = if is_official_image { format!("library/{path}") } else { path.to_owned() };
         if repository.len() > 255 || !repository.split('/').all(is_component) {
-            return Err(invalid(
+            return Err(invalid_reference_error(
                 "a repository has lower-case letters and digits, and any of ._- between them",
             ));
         }
@@ -103,11 +104,11 @@ fn is_host(text: &str) -> bool {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (text, None),
     };
-    let is_valid_label = |is_valid_label: &str| {
-        !is_valid_label.is_empty()
-            && is_valid_label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-            && !is_valid_label.starts_with('-')
-            && !is_valid_label.ends_with('-')
+    let is_valid_label = |label: &str| {
+        !label.is_empty()
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+            && !label.starts_with('-')
+            && !label.ends_with('-')
     };
     let is_valid_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),

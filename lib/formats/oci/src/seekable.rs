@@ -89,7 +89,7 @@ impl SeekableFile {
         let skip_bytes = offset - decoder.pos;
         io::copy(&mut decoder.by_ref().take(skip_bytes), &mut io::sink())
             .map_err(|error| map_decoder_error(error, &self.0.path.display().to_string()))?;
-        Ok(Box::new(CompressedRange { file: self.clone(), decoder: Some(decoder), remaining: length }))
+        Ok(Box::new(CompressedRange { file: self.clone(), decoder: Some(decoder), remaining_bytes: length }))
     }
 
     /// Returns a sequential reader from the start of the file, for indexing its entries.
@@ -100,7 +100,7 @@ impl SeekableFile {
         };
         let range = FileRange { file: self.0.file.clone(), pos: 0, end: self.0.length };
         Ok(SequentialReader {
-            uncompressed: BufReader::with_capacity(8 << 10, range),
+            uncompressed_reader: BufReader::with_capacity(8 << 10, range),
             decoder: stream,
             pos: 0,
         })
@@ -108,14 +108,14 @@ impl SeekableFile {
 
     /// Takes the idle decoder that is closest to `offset` without being past it, or creates a new one.
     fn take_decoder(&self, offset: u64) -> io::Result<Decoder> {
-        let mut idle = self.0.idle_decoders.lock().unwrap_or_else(PoisonError::into_inner);
-        let best = idle
+        let mut idle_decoders = self.0.idle_decoders.lock().unwrap_or_else(PoisonError::into_inner);
+        let closest_decoder = idle_decoders
             .iter()
             .enumerate()
             .filter(|(_, decoder)| decoder.pos <= offset)
             .max_by_key(|(_, decoder)| decoder.pos);
-        if let Some((index, _)) = best {
-            return Ok(idle.remove(index));
+        if let Some((index, _)) = closest_decoder {
+            return Ok(idle_decoders.remove(index));
         }
         let range = FileRange { file: self.0.file.clone(), pos: 0, end: self.0.length };
         let reader = self.0.compression.decoder(BufReader::with_capacity(1 << 18, range))?;
@@ -125,12 +125,12 @@ impl SeekableFile {
 
 impl Read for Decoder {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.reader.read(buffer)?;
-        self.pos += read as u64;
+        let bytes_read = self.reader.read(buffer)?;
+        self.pos += bytes_read as u64;
         if self.pos > self.max_bytes {
             return Err(too_large("an archive, unpacked", format!("{} bytes", self.max_bytes)).into());
         }
-        Ok(read)
+        Ok(bytes_read)
     }
 }
 
@@ -145,9 +145,9 @@ impl Read for FileRange {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let max_len =
             usize::try_from(self.end.saturating_sub(self.pos)).unwrap_or(usize::MAX).min(buffer.len());
-        let read = self.file.read_at(&mut buffer[..max_len], self.pos)?;
-        self.pos += read as u64;
-        Ok(read)
+        let bytes_read = self.file.read_at(&mut buffer[..max_len], self.pos)?;
+        self.pos += bytes_read as u64;
+        Ok(bytes_read)
     }
 }
 
@@ -155,16 +155,16 @@ impl Read for FileRange {
 struct CompressedRange {
     file: SeekableFile,
     decoder: Option<Decoder>,
-    remaining: u64,
+    remaining_bytes: u64,
 }
 
 impl Read for CompressedRange {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let max_len = usize::try_from(self.remaining).unwrap_or(usize::MAX).min(buffer.len());
+        let max_len = usize::try_from(self.remaining_bytes).unwrap_or(usize::MAX).min(buffer.len());
         let Some(decoder) = &mut self.decoder else { return Ok(0) };
         match decoder.read(&mut buffer[..max_len]) {
             Ok(read) => {
-                self.remaining -= read as u64;
+                self.remaining_bytes -= read as u64;
                 Ok(read)
             }
             Err(error) => {
@@ -178,19 +178,19 @@ impl Read for CompressedRange {
 impl Drop for CompressedRange {
     fn drop(&mut self) {
         if let Some(decoder) = self.decoder.take() {
-            let mut idle = self.file.0.idle_decoders.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut idle_decoders = self.file.0.idle_decoders.lock().unwrap_or_else(PoisonError::into_inner);
             // Layers are read in order, so the next reader needs the newest decoder. Evict the oldest.
-            if idle.len() == MAX_IDLE_DECODERS {
-                idle.remove(0);
+            if idle_decoders.len() == MAX_IDLE_DECODERS {
+                idle_decoders.remove(0);
             }
-            idle.push(decoder);
+            idle_decoders.push(decoder);
         }
     }
 }
 
 /// A sequential reader of the entire file, which skips by seeking if the file is not compressed.
 pub(crate) struct SequentialReader {
-    uncompressed: BufReader<FileRange>,
+    uncompressed_reader: BufReader<FileRange>,
     decoder: Option<BufReader<Box<dyn Read + Send>>>,
     pub(crate) pos: u64,
 }
@@ -199,7 +199,7 @@ impl BufRead for SequentialReader {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         match &mut self.decoder {
             Some(decoder) => decoder.fill_buf(),
-            None => self.uncompressed.fill_buf(),
+            None => self.uncompressed_reader.fill_buf(),
         }
     }
 
@@ -207,40 +207,40 @@ impl BufRead for SequentialReader {
         self.pos += amount as u64;
         match &mut self.decoder {
             Some(decoder) => decoder.consume(amount),
-            None => self.uncompressed.consume(amount),
+            None => self.uncompressed_reader.consume(amount),
         }
     }
 }
 
 impl Read for SequentialReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.fill_buf()?.read(buffer)?;
-        self.consume(read);
-        Ok(read)
+        let bytes_read = self.fill_buf()?.read(buffer)?;
+        self.consume(bytes_read);
+        Ok(bytes_read)
     }
 }
 
 impl TarInput for SequentialReader {
     fn skip_bytes(&mut self, count: u64) -> io::Result<u64> {
-        let buffered = self.uncompressed.buffer().len() as u64;
-        if self.decoder.is_none() && count > buffered {
-            self.uncompressed.consume(self.uncompressed.buffer().len());
-            let range = self.uncompressed.get_mut();
-            let seek_bytes = (count - buffered).min(range.end.saturating_sub(range.pos));
+        let buffered_bytes = self.uncompressed_reader.buffer().len() as u64;
+        if self.decoder.is_none() && count > buffered_bytes {
+            self.uncompressed_reader.consume(self.uncompressed_reader.buffer().len());
+            let range = self.uncompressed_reader.get_mut();
+            let seek_bytes = (count - buffered_bytes).min(range.end.saturating_sub(range.pos));
             range.pos += seek_bytes;
-            self.pos += buffered + seek_bytes;
-            return Ok(buffered + seek_bytes);
+            self.pos += buffered_bytes + seek_bytes;
+            return Ok(buffered_bytes + seek_bytes);
         }
-        let mut remaining = count;
-        while remaining > 0 {
-            let step = self.fill_buf()?.len().min(usize::try_from(remaining).unwrap_or(usize::MAX));
+        let mut remaining_bytes = count;
+        while remaining_bytes > 0 {
+            let step = self.fill_buf()?.len().min(usize::try_from(remaining_bytes).unwrap_or(usize::MAX));
             if step == 0 {
                 break;
             }
             self.consume(step);
-            remaining -= step as u64;
+            remaining_bytes -= step as u64;
         }
-        Ok(count - remaining)
+        Ok(count - remaining_bytes)
     }
 }
 

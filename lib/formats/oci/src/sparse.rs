@@ -23,13 +23,16 @@ pub(crate) struct SparseMap {
 impl SparseMap {
     /// Validates that the segments are in order, lie inside the file and total at most `stored_bytes`.
     pub(crate) fn new(mut segments: Vec<(u64, u64)>, size: u64, stored_bytes: u64) -> Result<Self> {
-        let (mut end, mut total) = (0_u64, 0_u64);
+        let (mut previous_end, mut total_bytes) = (0_u64, 0_u64);
         for &(offset, length) in &segments {
-            let next = offset.checked_add(length).filter(|&next| offset >= end && next <= size);
-            end = next.ok_or_else(|| malformed_tar("has a sparse file with invalid pieces"))?;
-            total += length;
+            let segment_end = offset
+                .checked_add(length)
+                .filter(|&segment_end| offset >= previous_end && segment_end <= size);
+            previous_end =
+                segment_end.ok_or_else(|| malformed_tar("has a sparse file with invalid pieces"))?;
+            total_bytes += length;
         }
-        if total > stored_bytes {
+        if total_bytes > stored_bytes {
             return Err(malformed_tar("has a sparse file with pieces longer than itself"));
         }
         segments.reverse();
@@ -61,15 +64,15 @@ pub(crate) struct PaxSparseRecords {
     segments: Vec<(u64, u64)>,
     offset: Option<u64>,
     /// The format version; the earliest formats have none.
-    major: Vec<u8>,
-    minor: Vec<u8>,
+    major_version: Vec<u8>,
+    minor_version: Vec<u8>,
 }
 
 impl PaxSparseRecords {
     /// Returns whether the records describe a sparse file. Like Go, this ignores unknown versions, including
     /// their `name` record.
     pub(crate) fn is_sparse(&self) -> bool {
-        match (&*self.major, &*self.minor) {
+        match (&*self.major_version, &*self.minor_version) {
             (b"0", b"0" | b"1") | (b"1", b"0") => true,
             (b"", b"") => !self.segments.is_empty(),
             _ => false,
@@ -81,8 +84,8 @@ impl PaxSparseRecords {
         match key {
             b"name" => self.name = non_empty(value),
             b"size" | b"realsize" => self.size = Some(parse_value()?),
-            b"major" => value.clone_into(&mut self.major),
-            b"minor" => value.clone_into(&mut self.minor),
+            b"major" => value.clone_into(&mut self.major_version),
+            b"minor" => value.clone_into(&mut self.minor_version),
             b"offset" => self.offset = Some(parse_value()?),
             b"numbytes" => {
                 let offset =
@@ -90,10 +93,11 @@ impl PaxSparseRecords {
                 push_segment(&mut self.segments, (offset, parse_value()?))?;
             }
             b"map" => {
-                let invalid = || malformed_tar("has an invalid map");
+                let invalid_map_error = || malformed_tar("has an invalid map");
                 let numbers: Option<Vec<u64>> =
                     value.split(|&byte| byte == b',').map(parse_decimal).collect();
-                let numbers = numbers.filter(|numbers| numbers.len() % 2 == 0).ok_or_else(invalid)?;
+                let numbers =
+                    numbers.filter(|numbers| numbers.len() % 2 == 0).ok_or_else(invalid_map_error)?;
                 self.segments.clear();
                 numbers
                     .chunks_exact(2)
@@ -106,9 +110,9 @@ impl PaxSparseRecords {
 
     /// Builds the sparse map. Version 1 stores it before the content as decimal numbers, one per line,
     /// starting with the segment count and padded to a block.
-    pub(crate) fn map(self, content: &mut impl BufRead) -> Result<SparseMap> {
+    pub(crate) fn into_sparse_map(self, content: &mut impl BufRead) -> Result<SparseMap> {
         let mut segments = self.segments;
-        if self.major == b"1" {
+        if self.major_version == b"1" {
             let mut length = 0;
             let mut read_number = || -> Result<u64> {
                 let mut digits = Vec::new();
@@ -131,25 +135,25 @@ impl PaxSparseRecords {
 
 /// Reads a sparse file, filling its holes with zeros.
 pub(crate) struct SparseReader<'a> {
-    stored: &'a mut dyn BufRead,
-    map: SparseMap,
+    stored_data: &'a mut dyn BufRead,
+    sparse_map: SparseMap,
     pos: u64,
 }
 
 impl<'a> SparseReader<'a> {
-    pub(crate) fn new(stored: &'a mut dyn BufRead, map: SparseMap) -> Self {
-        Self { stored, map, pos: 0 }
+    pub(crate) fn new(stored_data: &'a mut dyn BufRead, sparse_map: SparseMap) -> Self {
+        Self { stored_data, sparse_map, pos: 0 }
     }
 
     /// Returns the distance to the end of the current hole or data segment, and whether it is data.
     fn current_extent(&mut self) -> (usize, bool) {
-        while self.map.segments.last().is_some_and(|(offset, length)| offset + length <= self.pos) {
-            self.map.segments.pop();
+        while self.sparse_map.segments.last().is_some_and(|(offset, length)| offset + length <= self.pos) {
+            self.sparse_map.segments.pop();
         }
-        let (end, is_data) = match self.map.segments.last() {
+        let (end, is_data) = match self.sparse_map.segments.last() {
             Some(&(offset, _)) if self.pos < offset => (offset, false),
             Some(&(offset, length)) => (offset + length, true),
-            None => (self.map.size, false),
+            None => (self.sparse_map.size, false),
         };
         (usize::try_from(end - self.pos).unwrap_or(usize::MAX), is_data)
     }
@@ -160,13 +164,13 @@ impl BufRead for SparseReader<'_> {
         static ZEROS: [u8; 4096] = [0; 4096];
         match self.current_extent() {
             (length, false) => Ok(&ZEROS[..length.min(ZEROS.len())]),
-            (length, true) => self.stored.fill_buf().map(|bytes| &bytes[..bytes.len().min(length)]),
+            (length, true) => self.stored_data.fill_buf().map(|bytes| &bytes[..bytes.len().min(length)]),
         }
     }
 
     fn consume(&mut self, amount: usize) {
         if self.current_extent().1 {
-            self.stored.consume(amount);
+            self.stored_data.consume(amount);
         }
         self.pos += amount as u64;
     }
@@ -174,8 +178,8 @@ impl BufRead for SparseReader<'_> {
 
 impl Read for SparseReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.fill_buf()?.read(buffer)?;
-        self.consume(read);
-        Ok(read)
+        let bytes_read = self.fill_buf()?.read(buffer)?;
+        self.consume(bytes_read);
+        Ok(bytes_read)
     }
 }

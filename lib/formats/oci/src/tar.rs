@@ -21,17 +21,17 @@ const MAX_EXTENSION_BYTES: u64 = 1 << 20;
 pub(crate) trait TarInput: BufRead {
     /// Skips `count` bytes, or fewer at the end of the input. Returns the number skipped.
     fn skip_bytes(&mut self, count: u64) -> io::Result<u64> {
-        let mut remaining = count;
-        while remaining > 0 {
-            let buffered = self.fill_buf()?.len();
-            if buffered == 0 {
+        let mut remaining_bytes = count;
+        while remaining_bytes > 0 {
+            let buffered_bytes = self.fill_buf()?.len();
+            if buffered_bytes == 0 {
                 break;
             }
-            let step = buffered.min(usize::try_from(remaining).unwrap_or(usize::MAX));
+            let step = buffered_bytes.min(usize::try_from(remaining_bytes).unwrap_or(usize::MAX));
             self.consume(step);
-            remaining -= step as u64;
+            remaining_bytes -= step as u64;
         }
-        Ok(count - remaining)
+        Ok(count - remaining_bytes)
     }
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct TarReader<I> {
     pub(crate) path: Vec<u8>,
     pub(crate) link: Vec<u8>,
     /// The unread content bytes of the current entry; `padding` bytes follow them.
-    remaining: u64,
+    unread_content_bytes: u64,
     padding: u64,
     /// The content of the most recent extension entry.
     extension_buffer: Vec<u8>,
@@ -86,7 +86,7 @@ impl<I: TarInput> TarReader<I> {
             input,
             path: Vec::new(),
             link: Vec::new(),
-            remaining: 0,
+            unread_content_bytes: 0,
             padding: 0,
             extension_buffer: Vec::new(),
         }
@@ -130,7 +130,7 @@ impl<I: TarInput> TarReader<I> {
 
     /// Returns the number of unread content bytes of the current entry.
     pub(crate) fn remaining_bytes(&self) -> u64 {
-        self.remaining
+        self.unread_content_bytes
     }
 
     /// Returns a reader for the content of the current entry.
@@ -146,12 +146,12 @@ impl<I: TarInput> TarReader<I> {
         let is_pax_sparse = type_flag != b'S' && extensions.sparse.is_sparse();
         let name = extensions.sparse.name.take().filter(|_| is_pax_sparse);
         let mut sparse_map = None;
-        let mut size = self.remaining;
+        let mut size = self.unread_content_bytes;
         if type_flag == b'S' {
             size = parse_numeric(&header[483..495])?;
             sparse_map = Some(self.read_old_gnu_sparse_map(header, size)?);
         } else if is_pax_sparse {
-            let map = extensions.sparse.map(&mut self.body())?;
+            let map = extensions.sparse.into_sparse_map(&mut self.body())?;
             size = map.size;
             sparse_map = Some(map);
         }
@@ -189,7 +189,7 @@ impl<I: TarInput> TarReader<I> {
             sparse::parse_old_gnu_segments(&block[..504], &mut segments)?;
             is_extended = block[504] != 0;
         }
-        SparseMap::new(segments, size, self.remaining)
+        SparseMap::new(segments, size, self.unread_content_bytes)
     }
 
     /// Reads and verifies the next header. Returns `None` at the zero blocks or at the end of the input.
@@ -208,9 +208,11 @@ impl<I: TarInput> TarReader<I> {
             header[..148].iter().chain(&header[156..]).map(|&byte| widen(byte)).sum::<i64>()
                 + checksum_field_sum
         };
-        let recorded = i64::try_from(parse_numeric(&header[148..156])?).unwrap_or(-1);
+        let recorded_checksum = i64::try_from(parse_numeric(&header[148..156])?).unwrap_or(-1);
         // Some old tar programs summed signed bytes.
-        if recorded != checksum(i64::from) && recorded != checksum(|widen| i64::from(widen.cast_signed())) {
+        if recorded_checksum != checksum(i64::from)
+            && recorded_checksum != checksum(|widen| i64::from(widen.cast_signed()))
+        {
             return Err(malformed_tar("has an invalid header"));
         }
         Ok(Some(header))
@@ -218,11 +220,11 @@ impl<I: TarInput> TarReader<I> {
 
     fn read_block(&mut self) -> Result<Option<[u8; BLOCK_BYTES]>> {
         let mut block = [0; BLOCK_BYTES];
-        let buffered = self.input.fill_buf()?;
-        if buffered.is_empty() {
+        let buffered_bytes = self.input.fill_buf()?;
+        if buffered_bytes.is_empty() {
             return Ok(None);
         }
-        if let Some(chunk) = buffered.first_chunk::<BLOCK_BYTES>() {
+        if let Some(chunk) = buffered_bytes.first_chunk::<BLOCK_BYTES>() {
             block = *chunk;
             self.input.consume(BLOCK_BYTES);
         } else {
@@ -246,18 +248,18 @@ impl<I: TarInput> TarReader<I> {
     }
 
     fn start_content(&mut self, size: u64) {
-        self.remaining = size;
+        self.unread_content_bytes = size;
         self.padding = size.wrapping_neg() % BLOCK_BYTES as u64;
     }
 
     fn skip_remaining(&mut self) -> Result<()> {
-        let skip_len = self.remaining.saturating_add(self.padding);
-        let skipped = if skip_len == 0 { 0 } else { self.input.skip_bytes(skip_len)? };
+        let skip_len = self.unread_content_bytes.saturating_add(self.padding);
+        let skipped_bytes = if skip_len == 0 { 0 } else { self.input.skip_bytes(skip_len)? };
         // The padding of the last entry may be missing.
-        if skipped < self.remaining {
+        if skipped_bytes < self.unread_content_bytes {
             return Err(map_eof_to_truncated(io::ErrorKind::UnexpectedEof.into()));
         }
-        (self.remaining, self.padding) = (0, 0);
+        (self.unread_content_bytes, self.padding) = (0, 0);
         Ok(())
     }
 }
@@ -267,34 +269,35 @@ pub(crate) struct EntryBody<'a, I>(&'a mut TarReader<I>);
 
 impl<I: TarInput> Read for EntryBody<'_, I> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let max_len = usize::try_from(self.0.remaining).unwrap_or(usize::MAX).min(buffer.len());
+        let max_len = usize::try_from(self.0.unread_content_bytes).unwrap_or(usize::MAX).min(buffer.len());
         if max_len == 0 {
             return Ok(0);
         }
-        let read = self.0.input.read(&mut buffer[..max_len])?;
-        self.0.remaining -= read as u64;
-        if read == 0 {
+        let bytes_read = self.0.input.read(&mut buffer[..max_len])?;
+        self.0.unread_content_bytes -= bytes_read as u64;
+        if bytes_read == 0 {
             Err(map_eof_to_truncated(io::ErrorKind::UnexpectedEof.into()).into())
         } else {
-            Ok(read)
+            Ok(bytes_read)
         }
     }
 }
 
 impl<I: TarInput> BufRead for EntryBody<'_, I> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.0.remaining == 0 {
+        if self.0.unread_content_bytes == 0 {
             return Ok(&[]);
         }
-        let buffered = self.0.input.fill_buf()?;
-        if buffered.is_empty() {
+        let buffered_bytes = self.0.input.fill_buf()?;
+        if buffered_bytes.is_empty() {
             return Err(map_eof_to_truncated(io::ErrorKind::UnexpectedEof.into()).into());
         }
-        Ok(&buffered[..buffered.len().min(usize::try_from(self.0.remaining).unwrap_or(usize::MAX))])
+        Ok(&buffered_bytes
+            [..buffered_bytes.len().min(usize::try_from(self.0.unread_content_bytes).unwrap_or(usize::MAX))])
     }
 
     fn consume(&mut self, amount: usize) {
-        self.0.remaining -= amount as u64;
+        self.0.unread_content_bytes -= amount as u64;
         self.0.input.consume(amount);
     }
 }
@@ -333,11 +336,11 @@ pub(crate) fn non_empty(name: &[u8]) -> Option<Vec<u8>> {
 }
 
 fn split_pax_record(records: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
-    let space = records.iter().take(20).position(|&byte| byte == b' ')?;
-    let length = usize::try_from(parse_decimal(&records[..space])?).ok()?;
-    let line = records.get(space + 1..length)?.strip_suffix(b"\n")?;
-    let equals = line.iter().position(|&byte| byte == b'=')?;
-    Some((&line[..equals], &line[equals + 1..], &records[length..]))
+    let space_index = records.iter().take(20).position(|&byte| byte == b' ')?;
+    let length = usize::try_from(parse_decimal(&records[..space_index])?).ok()?;
+    let line = records.get(space_index + 1..length)?.strip_suffix(b"\n")?;
+    let equals_index = line.iter().position(|&byte| byte == b'=')?;
+    Some((&line[..equals_index], &line[equals_index + 1..], &records[length..]))
 }
 
 pub(crate) fn parse_decimal(text: &[u8]) -> Option<u64> {
@@ -357,18 +360,20 @@ fn append_header_path(header: &[u8; BLOCK_BYTES], path: &mut Vec<u8>) {
 
 /// Parses a numeric header field: octal, or base-256 if the highest bit is set.
 pub(crate) fn parse_numeric(field: &[u8]) -> Result<u64> {
-    let invalid = || malformed_tar("has an invalid number");
+    let invalid_number_error = || malformed_tar("has an invalid number");
     if field[0] & 0x80 != 0 {
         let digits = std::iter::once(field[0] & 0x7f).chain(field[1..].iter().copied());
         return digits.into_iter().try_fold(0_u64, |sum, byte| {
-            sum.checked_mul(256).map(|sum| sum | u64::from(byte)).ok_or_else(invalid)
+            sum.checked_mul(256).map(|sum| sum | u64::from(byte)).ok_or_else(invalid_number_error)
         });
     }
     let start = field.iter().position(|byte| !matches!(byte, 0 | b' ')).unwrap_or(field.len());
-    let text = until_nul(&field[start..]).trim_ascii_end();
-    text.iter().try_fold(0_u64, |sum, &byte| match byte {
-        b'0'..=b'7' => sum.checked_mul(8).map(|sum| sum | u64::from(byte - b'0')).ok_or_else(invalid),
-        _ => Err(invalid()),
+    let octal_digits = until_nul(&field[start..]).trim_ascii_end();
+    octal_digits.iter().try_fold(0_u64, |sum, &byte| match byte {
+        b'0'..=b'7' => {
+            sum.checked_mul(8).map(|sum| sum | u64::from(byte - b'0')).ok_or_else(invalid_number_error)
+        }
+        _ => Err(invalid_number_error()),
     })
 }
 

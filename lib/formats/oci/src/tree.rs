@@ -24,8 +24,8 @@ pub(crate) fn walk_tree(
     mut visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
 ) -> Result<LayerOutline> {
     let mut builder = OutlineBuilder::new(limits);
-    let mut pending = vec![root.to_owned()];
-    while let Some(host_path) = pending.pop() {
+    let mut pending_paths = vec![root.to_owned()];
+    while let Some(host_path) = pending_paths.pop() {
         let metadata = match fs::symlink_metadata(&host_path) {
             // Files may disappear during the walk on a running system.
             Err(error) if error.kind() == ErrorKind::NotFound && host_path != root => continue,
@@ -42,7 +42,7 @@ pub(crate) fn walk_tree(
         }
         let target;
         let kind = if metadata.is_dir() {
-            pending.extend(list_directory(&host_path, pending.len() as u64, limits)?);
+            pending_paths.extend(list_directory(&host_path, pending_paths.len() as u64, limits)?);
             EntryKind::Directory
         } else if metadata.is_symlink() {
             target = fs::read_link(&host_path).map_err(Error::io(&host_path))?;
@@ -63,9 +63,9 @@ pub(crate) fn walk_tree(
 
 /// Lists a directory in reverse order. `pending_count` entries are already queued and count toward the limit.
 fn list_directory(directory: &Path, pending_count: u64, limits: &Limits) -> Result<Vec<PathBuf>> {
-    let is_pseudo =
+    let is_pseudo_filesystem =
         statfs::statfs(directory).is_ok_and(|stats| PSEUDO_FILESYSTEMS.contains(&stats.filesystem_type()));
-    if is_pseudo {
+    if is_pseudo_filesystem {
         return Ok(Vec::new());
     }
     let mut paths = Vec::new();

@@ -41,7 +41,7 @@ pub(crate) fn walk_tar<I: TarInput>(
         };
         let entry = Entry { path: &path, kind, mode: member.mode, owner: member.owner };
         builder.add(&entry)?;
-        let mut stored = tar.body();
+        let mut stored_content = tar.body();
         match member.sparse_map.take() {
             Some(sparse_map) => {
                 // Holes are free to create but take time to read, so they count toward the size limit.
@@ -49,9 +49,12 @@ pub(crate) fn walk_tar<I: TarInput>(
                 if sparse_bytes > limits.max_bytes {
                     return Err(too_large("files with holes", format!("{} bytes", limits.max_bytes)));
                 }
-                visit(&entry, &mut EntryContent { inner: &mut SparseReader::new(&mut stored, sparse_map) })?;
+                visit(
+                    &entry,
+                    &mut EntryContent { inner: &mut SparseReader::new(&mut stored_content, sparse_map) },
+                )?;
             }
-            None => visit(&entry, &mut EntryContent { inner: &mut stored })?,
+            None => visit(&entry, &mut EntryContent { inner: &mut stored_content })?,
         }
     }
     Ok(builder.finish())

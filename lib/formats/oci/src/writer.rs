@@ -19,11 +19,11 @@ pub struct ArchiveWriter(Mutex<WriterState>);
 
 #[derive(Debug)]
 struct WriterState {
-    draft: AtomicFile,
+    temp_file: AtomicFile,
     /// The end of the last complete entry. Any bytes after it are from a failed write.
-    end: u64,
+    end_offset: u64,
     written_blobs: HashSet<Digest>,
-    index: Vec<serde_json::Value>,
+    index_entries: Vec<serde_json::Value>,
 }
 
 impl ArchiveWriter {
@@ -32,8 +32,13 @@ impl ArchiveWriter {
     /// # Errors
     /// Fails if the temporary file cannot be created.
     pub fn create(file: &Path) -> Result<Self> {
-        let draft = AtomicFile::create(file, &Attributes::mode(0o644))?;
-        let mut state = WriterState { draft, end: 0, written_blobs: HashSet::new(), index: Vec::new() };
+        let temp_file = AtomicFile::create(file, &Attributes::mode(0o644))?;
+        let mut state = WriterState {
+            temp_file,
+            end_offset: 0,
+            written_blobs: HashSet::new(),
+            index_entries: Vec::new(),
+        };
         for directory in ["blobs/", "blobs/sha256/"] {
             state.append_entry(directory, 0, &mut io::empty())?;
         }
@@ -48,13 +53,13 @@ impl ArchiveWriter {
     pub fn finish(self) -> Result<()> {
         let mut state = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
         let mut index = serde_json::to_value(Index::new(Vec::new())).unwrap_or_default();
-        index["manifests"] = std::mem::take(&mut state.index).into();
+        index["manifests"] = std::mem::take(&mut state.index_entries).into();
         let index = to_json(&index)?;
         state.append_entry("index.json", index.len() as u64, &mut &*index)?;
-        let file = state.draft.file();
-        file.write_all_at(&[0; 2 * BLOCK_BYTES], state.end)?;
-        file.set_len(state.end + 2 * BLOCK_BYTES as u64)?;
-        Ok(state.draft.commit()?)
+        let file = state.temp_file.file();
+        file.write_all_at(&[0; 2 * BLOCK_BYTES], state.end_offset)?;
+        file.set_len(state.end_offset + 2 * BLOCK_BYTES as u64)?;
+        Ok(state.temp_file.commit()?)
     }
 }
 
@@ -75,23 +80,24 @@ impl ImageSink for ArchiveWriter {
 
     fn publish(&self, root: &Descriptor, name: Option<&str>) -> Result<()> {
         let entry = index_entry(root, name)?;
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).index.push(entry);
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).index_entries.push(entry);
         Ok(())
     }
 }
 
 impl WriterState {
-    /// Appends an entry. On failure `end` does not advance, so the next entry overwrites the partial one.
+    /// Appends an entry. On failure `end_offset` does not advance, so the next entry overwrites the partial
+    /// one.
     fn append_entry(&mut self, name: &str, size: u64, content: &mut dyn Read) -> Result<()> {
-        let mut writer = PositionedWriter { file: self.draft.file(), pos: self.end };
+        let mut writer = PositionedWriter { file: self.temp_file.file(), pos: self.end_offset };
         writer.write_all(&ustar_header(name, size)?)?;
-        let copied = io::copy(&mut BufReader::with_capacity(1 << 18, content), &mut writer)?;
-        if copied != size {
+        let copied_bytes = io::copy(&mut BufReader::with_capacity(1 << 18, content), &mut writer)?;
+        if copied_bytes != size {
             return Err(Error::Truncated(name.to_owned()));
         }
         let padding = usize::try_from(size.wrapping_neg() % BLOCK_BYTES as u64).unwrap_or(0);
         writer.write_all(&[0; BLOCK_BYTES][..padding])?;
-        self.end = writer.pos;
+        self.end_offset = writer.pos;
         Ok(())
     }
 }
@@ -104,9 +110,9 @@ struct PositionedWriter<'a> {
 
 impl Write for PositionedWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.file.write_at(bytes, self.pos)?;
-        self.pos += written as u64;
-        Ok(written)
+        let bytes_written = self.file.write_at(bytes, self.pos)?;
+        self.pos += bytes_written as u64;
+        Ok(bytes_written)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -15,7 +15,7 @@ use oci::{
 use serde_json::json;
 
 /// Archives a directory with GNU tar.
-fn tar(directory: &Path, options: &[&str]) -> Vec<u8> {
+fn archive_with_gnu_tar(directory: &Path, options: &[&str]) -> Vec<u8> {
     let mut command = Command::new("tar");
     command.arg("-C").arg(directory).args(["--sort=name", "--owner=0", "--group=0"]).args(options);
     let output = command.args(["-cf", "-", "."]).output().unwrap();
@@ -52,16 +52,16 @@ fn describe_entries(image: &Image) -> Result<BTreeMap<String, String>> {
     let mut descriptions = BTreeMap::new();
     for layer in &image.layers {
         layer.walk(&Limits::default(), |entry, content| {
-            let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+            let lossy_string = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
             let mut head = Vec::new();
             content.take(20).read_to_end(&mut head)?;
             let description = match entry.kind {
-                EntryKind::File { size, mode } => format!("{mode:o} {size} {}", text(&head)),
-                EntryKind::Symlink { target } => format!("-> {}", text(target)),
-                EntryKind::HardLink { target } => format!("= {}", text(target)),
+                EntryKind::File { size, mode } => format!("{mode:o} {size} {}", lossy_string(&head)),
+                EntryKind::Symlink { target } => format!("-> {}", lossy_string(target)),
+                EntryKind::HardLink { target } => format!("= {}", lossy_string(target)),
                 other => format!("{other:?}"),
             };
-            descriptions.insert(text(entry.path), description);
+            descriptions.insert(lossy_string(entry.path), description);
             Ok(())
         })?;
     }
@@ -81,21 +81,21 @@ fn all_tar_formats_yield_the_same_entries() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     create_sample_tree(&root);
-    let deep = format!("{}/{}", "d".repeat(90), "f".repeat(120));
-    fs::create_dir_all(root.join(&deep)).unwrap();
-    fs::write(root.join(&deep).join("name\nwith a line"), "deep").unwrap();
+    let deep_path = format!("{}/{}", "d".repeat(90), "f".repeat(120));
+    fs::create_dir_all(root.join(&deep_path)).unwrap();
+    fs::write(root.join(&deep_path).join("name\nwith a line"), "deep").unwrap();
     symlink("x".repeat(150), root.join("long")).unwrap();
     for format in ["gnu", "oldgnu", "posix"] {
         let layout = Layout::create(&dir.path().join(format)).unwrap();
-        let plain = tar(&root, &[&format!("--format={format}")]);
-        write_image(&layout, "1", &[(&gzip(&plain), &plain)]);
+        let plain_tar = archive_with_gnu_tar(&root, &[&format!("--format={format}")]);
+        write_image(&layout, "1", &[(&gzip(&plain_tar), &plain_tar)]);
         let location = ImageLocation::Layout { directory: dir.path().join(format), name: None };
         let entries = describe_entries(&location.open_image(None).unwrap()).unwrap();
         assert_eq!(entries["etc/motd"], "640 6 hello\n", "{format}");
         assert_eq!(entries["etc/same"], "= etc/motd", "{format}");
         assert_eq!(entries["etc/link"], "-> ../etc/motd", "{format}");
         assert_eq!(entries["long"], format!("-> {}", "x".repeat(150)), "{format}");
-        assert_eq!(entries[&format!("{deep}/name\nwith a line")], "644 4 deep", "{format}");
+        assert_eq!(entries[&format!("{deep_path}/name\nwith a line")], "644 4 deep", "{format}");
         assert_eq!((entries.len(), entries[""].as_str()), (9, "Directory"), "{format}: {entries:?}");
     }
 }
@@ -124,10 +124,10 @@ fn reads_sparse_files_in_all_formats() {
         &["-S", "--format=posix", "--sparse-version=1.0"],
     ];
     for (index, options) in formats.iter().enumerate() {
-        let plain = tar(&root, options);
-        assert!(plain.len() < 1 << 20, "tar did not store the file as sparse");
+        let plain_tar = archive_with_gnu_tar(&root, options);
+        assert!(plain_tar.len() < 1 << 20, "tar did not store the file as sparse");
         let layout_dir = dir.path().join(index.to_string());
-        write_image(&Layout::create(&layout_dir).unwrap(), "1", &[(&plain, &plain)]);
+        write_image(&Layout::create(&layout_dir).unwrap(), "1", &[(&plain_tar, &plain_tar)]);
         let (mut sparse_content, mut last_content) = (Vec::new(), String::new());
         let image = ImageLocation::Path(layout_dir).open_image(None).unwrap();
         image.layers[0]
@@ -152,16 +152,19 @@ fn an_image_is_the_same_in_a_layout_an_archive_and_a_tree() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     create_sample_tree(&root);
-    let plain = tar(&root, &[]);
-    let layers: [(&[u8], &[u8]); 3] =
-        [(&gzip(&plain), &plain), (&plain, &plain), (&zstd::encode_all(&*plain, 1).unwrap(), &plain)];
+    let plain_tar = archive_with_gnu_tar(&root, &[]);
+    let layers: [(&[u8], &[u8]); 3] = [
+        (&gzip(&plain_tar), &plain_tar),
+        (&plain_tar, &plain_tar),
+        (&zstd::encode_all(&*plain_tar, 1).unwrap(), &plain_tar),
+    ];
     write_image(&Layout::create(&dir.path().join("layout")).unwrap(), "1", &layers);
     let writer = ArchiveWriter::create(&dir.path().join("a.tar")).unwrap();
     let root_digest = write_image(&writer, "1", &layers).digest;
     writer.finish().unwrap();
     fs::write(dir.path().join("a.tar.gz"), gzip(&fs::read(dir.path().join("a.tar")).unwrap())).unwrap();
 
-    let read = |name: &str| {
+    let read_image = |name: &str| {
         let image = format!("{}/{name}", dir.path().display())
             .parse::<ImageLocation>()
             .unwrap()
@@ -169,12 +172,12 @@ fn an_image_is_the_same_in_a_layout_an_archive_and_a_tree() {
             .unwrap();
         (image.digest.clone(), describe_entries(&image).unwrap())
     };
-    let layout = read("layout");
+    let layout = read_image("layout");
     assert_eq!(layout.0, Some(root_digest));
-    assert_eq!(read("a.tar"), layout);
-    assert_eq!(read("a.tar.gz"), layout);
-    assert_eq!(read("a.tar:1"), layout);
-    let (tree_digest, mut files) = read("root");
+    assert_eq!(read_image("a.tar"), layout);
+    assert_eq!(read_image("a.tar.gz"), layout);
+    assert_eq!(read_image("a.tar:1"), layout);
+    let (tree_digest, mut files) = read_image("root");
     // In a tree, both names of a hard-linked file are regular files.
     files.insert("etc/same".to_owned(), "= etc/motd".to_owned());
     assert_eq!((tree_digest, files), (None, layout.1));
@@ -186,7 +189,7 @@ fn reads_a_docker_archive_with_and_without_compression() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     create_sample_tree(&root);
-    let layer = tar(&root, &[]);
+    let layer = archive_with_gnu_tar(&root, &[]);
     let save_dir = dir.path().join("save");
     for (layer_dir, bytes) in [("a", &layer), ("b", &gzip(&layer))] {
         fs::create_dir_all(save_dir.join(layer_dir)).unwrap();
@@ -201,7 +204,7 @@ fn reads_a_docker_archive_with_and_without_compression() {
     let layers = ["a/layer.tar", "b/layer.tar", "c/layer.tar"];
     let manifest = json!([{"Config": "config.json", "RepoTags": ["app:1"], "Layers": layers}]);
     fs::write(save_dir.join("manifest.json"), manifest.to_string()).unwrap();
-    let archive = tar(&save_dir, &[]);
+    let archive = archive_with_gnu_tar(&save_dir, &[]);
     fs::write(dir.path().join("app.tar"), &archive).unwrap();
     fs::write(dir.path().join("app.tgz"), gzip(&archive)).unwrap();
     for file in ["app.tar", "app.tgz"] {
@@ -227,17 +230,17 @@ fn walk_layer(stored: &[u8], plain: &[u8], limits: &Limits) -> Result<usize> {
 fn rejects_a_layer_that_does_not_match_its_digests() {
     let dir = tempfile::tempdir().unwrap();
     create_sample_tree(dir.path());
-    let plain = tar(dir.path(), &[]);
-    let walk_result = |stored: &[u8], plain: &[u8]| {
-        walk_layer(stored, plain, &Limits::default()).map_err(|error| error.code())
+    let plain_tar = archive_with_gnu_tar(dir.path(), &[]);
+    let walk_result = |stored: &[u8], plain_tar: &[u8]| {
+        walk_layer(stored, plain_tar, &Limits::default()).map_err(|error| error.code())
     };
-    assert_eq!(walk_result(&gzip(&plain), &plain), Ok(5));
-    assert_eq!(walk_result(&gzip(&plain), b"other"), Err("digest_mismatch"));
-    assert_eq!(walk_result(&plain, b"other"), Err("digest_mismatch"));
+    assert_eq!(walk_result(&gzip(&plain_tar), &plain_tar), Ok(5));
+    assert_eq!(walk_result(&gzip(&plain_tar), b"other"), Err("digest_mismatch"));
+    assert_eq!(walk_result(&plain_tar, b"other"), Err("digest_mismatch"));
     // These blobs match their digests, but their content is truncated.
-    let compressed = gzip(&plain);
-    assert_eq!(walk_result(&compressed[..compressed.len() / 2], &plain), Err("truncated"));
-    assert_eq!(walk_result(&plain[..1000], &plain[..1000]), Err("truncated"));
+    let gzipped_tar = gzip(&plain_tar);
+    assert_eq!(walk_result(&gzipped_tar[..gzipped_tar.len() / 2], &plain_tar), Err("truncated"));
+    assert_eq!(walk_result(&plain_tar[..1000], &plain_tar[..1000]), Err("truncated"));
     assert_eq!(
         walk_result(b"no tar file at all, but rather long", b"no tar file at all, but rather long"),
         Err("truncated")
@@ -250,19 +253,19 @@ fn rejects_a_layer_that_does_not_match_its_digests() {
 fn reports_a_blob_corrupted_on_disk_as_mismatched_or_truncated() {
     let dir = tempfile::tempdir().unwrap();
     create_sample_tree(&dir.path().join("root"));
-    let plain = tar(&dir.path().join("root"), &[]);
-    for stored in [gzip(&plain), plain.clone()] {
+    let plain_tar = archive_with_gnu_tar(&dir.path().join("root"), &[]);
+    for stored in [gzip(&plain_tar), plain_tar.clone()] {
         let layout_dir = dir.path().join("layout");
-        write_image(&Layout::create(&layout_dir).unwrap(), "1", &[(&stored, &plain)]);
+        write_image(&Layout::create(&layout_dir).unwrap(), "1", &[(&stored, &plain_tar)]);
         let blob = layout_dir.join("blobs/sha256").join(Digest::sha256(&stored).hex());
         let error_code = |bytes: &[u8]| {
             fs::write(&blob, bytes).unwrap();
             let image = ImageLocation::Path(layout_dir.clone()).open_image(None).unwrap();
             image.layers[0].walk(&Limits::default(), |_, _| Ok(())).unwrap_err().code()
         };
-        let mut flipped = stored.clone();
-        flipped[stored.len() / 2] ^= 1;
-        assert_eq!(error_code(&flipped), "digest_mismatch");
+        let mut corrupted_blob = stored.clone();
+        corrupted_blob[stored.len() / 2] ^= 1;
+        assert_eq!(error_code(&corrupted_blob), "digest_mismatch");
         assert_eq!(error_code(&stored[..stored.len() - 100]), "truncated");
         fs::remove_dir_all(&layout_dir).unwrap();
     }
@@ -275,16 +278,17 @@ fn limits_stop_decompression_bombs() {
     for name in 0..50 {
         fs::write(dir.path().join(name.to_string()), "").unwrap();
     }
-    let plain = tar(dir.path(), &[]);
-    let compressed = gzip(&plain);
-    let error_code = |limits: &Limits| walk_layer(&compressed, &plain, limits).unwrap_err().code();
+    let plain_tar = archive_with_gnu_tar(dir.path(), &[]);
+    let gzipped_tar = gzip(&plain_tar);
+    let error_code = |limits: &Limits| walk_layer(&gzipped_tar, &plain_tar, limits).unwrap_err().code();
     let limits = Limits::default();
-    assert_eq!(walk_layer(&compressed, &plain, &limits).unwrap(), 52);
+    assert_eq!(walk_layer(&gzipped_tar, &plain_tar, &limits).unwrap(), 52);
     assert_eq!(error_code(&Limits { max_bytes: 1 << 20, ..limits }), "too_large");
     assert_eq!(error_code(&Limits { max_entries: 40, ..limits }), "too_large");
     // A name over a megabyte, which the reader would have to hold in memory.
-    let long = [raw_header("././@LongLink", 2 << 20, b'L').as_slice(), &vec![b'a'; 2 << 20]].concat();
-    assert_eq!(walk_layer(&long, &long, &limits).unwrap_err().code(), "too_large");
+    let long_name_tar =
+        [raw_header("././@LongLink", 2 << 20, b'L').as_slice(), &vec![b'a'; 2 << 20]].concat();
+    assert_eq!(walk_layer(&long_name_tar, &long_name_tar, &limits).unwrap_err().code(), "too_large");
 }
 
 #[test]
@@ -293,11 +297,11 @@ fn the_size_limit_applies_to_all_sparse_files_together() {
     for name in ["a", "b"] {
         fs::File::create(dir.path().join(name)).unwrap().set_len(8 << 20).unwrap();
     }
-    let plain = tar(dir.path(), &["-S", "--format=gnu"]);
-    assert!(plain.len() < 1 << 20, "tar did not store the files as sparse");
+    let plain_tar = archive_with_gnu_tar(dir.path(), &["-S", "--format=gnu"]);
+    assert!(plain_tar.len() < 1 << 20, "tar did not store the files as sparse");
     let limits = Limits { max_bytes: 12 << 20, ..Limits::default() };
-    assert_eq!(walk_layer(&plain, &plain, &limits).unwrap_err().code(), "too_large");
-    assert_eq!(walk_layer(&plain, &plain, &Limits { max_bytes: 16 << 20, ..limits }).unwrap(), 3);
+    assert_eq!(walk_layer(&plain_tar, &plain_tar, &limits).unwrap_err().code(), "too_large");
+    assert_eq!(walk_layer(&plain_tar, &plain_tar, &Limits { max_bytes: 16 << 20, ..limits }).unwrap(), 3);
 }
 
 /// Builds a raw tar header without validation, as a malicious image might contain.
@@ -315,33 +319,34 @@ fn raw_header(name: &str, size: u64, flag: u8) -> [u8; 512] {
 /// Recomputes the checksum of a header.
 fn set_checksum(header: &mut [u8]) {
     header[148..156].fill(b' ');
-    let sum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
-    header[148..156].copy_from_slice(format!("{sum:06o}\0 ").as_bytes());
+    let checksum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
+    header[148..156].copy_from_slice(format!("{checksum:06o}\0 ").as_bytes());
 }
 
 /// Builds a PAX extended header for the next entry.
 fn pax_header(records: &[(&str, &str)]) -> Vec<u8> {
     // The length has two digits.
     let record = |(key, value): &(&str, &str)| format!("{} {key}={value}\n", 5 + key.len() + value.len());
-    let text: String = records.iter().map(record).collect();
-    let mut entry = [raw_header("x", text.len() as u64, b'x').as_slice(), text.as_bytes()].concat();
+    let records_text: String = records.iter().map(record).collect();
+    let mut entry =
+        [raw_header("x", records_text.len() as u64, b'x').as_slice(), records_text.as_bytes()].concat();
     entry.resize(1024, 0);
     entry
 }
 
 #[test]
 fn ignores_name_overrides_that_go_ignores() {
-    let real = raw_header("real", 0, b'0').to_vec();
-    let decoy = pax_header(&[("path", "decoy")]);
-    let empty = [&raw_header("././@LongLink", 1, b'L')[..], &[0; 512]].concat();
+    let real_header = raw_header("real", 0, b'0').to_vec();
+    let decoy_header = pax_header(&[("path", "decoy")]);
+    let empty_long_name = [&raw_header("././@LongLink", 1, b'L')[..], &[0; 512]].concat();
     let mut nul_in_size = raw_header("real", 512, b'0').to_vec();
     nul_in_size[124] = 0;
     set_checksum(&mut nul_in_size);
     for (index, layer) in [
-        [empty, real.clone()].concat(),
-        [decoy.clone(), pax_header(&[("comment", "a later one")]), real.clone()].concat(),
-        [decoy, raw_header("g", 0, b'g').to_vec(), real.clone()].concat(),
-        [pax_header(&[("GNU.sparse.name", "decoy"), ("GNU.sparse.size", "0")]), real].concat(),
+        [empty_long_name, real_header.clone()].concat(),
+        [decoy_header.clone(), pax_header(&[("comment", "a later one")]), real_header.clone()].concat(),
+        [decoy_header, raw_header("g", 0, b'g').to_vec(), real_header.clone()].concat(),
+        [pax_header(&[("GNU.sparse.name", "decoy"), ("GNU.sparse.size", "0")]), real_header].concat(),
         // The content of the first entry looks like the header of a second one.
         [nul_in_size, raw_header("decoy", 0, b'0').to_vec()].concat(),
     ]
@@ -395,24 +400,24 @@ fn walks_layers_in_parallel_and_merges_them() {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, index.to_string()).unwrap();
         }
-        tar(&root, &[])
+        archive_with_gnu_tar(&root, &[])
     };
     let layers =
         [layer(0, &["a", "b/c", "d/e"]), layer(1, &["a", "b/.wh.c"]), layer(2, &["d/.wh..wh..opq", "d/f"])];
-    let stored: Vec<_> = layers.iter().map(|plain| (plain.as_slice(), plain.as_slice())).collect();
+    let stored_layers: Vec<_> = layers.iter().map(|plain| (plain.as_slice(), plain.as_slice())).collect();
     let layout_dir = dir.path().join("layout");
-    write_image(&Layout::create(&layout_dir).unwrap(), "1", &stored);
+    write_image(&Layout::create(&layout_dir).unwrap(), "1", &stored_layers);
     let image = ImageLocation::Path(layout_dir).open_image(None).unwrap();
     let outlines =
         oci::par_map_layers(&image.layers, |layer| layer.walk(&Limits::default(), |_, _| Ok(()))).unwrap();
     let overlay = Overlay::new(&outlines);
     let layer_of = |path: &str| overlay.find(path.as_bytes()).map(|location| location.layer);
     assert_eq!(["a", "b/c", "d/e", "d/f"].map(layer_of), [Some(1), None, None, Some(2)]);
-    let failed = oci::par_map_layers(&image.layers, |layer| match layer.index {
+    let failed_walk = oci::par_map_layers(&image.layers, |layer| match layer.index {
         0 => Ok(()),
         _ => Err(Error::Unsupported("no".into())),
     });
-    assert!(failed.is_err());
+    assert!(failed_walk.is_err());
 }
 
 #[test]
@@ -453,9 +458,9 @@ fn selects_a_platform_or_lists_the_available_ones() {
 fn a_manifest_over_the_limit_is_not_read() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::create(dir.path()).unwrap();
-    let long = vec![b' '; (4 << 20) + 1];
-    let root = Descriptor::from_content(media_type::MANIFEST, &long);
-    layout.put(&root, &mut &*long).unwrap();
+    let oversized_manifest = vec![b' '; (4 << 20) + 1];
+    let root = Descriptor::from_content(media_type::MANIFEST, &oversized_manifest);
+    layout.put(&root, &mut &*oversized_manifest).unwrap();
     layout.publish(&root, None).unwrap();
     assert_eq!(ImageLocation::Path(dir.path().into()).open_image(None).unwrap_err().code(), "too_large");
     assert!(layout.open_blob(&root, 0).is_ok());
@@ -465,36 +470,33 @@ fn a_manifest_over_the_limit_is_not_read() {
 fn a_file_deleted_during_a_tree_walk_reads_as_empty() {
     let dir = tempfile::tempdir().unwrap();
     create_sample_tree(dir.path());
-    let walked = Image::from_tree(dir.path()).layers[0].walk(&Limits::default(), |entry, content| {
+    let walk_result = Image::from_tree(dir.path()).layers[0].walk(&Limits::default(), |entry, content| {
         if let EntryKind::File { .. } = entry.kind {
             fs::remove_file(dir.path().join(&*String::from_utf8_lossy(entry.path))).unwrap();
             assert_eq!(content.read_to_end(&mut Vec::new())?, 0);
         }
         Ok(())
     });
-    assert_eq!(walked.unwrap().len(), 5);
+    assert_eq!(walk_result.unwrap().len(), 5);
 }
 
 /// Opens an in-memory image with one arbitrary layer descriptor and the given blobs.
 fn image_with_layer(layer: &Descriptor, diff_id: &Digest, blobs: &[(&Descriptor, &[u8])]) -> Image {
-    let memory = MemoryStore::default();
-    let put = |blob: &Descriptor, mut bytes: &[u8]| memory.put(blob, &mut bytes).unwrap();
+    let store = MemoryStore::default();
+    let put = |blob: &Descriptor, mut bytes: &[u8]| store.put(blob, &mut bytes).unwrap();
     blobs.iter().for_each(|(blob, bytes)| put(blob, bytes));
     let document = |media_type: &str, document: serde_json::Value| {
-        let text = document.to_string();
-        let blob = Descriptor::from_content(media_type, text.as_bytes());
-        put(&blob, text.as_bytes());
+        let document_json = document.to_string();
+        let blob = Descriptor::from_content(media_type, document_json.as_bytes());
+        put(&blob, document_json.as_bytes());
         blob
     };
     let config = json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": [diff_id]}});
     let config = document(media_type::CONFIG, config);
     let manifest = json!({"schemaVersion": 2, "config": config, "layers": [layer]});
     let root = document(media_type::MANIFEST, manifest);
-    Image::open(
-        &ImageSource { store: Arc::new(memory), root, names: Vec::new(), is_synthesized: false },
-        None,
-    )
-    .unwrap()
+    Image::open(&ImageSource { store: Arc::new(store), root, names: Vec::new(), is_synthesized: false }, None)
+        .unwrap()
 }
 
 #[test]
@@ -506,15 +508,15 @@ fn the_image_size_saturates_instead_of_overflowing() {
 
 #[test]
 fn an_uncompressed_layer_may_use_two_digest_algorithms() {
-    let plain = [0; 1024];
+    let plain_tar = [0; 1024];
     let mut hasher = oci::Hasher::new(oci::Algorithm::Sha512);
-    hasher.update(&plain);
+    hasher.update(&plain_tar);
     let layer = Descriptor::new(media_type::LAYER, hasher.finalize(), 1024);
     let path_count = |bytes: &[u8]| {
-        let image = image_with_layer(&layer, &Digest::sha256(&plain), &[(&layer, bytes)]);
+        let image = image_with_layer(&layer, &Digest::sha256(&plain_tar), &[(&layer, bytes)]);
         image.layers[0].walk(&Limits::default(), |_, _| Ok(())).map(|outline| outline.len())
     };
-    assert_eq!(path_count(&plain).unwrap(), 0);
+    assert_eq!(path_count(&plain_tar).unwrap(), 0);
     assert_eq!(path_count(&[0; 1000]).unwrap_err().code(), "truncated");
 }
 
@@ -552,7 +554,10 @@ fn corrupted_archives_never_panic_or_yield_unbounded_data() {
     create_sample_tree(&root);
     fs::File::create(root.join("holes")).unwrap().set_len(1 << 20).unwrap();
     fs::write(root.join("x".repeat(150)), "long").unwrap();
-    let archives = [tar(&root, &["-S", "--format=gnu"]), tar(&root, &["-S", "--format=posix"])];
+    let archives = [
+        archive_with_gnu_tar(&root, &["-S", "--format=gnu"]),
+        archive_with_gnu_tar(&root, &["-S", "--format=posix"]),
+    ];
     let mut seed = 1_u64;
     let mut random = |bound: usize| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -567,9 +572,9 @@ fn corrupted_archives_never_panic_or_yield_unbounded_data() {
         // Fix the checksums, or the reader would reject the headers before parsing them.
         bytes.chunks_exact_mut(512).filter(|header| &header[257..262] == b"ustar").for_each(set_checksum);
         bytes.truncate(bytes.len() - random(2) * random(bytes.len()));
-        let memory = MemoryStore::default();
-        let root = write_image(&memory, "1", &[(&bytes, &bytes)]);
-        let source = ImageSource { store: Arc::new(memory), root, names: Vec::new(), is_synthesized: false };
+        let store = MemoryStore::default();
+        let root = write_image(&store, "1", &[(&bytes, &bytes)]);
+        let source = ImageSource { store: Arc::new(store), root, names: Vec::new(), is_synthesized: false };
         let image = Image::open(&source, None).unwrap();
         let mut bytes_read = 0;
         let limits = Limits { max_bytes: 4 << 20, ..Limits::default() };
@@ -585,9 +590,9 @@ fn corrupted_archives_never_panic_or_yield_unbounded_data() {
 fn revise_fails_if_the_image_changed_in_the_meantime() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::create(dir.path()).unwrap();
-    let old = write_image(&layout, "1", &[]);
+    let old_manifest = write_image(&layout, "1", &[]);
     write_image(&layout, "1", &[(b"newer", b"newer")]);
-    let revision = oci::Revision::new(&old, &json!({"a": "b"})).unwrap();
+    let revision = oci::Revision::new(&old_manifest, &json!({"a": "b"})).unwrap();
     let location = ImageLocation::Layout { directory: dir.path().into(), name: Some("1".to_owned()) };
     assert_eq!(location.revise(&[revision]).unwrap_err().code(), "changed");
 }
@@ -598,15 +603,15 @@ fn revise_changes_only_the_selected_tag_in_a_docker_archive() {
     let save_dir = dir.path().join("save");
     fs::create_dir(&save_dir).unwrap();
     let mut config = json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": []}});
-    let old = Descriptor::from_content(media_type::CONFIG, config.to_string().as_bytes());
+    let old_config = Descriptor::from_content(media_type::CONFIG, config.to_string().as_bytes());
     fs::write(save_dir.join("config.json"), config.to_string()).unwrap();
-    let saved = json!([{"Config": "config.json", "RepoTags": ["app:1", "app:2"], "Layers": []}]);
-    fs::write(save_dir.join("manifest.json"), saved.to_string()).unwrap();
+    let docker_manifest = json!([{"Config": "config.json", "RepoTags": ["app:1", "app:2"], "Layers": []}]);
+    fs::write(save_dir.join("manifest.json"), docker_manifest.to_string()).unwrap();
     let file = dir.path().join("a.tar");
-    fs::write(&file, tar(&save_dir, &[])).unwrap();
+    fs::write(&file, archive_with_gnu_tar(&save_dir, &[])).unwrap();
 
     config["config"] = json!({"Labels": {"a": "b"}});
-    let revisions = [oci::Revision::new(&old, &config).unwrap()];
+    let revisions = [oci::Revision::new(&old_config, &config).unwrap()];
     let location = |name: &str| -> ImageLocation {
         format!("docker-archive:{}:{name}", file.display()).parse().unwrap()
     };
@@ -654,10 +659,10 @@ fn concurrent_revisions_of_an_archive_all_succeed() {
 fn revise_keeps_documents_that_another_name_refers_to() {
     let dir = tempfile::tempdir().unwrap();
     create_sample_tree(&dir.path().join("root"));
-    let plain = tar(&dir.path().join("root"), &[]);
+    let plain_tar = archive_with_gnu_tar(&dir.path().join("root"), &[]);
     let layout_dir = dir.path().join("layout");
     let layout = Layout::create(&layout_dir).unwrap();
-    let root = write_image(&layout, "1", &[(&plain, &plain)]);
+    let root = write_image(&layout, "1", &[(&plain_tar, &plain_tar)]);
     layout.publish(&root, Some("2")).unwrap();
     let source = ImageLocation::Layout { directory: layout_dir.clone(), name: Some("1".to_owned()) }
         .open_source()
@@ -665,14 +670,14 @@ fn revise_keeps_documents_that_another_name_refers_to() {
     let manifest = source.read_document(&root).unwrap();
     let config = oci::Manifest::parse(&manifest).unwrap().config;
     // Docker writes its own `manifest.json` next to the index.
-    let saved = json!([{"Config": format!("blobs/sha256/{}", config.digest.hex()), "Layers": []}]);
-    fs::write(layout_dir.join("manifest.json"), saved.to_string()).unwrap();
+    let docker_manifest = json!([{"Config": format!("blobs/sha256/{}", config.digest.hex()), "Layers": []}]);
+    fs::write(layout_dir.join("manifest.json"), docker_manifest.to_string()).unwrap();
     let file = dir.path().join("a.tar");
-    fs::write(&file, tar(&layout_dir, &[])).unwrap();
+    fs::write(&file, archive_with_gnu_tar(&layout_dir, &[])).unwrap();
 
-    let mut labelled = oci::parse_json(&source.read_document(&config).unwrap()).unwrap();
-    labelled["config"] = json!({"Labels": {"a": "b"}});
-    let new_config = oci::Revision::new(&config, &labelled).unwrap();
+    let mut labelled_config = oci::parse_json(&source.read_document(&config).unwrap()).unwrap();
+    labelled_config["config"] = json!({"Labels": {"a": "b"}});
+    let new_config = oci::Revision::new(&config, &labelled_config).unwrap();
     let mut manifest = oci::parse_json(&manifest).unwrap();
     new_config.apply(&mut manifest["config"]);
     let new_manifest = oci::Revision::new(&root, &manifest).unwrap();
@@ -689,13 +694,13 @@ fn revise_keeps_documents_that_another_name_refers_to() {
 fn revise_replaces_one_document_and_keeps_everything_else() {
     let dir = tempfile::tempdir().unwrap();
     create_sample_tree(&dir.path().join("root"));
-    let plain = tar(&dir.path().join("root"), &[]);
+    let plain_tar = archive_with_gnu_tar(&dir.path().join("root"), &[]);
     let file = dir.path().join("a.tar");
     let writer = ArchiveWriter::create(&file).unwrap();
-    let old = write_image(&writer, "1", &[(&plain, &plain)]);
-    write_image(&writer, "2", &[(&gzip(&plain), &plain)]);
+    let old_manifest = write_image(&writer, "1", &[(&plain_tar, &plain_tar)]);
+    write_image(&writer, "2", &[(&gzip(&plain_tar), &plain_tar)]);
     writer.finish().unwrap();
-    write_image(&Layout::create(&dir.path().join("l")).unwrap(), "1", &[(&plain, &plain)]);
+    write_image(&Layout::create(&dir.path().join("l")).unwrap(), "1", &[(&plain_tar, &plain_tar)]);
 
     for location in [format!("oci-archive:{}:1", file.display()), format!("oci:{}/l:1", dir.path().display())]
     {
@@ -706,14 +711,17 @@ fn revise_replaces_one_document_and_keeps_everything_else() {
         let revision = oci::Revision::new(&source.root, &manifest).unwrap();
         location.revise(std::slice::from_ref(&revision)).unwrap();
         let image = location.open_image(None).unwrap();
-        assert_eq!(image.digest, Some(revision.new.digest));
+        assert_eq!(image.digest, Some(revision.new_descriptor.digest));
         assert_eq!(describe_entries(&image).unwrap()["etc/motd"], "640 6 hello\n");
     }
     let names = Command::new("tar").arg("-tf").arg(&file).output().unwrap().stdout;
     assert!(
-        !String::from_utf8(names).unwrap().contains(old.digest.hex()),
+        !String::from_utf8(names).unwrap().contains(old_manifest.digest.hex()),
         "the unreferenced manifest is removed"
     );
-    let other: ImageLocation = format!("{}:2", file.display()).parse().unwrap();
-    assert_eq!(describe_entries(&other.open_image(None).unwrap()).unwrap()["etc/motd"], "640 6 hello\n");
+    let other_location: ImageLocation = format!("{}:2", file.display()).parse().unwrap();
+    assert_eq!(
+        describe_entries(&other_location.open_image(None).unwrap()).unwrap()["etc/motd"],
+        "640 6 hello\n"
+    );
 }

@@ -71,7 +71,8 @@ pub(crate) fn write_image(
         (source.root.clone(), source.read_document(&source.root).context(READ_CONTEXT)?);
     if let Some(base) = base {
         let annotated = base.annotate(&root, &bytes).context(READ_CONTEXT)?;
-        (root.digest, root.size, bytes) = (annotated.new.digest, annotated.new.size, annotated.bytes);
+        (root.digest, root.size, bytes) =
+            (annotated.new_descriptor.digest, annotated.new_descriptor.size, annotated.bytes);
     }
     let manifest = Manifest::parse(&bytes).context(READ_CONTEXT)?;
     let write_to = |sink: &dyn ImageSink, name: &Option<String>| -> oci::Result<()> {

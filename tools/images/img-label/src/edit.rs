@@ -107,7 +107,9 @@ fn visit(
             if edited.visited.insert(child.digest.clone()) {
                 has_image |= visit(source, &child, image_args, changes, depth + 1, edited)?;
             }
-            if let Some(revision) = edited.revisions.iter().find(|revision| revision.old == child.digest) {
+            if let Some(revision) =
+                edited.revisions.iter().find(|revision| revision.old_digest == child.digest)
+            {
                 revision.apply(entry);
                 is_changed = true;
             }
@@ -165,11 +167,11 @@ fn edit_image(
         let manifest = Revision::new(root, &manifest)?;
         let mut record = image.to_record(&target, &source.names);
         if let Some(record) = &mut record {
-            let config = revisions.first().map_or(&old_config, |revision| &revision.new);
-            record.digest = record.digest.take().map(|_| manifest.new.digest.to_string());
+            let config = revisions.first().map_or(&old_config, |revision| &revision.new_descriptor);
+            record.digest = record.digest.take().map(|_| manifest.new_descriptor.digest.to_string());
             record.config_digest = config.digest.to_string();
             record.size_bytes = (record.size_bytes - old_config.size - root.size)
-                .saturating_add(config.size + manifest.new.size);
+                .saturating_add(config.size + manifest.new_descriptor.size);
         }
         edited.images.extend(record);
         // A Docker archive identifies an image by the digest of its config.
@@ -232,8 +234,8 @@ fn change_record(image_args: &ImageArgs, revision: &Revision, labels: Option<(&L
         target: image_args.place.to_string(),
         path: None,
         action: Action::Update,
-        before_sha256: Some(revision.old.hex().to_owned()),
-        after_sha256: Some(revision.new.digest.hex().to_owned()),
+        before_sha256: Some(revision.old_digest.hex().to_owned()),
+        after_sha256: Some(revision.new_descriptor.digest.hex().to_owned()),
         diff: labels.map(diff),
     }
 }
@@ -295,7 +297,10 @@ mod tests {
         // Both entries of each new index refer to the new child.
         for pair in result.revisions.windows(2) {
             let text = String::from_utf8_lossy(&pair[1].bytes).into_owned();
-            assert!(text.contains(pair[0].new.digest.as_str()) && !text.contains(pair[0].old.as_str()));
+            assert!(
+                text.contains(pair[0].new_descriptor.digest.as_str())
+                    && !text.contains(pair[0].old_digest.as_str())
+            );
         }
         assert!(edited(&roots[MAX_INDEX_DEPTH + 1]).is_err());
     }
