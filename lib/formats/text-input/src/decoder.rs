@@ -14,9 +14,9 @@ pub(crate) struct TextDecoder<R> {
     pub(crate) input: R,
     decompressor: Option<Decompressor>,
     utf16: Option<Utf16Decoder>,
-    /// Compressed bytes from the input, of which the first `consumed` are processed.
-    compressed: Vec<u8>,
-    consumed: usize,
+    /// Compressed bytes from the input, of which the first `consumed_bytes` are processed.
+    compressed_bytes: Vec<u8>,
+    consumed_bytes: usize,
     /// Whether the last step filled the buffer, so that the decompressor may hold more output.
     may_have_output: bool,
     /// Whether the text started with a byte order mark.
@@ -32,8 +32,8 @@ impl<R: Read> TextDecoder<R> {
             input,
             decompressor,
             utf16,
-            compressed,
-            consumed: 0,
+            compressed_bytes: compressed,
+            consumed_bytes: 0,
             may_have_output: false,
             has_bom: false,
             buffer,
@@ -53,7 +53,7 @@ impl<R: Read> TextDecoder<R> {
         }
         self.decompressor = Decompressor::detect(&head)?;
         if self.decompressor.is_some() {
-            self.compressed = std::mem::take(&mut head);
+            self.compressed_bytes = std::mem::take(&mut head);
             while head.len() < 4 && self.read_bytes(&mut head)? {}
         }
         let (encoding, bom_len) = Encoding::detect(&head);
@@ -98,15 +98,15 @@ impl<R: Read> TextDecoder<R> {
 
     /// Returns whether text may be available without reading from the input.
     pub(crate) fn has_buffered_data(&self) -> bool {
-        self.may_have_output || self.consumed < self.compressed.len()
+        self.may_have_output || self.consumed_bytes < self.compressed_bytes.len()
     }
 
     fn read_bytes(&mut self, out: &mut Vec<u8>) -> io::Result<bool> {
         let mut buffer = std::mem::take(&mut self.buffer);
-        let result = self.fill(&mut buffer);
-        out.extend_from_slice(&buffer[..result.as_ref().copied().unwrap_or_default()]);
+        let fill_result = self.fill(&mut buffer);
+        out.extend_from_slice(&buffer[..fill_result.as_ref().copied().unwrap_or_default()]);
         self.buffer = buffer;
-        result.map(|count| count > 0)
+        fill_result.map(|count| count > 0)
     }
 
     fn fill(&mut self, buf: &mut [u8]) -> io::Result<usize> {
@@ -114,20 +114,21 @@ impl<R: Read> TextDecoder<R> {
             return read_uninterrupted(&mut self.input, buf);
         };
         loop {
-            let (consumed, produced) = decompressor.decompress(&self.compressed[self.consumed..], buf)?;
-            self.consumed += consumed;
-            self.may_have_output = produced == buf.len();
-            if produced > 0 {
-                return Ok(produced);
+            let (consumed, produced_bytes) =
+                decompressor.decompress(&self.compressed_bytes[self.consumed_bytes..], buf)?;
+            self.consumed_bytes += consumed;
+            self.may_have_output = produced_bytes == buf.len();
+            if produced_bytes > 0 {
+                return Ok(produced_bytes);
             }
-            if consumed == 0 && self.consumed < self.compressed.len() {
+            if consumed == 0 && self.consumed_bytes < self.compressed_bytes.len() {
                 return Err(Error::Corrupt("archive", "no more comes out of it".to_owned()).into());
             }
-            if self.consumed == self.compressed.len() {
+            if self.consumed_bytes == self.compressed_bytes.len() {
                 let length = read_uninterrupted(&mut self.input, buf)?;
-                self.compressed.clear();
-                self.compressed.extend_from_slice(&buf[..length]);
-                self.consumed = 0;
+                self.compressed_bytes.clear();
+                self.compressed_bytes.extend_from_slice(&buf[..length]);
+                self.consumed_bytes = 0;
                 if length == 0 {
                     return decompressor.finish().map(|()| 0).map_err(Into::into);
                 }

@@ -33,20 +33,21 @@ impl Decompressor {
         match &mut self.codec {
             Codec::Gzip(_) if !self.in_frame => {
                 // Tape drives and some programs pad gzip files with zeros.
-                let zeros = input.iter().take_while(|byte| **byte == 0).count();
-                if zeros == input.len() {
-                    return Ok((zeros, 0));
+                let padding_bytes = input.iter().take_while(|byte| **byte == 0).count();
+                if padding_bytes == input.len() {
+                    return Ok((padding_bytes, 0));
                 }
                 *self = Self { codec: gzip_codec(), in_frame: true };
-                self.decompress(&input[zeros..], out).map(|(read, written)| (zeros + read, written))
+                self.decompress(&input[padding_bytes..], out)
+                    .map(|(read, written)| (padding_bytes + read, written))
             }
             Codec::Gzip(member) => {
-                let before = (member.total_in(), member.total_out());
+                let totals_before = (member.total_in(), member.total_out());
                 let status = member.decompress(input, out, FlushDecompress::None);
                 let status = status.map_err(|error| Error::Corrupt("gzip", error.to_string()))?;
                 self.in_frame = status != Status::StreamEnd;
-                let delta = |before, now| usize::try_from(now - before).unwrap_or_default();
-                Ok((delta(before.0, member.total_in()), delta(before.1, member.total_out())))
+                let delta = |totals_before, now| usize::try_from(now - totals_before).unwrap_or_default();
+                Ok((delta(totals_before.0, member.total_in()), delta(totals_before.1, member.total_out())))
             }
             Codec::Zstd(frame) => {
                 let step = frame.run_on_buffers(input, out);

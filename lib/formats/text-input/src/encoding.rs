@@ -29,35 +29,35 @@ impl Encoding {
 pub(crate) struct Utf16Decoder {
     big_endian: bool,
     /// The bytes of an incomplete character at the end of the previous chunk.
-    pending: Vec<u8>,
+    pending_bytes: Vec<u8>,
 }
 
 impl Utf16Decoder {
     pub(crate) fn new(big_endian: bool) -> Self {
-        Self { big_endian, pending: Vec::new() }
+        Self { big_endian, pending_bytes: Vec::new() }
     }
 
     /// Appends the complete characters of the next chunk to `text`, and buffers the rest.
     pub(crate) fn decode(&mut self, bytes: &[u8], text: &mut Vec<u8>) -> Result<()> {
-        let bytes = [&std::mem::take(&mut self.pending)[..], bytes].concat();
+        let bytes = [&std::mem::take(&mut self.pending_bytes)[..], bytes].concat();
         let unit = |pair: &[u8; 2]| {
             if self.big_endian { u16::from_be_bytes(*pair) } else { u16::from_le_bytes(*pair) }
         };
         let (pairs, remainder) = bytes.as_chunks::<2>();
         let mut units: Vec<u16> = pairs.iter().map(unit).collect();
         let ends_in_high_surrogate = units.pop_if(|last| matches!(last, 0xd800..=0xdbff)).is_some();
-        self.pending.extend_from_slice(
+        self.pending_bytes.extend_from_slice(
             &bytes[bytes.len() - remainder.len() - if ends_in_high_surrogate { 2 } else { 0 }..],
         );
-        for decoded in char::decode_utf16(units) {
-            let decoded = decoded.map_err(|_| Error::InvalidUtf16)?;
-            text.extend_from_slice(decoded.encode_utf8(&mut [0; 4]).as_bytes());
+        for decoded_char in char::decode_utf16(units) {
+            let decoded_char = decoded_char.map_err(|_| Error::InvalidUtf16)?;
+            text.extend_from_slice(decoded_char.encode_utf8(&mut [0; 4]).as_bytes());
         }
         Ok(())
     }
 
     /// Checks at the end of the input that no incomplete character remains.
     pub(crate) fn finish(&self) -> Result<()> {
-        if self.pending.is_empty() { Ok(()) } else { Err(Error::Truncated("the text")) }
+        if self.pending_bytes.is_empty() { Ok(()) } else { Err(Error::Truncated("the text")) }
     }
 }

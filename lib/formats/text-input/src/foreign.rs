@@ -11,11 +11,11 @@ pub enum ForeignFormat {
     SemicolonCsv,
     /// Tab-separated values.
     Tsv,
-    /// XML.
+    /// An XML document other than an HTML page.
     Xml,
     /// An HTML page.
     Html,
-    /// YAML.
+    /// A YAML document, recognized by `---` or by leading `key: value` lines.
     Yaml,
     /// Text in a Markdown code fence, as copied from a chat or README.
     Markdown,
@@ -27,7 +27,7 @@ pub enum ForeignFormat {
     Lz4,
     /// A ZIP archive, which includes spreadsheet workbooks.
     Zip,
-    /// Parquet.
+    /// An Apache Parquet file, recognized by its `PAR1` magic number.
     Parquet,
     /// An `SQLite` database.
     Sqlite,
@@ -56,34 +56,36 @@ impl ForeignFormat {
     /// valid ones.
     pub fn detect_text(text: &str) -> Option<Self> {
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-        let (first, rest) = (lines.next()?, lines.collect::<Vec<_>>());
-        let lower = first.to_ascii_lowercase();
-        if lower.starts_with("<!doctype html") || lower.starts_with("<html") {
+        let (first_line, later_lines) = (lines.next()?, lines.collect::<Vec<_>>());
+        let lowercase_line = first_line.to_ascii_lowercase();
+        if lowercase_line.starts_with("<!doctype html") || lowercase_line.starts_with("<html") {
             return Some(Self::Html);
         }
-        if first
+        if first_line
             .strip_prefix('<')
             .is_some_and(|name| name.starts_with(|c: char| "?!_".contains(c) || c.is_alphabetic()))
         {
             return Some(Self::Xml);
         }
-        if first.starts_with("```") {
+        if first_line.starts_with("```") {
             return Some(Self::Markdown);
         }
-        if rest.is_empty() || rest.iter().any(|line| line.starts_with('{')) {
+        if later_lines.is_empty() || later_lines.iter().any(|line| line.starts_with('{')) {
             return None;
         }
         let tables = [(',', Self::Csv), (';', Self::SemicolonCsv), ('\t', Self::Tsv)];
         let table = tables.into_iter().find(|(delimiter, _)| {
-            let cells = count_fields(first, *delimiter);
-            cells > 1 && cells == self::count_fields(rest[0], *delimiter)
+            let cells = count_fields(first_line, *delimiter);
+            cells > 1 && cells == self::count_fields(later_lines[0], *delimiter)
         });
         let is_key = |line: &&str| {
             let (name, value) = line.strip_prefix("- ").unwrap_or(line).split_once(':').unwrap_or_default();
             !name.is_empty() && !name.contains([' ', '"']) && (value.is_empty() || value.starts_with(' '))
         };
-        let is_yaml =
-            || first == "---" || (is_key(&first) && (is_key(&rest[0]) || rest[0].starts_with("- ")));
+        let is_yaml = || {
+            first_line == "---"
+                || (is_key(&first_line) && (is_key(&later_lines[0]) || later_lines[0].starts_with("- ")))
+        };
         table.map(|(_, table)| table).or_else(|| is_yaml().then_some(Self::Yaml))
     }
 

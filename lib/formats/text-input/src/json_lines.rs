@@ -18,10 +18,10 @@ const MAX_HEAD_BYTES: usize = 64 << 10;
 impl Layout {
     /// Detects the layout from the start of the input. Returns `None` if more input is needed.
     pub(crate) fn detect(head: &[u8], is_eof: bool) -> Result<Option<Self>> {
-        let start = head.trim_ascii_start();
+        let trimmed_head = head.trim_ascii_start();
         let must_decide = is_eof || head.len() >= MAX_HEAD_BYTES;
         let fallback = |layout| Ok(must_decide.then_some(layout));
-        match start {
+        match trimmed_head {
             [] => fallback(Self::Lines),
             [b'[', rest @ ..] => match rest.trim_ascii_start() {
                 [] => fallback(Self::Lines),
@@ -29,13 +29,14 @@ impl Layout {
                 _ => Ok(Some(Self::Lines)),
             },
             [b'{', ..] => {
-                let Some(end) = start.iter().position(|byte| *byte == b'\n') else {
+                let Some(end) = trimmed_head.iter().position(|byte| *byte == b'\n') else {
                     // Classic Mac OS ends lines with a lone CR.
-                    let has_cr_line_ends = start.windows(3).any(|window| window == b"}\r{");
+                    let has_cr_line_ends = trimmed_head.windows(3).any(|window| window == b"}\r{");
                     return fallback(if has_cr_line_ends { Self::Freeform } else { Self::Lines });
                 };
-                let (line, rest) = (start[..end].trim_ascii_end(), start[end..].trim_ascii_start());
-                match (line.last(), rest.first()) {
+                let (first_line, later_bytes) =
+                    (trimmed_head[..end].trim_ascii_end(), trimmed_head[end..].trim_ascii_start());
+                match (first_line.last(), later_bytes.first()) {
                     // The first line is a truncated record, and the next line starts a new one.
                     (Some(b',' | b'{'), Some(b'{')) => Ok(Some(Self::Lines)),
                     (Some(b',' | b'{' | b'[' | b':'), None) => fallback(Self::Lines),
@@ -43,8 +44,8 @@ impl Layout {
                     _ => Ok(Some(Self::Lines)),
                 }
             }
-            _ if !must_decide && start.split(|byte| *byte == b'\n').nth(2).is_none() => Ok(None),
-            _ => match ForeignFormat::detect_text(&String::from_utf8_lossy(start)) {
+            _ if !must_decide && trimmed_head.split(|byte| *byte == b'\n').nth(2).is_none() => Ok(None),
+            _ => match ForeignFormat::detect_text(&String::from_utf8_lossy(trimmed_head)) {
                 Some(foreign) => Err(Error::ForeignFormat(foreign)),
                 None => Ok(Some(Self::Lines)),
             },

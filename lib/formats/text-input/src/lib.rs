@@ -233,9 +233,9 @@ impl<R: Read> Read for InputReader<R> {
             }
             self.fill_output()?;
         }
-        let count = (&self.output[self.output_position..]).read(buf)?;
-        self.output_position += count;
-        Ok(count)
+        let bytes_read = (&self.output[self.output_position..]).read(buf)?;
+        self.output_position += bytes_read;
+        Ok(bytes_read)
     }
 }
 

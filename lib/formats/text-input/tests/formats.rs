@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 use text_input::InputReader;
 
-const LINES: &str = "{\"id\":1,\"name\":\"Zoë – \\\"x\\\" [\",\"n\":{\"a\":[1,2,{}]}}\n{\"id\":2,\"name\":\"🙂 a b\"}\n{\"id\":3}\n";
+const SAMPLE_JSON_LINES: &str = "{\"id\":1,\"name\":\"Zoë – \\\"x\\\" [\",\"n\":{\"a\":[1,2,{}]}}\n{\"id\":2,\"name\":\"🙂 a b\"}\n{\"id\":3}\n";
 
 /// A reader that returns at most the given number of bytes per call.
 struct ChunkedReader<'a>(&'a [u8], usize);
@@ -48,41 +48,48 @@ fn parse_lines(lines: &str) -> Vec<Value> {
 
 #[test]
 fn yields_the_same_records_for_every_encoding_and_layout() {
-    let list = Value::Array(parse_lines(LINES));
-    let pretty = parse_lines(LINES)
+    let record_array = Value::Array(parse_lines(SAMPLE_JSON_LINES));
+    let pretty_json = parse_lines(SAMPLE_JSON_LINES)
         .iter()
         .map(|row| serde_json::to_string_pretty(row).unwrap() + "\n")
         .collect::<String>();
-    let halves = LINES.split_at(40);
+    let halves = SAMPLE_JSON_LINES.split_at(40);
     let variants = [
-        ("as they are", LINES.as_bytes().to_vec()),
-        ("with a mark", [b"\xef\xbb\xbf", LINES.as_bytes()].concat()),
-        ("UTF-16", utf16(LINES, b"\xff\xfe", u16::to_le_bytes)),
-        ("UTF-16, the other way round", utf16(LINES, b"\xfe\xff", u16::to_be_bytes)),
-        ("UTF-16 without a mark", utf16(LINES, b"", u16::to_le_bytes)),
-        ("gzip", gzip(LINES.as_bytes())),
+        ("as they are", SAMPLE_JSON_LINES.as_bytes().to_vec()),
+        ("with a mark", [b"\xef\xbb\xbf", SAMPLE_JSON_LINES.as_bytes()].concat()),
+        ("UTF-16", utf16(SAMPLE_JSON_LINES, b"\xff\xfe", u16::to_le_bytes)),
+        ("UTF-16, the other way round", utf16(SAMPLE_JSON_LINES, b"\xfe\xff", u16::to_be_bytes)),
+        ("UTF-16 without a mark", utf16(SAMPLE_JSON_LINES, b"", u16::to_le_bytes)),
+        ("gzip", gzip(SAMPLE_JSON_LINES.as_bytes())),
         (
             "gzip in two members, and zeros",
             [gzip(halves.0.as_bytes()), gzip(halves.1.as_bytes()), vec![0; 512]].concat(),
         ),
-        ("zstd", zstd::encode_all(LINES.as_bytes(), 1).unwrap()),
+        ("zstd", zstd::encode_all(SAMPLE_JSON_LINES.as_bytes(), 1).unwrap()),
         (
             "zstd in two frames",
             [halves.0, halves.1].map(|half| zstd::encode_all(half.as_bytes(), 1).unwrap()).concat(),
         ),
-        ("gzip of UTF-16", gzip(&utf16(LINES, b"\xff\xfe", u16::to_le_bytes))),
-        ("a list", list.to_string().into_bytes()),
-        ("an indented list", serde_json::to_vec_pretty(&list).unwrap()),
-        ("indented with Windows' line ends", pretty.replace('\n', "\r\n").into_bytes()),
-        ("indented", pretty.into_bytes()),
-        ("a record a line in a list", format!("[{}]", LINES.trim_end().replace('\n', ",\n")).into_bytes()),
-        ("line ends of old", LINES.replace('\n', "\r").into_bytes()),
+        ("gzip of UTF-16", gzip(&utf16(SAMPLE_JSON_LINES, b"\xff\xfe", u16::to_le_bytes))),
+        ("a list", record_array.to_string().into_bytes()),
+        ("an indented list", serde_json::to_vec_pretty(&record_array).unwrap()),
+        ("indented with Windows' line ends", pretty_json.replace('\n', "\r\n").into_bytes()),
+        ("indented", pretty_json.into_bytes()),
+        (
+            "a record a line in a list",
+            format!("[{}]", SAMPLE_JSON_LINES.trim_end().replace('\n', ",\n")).into_bytes(),
+        ),
+        ("line ends of old", SAMPLE_JSON_LINES.replace('\n', "\r").into_bytes()),
     ];
     for (name, input) in variants {
         for chunk_size in [1, 2, 3, 7, 1000, usize::MAX] {
             let output = read_records(&input, chunk_size)
                 .unwrap_or_else(|error| panic!("{name}, {chunk_size} at a time: {error}"));
-            assert_eq!(parse_lines(output.trim()), parse_lines(LINES), "{name}, {chunk_size} at a time");
+            assert_eq!(
+                parse_lines(output.trim()),
+                parse_lines(SAMPLE_JSON_LINES),
+                "{name}, {chunk_size} at a time"
+            );
         }
     }
 }
@@ -97,8 +104,8 @@ fn preserves_the_line_number_on_which_a_record_starts() {
 #[test]
 fn invalid_records_stay_invalid() {
     // Two adjacent values, an unterminated string, and a literal split across lines.
-    for broken in ["{\n \"a\": 1\n 2}", "{\n\"a\": \"x\ny\"}", "{\n\"a\": tru\ne}"] {
-        let lines = read_records(broken.as_bytes(), 3).unwrap();
+    for invalid_json in ["{\n \"a\": 1\n 2}", "{\n\"a\": \"x\ny\"}", "{\n\"a\": tru\ne}"] {
+        let lines = read_records(invalid_json.as_bytes(), 3).unwrap();
         assert!(lines.lines().all(|line| serde_json::from_str::<Value>(line).is_err()), "{lines}");
     }
     // Invalid lines pass through for the consumer to reject, because valid ones may follow.
@@ -141,18 +148,19 @@ fn names_foreign_formats() {
 
 #[test]
 fn reports_truncated_and_corrupt_input() {
-    for (compressed, name) in
-        [(gzip(LINES.as_bytes()), "gzip"), (zstd::encode_all(LINES.as_bytes(), 1).unwrap(), "zstd")]
-    {
+    for (compressed, name) in [
+        (gzip(SAMPLE_JSON_LINES.as_bytes()), "gzip"),
+        (zstd::encode_all(SAMPLE_JSON_LINES.as_bytes(), 1).unwrap(), "zstd"),
+    ] {
         for length in 5..compressed.len() {
             let error = read_records(&compressed[..length], 1000).unwrap_err();
             assert_eq!(error, format!("the {name} file is cut off"), "{length}");
         }
     }
-    let mut damaged = gzip(LINES.as_bytes());
-    let middle = damaged.len() / 2;
-    damaged[middle] ^= 0xff;
-    assert!(read_records(&damaged, 1000).unwrap_err().contains("damaged gzip"));
+    let mut damaged_gzip = gzip(SAMPLE_JSON_LINES.as_bytes());
+    let middle = damaged_gzip.len() / 2;
+    damaged_gzip[middle] ^= 0xff;
+    assert!(read_records(&damaged_gzip, 1000).unwrap_err().contains("damaged gzip"));
     assert!(read_records(b"[{\"a\":1},\n{\"a\":2}", 3).unwrap_err().contains("the list is cut off"));
 }
 
@@ -161,31 +169,31 @@ fn rejects_a_decompression_bomb() {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     let spaces = vec![b' '; 1 << 20];
     (0..80).for_each(|_| encoder.write_all(&spaces).unwrap());
-    let compressed = encoder.finish().unwrap();
-    assert!(read_records(&compressed, 1000).unwrap_err().contains("more than 64 MiB"));
+    let gzip_bomb = encoder.finish().unwrap();
+    assert!(read_records(&gzip_bomb, 1000).unwrap_err().contains("more than 64 MiB"));
 }
 
 #[test]
 fn only_plain_lines_are_resumable() {
-    let read = |input: &[u8], offset| {
+    let read_resumable = |input: &[u8], offset| {
         let mut lines = Vec::new();
         InputReader::resumable_records(input, offset)
             .read_to_end(&mut lines)
             .map(|_| lines)
             .map_err(|error| error.kind())
     };
-    assert_eq!(read(LINES.as_bytes(), 0), Ok(LINES.as_bytes().to_vec()));
+    assert_eq!(read_resumable(SAMPLE_JSON_LINES.as_bytes(), 0), Ok(SAMPLE_JSON_LINES.as_bytes().to_vec()));
     assert_eq!(
-        read(b"a,b\n1,2\n", 9),
+        read_resumable(b"a,b\n1,2\n", 9),
         Ok(b"a,b\n1,2\n".to_vec()),
         "format detection is skipped when resuming"
     );
-    for input in [gzip(LINES.as_bytes()), b"\xef\xbb\xbf{}\n".to_vec(), b"[{}]".to_vec()] {
-        assert_eq!(read(&input, 0), Err(ErrorKind::InvalidData));
+    for input in [gzip(SAMPLE_JSON_LINES.as_bytes()), b"\xef\xbb\xbf{}\n".to_vec(), b"[{}]".to_vec()] {
+        assert_eq!(read_resumable(&input, 0), Err(ErrorKind::InvalidData));
     }
 }
 
-fn value() -> impl Strategy<Value = Value> {
+fn json_value_strategy() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
         any::<bool>().prop_map(Value::from),
@@ -202,7 +210,7 @@ fn value() -> impl Strategy<Value = Value> {
 }
 
 fn records() -> impl Strategy<Value = Vec<Value>> {
-    let record = prop::collection::btree_map("[a-z]{1,3}", value(), 1..4);
+    let record = prop::collection::btree_map("[a-z]{1,3}", json_value_strategy(), 1..4);
     prop::collection::vec(record.prop_map(|fields| Value::Object(fields.into_iter().collect())), 1..5)
 }
 
@@ -210,15 +218,15 @@ proptest! {
     #[test]
     fn compacts_records_like_jq(records in records(), chunk_size in 1_usize..40) {
         let lines: Vec<_> = records.iter().map(Value::to_string).collect();
-        let pretty: Vec<_> = records.iter().map(|row| serde_json::to_string_pretty(row).unwrap()).collect();
-        let list = serde_json::to_string_pretty(&records).unwrap();
-        for input in [pretty.join("\n"), format!("[{}]", lines.join(" , ")), list] {
+        let pretty_records: Vec<_> = records.iter().map(|row| serde_json::to_string_pretty(row).unwrap()).collect();
+        let array_json = serde_json::to_string_pretty(&records).unwrap();
+        for input in [pretty_records.join("\n"), format!("[{}]", lines.join(" , ")), array_json] {
             let output = read_records(input.as_bytes(), chunk_size).unwrap();
             let output: Vec<_> = output.lines().filter(|line| !line.is_empty()).collect();
             prop_assert_eq!(output, lines.clone(), "{}", input);
         }
-        let plain = lines.join("\n");
-        prop_assert_eq!(read_records(plain.as_bytes(), chunk_size).unwrap(), plain);
+        let plain_lines = lines.join("\n");
+        prop_assert_eq!(read_records(plain_lines.as_bytes(), chunk_size).unwrap(), plain_lines);
     }
 
     #[test]
