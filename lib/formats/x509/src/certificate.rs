@@ -46,24 +46,24 @@ impl Certificate {
     /// # Errors
     /// Fails if it is malformed or followed by extra data.
     pub fn from_der(der: &[u8]) -> Result<Self, Error> {
-        let (rest, parsed) = X509Certificate::from_der(der)
+        let (trailing_bytes, certificate) = X509Certificate::from_der(der)
             .map_err(|_| Error::Certificate("it is cut off, or not a certificate".into()))?;
-        if !rest.is_empty() {
+        if !trailing_bytes.is_empty() {
             return Err(Error::Certificate("extra data after it".into()));
         }
-        let (dns_names, ip_addresses) = subject_alt_names(&parsed);
+        let (dns_names, ip_addresses) = subject_alt_names(&certificate);
         Ok(Self {
             der: der.to_vec(),
-            subject: parsed.subject().to_string(),
-            issuer: parsed.issuer().to_string(),
-            serial: format_serial(parsed.raw_serial()),
-            not_before: to_system_time(parsed.validity().not_before),
-            not_after: to_system_time(parsed.validity().not_after),
+            subject: certificate.subject().to_string(),
+            issuer: certificate.issuer().to_string(),
+            serial: format_serial(certificate.raw_serial()),
+            not_before: to_system_time(certificate.validity().not_before),
+            not_after: to_system_time(certificate.validity().not_after),
             dns_names,
             ip_addresses,
-            is_ca: parsed.is_ca(),
-            key_type: key_type(&parsed),
-            public_key: parsed.public_key().raw.to_vec(),
+            is_ca: certificate.is_ca(),
+            key_type: key_type(&certificate),
+            public_key: certificate.public_key().raw.to_vec(),
             sha256: files::sha256_hex(der),
         })
     }
@@ -71,15 +71,17 @@ impl Certificate {
     /// Verifies the signature with the public key of `issuer`. For curves that ring does not support, such as
     /// P-521, only the issuer name is compared.
     pub fn is_signed_by(&self, issuer: &Self) -> bool {
-        let parsed = X509Certificate::from_der(&self.der);
+        let certificate = X509Certificate::from_der(&self.der);
         let signer = X509Certificate::from_der(&issuer.der);
-        match (parsed, signer) {
-            (Ok((_, parsed)), Ok((_, signer))) => match parsed.verify_signature(Some(signer.public_key())) {
-                Err(X509Error::SignatureUnsupportedAlgorithm) => {
-                    issuer.key_type.starts_with("ecdsa") && self.issuer == issuer.subject
+        match (certificate, signer) {
+            (Ok((_, certificate)), Ok((_, signer))) => {
+                match certificate.verify_signature(Some(signer.public_key())) {
+                    Err(X509Error::SignatureUnsupportedAlgorithm) => {
+                        issuer.key_type.starts_with("ecdsa") && self.issuer == issuer.subject
+                    }
+                    verified => verified.is_ok(),
                 }
-                verified => verified.is_ok(),
-            },
+            }
             _ => false,
         }
     }
@@ -202,16 +204,16 @@ V5g1A7tfxcgxj+/fqh02sdBpHasYBQJ91Uc=
         let names = ["cp1", "*.lab", "10.77.0.100"].map(String::from);
         let leaf = CertificateParams::new(names).unwrap();
         let leaf = leaf.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap();
-        let parse_first = |pem: String| parse_certificates(pem.as_bytes()).unwrap().remove(0);
-        (parse_first(ca_pem), parse_first(leaf.pem()), key.serialize_pem())
+        let parse_first_certificate = |pem: String| parse_certificates(pem.as_bytes()).unwrap().remove(0);
+        (parse_first_certificate(ca_pem), parse_first_certificate(leaf.pem()), key.serialize_pem())
     }
 
     #[test]
     fn identifies_the_issuer_by_signature_not_by_name() {
         let (ca, leaf, _) = generate_chain();
-        let (other, _, _) = generate_chain();
-        assert_eq!(ca.subject, other.subject);
-        assert!(leaf.is_signed_by(&ca) && !leaf.is_signed_by(&other) && !ca.is_signed_by(&leaf));
+        let (other_ca, _, _) = generate_chain();
+        assert_eq!(ca.subject, other_ca.subject);
+        assert!(leaf.is_signed_by(&ca) && !leaf.is_signed_by(&other_ca) && !ca.is_signed_by(&leaf));
         assert!(ca.is_ca && !leaf.is_ca);
     }
 
@@ -244,7 +246,7 @@ V5g1A7tfxcgxj+/fqh02sdBpHasYBQJ91Uc=
     #[test]
     fn rejects_missing_and_malformed_certificates() {
         assert_eq!(parse_certificates(b"hello"), Err(Error::NoCertificate));
-        let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        assert!(matches!(parse_certificates(broken.as_bytes()), Err(Error::Certificate(_))));
+        let malformed_pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        assert!(matches!(parse_certificates(malformed_pem.as_bytes()), Err(Error::Certificate(_))));
     }
 }

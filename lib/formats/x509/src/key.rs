@@ -12,7 +12,7 @@ use crate::Error;
 /// # Errors
 /// Fails if there is no valid private key of a supported type.
 pub fn public_key(pem: &[u8]) -> Result<Vec<u8>, Error> {
-    let key = PrivateKeyDer::from_pem_slice(pem).map_err(|_| Error::Key)?;
-    let key = any_supported_type(&key).map_err(|_| Error::Key)?;
-    Ok(key.public_key().ok_or(Error::Key)?.to_vec())
+    let private_key = PrivateKeyDer::from_pem_slice(pem).map_err(|_| Error::Key)?;
+    let private_key = any_supported_type(&private_key).map_err(|_| Error::Key)?;
+    Ok(private_key.public_key().ok_or(Error::Key)?.to_vec())
 }

@@ -33,7 +33,7 @@ pub fn kubeconfig_certificates(text: &str) -> Result<Vec<KubeconfigEntry>, Vec<P
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
     let root = Field::root(&tree, &problems);
-    let mut results = Vec::new();
+    let mut certificate_entries = Vec::new();
     if let Some(mut keys) = root.mapping() {
         let sections = [
             ("clusters", "cluster", "certificate-authority", "certificate-authority-data"),
@@ -52,7 +52,7 @@ pub fn kubeconfig_certificates(text: &str) -> Result<Vec<KubeconfigEntry>, Vec<P
                         .get(file_key)
                         .and_then(|file| Some((file.clone(), CertificateSource::File(file.text()?)))),
                 };
-                results.extend(certificate.map(|(field, source)| KubeconfigEntry {
+                certificate_entries.extend(certificate.map(|(field, source)| KubeconfigEntry {
                     line: tree.locate(field.path()).0,
                     field: field.path().to_owned(),
                     source,
@@ -63,12 +63,12 @@ pub fn kubeconfig_certificates(text: &str) -> Result<Vec<KubeconfigEntry>, Vec<P
             root.report("not a kubeconfig: it has neither clusters nor users");
         }
     }
-    if problems.is_empty() { Ok(results) } else { Err(problems.into_sorted()) }
+    if problems.is_empty() { Ok(certificate_entries) } else { Err(problems.into_sorted()) }
 }
 
 fn parse_embedded(data: &Field) -> Option<CertificateSource> {
-    let text: String = data.text()?.split_whitespace().collect();
-    let pem = BASE64.decode(text.as_bytes()).map_err(|_| data.report("not base64")).ok()?;
+    let base64_text: String = data.text()?.split_whitespace().collect();
+    let pem = BASE64.decode(base64_text.as_bytes()).map_err(|_| data.report("not base64")).ok()?;
     parse_certificates(&pem).map_err(|error| data.report(error)).ok().map(CertificateSource::Embedded)
 }
 
@@ -84,10 +84,10 @@ mod tests {
     #[test]
     fn finds_cluster_and_user_certificates_with_their_lines() {
         let (ca, client) = (BASE64.encode(pem("ca").as_bytes()), BASE64.encode(pem("admin").as_bytes()));
-        let text = format!(
+        let kubeconfig_yaml = format!(
             "kind: Config\nclusters:\n- name: lab\n  cluster:\n    server: https://10.0.0.1:6443\n    certificate-authority-data: {ca}\nusers:\n- name: admin\n  user:\n    client-certificate-data: {client}\n    client-key-data: x\n- name: kubelet\n  user: {{client-certificate: /var/lib/kubelet/pki/kubelet-client-current.pem}}\n- name: token\n  user: {{token: x}}\n"
         );
-        let entries = kubeconfig_certificates(&text).unwrap();
+        let entries = kubeconfig_certificates(&kubeconfig_yaml).unwrap();
         let locations: Vec<_> = entries.iter().map(|entry| (entry.field.as_str(), entry.line)).collect();
         assert_eq!(
             locations,
@@ -105,8 +105,8 @@ mod tests {
 
     #[test]
     fn errors_do_not_quote_the_content() {
-        let text = "clusters:\n- cluster: {certificate-authority-data: '%secret'}\nusers:\n- user: {client-certificate-data: c2VjcmV0}\n";
-        let problems = kubeconfig_certificates(text).unwrap_err();
+        let kubeconfig_yaml = "clusters:\n- cluster: {certificate-authority-data: '%secret'}\nusers:\n- user: {client-certificate-data: c2VjcmV0}\n";
+        let problems = kubeconfig_certificates(kubeconfig_yaml).unwrap_err();
         let messages: Vec<_> = problems.iter().map(ToString::to_string).collect();
         assert_eq!(
             messages,
