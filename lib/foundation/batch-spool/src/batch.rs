@@ -15,7 +15,7 @@ use crate::{Error, Result};
 pub struct Batch {
     /// The sequence number; batches are delivered in this order.
     pub number: u64,
-    /// The number of rows.
+    /// The number of rows in the batch file.
     pub rows: u64,
     /// The total size of the rows in bytes.
     pub bytes: u64,
@@ -23,9 +23,9 @@ pub struct Batch {
 }
 
 fn batch_path(state_path: &Path, number: u64) -> PathBuf {
-    let mut name = state_path.as_os_str().to_owned();
-    name.push(format!(".{number}.batch"));
-    name.into()
+    let mut batch_path = state_path.as_os_str().to_owned();
+    batch_path.push(format!(".{number}.batch"));
+    batch_path.into()
 }
 
 impl Batch {
@@ -70,12 +70,12 @@ impl Batch {
     /// Removes trailing bytes that the state file never recorded.
     pub(crate) fn truncate(&self, state_path: &Path) -> Result<()> {
         let path = batch_path(state_path, self.number);
-        let truncated =
+        let truncate_result =
             OpenOptions::new().write(true).open(&path).and_then(|file| match file.metadata()?.len() {
                 length if length > self.bytes => file.set_len(self.bytes),
                 _ => Ok(()),
             });
-        truncated.context(format!("reading {}", path.display()))
+        truncate_result.context(format!("reading {}", path.display()))
     }
 
     pub(crate) fn remove(&self, state_path: &Path) {
@@ -100,15 +100,15 @@ fn size_and_checksum(mut rows: impl Read) -> io::Result<(u64, u32)> {
 
 /// Removes batch files that the state file does not list. A killed run leaves them half written or not yet
 /// deleted.
-pub(crate) fn remove_orphans(state_path: &Path, listed: &[Batch]) -> io::Result<()> {
+pub(crate) fn remove_orphans(state_path: &Path, listed_batches: &[Batch]) -> io::Result<()> {
     let directory =
         state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let prefix = format!("{}.", state_path.file_name().unwrap_or_default().to_string_lossy());
     for entry in fs::read_dir(directory)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        let number = name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(".batch"));
+        let file_name = entry?.file_name().to_string_lossy().into_owned();
+        let number = file_name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(".batch"));
         if let Some(number) = number.and_then(|number| number.parse().ok())
-            && listed.iter().all(|batch| batch.number != number)
+            && listed_batches.iter().all(|batch| batch.number != number)
         {
             fs::remove_file(batch_path(state_path, number))?;
         }

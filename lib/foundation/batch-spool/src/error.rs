@@ -15,7 +15,7 @@ pub enum Error {
     Io {
         /// The operation that failed.
         context: String,
-        /// The underlying error.
+        /// The I/O error that the operating system reported.
         source: io::Error,
     },
     /// The state file or a batch is corrupt, or does not fit the given commands.
@@ -27,23 +27,23 @@ pub enum Error {
     /// A command exited with a non-zero status.
     #[error("{command} ended with status {status}")]
     Status {
-        /// The command, as the message names it.
+        /// The wording that identifies the failed command in the error message.
         command: &'static str,
-        /// The exit status.
+        /// The non-zero exit status of the command.
         status: i32,
     },
     /// A command was terminated by a signal.
     #[error("{command} was ended by signal {signal}")]
     Signal {
-        /// The command, as the message names it.
+        /// The wording that identifies the killed command in the error message.
         command: &'static str,
-        /// The signal number.
+        /// The number of the signal that terminated the command.
         signal: i32,
     },
     /// A command succeeded without reading all of its input.
     #[error("{command} succeeded, but left {unread_bytes} of {bytes} bytes unread")]
     Unread {
-        /// The command, as the message names it.
+        /// The wording that identifies the command in the error message.
         command: &'static str,
         /// The number of bytes that the command did not read.
         unread_bytes: u64,

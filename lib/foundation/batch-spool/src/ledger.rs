@@ -14,7 +14,7 @@ use crate::{Error, Result};
 const LEDGER_KEY: &str = "into";
 
 /// The newest supported version of the ledger format.
-const VERSION: u32 = 1;
+const LEDGER_VERSION: u32 = 1;
 
 /// The maximum size of the state file: enough for a source that remembers an overlap of a million rows.
 const MAX_STATE_BYTES: u64 = 1 << 28;
@@ -43,7 +43,7 @@ impl Ledger {
     /// Loads the ledger of earlier runs, or creates one, for `command_count` commands.
     pub(crate) fn open(state_path: &Path, command_count: usize) -> Result<Self> {
         let mut ledger = read_ledger(state_path)?.unwrap_or_else(|| Self {
-            version: VERSION,
+            version: LEDGER_VERSION,
             stream: format!("{:016x}", RandomState::new().build_hasher().finish()),
             next_number: 1,
             first_unacked: Vec::new(),
@@ -90,11 +90,11 @@ impl Ledger {
     /// Atomically replaces the state file with the source's state and this ledger.
     pub(crate) fn write(&self, path: &Path, source_state: &Value) -> Result<()> {
         let invalid_state = |error: serde_json::Error| Error::InvalidState(error.to_string());
-        let mut state_path = source_state.clone();
-        state_path[LEDGER_KEY] = serde_json::to_value(self).map_err(invalid_state)?;
-        let mut line = serde_json::to_vec(&state_path).map_err(invalid_state)?;
-        line.push(b'\n');
-        Ok(files::replace(path, &line, &files::Attributes::mode(0o600))?)
+        let mut state_json = source_state.clone();
+        state_json[LEDGER_KEY] = serde_json::to_value(self).map_err(invalid_state)?;
+        let mut json_line = serde_json::to_vec(&state_json).map_err(invalid_state)?;
+        json_line.push(b'\n');
+        Ok(files::replace(path, &json_line, &files::Attributes::mode(0o600))?)
     }
 }
 
@@ -102,12 +102,12 @@ fn read_ledger(state_path: &Path) -> Result<Option<Ledger>> {
     if !state_path.exists() {
         return Ok(None);
     }
-    let text = files::read(state_path, MAX_STATE_BYTES)?;
+    let state_bytes = files::read(state_path, MAX_STATE_BYTES)?;
     let invalid_state =
         |error: &dyn std::fmt::Display| Error::InvalidState(format!("{}: {error}", state_path.display()));
-    let mut state: Value = serde_json::from_slice(&text).map_err(|error| invalid_state(&error))?;
+    let mut state: Value = serde_json::from_slice(&state_bytes).map_err(|error| invalid_state(&error))?;
     let Some(ledger) = state.get_mut(LEDGER_KEY).map(Value::take) else { return Ok(None) };
-    if let Some(version) = ledger["version"].as_u64().filter(|version| *version > u64::from(VERSION)) {
+    if let Some(version) = ledger["version"].as_u64().filter(|version| *version > u64::from(LEDGER_VERSION)) {
         return Err(invalid_state(&format!(
             "its batches have version {version}: written by a newer release"
         )));

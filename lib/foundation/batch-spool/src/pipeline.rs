@@ -14,8 +14,8 @@ pub struct Pipeline {
 impl Pipeline {
     /// Returns the program name of the last command, without its arguments, which may hold secrets.
     pub fn name(&self) -> &str {
-        let mut words = self.last.split(|c: char| c.is_whitespace() || "({;".contains(c));
-        words.find(|word| !word.is_empty() && !word.contains('=')).unwrap_or("the command")
+        let mut tokens = self.last.split(|c: char| c.is_whitespace() || "({;".contains(c));
+        tokens.find(|word| !word.is_empty() && !word.contains('=')).unwrap_or("the command")
     }
 }
 
@@ -45,32 +45,34 @@ fn find_last_pipe(text: &str) -> Result<Option<usize>, String> {
     let mut pipe_index = None;
     // The closing characters of the open quotes and brackets, innermost last.
     let mut closers: Vec<char> = Vec::new();
-    let (mut previous, mut chars) = (' ', text.char_indices().peekable());
+    let (mut previous_char, mut chars) = (' ', text.char_indices().peekable());
     while let Some((index, c)) = chars.next() {
-        let next = chars.peek().map_or(' ', |(_, next)| *next);
+        let next_char = chars.peek().map_or(' ', |(_, next_char)| *next_char);
         match (closers.last(), c) {
             (Some(closer), c) if *closer == c => drop(closers.pop()),
             (Some('\''), _) => {}
             (_, '\\') => drop(chars.next()),
             (_, '`') => closers.push('`'),
-            (innermost, '(' | '{') if innermost != Some(&'"') || previous == '$' => {
+            (innermost, '(' | '{') if innermost != Some(&'"') || previous_char == '$' => {
                 closers.push(if c == '(' { ')' } else { '}' });
             }
             (innermost, '\'' | '"') if innermost != Some(&'"') => closers.push(c),
             (Some(_), _) => {}
             // `>|`, `2>&1`, `&>`: redirections.
-            (None, '|') if previous == '>' => {}
-            (None, '&') if previous == '>' || previous == '<' || next == '>' => {}
-            (None, '|') if next != '|' && next != '&' => pipe_index = Some(index),
+            (None, '|') if previous_char == '>' => {}
+            (None, '&') if previous_char == '>' || previous_char == '<' || next_char == '>' => {}
+            (None, '|') if next_char != '|' && next_char != '&' => pipe_index = Some(index),
             (None, '\n')
                 if pipe_index.is_some_and(|pipe_index| text[pipe_index + 1..index].trim().is_empty()) => {}
             (None, '|' | '&' | ';' | '\n') => {
                 return Err("more than one pipeline: put ( ) around it".to_owned());
             }
-            (None, '#') if previous.is_whitespace() => return Err("a comment is not a command".to_owned()),
+            (None, '#') if previous_char.is_whitespace() => {
+                return Err("a comment is not a command".to_owned());
+            }
             (None, _) => {}
         }
-        previous = c;
+        previous_char = c;
     }
     match closers.last() {
         Some(closer) => Err(format!("a {closer} is missing")),
@@ -162,18 +164,18 @@ mod tests {
         };
         let (mut seed, mut split_count) = (7_u64, 0);
         while split_count < 200 {
-            let mut text = String::from("a ");
+            let mut pipeline_text = String::from("a ");
             for _ in 0..8 {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-                text += fragments[usize::try_from(seed >> 33).unwrap() % fragments.len()];
+                pipeline_text += fragments[usize::try_from(seed >> 33).unwrap() % fragments.len()];
             }
-            if let Ok((Some(upstream), last)) = split_pipeline(&text)
-                && bash_accepts(&text)
+            if let Ok((Some(upstream), last)) = split_pipeline(&pipeline_text)
+                && bash_accepts(&pipeline_text)
             {
                 split_count += 1;
                 assert!(
                     bash_accepts(&upstream) && bash_accepts(&last),
-                    "{text:?} is {upstream:?} and {last:?}"
+                    "{pipeline_text:?} is {upstream:?} and {last:?}"
                 );
             }
         }

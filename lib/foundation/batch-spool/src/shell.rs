@@ -71,11 +71,11 @@ impl Shell {
         // Copy through a pipe: two commands that each opened an output file would overwrite each other.
         let pipe = child.stdout.take();
         thread::scope(|scope| {
-            let copy = scope.spawn(|| pipe.map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut output)));
+            let copy_thread = scope.spawn(|| pipe.map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut output)));
             let status = self.wait(&mut child);
-            let copied = copy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            let copy_result = copy_thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
             check_exit(status?, batch, "an earlier command of the pipe")?;
-            copied.context(context)
+            copy_result.context(context)
         })?;
         output.rewind().context(context)?;
         Ok(output)
@@ -97,7 +97,7 @@ impl Shell {
     /// SIGKILL.
     fn wait(&self, child: &mut Child) -> Result<ExitStatus> {
         let context = "waiting for a command";
-        let group = Pid::from_raw(child.id().cast_signed());
+        let process_group = Pid::from_raw(child.id().cast_signed());
         let pid = rustix::process::Pid::from_child(child);
         let pidfd = pidfd_open(pid, PidfdFlags::empty()).map_err(io::Error::from).context(context)?;
         let mut signals = [Signal::SIGTERM, Signal::SIGKILL].into_iter();
@@ -113,7 +113,7 @@ impl Shell {
                 (&mut fds[..], PollTimeout::NONE)
             };
             match poll(fds, timeout) {
-                Ok(0) => drop(signals.next().map(|signal| killpg(group, signal))),
+                Ok(0) => drop(signals.next().map(|signal| killpg(process_group, signal))),
                 Ok(_) if fds[0].any() == Some(true) => break,
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(error) => return Err(error).context(context),
@@ -121,12 +121,12 @@ impl Shell {
         }
         // Kill the processes that a failed shell leaves behind. This must happen before the shell is reaped,
         // after which its process group ID could be reused.
-        let exit = rustix::process::waitid(
+        let wait_status = rustix::process::waitid(
             rustix::process::WaitId::Pid(pid),
             rustix::process::WaitIdOptions::EXITED | rustix::process::WaitIdOptions::NOWAIT,
         );
-        if !exit.is_ok_and(|status| status.is_some_and(|status| status.exit_status() == Some(0))) {
-            let _ = killpg(group, Signal::SIGKILL);
+        if !wait_status.is_ok_and(|status| status.is_some_and(|status| status.exit_status() == Some(0))) {
+            let _ = killpg(process_group, Signal::SIGKILL);
         }
         child.wait().context(context)
     }

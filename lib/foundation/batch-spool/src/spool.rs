@@ -37,23 +37,23 @@ pub struct SpoolSettings {
 /// Collects rows into durable batches and delivers them, with one worker thread for each command.
 #[derive(Debug)]
 pub struct Spool {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     workers: Vec<JoinHandle<()>>,
     max_batch_bytes: u64,
     max_batch_age: Duration,
     open_batch: Option<OpenBatch>,
-    /// The time of the first mark since the last batch was sealed.
+    /// The time of the first [`Spool::mark`] call since the last batch was sealed.
     first_mark_at: Option<Instant>,
-    /// Whether no rows were written after the last mark, so that the source could resume here.
+    /// Whether no rows were written since the last [`Spool::mark`], so that the source could resume here.
     is_at_mark: bool,
 }
 
 /// A command that failed and gets no more batches in this run.
 #[derive(Debug)]
 pub struct CommandFailure {
-    /// The name of the command.
+    /// The program name of the pipeline's last command, without arguments.
     pub command: String,
-    /// The reason for the failure.
+    /// The error that stopped delivery to this command.
     pub error: Error,
 }
 
@@ -70,13 +70,13 @@ pub struct DeliverySummary {
 
 /// State shared between the source and the worker threads.
 #[derive(Debug)]
-struct Shared {
+struct SharedState {
     state_path: PathBuf,
     shell: Shell,
     /// The number of this run's first batch.
     first_batch_number: u64,
     queue: Mutex<BatchQueue>,
-    changed: Condvar,
+    queue_changed: Condvar,
 }
 
 #[derive(Debug)]
@@ -110,12 +110,12 @@ impl Spool {
         lock.share_with_children()?;
         let directory =
             state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SharedState {
             state_path: state_path.to_owned(),
             shell: Shell::find(directory.to_owned(), settings.batch_id_variable, stop)?,
             first_batch_number: ledger.next_number,
             queue: Mutex::new(BatchQueue { source_state, ledger, is_closed: false, failures: Vec::new() }),
-            changed: Condvar::new(),
+            queue_changed: Condvar::new(),
         });
         let spawn_worker = |(command_index, command)| {
             let shared = Arc::clone(&shared);
@@ -227,16 +227,17 @@ impl Spool {
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn finish(mut self, state: &impl Serialize) -> Result<DeliverySummary> {
-        let sealed = if self.is_at_mark && self.first_mark_at.is_some() { self.seal(state) } else { Ok(()) };
+        let seal_result =
+            if self.is_at_mark && self.first_mark_at.is_some() { self.seal(state) } else { Ok(()) };
         if let Some(open_batch) = self.open_batch.take() {
             open_batch.discard();
         }
         self.shared.lock_queue().is_closed = true;
-        self.shared.changed.notify_all();
+        self.shared.queue_changed.notify_all();
         for worker in self.workers.drain(..) {
             worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         }
-        sealed?;
+        seal_result?;
         let mut queue = self.shared.lock_queue();
         let (pending_batches, pending_rows) = queue.ledger.pending_counts();
         let failures = std::mem::take(&mut queue.failures).into_iter().map(|(_, failure)| failure).collect();
@@ -248,13 +249,13 @@ fn to_json(state: &impl Serialize) -> Result<Value> {
     serde_json::to_value(state).map_err(|error| Error::InvalidState(error.to_string()))
 }
 
-impl Shared {
+impl SharedState {
     fn lock_queue(&self) -> MutexGuard<'_, BatchQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn wait_for_change<'a>(&self, queue: MutexGuard<'a, BatchQueue>) -> MutexGuard<'a, BatchQueue> {
-        self.changed.wait_timeout(queue, STOP_POLL_INTERVAL).unwrap_or_else(PoisonError::into_inner).0
+        self.queue_changed.wait_timeout(queue, STOP_POLL_INTERVAL).unwrap_or_else(PoisonError::into_inner).0
     }
 
     /// Saves the source's state and a new batch, then waits until the queue has capacity.
@@ -268,7 +269,7 @@ impl Shared {
         }
         ledger.write(&self.state_path, &source_state)?;
         (queue.source_state, queue.ledger) = (source_state, ledger);
-        self.changed.notify_all();
+        self.queue_changed.notify_all();
         while queue.ledger.batches.len() >= MAX_PENDING_BATCHES
             && !queue.is_stuck()
             && !self.shell.stop.is_requested()
@@ -281,16 +282,16 @@ impl Shared {
     /// Delivers batches to one command in order, until none are left or the command fails.
     fn run_worker(&self, command_index: usize, command: &Pipeline) {
         while let Some(batch) = self.next_batch(command_index) {
-            let delivered = self
+            let delivery_result = self
                 .deliver(command_index, command, &batch)
                 .and_then(|()| self.acknowledge(command_index, batch.number));
-            if let Err(error) = delivered {
+            if let Err(error) = delivery_result {
                 // A command that was terminated because of a stop request has not failed.
                 if !self.shell.stop.is_requested() {
                     let failure = CommandFailure { command: command.name().to_owned(), error };
                     self.lock_queue().failures.push((command_index, failure));
                 }
-                self.changed.notify_all();
+                self.queue_changed.notify_all();
                 return;
             }
         }
@@ -324,11 +325,11 @@ impl Shared {
     fn acknowledge(&self, command_index: usize, number: u64) -> Result<()> {
         let mut queue = self.lock_queue();
         queue.ledger.first_unacked[command_index] = number + 1;
-        let delivered = queue.ledger.drain_acknowledged();
+        let delivered_batches = queue.ledger.drain_acknowledged();
         queue.ledger.write(&self.state_path, &queue.source_state)?;
         drop(queue);
-        delivered.iter().for_each(|batch| batch.remove(&self.state_path));
-        self.changed.notify_all();
+        delivered_batches.iter().for_each(|batch| batch.remove(&self.state_path));
+        self.queue_changed.notify_all();
         Ok(())
     }
 }
@@ -336,8 +337,10 @@ impl Shared {
 impl BatchQueue {
     /// Whether the oldest batch is pending for a command that has failed.
     fn is_stuck(&self) -> bool {
-        let oldest = self.ledger.batches.first().map_or(0, |batch| batch.number);
-        self.failures.iter().any(|(command_index, _)| self.ledger.first_unacked[*command_index] <= oldest)
+        let oldest_batch_number = self.ledger.batches.first().map_or(0, |batch| batch.number);
+        self.failures
+            .iter()
+            .any(|(command_index, _)| self.ledger.first_unacked[*command_index] <= oldest_batch_number)
     }
 }
 
@@ -362,7 +365,7 @@ mod tests {
             self.0.path().join(name)
         }
 
-        fn read(&self, name: &str) -> String {
+        fn read_file(&self, name: &str) -> String {
             fs::read_to_string(self.path(name)).unwrap_or_default()
         }
 
@@ -410,10 +413,10 @@ mod tests {
         let summary = fixture.run(&["grep -v second >>@/out"], &LONG_ROWS);
         // grep exits with 1 when it filters out every row.
         assert_eq!((summary.failures.len(), summary.pending_batches, summary.pending_rows), (1, 2, 2));
-        assert_eq!(fixture.read("out"), "first row of all\n");
+        assert_eq!(fixture.read_file("out"), "first row of all\n");
         let summary = fixture.run(&["cat >>@/out"], &[]);
         assert_eq!((summary.failures.len(), summary.pending_batches), (0, 0));
-        assert_eq!(fixture.read("out"), LONG_ROWS.map(|row| format!("{row}\n")).concat());
+        assert_eq!(fixture.read_file("out"), LONG_ROWS.map(|row| format!("{row}\n")).concat());
         assert_eq!(fixture.file_names(), ["out", "state", "state.lock"]);
     }
 
@@ -422,10 +425,10 @@ mod tests {
         let fixture = Fixture::new();
         for broken in ["{ head -c 9; kill -9 $$; }", "{ cat; exit 3; }", "cat | false"] {
             let summary = fixture.run(&[&format!("{broken} | cat >>@/out")], &LONG_ROWS[..1]);
-            assert_eq!((summary.failures.len(), fixture.read("out")), (1, String::new()), "{broken}");
+            assert_eq!((summary.failures.len(), fixture.read_file("out")), (1, String::new()), "{broken}");
         }
         fixture.run(&["tr a-z A-Z | cat >>@/out"], &[]);
-        assert_eq!(fixture.read("out"), "FIRST ROW OF ALL\n".repeat(3));
+        assert_eq!(fixture.read_file("out"), "FIRST ROW OF ALL\n".repeat(3));
     }
 
     #[test]
@@ -436,8 +439,8 @@ mod tests {
         assert_eq!(summary.failures[0].command, "false");
         assert!(matches!(summary.failures[0].error, Error::Status { status: 1, .. }));
         fixture.run(&["cat >>@/a", "cat >>@/b"], &["x".repeat(10).as_str()]);
-        assert_eq!((fixture.read("a").lines().count(), fixture.read("b").lines().count()), (4, 4));
-        assert_eq!(fixture.read("a"), fixture.read("b"));
+        assert_eq!((fixture.read_file("a").lines().count(), fixture.read_file("b").lines().count()), (4, 4));
+        assert_eq!(fixture.read_file("a"), fixture.read_file("b"));
     }
 
     #[test]
@@ -452,12 +455,12 @@ mod tests {
                 .map(String::as_str),
             &[],
         );
-        let names = fixture.read("names");
-        let mut names: Vec<_> = names.lines().collect();
-        names.sort_unstable();
-        names.dedup();
-        assert_eq!(names.len(), 2, "{names:?}");
-        assert!(names[0].ends_with(".1-1") && names[1].ends_with(".2-1"), "{names:?}");
+        let batch_ids = fixture.read_file("names");
+        let mut batch_ids: Vec<_> = batch_ids.lines().collect();
+        batch_ids.sort_unstable();
+        batch_ids.dedup();
+        assert_eq!(batch_ids.len(), 2, "{batch_ids:?}");
+        assert!(batch_ids[0].ends_with(".1-1") && batch_ids[1].ends_with(".2-1"), "{batch_ids:?}");
     }
 
     #[test]
@@ -468,7 +471,7 @@ mod tests {
         spool.seal(&json!({"at": 3})).unwrap();
         let summary = spool.finish(&json!({"at": 3})).unwrap();
         assert!(matches!(summary.failures[0].error, Error::Unread { unread_bytes: 10, bytes: 14, .. }));
-        assert_eq!((summary.pending_rows, fixture.read("out").as_str()), (3, "one\n"));
+        assert_eq!((summary.pending_rows, fixture.read_file("out").as_str()), (3, "one\n"));
     }
 
     #[test]
@@ -480,7 +483,7 @@ mod tests {
         spool.write(b"half of a transaction\n", 1).unwrap();
         let summary = spool.finish(&json!({"at": 2})).unwrap();
         assert_eq!(
-            (summary.pending_batches, fixture.read("out"), fixture.read("state")),
+            (summary.pending_batches, fixture.read_file("out"), fixture.read_file("state")),
             (0, String::new(), String::new())
         );
         fixture.run(&["cat >>@/out"], &[]);
@@ -503,12 +506,12 @@ mod tests {
         spool.write(b"never acknowledged\n", 1).unwrap();
         spool.open_batch.as_mut().unwrap().sync().unwrap();
         // Simulate a kill: skip all finishing and cleanup.
-        let state = fixture.read("state");
+        let state = fixture.read_file("state");
         std::mem::forget(spool);
         assert!(state.starts_with("{\"at\":1,"), "{state}");
         assert_eq!(pending_counts(&fixture.path("state")).unwrap(), (1, 2));
         assert_eq!(fixture.run(&["cat >>@/out"], &["three, which is long"]).pending_batches, 0);
-        assert_eq!(fixture.read("out"), "one\ntwo\nthree, which is long\n");
+        assert_eq!(fixture.read_file("out"), "one\ntwo\nthree, which is long\n");
         assert_eq!(fixture.file_names(), ["out", "state", "state.lock"]);
     }
 
@@ -536,7 +539,7 @@ mod tests {
         fs::write(fixture.path("state.1.batch"), "first row of ALL\n").unwrap();
         let summary = fixture.run(&["cat >>@/out"], &[]);
         assert!(matches!(summary.failures[0].error, Error::InvalidState(_)));
-        assert_eq!(fixture.read("out"), "");
+        assert_eq!(fixture.read_file("out"), "");
     }
 
     #[test]
@@ -546,8 +549,8 @@ mod tests {
         assert!(
             matches!(fixture.open_spool(&["cat"]), Err(Error::InvalidState(message)) if message.contains("command 2"))
         );
-        let newer = fixture.read("state").replace("\"version\":1", "\"version\":2");
-        fs::write(fixture.path("state"), newer).unwrap();
+        let newer_state = fixture.read_file("state").replace("\"version\":1", "\"version\":2");
+        fs::write(fixture.path("state"), newer_state).unwrap();
         assert!(
             matches!(fixture.open_spool(&["cat", "cat"]), Err(Error::InvalidState(message)) if message.contains("version 2"))
         );
