@@ -27,7 +27,7 @@ pub fn check(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Resul
 fn unfinished_change_finding(tree: &FileTree) -> Result<Option<Finding>> {
     let rule = Rule::new("", "unfinished-change", Severity::High, "an apply or undo was interrupted")
         .fix("apply rolls it back and starts again");
-    let id = tree.unfinished().context("reading the journals")?;
+    let id = tree.unfinished_change_id().context("reading the journals")?;
     let finding = id.map(|id| rule.pass_if(tree.target(), false).with_current(format!("journal {id}")));
     Ok(finding.map(|finding| Finding { tool: tree.tool().to_owned(), ..finding }))
 }
@@ -61,7 +61,7 @@ pub fn plan(tree: &FileTree, desired: &[DesiredEntry], out: &mut Out) -> Result 
 /// # Errors
 /// Fails if a file cannot be compared.
 pub fn plan_report(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Result {
-    let planned = plan(tree, &report.desired, out)?;
+    let planned = plan(tree, &report.desired_entries, out)?;
     Ok(if out.emit_findings(report.unfixable_failures())? == Answer::Yes { planned } else { Answer::No })
 }
 

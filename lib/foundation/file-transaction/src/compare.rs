@@ -120,19 +120,19 @@ pub(crate) fn file_change(
 
 /// Builds a unified diff with git-style lines for mode and owner; `None` if either side is not text.
 fn diff(path: &Path, before: Option<&Snapshot>, after: Option<&Snapshot>) -> Option<String> {
-    let old = diffable_text(before)?;
-    let new = diffable_text(after)?;
-    let mut lines = String::new();
+    let old_text = diffable_text(before)?;
+    let new_text = diffable_text(after)?;
+    let mut diff_text = String::new();
     if let (Some(before), Some(after)) = (before, after)
         && before.is_link == after.is_link
     {
         if before.mode != after.mode {
-            lines += &format!("old mode {:04o}\nnew mode {:04o}\n", before.mode, after.mode);
+            diff_text += &format!("old mode {:04o}\nnew mode {:04o}\n", before.mode, after.mode);
         }
         if let (Some(old_owner), Some(new_owner)) = (before.owner, after.owner)
             && old_owner != new_owner
         {
-            lines += &format!(
+            diff_text += &format!(
                 "old owner {}:{}\nnew owner {}:{}\n",
                 old_owner.0, old_owner.1, new_owner.0, new_owner.1
             );
@@ -142,8 +142,8 @@ fn diff(path: &Path, before: Option<&Snapshot>, after: Option<&Snapshot>) -> Opt
         Some(_) => format!("{prefix}{}", path.display()),
         None => "/dev/null".to_owned(),
     };
-    lines += &truncate_diff(&unified_diff(&old, &new, &label("a", before), &label("b", after)));
-    Some(lines)
+    diff_text += &truncate_diff(&unified_diff(&old_text, &new_text, &label("a", before), &label("b", after)));
+    Some(diff_text)
 }
 
 fn unified_diff(old: &str, new: &str, old_label: &str, new_label: &str) -> String {
@@ -152,12 +152,16 @@ fn unified_diff(old: &str, new: &str, old_label: &str, new_label: &str) -> Strin
 
 fn diffable_text(snapshot: Option<&Snapshot>) -> Option<Cow<'_, str>> {
     let Some(snapshot) = snapshot else { return Some("".into()) };
-    let text = if snapshot.content.len() > MAX_DIFF_INPUT_BYTES {
+    let utf8_content = if snapshot.content.len() > MAX_DIFF_INPUT_BYTES {
         None
     } else {
         str::from_utf8(&snapshot.content).ok()
     };
-    if snapshot.is_link { text.map(|target| format!("-> {target}\n").into()) } else { text.map(Cow::from) }
+    if snapshot.is_link {
+        utf8_content.map(|target| format!("-> {target}\n").into())
+    } else {
+        utf8_content.map(Cow::from)
+    }
 }
 
 /// Builds the change record of a text file that is edited in place.
@@ -197,16 +201,16 @@ fn truncate_diff(text: &str) -> String {
     if line_count <= MAX_DIFF_LINES {
         return text.to_owned();
     }
-    let head: String = text.split_inclusive('\n').take(MAX_DIFF_LINES).collect();
-    format!("{head}... {} lines more\n", line_count - MAX_DIFF_LINES)
+    let leading_lines: String = text.split_inclusive('\n').take(MAX_DIFF_LINES).collect();
+    format!("{leading_lines}... {} lines more\n", line_count - MAX_DIFF_LINES)
 }
 
 /// Returns the directories that must be created before `path` can be written, outermost first.
 pub(crate) fn missing_directories(path: &Path) -> Vec<PathBuf> {
-    let mut missing: Vec<PathBuf> =
+    let mut missing_dirs: Vec<PathBuf> =
         path.ancestors().skip(1).take_while(|dir| !dir.exists()).map(Path::to_owned).collect();
-    missing.reverse();
-    missing
+    missing_dirs.reverse();
+    missing_dirs
 }
 
 #[cfg(test)]
@@ -257,8 +261,8 @@ mod tests {
 
     #[test]
     fn binary_file_has_no_diff() {
-        let binary = Snapshot { content: vec![0xff, 0xfe], ..snapshot("") };
-        assert_eq!(file_change("lb1", Path::new("/f"), None, Some(&binary), false).diff, None);
+        let binary_snapshot = Snapshot { content: vec![0xff, 0xfe], ..snapshot("") };
+        assert_eq!(file_change("lb1", Path::new("/f"), None, Some(&binary_snapshot), false).diff, None);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::journal::Journal;
 use crate::{Error, FileTree, Result};
 
-const MAX_FILE_BYTES: u64 = 4096;
+const MAX_IDENTITY_FILE_BYTES: u64 = 4096;
 
 /// The machine ID and hostname of a host. An image tree may have neither.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,9 +19,10 @@ pub(crate) struct HostIdentity {
 impl HostIdentity {
     pub(crate) fn read(tree: &FileTree) -> Self {
         let first_line = |path: &str| {
-            let content = files::read(&tree.resolve(Path::new(path)).ok()?, MAX_FILE_BYTES).ok()?;
-            let text = String::from_utf8_lossy(&content);
-            text.lines()
+            let content = files::read(&tree.resolve(Path::new(path)).ok()?, MAX_IDENTITY_FILE_BYTES).ok()?;
+            let file_text = String::from_utf8_lossy(&content);
+            file_text
+                .lines()
                 .map(str::trim)
                 .find(|line| !line.is_empty() && !line.starts_with('#'))
                 .map(str::to_owned)
@@ -37,22 +38,25 @@ impl HostIdentity {
 }
 
 /// Fails with [`Error::OtherHost`] unless the journal was written on this tree's host.
-pub(crate) fn verify(journal: &Journal, tree: &FileTree) -> Result<()> {
-    let (recorded, current) = (&journal.host, HostIdentity::read(tree));
+pub(crate) fn verify_same_host(journal: &Journal, tree: &FileTree) -> Result<()> {
+    let (journal_host, current_host) = (&journal.host, HostIdentity::read(tree));
     let is_same_host = if tree.is_target_explicit {
         is_same_name(&tree.target, &journal.target)
-    } else if let (Some(recorded), Some(current)) = (&recorded.machine_id, &current.machine_id) {
-        recorded == current
-    } else if let (Some(recorded), Some(current)) = (&recorded.hostname, &current.hostname) {
+    } else if let (Some(journal_host), Some(current_host)) =
+        (&journal_host.machine_id, &current_host.machine_id)
+    {
+        journal_host == current_host
+    } else if let (Some(journal_host), Some(current_host)) = (&journal_host.hostname, &current_host.hostname)
+    {
         // The change itself may have renamed the host.
-        is_same_name(recorded, current) || is_same_name(&journal.target, current)
+        is_same_name(journal_host, current_host) || is_same_name(&journal.target, current_host)
     } else {
         true
     };
     if is_same_host { Ok(()) } else { Err(Error::OtherHost(journal.target.clone())) }
 }
 
-/// A short name matches its fully qualified form.
+/// Whether two hostnames name the same host. A short name matches its fully qualified form.
 fn is_same_name(a: &str, b: &str) -> bool {
     let is_short_for = |short: &str, full: &str| {
         full.split_once('.').is_some_and(|(label, _)| label.eq_ignore_ascii_case(short))
@@ -71,34 +75,34 @@ mod tests {
     fn undo(before: &[(&str, &str)], after: &[(&str, &str)], explicit_host: Option<&str>) -> bool {
         let root = tempfile::tempdir().unwrap();
         let etc = root.path().join("etc");
-        let write = |files: &[(&str, &str)]| {
+        let write_etc_files = |files: &[(&str, &str)]| {
             files.iter().for_each(|(name, text)| fs::write(etc.join(name), text).unwrap());
         };
         fs::create_dir(&etc).unwrap();
-        write(before);
+        write_etc_files(before);
         let tree = FileTree::new(root.path(), "t", "cp1");
         tree.open().unwrap().apply(&tree.plan(&[DesiredEntry::file("/f", "a", 0o644)]).unwrap(), 5).unwrap();
-        write(after);
+        write_etc_files(after);
         let tree = explicit_host.map_or(tree, |host| FileTree::new(root.path(), "t", host).explicit_target());
-        let result = tree.open().unwrap().undo(None);
-        assert!(matches!(result, Ok(Some(_)) | Err(Error::OtherHost(_))), "{result:?}");
-        assert_eq!(root.path().join("f").exists(), result.is_err());
-        result.is_ok()
+        let undo_result = tree.open().unwrap().undo(None);
+        assert!(matches!(undo_result, Ok(Some(_)) | Err(Error::OtherHost(_))), "{undo_result:?}");
+        assert_eq!(root.path().join("f").exists(), undo_result.is_err());
+        undo_result.is_ok()
     }
 
     #[test]
     fn compares_machine_ids_if_both_have_one() {
-        let host = [("machine-id", "aa\n"), ("hostname", "cp1\n")];
-        assert!(undo(&host, &[("hostname", "renamed\n")], None));
-        assert!(!undo(&host, &[("machine-id", "bb\n")], None));
+        let host_files = [("machine-id", "aa\n"), ("hostname", "cp1\n")];
+        assert!(undo(&host_files, &[("hostname", "renamed\n")], None));
+        assert!(!undo(&host_files, &[("machine-id", "bb\n")], None));
     }
 
     #[test]
     fn compares_hostnames_in_an_image() {
-        let image = [("machine-id", "uninitialized\n"), ("hostname", "debian\n")];
-        assert!(undo(&image, &[("machine-id", "aa\n")], None));
-        assert!(undo(&image, &[("hostname", "CP1.example.org\n")], None));
-        assert!(!undo(&image, &[("hostname", "cp2\n")], None));
+        let image_files = [("machine-id", "uninitialized\n"), ("hostname", "debian\n")];
+        assert!(undo(&image_files, &[("machine-id", "aa\n")], None));
+        assert!(undo(&image_files, &[("hostname", "CP1.example.org\n")], None));
+        assert!(!undo(&image_files, &[("hostname", "cp2\n")], None));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::{Error, Result, compare};
 
 const MAX_JOURNAL_BYTES: u64 = 16 << 20;
 /// The newest supported version of the journal format.
-const VERSION: u64 = 1;
+const JOURNAL_VERSION: u64 = 1;
 
 /// The progress of a journalled change; see the crate's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ pub(crate) struct Journal {
     pub(crate) state: JournalState,
     /// The host name for change records.
     pub(crate) target: String,
-    /// Empty in the journals of early releases.
+    /// The identity of the host that wrote the journal; empty in the journals of early releases.
     #[serde(default, skip_serializing_if = "HostIdentity::is_empty")]
     pub(crate) host: HostIdentity,
     /// The ID of the process that wrote last, which is part of the names of its temporary files.
@@ -76,8 +76,9 @@ impl Journal {
     pub(crate) fn from_plan(plan: &Plan, tree: &FileTree) -> Self {
         let mut directories: Vec<PathBuf> = Vec::new();
         for file in plan.files.iter().filter(|file| file.after.is_some()) {
-            for missing in compare::missing_directories(&file.resolved_path) {
-                let directory = Path::new("/").join(missing.strip_prefix(&tree.root).unwrap_or(&missing));
+            for missing_dir in compare::missing_directories(&file.resolved_path) {
+                let directory =
+                    Path::new("/").join(missing_dir.strip_prefix(&tree.root).unwrap_or(&missing_dir));
                 if !directories.contains(&directory) {
                     directories.push(directory);
                 }
@@ -112,8 +113,8 @@ impl Journal {
         if !path.exists() {
             return Ok(None);
         }
-        let text = files::read_versioned(&path, MAX_JOURNAL_BYTES, VERSION)?;
-        serde_json::from_slice(&text)
+        let journal_json = files::read_versioned(&path, MAX_JOURNAL_BYTES, JOURNAL_VERSION)?;
+        serde_json::from_slice(&journal_json)
             .map(Some)
             .map_err(|error| Error::CorruptJournal { path, reason: error.to_string() })
     }
@@ -122,9 +123,9 @@ impl Journal {
     pub(crate) fn store(&mut self, directory: &Path, state: JournalState) -> Result<()> {
         (self.state, self.pid) = (state, std::process::id());
         let path = directory.join("journal.json");
-        let text = serde_json::to_vec_pretty(self)
+        let journal_json = serde_json::to_vec_pretty(self)
             .map_err(|error| Error::CorruptJournal { path: path.clone(), reason: error.to_string() })?;
-        Ok(files::replace(&path, &text, &Attributes::mode(0o600))?)
+        Ok(files::replace(&path, &journal_json, &Attributes::mode(0o600))?)
     }
 }
 

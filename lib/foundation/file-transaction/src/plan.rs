@@ -19,7 +19,7 @@ pub struct FileTree {
     tool: String,
     pub(crate) target: String,
     pub(crate) is_target_explicit: bool,
-    live: Option<Rc<dyn LiveSettings>>,
+    live_settings: Option<Rc<dyn LiveSettings>>,
 }
 
 impl FileTree {
@@ -34,12 +34,12 @@ impl FileTree {
             tool: tool.to_owned(),
             target: target.to_owned(),
             is_target_explicit: false,
-            live: None,
+            live_settings: None,
         }
     }
 
-    /// Declares that the user named the host. undo then compares that name with the journal's, instead
-    /// of the machine ID and hostname.
+    /// Declares that the user named the host. `undo` then compares that name with the journal's, instead of
+    /// the machine ID and hostname.
     #[must_use]
     pub fn explicit_target(mut self) -> Self {
         self.is_target_explicit = true;
@@ -59,7 +59,7 @@ impl FileTree {
     /// Marks the tree as a running host, whose settings can be changed through `live`.
     #[must_use]
     pub fn with_live_settings(mut self, live: Rc<dyn LiveSettings>) -> Self {
-        self.live = Some(live);
+        self.live_settings = Some(live);
         self
     }
 
@@ -102,38 +102,48 @@ impl FileTree {
         resolved_path: PathBuf,
         snapshot: Option<Snapshot>,
     ) -> Result<Option<PlannedFile>> {
-        let before = Snapshot::read(&resolved_path)?;
-        let after = snapshot.map(|mut snapshot| {
+        let current_snapshot = Snapshot::read(&resolved_path)?;
+        let desired_snapshot = snapshot.map(|mut snapshot| {
             if !snapshot.is_link {
-                snapshot.owner = snapshot.owner.or(before.as_ref().and_then(|before| before.owner));
+                snapshot.owner = snapshot
+                    .owner
+                    .or(current_snapshot.as_ref().and_then(|current_snapshot| current_snapshot.owner));
             }
             snapshot
         });
         let fingerprint = |snapshot: &Option<Snapshot>| snapshot.as_ref().map(Snapshot::fingerprint);
-        if compare::is_in_sync(fingerprint(&before).as_ref(), fingerprint(&after).as_ref()) {
+        if compare::is_in_sync(
+            fingerprint(&current_snapshot).as_ref(),
+            fingerprint(&desired_snapshot).as_ref(),
+        ) {
             return Ok(None);
         }
-        let change =
-            compare::file_change(&self.target, &file.path, before.as_ref(), after.as_ref(), file.is_secret);
+        let change = compare::file_change(
+            &self.target,
+            &file.path,
+            current_snapshot.as_ref(),
+            desired_snapshot.as_ref(),
+            file.is_secret,
+        );
         let no_follow = matches!(file.kind, EntryKind::Link(_));
         Ok(Some(PlannedFile {
             path: file.path.clone(),
             resolved_path,
             no_follow,
-            before,
-            after,
+            before: current_snapshot,
+            after: desired_snapshot,
             is_secret: file.is_secret,
             change,
         }))
     }
 
     fn compare_setting(&self, name: String, after: Option<String>) -> Result<Option<PlannedSetting>> {
-        let before = self.access_live(&name, |live| live.read(&name))?;
-        if before == after {
+        let current_value = self.access_live(&name, |live| live.read(&name))?;
+        if current_value == after {
             return Ok(None);
         }
-        let change = compare::setting_change(&self.target, &name, before.as_deref(), after.as_deref());
-        Ok(Some(PlannedSetting { name, before, after, change }))
+        let change = compare::setting_change(&self.target, &name, current_value.as_deref(), after.as_deref());
+        Ok(Some(PlannedSetting { name, before: current_value, after, change }))
     }
 
     /// Runs `operation` on the live settings; fails if the tree is not a running host.
@@ -142,13 +152,13 @@ impl FileTree {
         name: &str,
         operation: impl FnOnce(&dyn LiveSettings) -> std::result::Result<T, SettingError>,
     ) -> Result<T> {
-        let live = self.live.as_ref().ok_or_else(|| Error::NotRunning(name.to_owned()))?;
-        Ok(operation(live.as_ref())?)
+        let live_settings = self.live_settings.as_ref().ok_or_else(|| Error::NotRunning(name.to_owned()))?;
+        Ok(operation(live_settings.as_ref())?)
     }
 
     /// Notifies the services that read these files. Does nothing unless the tree is a running host.
     pub(crate) fn reload(&self, files: &[PathBuf]) -> Result<()> {
-        match &self.live {
+        match &self.live_settings {
             Some(live) if !files.is_empty() => Ok(live.reload(files)?),
             _ => Ok(()),
         }
@@ -167,7 +177,7 @@ impl FileTree {
     ///
     /// # Errors
     /// Fails if a journal is damaged.
-    pub fn unfinished(&self) -> Result<Option<u64>> {
+    pub fn unfinished_change_id(&self) -> Result<Option<u64>> {
         let directory = self.resolve(&self.journal_dir)?;
         // There may be no journals, and an unprivileged plan cannot list them.
         for id in journal::list_ids(&directory).unwrap_or_default().into_iter().rev() {

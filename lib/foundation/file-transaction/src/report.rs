@@ -7,7 +7,7 @@ use crate::DesiredEntry;
 /// A finding, and whether apply fixes it.
 #[derive(Clone, Debug)]
 pub struct ReportedFinding {
-    /// The result of the check.
+    /// The `finding` record that the check produced.
     pub finding: Finding,
     /// Whether applying the desired entries fixes the finding.
     pub is_fixable: bool,
@@ -19,7 +19,7 @@ pub struct InspectionReport {
     /// All findings, including passed checks.
     pub findings: Vec<ReportedFinding>,
     /// The entries to apply, files before settings.
-    pub desired: Vec<DesiredEntry>,
+    pub desired_entries: Vec<DesiredEntry>,
     tool: String,
     target: String,
 }
@@ -27,20 +27,20 @@ pub struct InspectionReport {
 impl InspectionReport {
     /// Creates an empty report of the command `tool` about the host `target`.
     pub fn new(tool: impl Into<String>, target: impl Into<String>) -> Self {
-        Self { findings: Vec::new(), desired: Vec::new(), tool: tool.into(), target: target.into() }
+        Self { findings: Vec::new(), desired_entries: Vec::new(), tool: tool.into(), target: target.into() }
     }
 
     /// Appends the findings and desired entries of another report of the same command.
     pub fn append(&mut self, other: Self) {
         self.findings.extend(other.findings);
-        self.desired.extend(other.desired);
+        self.desired_entries.extend(other.desired_entries);
     }
 
     /// Returns the failed checks that apply does not fix.
     pub fn unfixable_failures(&self) -> impl Iterator<Item = &Finding> {
-        let unfixable =
+        let unfixable_findings =
             self.findings.iter().filter(|reported| !reported.is_fixable).map(|reported| &reported.finding);
-        unfixable.filter(|finding| finding.status == Status::Fail)
+        unfixable_findings.filter(|finding| finding.status == Status::Fail)
     }
 
     /// Records a passed check.

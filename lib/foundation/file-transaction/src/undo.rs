@@ -32,7 +32,7 @@ impl TreeWriter {
     /// [`Error::Unconfirmed`] if a change awaits confirmation and its guard is still held. Also fails if a
     /// journal or file cannot be read or written.
     pub fn recover(&mut self) -> Result<Vec<RevertedChange>> {
-        let mut reverted = Vec::new();
+        let mut reverted_changes = Vec::new();
         for id in journal::list_ids(&self.directory)?.into_iter().rev() {
             let directory = self.journal_path(id);
             let Some(journal) = Journal::load(&directory)? else {
@@ -42,16 +42,18 @@ impl TreeWriter {
             match journal.state {
                 JournalState::Done | JournalState::Undone | JournalState::RolledBack => {}
                 JournalState::Unconfirmed if self.is_guarded(id) => return Err(Error::Unconfirmed(id)),
-                JournalState::Undoing => reverted.push(self.revert(id, journal, JournalState::Undone)?),
+                JournalState::Undoing => {
+                    reverted_changes.push(self.revert(id, journal, JournalState::Undone)?);
+                }
                 JournalState::Prepared | JournalState::Unconfirmed => {
-                    reverted.push(self.revert(id, journal, JournalState::RolledBack)?);
+                    reverted_changes.push(self.revert(id, journal, JournalState::RolledBack)?);
                 }
             }
         }
-        let scratch = self.directory.join("scratch");
-        match fs::remove_dir_all(&scratch) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(&scratch)(error).into()),
-            _ => Ok(reverted),
+        let scratch_dir = self.directory.join("scratch");
+        match fs::remove_dir_all(&scratch_dir) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(&scratch_dir)(error).into()),
+            _ => Ok(reverted_changes),
         }
     }
 
@@ -80,20 +82,20 @@ impl TreeWriter {
         if journal.state != JournalState::Done {
             return Ok(None);
         }
-        crate::host::verify(&journal, &self.tree)?;
+        crate::host::verify_same_host(&journal, &self.tree)?;
         let mut conflicts = Vec::new();
         for entry in &journal.files {
-            let current = self.read_current(entry)?;
+            let current_snapshot = self.read_current_snapshot(entry)?;
             if !compare::is_in_sync(
-                current.as_ref().map(Snapshot::fingerprint).as_ref(),
+                current_snapshot.as_ref().map(Snapshot::fingerprint).as_ref(),
                 entry.after.as_ref(),
             ) {
                 conflicts.push(entry.path.clone());
             }
         }
         for setting in &journal.settings {
-            let current = self.tree.access_live(&setting.name, |live| live.read(&setting.name))?;
-            if current.is_some() && current != setting.after && current != setting.before {
+            let current_value = self.tree.access_live(&setting.name, |live| live.read(&setting.name))?;
+            if current_value.is_some() && current_value != setting.after && current_value != setting.before {
                 conflicts.push(PathBuf::from(&setting.name));
             }
         }
@@ -111,7 +113,7 @@ impl TreeWriter {
     /// Restores every file and setting that is still as the change left it.
     fn revert(&self, id: u64, mut journal: Journal, final_state: JournalState) -> Result<RevertedChange> {
         let directory = self.journal_path(id);
-        let mut reverted = RevertedChange {
+        let mut reverted_change = RevertedChange {
             id,
             paths: journal.files.iter().map(|entry| entry.path.clone()).collect(),
             changes: Vec::new(),
@@ -123,23 +125,23 @@ impl TreeWriter {
         // Record this process's ID, which its temporary files carry. A full disk must not prevent the revert.
         let _ = journal.store(&directory, journal.state);
         for (index, entry) in journal.files.iter().enumerate().rev() {
-            let current = self.read_current(entry)?;
-            let fingerprint = current.as_ref().map(Snapshot::fingerprint);
+            let current_snapshot = self.read_current_snapshot(entry)?;
+            let fingerprint = current_snapshot.as_ref().map(Snapshot::fingerprint);
             if compare::is_in_sync(fingerprint.as_ref(), entry.before.as_ref()) {
                 continue;
             }
             if !compare::is_in_sync(fingerprint.as_ref(), entry.after.as_ref()) {
-                reverted.conflicts.push(entry.path.clone());
+                reverted_change.conflicts.push(entry.path.clone());
                 continue;
             }
-            let before = entry.read_backup(index, &directory)?;
-            write_snapshot(&entry.resolve(&self.tree)?, before.as_ref())?;
+            let backup = entry.read_backup(index, &directory)?;
+            write_snapshot(&entry.resolve(&self.tree)?, backup.as_ref())?;
             let (target, path) = (&journal.target, &entry.path);
-            reverted.changes.push(compare::file_change(
+            reverted_change.changes.push(compare::file_change(
                 target,
                 path,
-                current.as_ref(),
-                before.as_ref(),
+                current_snapshot.as_ref(),
+                backup.as_ref(),
                 entry.is_secret,
             ));
         }
@@ -147,27 +149,28 @@ impl TreeWriter {
             // The directory stays if another program has put files in it.
             let _ = fs::remove_dir(self.tree.resolve(path)?);
         }
-        self.tree.reload(&reverted.paths)?;
+        self.tree.reload(&reverted_change.paths)?;
         for setting in journal.settings.iter().rev() {
-            reverted.changes.extend(self.revert_setting(&journal.target, setting)?);
+            reverted_change.changes.extend(self.revert_setting(&journal.target, setting)?);
         }
         journal.store(&directory, final_state)?;
-        Ok(reverted)
+        Ok(reverted_change)
     }
 
     /// Restores one setting, unless its value is gone or another program has changed it. An undo has already
     /// refused the latter case.
     fn revert_setting(&self, target: &str, setting: &SettingEntry) -> Result<Option<Change>> {
         let SettingEntry { name, before, after } = setting;
-        let current = self.tree.access_live(name, |live| live.read(name))?;
-        if current != *after || current == *before {
+        let current_value = self.tree.access_live(name, |live| live.read(name))?;
+        if current_value != *after || current_value == *before {
             return Ok(None);
         }
         self.write_setting(name, before.as_deref())?;
         // Read the value back, since restoring may have no effect: a swap file may have been deleted.
-        let restored = self.tree.access_live(name, |live| live.read(name))?;
-        Ok((restored != current)
-            .then(|| compare::setting_change(target, name, current.as_deref(), restored.as_deref())))
+        let restored_value = self.tree.access_live(name, |live| live.read(name))?;
+        Ok((restored_value != current_value).then(|| {
+            compare::setting_change(target, name, current_value.as_deref(), restored_value.as_deref())
+        }))
     }
 
     /// Removes the temporary files that the killed process `pid` left next to a file.
@@ -185,7 +188,7 @@ impl TreeWriter {
         Ok(())
     }
 
-    fn read_current(&self, entry: &FileEntry) -> Result<Option<Snapshot>> {
+    fn read_current_snapshot(&self, entry: &FileEntry) -> Result<Option<Snapshot>> {
         Snapshot::read(&entry.resolve(&self.tree)?)
     }
 }

@@ -23,12 +23,12 @@ pub struct TreeWriter {
 impl TreeWriter {
     pub(crate) fn open(tree: &FileTree, lock: Option<&Path>) -> Result<Self> {
         let directory = tree.resolve(&tree.journal_dir)?;
-        let created = match directory.parent() {
+        let create_result = match directory.parent() {
             Some(parent) => fs::create_dir_all(parent),
             None => Ok(()),
         };
         // The directory is private because backups may hold secrets.
-        created.and_then(|()| create_private_dir(&directory)).map_err(io_error(&directory))?;
+        create_result.and_then(|()| create_private_dir(&directory)).map_err(io_error(&directory))?;
         let default_lock = directory.join("lock");
         let lock = Lock::acquire(lock.unwrap_or(&default_lock))?;
         Ok(Self { tree: tree.clone(), directory, _lock: lock })
@@ -68,7 +68,7 @@ impl TreeWriter {
     pub fn begin(&mut self, plan: &Plan) -> Result<u64> {
         let id = journal::list_ids(&self.directory)?.last().map_or(1, |last| last + 1);
         let directory = self.journal_path(id);
-        let written =
+        let write_result =
             create_private_dir(&directory).map_err(|e| io_error(&directory)(e).into()).and_then(|()| {
                 for (index, file) in plan.files.iter().enumerate() {
                     if let Some(before) = &file.before {
@@ -79,10 +79,10 @@ impl TreeWriter {
                 files::sync_directory(&directory)?;
                 Journal::from_plan(plan, &self.tree).store(&directory, JournalState::Prepared)
             });
-        if written.is_err() {
+        if write_result.is_err() {
             let _ = fs::remove_dir_all(&directory);
         }
-        written.map(|()| id)
+        write_result.map(|()| id)
     }
 
     /// Writes the files and settings of a plan that was journalled as `id`.
@@ -92,14 +92,14 @@ impl TreeWriter {
     /// written. The change is then rolled back as far as possible; the next [`TreeWriter::recover`] does the
     /// rest.
     pub fn install(&mut self, id: u64, plan: &Plan) -> Result<()> {
-        let written = self.write(id, plan);
-        if written.is_err() {
+        let write_result = self.write_planned_changes(id, plan);
+        if write_result.is_err() {
             let _ = self.roll_back(id);
         }
-        written
+        write_result
     }
 
-    fn write(&self, id: u64, plan: &Plan) -> Result<()> {
+    fn write_planned_changes(&self, id: u64, plan: &Plan) -> Result<()> {
         let directory = self.journal_path(id);
         let journal = Journal::load(&directory)?.ok_or(Error::NoJournal(id))?;
         for path in &journal.directories {
@@ -141,7 +141,7 @@ impl TreeWriter {
     /// Fails if the journal cannot be written.
     pub fn commit(&mut self, id: u64, max_journals: usize) -> Result<()> {
         self.set_state(id, JournalState::Done)?;
-        self.prune(max_journals)
+        self.prune_journals(max_journals)
     }
 
     /// Marks a change as awaiting confirmation. It stays in place while a process holds its
@@ -157,7 +157,7 @@ impl TreeWriter {
     ///
     /// # Errors
     /// Fails if a journal cannot be read.
-    pub fn unconfirmed(&self) -> Result<Option<u64>> {
+    pub fn unconfirmed_change_id(&self) -> Result<Option<u64>> {
         self.newest_in_state(JournalState::Unconfirmed)
     }
 
@@ -180,7 +180,7 @@ impl TreeWriter {
         Ok(None)
     }
 
-    fn prune(&self, max_journals: usize) -> Result<()> {
+    fn prune_journals(&self, max_journals: usize) -> Result<()> {
         for id in journal::list_ids(&self.directory)?.into_iter().rev().skip(max_journals.max(1)) {
             let directory = self.journal_path(id);
             let state = Journal::load(&directory)?.map(|journal| journal.state);

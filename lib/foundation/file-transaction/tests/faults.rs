@@ -59,33 +59,33 @@ fn apply(root: &Path) -> file_transaction::Result<()> {
 }
 
 /// Asserts that an interrupted run left every file complete, and that the next run recovers.
-fn assert_recovers(root: &Path, old: &BTreeMap<OsString, (u32, String)>, scenario: &str) {
-    let new = {
-        let fresh = tempfile::tempdir().unwrap();
-        create_old_tree(fresh.path());
-        apply(fresh.path()).unwrap();
-        read_files(fresh.path())
+fn assert_recovers(root: &Path, old_files: &BTreeMap<OsString, (u32, String)>, scenario: &str) {
+    let new_files = {
+        let fresh_dir = tempfile::tempdir().unwrap();
+        create_old_tree(fresh_dir.path());
+        apply(fresh_dir.path()).unwrap();
+        read_files(fresh_dir.path())
     };
     for (name, state) in read_files(root) {
         let is_temporary = name.to_string_lossy().ends_with(".tmp");
-        let is_complete = old.get(&name) == Some(&state) || new.get(&name) == Some(&state);
+        let is_complete = old_files.get(&name) == Some(&state) || new_files.get(&name) == Some(&state);
         assert!(is_complete || is_temporary, "{scenario}: {} is neither old nor new", name.display());
     }
     let mut writer = tree(root).open().unwrap();
     for reverted in writer.recover().unwrap() {
         assert!(reverted.conflicts.is_empty(), "{scenario}: {reverted:?}");
     }
-    let recovered = read_files(root);
+    let recovered_files = read_files(root);
     assert!(
-        recovered == *old || recovered == new,
+        recovered_files == *old_files || recovered_files == new_files,
         "{scenario}: partly applied after recovery: {:?}",
-        recovered.keys()
+        recovered_files.keys()
     );
     drop(writer);
     apply(root).unwrap();
-    assert!(read_files(root) == new, "{scenario}: not applied by the next run");
+    assert!(read_files(root) == new_files, "{scenario}: not applied by the next run");
     tree(root).open().unwrap().undo(None).unwrap();
-    assert!(read_files(root) == *old, "{scenario}: not undone");
+    assert!(read_files(root) == *old_files, "{scenario}: not undone");
 }
 
 /// Runs on a temporary tree, or, as the child to be killed, on the tree in `CHANGE_VICTIM_ROOT`.
@@ -133,12 +133,12 @@ fn recovers_from_a_kill_at_any_system_call() {
             trace.lines().filter(|line| line.split(' ').any(|word| word.starts_with(&format!("{call}("))));
         for number in 1..=calls.count() {
             let dir = tempfile::tempdir().unwrap();
-            let old = create_old_tree(dir.path());
-            let inject = format!("inject={call}:signal=KILL:when={number}");
-            if strace(dir.path(), &["-e", &inject]).signal() == Some(9) {
+            let old_files = create_old_tree(dir.path());
+            let inject_option = format!("inject={call}:signal=KILL:when={number}");
+            if strace(dir.path(), &["-e", &inject_option]).signal() == Some(9) {
                 kills += 1;
             }
-            assert_recovers(dir.path(), &old, &format!("{call} {number}"));
+            assert_recovers(dir.path(), &old_files, &format!("{call} {number}"));
         }
     }
     assert!(kills > 40, "only {kills} runs were killed");
@@ -147,9 +147,9 @@ fn recovers_from_a_kill_at_any_system_call() {
 #[test]
 fn recovers_from_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
-    let mounted =
+    let mount_output =
         Command::new("mount").args(["-t", "tmpfs", "-o", "size=160k", "tmpfs"]).arg(dir.path()).output();
-    if !mounted.is_ok_and(|output| output.status.success()) {
+    if !mount_output.is_ok_and(|output| output.status.success()) {
         return test_support::skip("mounting a small tmpfs needs root");
     }
     let mut failed_runs = 0;
@@ -157,17 +157,17 @@ fn recovers_from_a_full_disk() {
         for free_pages in 0..20 {
             let root = dir.path().join(free_pages.to_string());
             fs::create_dir(&root).unwrap();
-            let old = create_old_tree(&root);
+            let old_files = create_old_tree(&root);
             let filler = dir.path().join("filler");
             fill_disk(&filler, free_pages);
-            let applied = apply(&root);
-            if let Err(error) = &applied {
+            let apply_result = apply(&root);
+            if let Err(error) = &apply_result {
                 use fault::{Fault, FaultKind};
                 assert_eq!(error.kind(), FaultKind::Unavailable, "{error}");
                 failed_runs += 1;
             }
             fs::remove_file(&filler).unwrap();
-            assert_recovers(&root, &old, &format!("{free_pages} free pages"));
+            assert_recovers(&root, &old_files, &format!("{free_pages} free pages"));
             fs::remove_dir_all(&root).unwrap();
         }
     }));
@@ -181,6 +181,6 @@ fn fill_disk(filler: &Path, free_pages: u64) {
     use std::io::Write;
     let mut file = fs::File::create(filler).unwrap();
     while file.write_all(&[0; 4096]).is_ok() {}
-    let size = file.metadata().unwrap().len() / 4096;
-    file.set_len(size.saturating_sub(free_pages) * 4096).unwrap();
+    let total_pages = file.metadata().unwrap().len() / 4096;
+    file.set_len(total_pages.saturating_sub(free_pages) * 4096).unwrap();
 }

@@ -26,7 +26,7 @@ impl Fixture {
         self.dir.path().join(path)
     }
 
-    fn read(&self, path: &str) -> String {
+    fn read_file(&self, path: &str) -> String {
         fs::read_to_string(self.path(path)).unwrap()
     }
 
@@ -41,7 +41,7 @@ fn desired_entries() -> Vec<DesiredEntry> {
     vec![DesiredEntry::file("/etc/a", "new\n", 0o600), DesiredEntry::file("/etc/deep/er/b", "b\n", 0o644)]
 }
 
-fn mode(path: &Path) -> u32 {
+fn file_mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().mode() & 0o7777
 }
 
@@ -49,7 +49,7 @@ fn mode(path: &Path) -> u32 {
 fn plan_writes_nothing() {
     let fixture = Fixture::new();
     assert_eq!(fixture.tree.plan(&desired_entries()).unwrap().changes().count(), 2);
-    assert_eq!(fixture.read("etc/a"), "old\n");
+    assert_eq!(fixture.read_file("etc/a"), "old\n");
     assert!(!fixture.path("var").exists());
 }
 
@@ -57,11 +57,14 @@ fn plan_writes_nothing() {
 fn undo_restores_content_and_mode_and_removes_created_paths() {
     let fixture = Fixture::new();
     fixture.apply(&desired_entries());
-    assert_eq!((fixture.read("etc/a").as_str(), mode(&fixture.path("etc/a"))), ("new\n", 0o600));
-    assert_eq!(fixture.read("etc/deep/er/b"), "b\n");
-    let reverted = fixture.tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!((reverted.id, reverted.changes.len(), reverted.conflicts.len()), (1, 2, 0));
-    assert_eq!((fixture.read("etc/a").as_str(), mode(&fixture.path("etc/a"))), ("old\n", 0o640));
+    assert_eq!((fixture.read_file("etc/a").as_str(), file_mode(&fixture.path("etc/a"))), ("new\n", 0o600));
+    assert_eq!(fixture.read_file("etc/deep/er/b"), "b\n");
+    let reverted_change = fixture.tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!(
+        (reverted_change.id, reverted_change.changes.len(), reverted_change.conflicts.len()),
+        (1, 2, 0)
+    );
+    assert_eq!((fixture.read_file("etc/a").as_str(), file_mode(&fixture.path("etc/a"))), ("old\n", 0o640));
     assert!(!fixture.path("etc/deep").exists());
 }
 
@@ -73,7 +76,7 @@ fn second_apply_writes_nothing() {
         let metadata = fs::metadata(fixture.path(path)).unwrap();
         (metadata.ino(), metadata.mtime_nsec(), metadata.ctime_nsec())
     };
-    let before = (
+    let metadata_before = (
         inode_and_times("etc/a"),
         inode_and_times("etc/deep/er/b"),
         inode_and_times("var/lib/bareplane/undo/test"),
@@ -85,7 +88,7 @@ fn second_apply_writes_nothing() {
             inode_and_times("etc/deep/er/b"),
             inode_and_times("var/lib/bareplane/undo/test")
         ),
-        before
+        metadata_before
     );
 }
 
@@ -96,7 +99,7 @@ fn undo_refuses_after_an_external_edit_and_changes_nothing() {
     fs::write(fixture.path("etc/a"), "by hand\n").unwrap();
     let error = fixture.tree.open().unwrap().undo(None).unwrap_err();
     assert!(matches!(&error, Error::ChangedSince(paths) if paths == &[PathBuf::from("/etc/a")]));
-    assert_eq!(fixture.read("etc/deep/er/b"), "b\n");
+    assert_eq!(fixture.read_file("etc/deep/er/b"), "b\n");
     // A changed mode alone counts too.
     fs::write(fixture.path("etc/a"), "new\n").unwrap();
     fs::set_permissions(fixture.path("etc/a"), PermissionsExt::from_mode(0o644)).unwrap();
@@ -109,7 +112,7 @@ fn undo_restores_a_deleted_file() {
     fixture.apply(&[DesiredEntry::absent("/etc/a"), DesiredEntry::absent("/etc/never-was")]);
     assert!(!fixture.path("etc/a").exists());
     fixture.tree.open().unwrap().undo(Some(1)).unwrap();
-    assert_eq!((fixture.read("etc/a").as_str(), mode(&fixture.path("etc/a"))), ("old\n", 0o640));
+    assert_eq!((fixture.read_file("etc/a").as_str(), file_mode(&fixture.path("etc/a"))), ("old\n", 0o640));
     assert!(fixture.tree.open().unwrap().undo(Some(1)).unwrap().is_none(), "already undone");
 }
 
@@ -121,7 +124,7 @@ fn repeated_undo_reverts_newest_first() {
     }
     for content in ["2", "1", "old\n"] {
         fixture.tree.open().unwrap().undo(None).unwrap();
-        assert_eq!(fixture.read("etc/a"), content);
+        assert_eq!(fixture.read_file("etc/a"), content);
     }
     assert!(matches!(fixture.tree.open().unwrap().undo(None), Err(Error::NothingToUndo)));
 }
@@ -149,7 +152,7 @@ fn does_not_overwrite_an_edit_made_after_planning() {
     let error = writer.apply(&plan, 5).unwrap_err();
     assert!(matches!(error, Error::ChangedSince(_)));
     assert_eq!(fault::Fault::kind(&error), fault::FaultKind::Unavailable, "a retry makes a new plan");
-    assert_eq!(fixture.read("etc/a"), "by hand\n");
+    assert_eq!(fixture.read_file("etc/a"), "by hand\n");
     assert!(!fixture.path("etc/deep").exists());
 }
 
@@ -163,10 +166,10 @@ fn rolls_back_an_unconfirmed_change_once_its_guard_is_dropped() {
     writer.install(id, &plan).unwrap();
     writer.mark_unconfirmed(id).unwrap();
     assert!(matches!(writer.recover(), Err(Error::Unconfirmed(1))));
-    assert_eq!(writer.unconfirmed().unwrap(), Some(1));
+    assert_eq!(writer.unconfirmed_change_id().unwrap(), Some(1));
     drop(guard);
     assert_eq!(writer.recover().unwrap()[0].changes.len(), 2);
-    assert_eq!(fixture.read("etc/a"), "old\n");
+    assert_eq!(fixture.read_file("etc/a"), "old\n");
 }
 
 #[test]
@@ -180,14 +183,14 @@ fn recovery_removes_temp_files_of_an_interrupted_recovery() {
     let (journal, backup) =
         (writer.journal_path(id).join("journal.json"), writer.journal_path(id).join("0.before"));
     let own_pid = std::process::id();
-    let text = fs::read_to_string(&journal).unwrap();
-    fs::write(&journal, text.replace(&format!("\"pid\": {own_pid}"), "\"pid\": 0")).unwrap();
+    let journal_json = fs::read_to_string(&journal).unwrap();
+    fs::write(&journal, journal_json.replace(&format!("\"pid\": {own_pid}"), "\"pid\": 0")).unwrap();
     fs::write(&backup, "o").unwrap();
     assert!(matches!(writer.recover(), Err(Error::CorruptJournal { .. })));
     fs::write(&backup, "old\n").unwrap();
     fs::write(fixture.path(&format!("etc/.a.{own_pid}-0.tmp")), "ol").unwrap();
     writer.recover().unwrap();
-    assert_eq!(fixture.read("etc/a"), "old\n");
+    assert_eq!(fixture.read_file("etc/a"), "old\n");
     assert_eq!(fs::read_dir(fixture.path("etc")).unwrap().count(), 1, "a temporary file stays");
 }
 
@@ -218,7 +221,7 @@ fn follows_a_symlink_inside_the_tree_and_preserves_it() {
     std::os::unix::fs::symlink("/etc/a", fixture.path("etc/link")).unwrap();
     fixture.apply(&[DesiredEntry::file("/etc/link", "new\n", 0o640)]);
     assert!(fs::symlink_metadata(fixture.path("etc/link")).unwrap().is_symlink());
-    assert_eq!(fixture.read("etc/a"), "new\n");
+    assert_eq!(fixture.read_file("etc/a"), "new\n");
 }
 
 #[test]
@@ -227,6 +230,9 @@ fn undo_rejects_a_corrupt_backup() {
     fixture.apply(&desired_entries());
     fs::write(fixture.path("var/lib/bareplane/undo/test/1/0.before"), "o").unwrap();
     assert!(matches!(fixture.tree.open().unwrap().undo(None), Err(Error::CorruptJournal { .. })));
-    assert_eq!((fixture.read("etc/a").as_str(), fixture.read("etc/deep/er/b").as_str()), ("new\n", "b\n"));
+    assert_eq!(
+        (fixture.read_file("etc/a").as_str(), fixture.read_file("etc/deep/er/b").as_str()),
+        ("new\n", "b\n")
+    );
     assert!(fixture.tree.open().unwrap().recover().unwrap().is_empty(), "the undo never started");
 }

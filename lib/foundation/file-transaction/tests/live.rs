@@ -50,8 +50,8 @@ fn setup() -> (tempfile::TempDir, Rc<FakeHost>, FileTree) {
     let dir = tempfile::tempdir().unwrap();
     let host = Rc::new(FakeHost::default());
     host.values.borrow_mut().extend([("forward".into(), "0".into()), ("swap /f".into(), "on".into())]);
-    let live: Rc<dyn LiveSettings> = Rc::<FakeHost>::clone(&host);
-    let tree = FileTree::new(dir.path(), "test", "cp1").with_live_settings(live);
+    let live_settings: Rc<dyn LiveSettings> = Rc::<FakeHost>::clone(&host);
+    let tree = FileTree::new(dir.path(), "test", "cp1").with_live_settings(live_settings);
     (dir, host, tree)
 }
 
@@ -76,15 +76,15 @@ fn writes_files_then_reloads_then_writes_settings() {
     assert_eq!(tree.plan(&desired_entries()).unwrap().changes().count(), 4);
     apply(&tree, &desired_entries()).unwrap();
     assert_eq!(*host.operations.borrow(), ["settle 2", "forward=1", "swap /f=-"]);
-    let mask = dir.path().join("etc/systemd/system/swap.target");
-    assert_eq!(fs::read_link(&mask).unwrap(), Path::new("/dev/null"));
+    let mask_link = dir.path().join("etc/systemd/system/swap.target");
+    assert_eq!(fs::read_link(&mask_link).unwrap(), Path::new("/dev/null"));
     assert!(tree.plan(&desired_entries()).unwrap().is_empty(), "the second plan is empty");
 
     host.operations.borrow_mut().clear();
-    let reverted = tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!(reverted.changes.len(), 4);
+    let reverted_change = tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!(reverted_change.changes.len(), 4);
     assert_eq!(*host.operations.borrow(), ["settle 2", "swap /f=on", "forward=0"]);
-    assert!(!mask.is_symlink() && !dir.path().join("etc").exists());
+    assert!(!mask_link.is_symlink() && !dir.path().join("etc").exists());
 }
 
 #[test]
@@ -127,8 +127,8 @@ fn recovery_rolls_back_partly_written_settings() {
     writer.install(id, &plan).unwrap();
     host.values.borrow_mut().insert("swap /f".into(), "on".into());
     drop(writer);
-    let reverted = tree.open().unwrap().recover().unwrap();
-    assert_eq!(reverted.len(), 1);
+    let reverted_changes = tree.open().unwrap().recover().unwrap();
+    assert_eq!(reverted_changes.len(), 1);
     assert_eq!(host.values.borrow()["forward"], "0");
     assert_eq!(host.values.borrow()["swap /f"], "on");
 }
@@ -140,8 +140,8 @@ fn undo_refuses_a_changed_setting_and_skips_a_removed_one() {
     host.values.borrow_mut().insert("forward".into(), "2".into());
     assert!(matches!(tree.open().unwrap().undo(None), Err(Error::ChangedSince(_))));
     host.values.borrow_mut().remove("forward");
-    let reverted = tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!(reverted.changes.len(), 3);
+    let reverted_change = tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!(reverted_change.changes.len(), 3);
     assert!(!host.values.borrow().contains_key("forward"));
 }
 
@@ -150,8 +150,8 @@ fn undo_does_not_report_a_setting_that_it_could_not_restore() {
     let (_dir, host, tree) = setup();
     apply(&tree, &desired_entries()).unwrap();
     host.ignored_setting.set(Some("swap /f"));
-    let reverted = tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!(reverted.changes.len(), 3);
+    let reverted_change = tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!(reverted_change.changes.len(), 3);
 }
 
 #[test]

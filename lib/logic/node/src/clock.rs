@@ -61,10 +61,10 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
         format!("{ADMIN_UNIT_DIR}/sysinit.target.wants/{TIMESYNCD}"),
         format!("{ADMIN_UNIT_DIR}/{TIMESYNCD_DBUS_ALIAS}"),
     ] {
-        report.desired.push(DesiredEntry::link(link, &unit));
+        report.desired_entries.push(DesiredEntry::link(link, &unit));
     }
     if machine.exists_live("/run/systemd/system") {
-        report.desired.push(DesiredEntry::setting(format!("service {TIMESYNCD}"), Some("active")));
+        report.desired_entries.push(DesiredEntry::setting(format!("service {TIMESYNCD}"), Some("active")));
     }
 }
 

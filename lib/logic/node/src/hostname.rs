@@ -49,7 +49,7 @@ pub(crate) fn check(
                 .want(name);
             finding.line = configured.map(|(line, _)| line);
             finding.current = configured.map(|(_, current)| current.trim().to_owned());
-            report.desired.push(machine.with_content(HOSTNAME_PATH, replace_hostname(&text, name)));
+            report.desired_entries.push(machine.with_content(HOSTNAME_PATH, replace_hostname(&text, name)));
             if let Some(live_name) = running.filter(|live_name| live_name != name) {
                 set_live_hostname(live_name, name, report);
             }
@@ -89,7 +89,7 @@ fn set_live_hostname(current: String, expected: &str, report: &mut InspectionRep
         .fail_fixable("hostname-now", "the kubelet registers the node by it")
         .current(current)
         .want(expected);
-    report.desired.push(DesiredEntry::setting("hostname", Some(expected)));
+    report.desired_entries.push(DesiredEntry::setting("hostname", Some(expected)));
 }
 
 /// Replaces the name in the text of /etc/hostname, keeping its comments (hostname(5)).

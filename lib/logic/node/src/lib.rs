@@ -107,7 +107,7 @@ fn remove_unneeded_file(machine: &Machine, path: &str, check: &str, report: &mut
         report
             .fail_fixable(check, "node-prep wrote the file for a role that the host no longer has")
             .file(path);
-        report.desired.push(DesiredEntry::absent(path));
+        report.desired_entries.push(DesiredEntry::absent(path));
     }
 }
 

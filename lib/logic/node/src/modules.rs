@@ -71,7 +71,7 @@ pub(crate) fn check(
         report
             .fail_fixable("modules-file", "the file does not list the modules that the platform needs")
             .file(MODULES_LOAD_FILE);
-        report.desired.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
+        report.desired_entries.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
     } else {
         // Only br_netfilter must be listed. The others are loaded on demand: by containerd's unit, by
         // iptables rules, or with the interface that needs them.
@@ -83,7 +83,7 @@ pub(crate) fn check(
             report.fail_fixable("modules-file", message)
         }
         .file(MODULES_LOAD_FILE);
-        report.desired.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
+        report.desired_entries.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
     }
     Ok(())
 }
@@ -137,7 +137,7 @@ fn check_module(machine: &Machine, name: &str, reason: &str, report: &mut Inspec
             report.pass("module", format!("{reason}, and kernel {kernel} has {name}")).current(name)
         }
         ModuleState::Loadable => {
-            report.desired.push(DesiredEntry::setting(format!("module {name}"), Some("loaded")));
+            report.desired_entries.push(DesiredEntry::setting(format!("module {name}"), Some("loaded")));
             report.fail_fixable("module", format!("{reason}, but {name} is not loaded")).current(name)
         }
         ModuleState::Missing if machine.is_container() && !machine.exists_live("/sys/module") => report

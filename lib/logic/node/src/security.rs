@@ -45,9 +45,9 @@ fn check_selinux(
             .line(line)
             .current(mode)
             .want("permissive");
-        report.desired.push(machine.with_content(SELINUX_CONFIG, set_permissive(&text)));
+        report.desired_entries.push(machine.with_content(SELINUX_CONFIG, set_permissive(&text)));
         if is_enforcing {
-            report.desired.push(DesiredEntry::setting(SELINUX_ENFORCE, Some("0")));
+            report.desired_entries.push(DesiredEntry::setting(SELINUX_ENFORCE, Some("0")));
         }
         return Ok(());
     }

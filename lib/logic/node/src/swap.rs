@@ -134,7 +134,7 @@ fn check_fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     }
     if !swaps.is_empty() {
         table.comment_out(&swaps, DISABLED_LINE_PREFIX);
-        report.desired.push(machine.with_content(PATH, table.as_bytes()));
+        report.desired_entries.push(machine.with_content(PATH, table.as_bytes()));
     }
     Ok(())
 }
@@ -158,7 +158,7 @@ fn check_units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             let path = format!("{directory}/{unit}");
             report.fail_fixable("swap-unit", "the unit creates swap").file(&path).current(unit.clone());
             let is_admin_unit = directory == ADMIN_UNIT_DIR;
-            report.desired.push(if is_admin_unit {
+            report.desired_entries.push(if is_admin_unit {
                 DesiredEntry::file(drop_in, NEVER_START_DROP_IN, 0o644)
             } else {
                 mask_unit(&unit)
@@ -195,12 +195,12 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             continue;
         }
         if path.starts_with("/etc/") {
-            report.desired.push(machine.with_content(&path, disabled));
+            report.desired_entries.push(machine.with_content(&path, disabled));
         } else {
             let name = path.find("/systemd/").map_or("", |start| &path[start..]);
             let override_text =
                 "# By node-prep: no swap on Kubernetes nodes. Hides the one of the package.\n";
-            report.desired.push(DesiredEntry::file(format!("/etc{name}"), override_text, 0o644));
+            report.desired_entries.push(DesiredEntry::file(format!("/etc{name}"), override_text, 0o644));
         }
     }
     Ok(())
@@ -244,7 +244,7 @@ fn check_services(machine: &Machine, report: &mut InspectionReport) {
                 .fail_fixable("swap-service", "the service creates swap at boot")
                 .file(&path)
                 .current(service);
-            report.desired.push(mask_unit(service));
+            report.desired_entries.push(mask_unit(service));
         }
     }
 }
@@ -271,8 +271,8 @@ fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<
                 .fail_fixable("swap-cloud-init", "cloud-init creates swap at the first boot")
                 .file(path)
                 .line(line);
-            report.desired.retain(|desired| desired.path().to_str() != Some(CLOUD_INIT_OVERRIDE));
-            report.desired.push(DesiredEntry::file(CLOUD_INIT_OVERRIDE, NO_SWAP_CONFIG, 0o644));
+            report.desired_entries.retain(|desired| desired.path().to_str() != Some(CLOUD_INIT_OVERRIDE));
+            report.desired_entries.push(DesiredEntry::file(CLOUD_INIT_OVERRIDE, NO_SWAP_CONFIG, 0o644));
         }
     }
     // User data comes from the cloud provider, so it cannot be edited here, and it overrides all files.
@@ -304,7 +304,7 @@ fn check_swap_target(machine: &Machine, report: &mut InspectionReport) {
         .file(format!("{ADMIN_UNIT_DIR}/{SWAP_TARGET}"))
         .want("masked")
         .reference("systemd-gpt-auto-generator(8)");
-    report.desired.push(mask_unit(SWAP_TARGET));
+    report.desired_entries.push(mask_unit(SWAP_TARGET));
 }
 
 fn check_active_swap(machine: &Machine, report: &mut InspectionReport) {
@@ -324,7 +324,7 @@ fn check_active_swap(machine: &Machine, report: &mut InspectionReport) {
             .fail_fixable("swap-active", "the kubelet refuses to start with swap")
             .current(&*path)
             .reference(SWAP_DOCS_URL);
-        report.desired.push(DesiredEntry::setting(format!("swap {path}"), None));
+        report.desired_entries.push(DesiredEntry::setting(format!("swap {path}"), None));
     }
 }
 

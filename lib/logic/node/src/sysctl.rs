@@ -182,7 +182,7 @@ pub(crate) fn check(
         check_live_value(tunable, machine, report)?;
     }
     report_obsolete_lines(&files, &planned, report);
-    report.desired.insert(0, DesiredEntry::file(MANAGED_FILE, text, 0o644));
+    report.desired_entries.insert(0, DesiredEntry::file(MANAGED_FILE, text, 0o644));
     Ok(())
 }
 
@@ -387,11 +387,11 @@ fn check_live_value(tunable: &Tunable, machine: &Machine, report: &mut Inspectio
         }
         Some(value) => {
             tunable.report_mismatch("sysctl", report).file(&path).current(value.trim()).want(&*expected);
-            report.desired.push(DesiredEntry::setting(path, Some(&expected)));
+            report.desired_entries.push(DesiredEntry::setting(path, Some(&expected)));
         }
         None if tunable.key.starts_with("net/bridge/") && modules::is_available(machine, "br_netfilter")? => {
             report.fail_fixable("sysctl", tunable.reason).file(&path).want(&*expected);
-            report.desired.push(DesiredEntry::setting(path, Some(&expected)));
+            report.desired_entries.push(DesiredEntry::setting(path, Some(&expected)));
         }
         None => {
             report

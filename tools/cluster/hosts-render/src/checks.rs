@@ -40,7 +40,7 @@ pub(crate) fn inspect(machine: &Machine, platform: &Platform, host: &Host) -> no
     let mut report = InspectionReport::new(TOOL, &host.name);
     check_cloud_init(machine, &mut report)?;
     if let Some(desired) = check_hosts(&Hosts::new(bytes), platform, host, &mut report) {
-        report.desired.push(machine.with_content(HOSTS_FILE, desired.as_bytes()));
+        report.desired_entries.push(machine.with_content(HOSTS_FILE, desired.as_bytes()));
     }
     Ok(report)
 }
@@ -65,7 +65,7 @@ fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> node::R
         let reason = "cloud-init rewrites the file at every boot, which removes the block";
         let finding = report.fail_fixable("hosts-cloud-init", reason).file(path).line(line);
         finding.current(format!("manage_etc_hosts: {value}")).want("manage_etc_hosts: false");
-        report.desired.push(DesiredEntry::file(DROP_IN_PATH, DROP_IN_CONTENT, 0o644));
+        report.desired_entries.push(DesiredEntry::file(DROP_IN_PATH, DROP_IN_CONTENT, 0o644));
     }
     // User data overrides all configuration files and cannot be edited here.
     let user_data = "/var/lib/cloud/instance/cloud-config.txt";

@@ -218,7 +218,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             upgrade::validate_args(prep)?;
             let platform = prep.platform()?;
             let inspection = prep.inspect(&platform, Some(out))?;
-            plan_apply::apply(&inspection.tree, &inspection.report.desired, keep.keep, out)?;
+            plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
             let packages = upgrade::apply(prep, &inspection, out)?;
             let mut after = prep.inspect(&platform, None)?.report;
             downgrade_unfixable(&mut after, &prep.target);

@@ -94,7 +94,7 @@ impl SourceFiles {
                 finding.fix("convert it with iconv");
                 continue;
             }
-            report.desired.push(machine.with_content(&file.path, file.sources.as_str()));
+            report.desired_entries.push(machine.with_content(&file.path, file.sources.as_str()));
         }
     }
 
@@ -359,6 +359,6 @@ fn install_key(
     } else {
         report.fail_fixable("key-file", "apt checks its packages with it").file(path);
     }
-    report.desired.push(machine.with_content(path, content));
+    report.desired_entries.push(machine.with_content(path, content));
     Ok(())
 }

@@ -82,7 +82,7 @@ impl RepoConfig {
                 finding.fix("convert it with iconv");
                 continue;
             }
-            report.desired.push(machine.with_content(&file.path, file.repos.as_str()));
+            report.desired_entries.push(machine.with_content(&file.path, file.repos.as_str()));
         }
     }
 
@@ -314,10 +314,10 @@ fn set_up_key(
             report.pass("key-file", "it is where dnf looks for it").file(path);
         } else if desired.key.is_none() {
             report.fail_fixable("key-form", "rpm only reads armoured keys").file(path);
-            report.desired.push(machine.with_content(path, content));
+            report.desired_entries.push(machine.with_content(path, content));
         } else {
             report.fail_fixable("key-file", "dnf checks its packages with it").file(path);
-            report.desired.push(machine.with_content(path, content));
+            report.desired_entries.push(machine.with_content(path, content));
         }
     }
     Ok(format!("file://{path}"))

@@ -237,7 +237,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if inspection.is_blocked()? {
                 return inspection.report_blockers(out);
             }
-            plan_apply::apply(&inspection.tree, &inspection.report.desired, keep.keep, out)?;
+            plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
             plan_apply::verify(&inspection.report, &options.inspect(&inputs, None)?.report, out)
         }
         Command::Undo(undo) => undo.run(TOOL, out),
@@ -326,7 +326,7 @@ impl SetupArgs {
         apt.stage_edits(&machine, report);
         dnf.stage_edits(&machine, report);
         // Sort by path, so that the plan is easy to read.
-        report.desired.sort_by(|a, b| a.path().cmp(b.path()));
+        report.desired_entries.sort_by(|a, b| a.path().cmp(b.path()));
         Ok(())
     }
 

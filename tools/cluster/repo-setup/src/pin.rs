@@ -38,7 +38,7 @@ pub(crate) fn hold(
         let reason =
             "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
         report.fail_fixable("hold", reason).file(PIN_FILE).want(&desired.version).reference(SKEW_POLICY_URL);
-        report.desired.push(machine.with_content(PIN_FILE, content.clone()));
+        report.desired_entries.push(machine.with_content(PIN_FILE, content.clone()));
     }
     // apt ignores files with any other extension.
     let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "pref");

@@ -115,7 +115,7 @@ pub(crate) fn inspect(machine: &Machine, host: &Host, desired: &DesiredConfig) -
     }
     let is_changed = evaluation.text.as_str() != current.as_deref().unwrap_or_default();
     if is_changed && evaluation.edit_errors.is_empty() {
-        evaluation.report.desired.push(machine.with_content(CONFIG_FILE, evaluation.text.as_str()));
+        evaluation.report.desired_entries.push(machine.with_content(CONFIG_FILE, evaluation.text.as_str()));
     }
     Ok(evaluation)
 }

@@ -184,12 +184,12 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
             out,
         );
     }
-    plan_apply::apply(&before.tree, &report.desired, keep, out)?;
+    plan_apply::apply(&before.tree, &report.desired_entries, keep, out)?;
     let mut after = options.inspect(&platform, None)?;
     // Any other failure could keep containerd from starting again.
     let can_start = after.evaluation.report.unfixable_failures().all(|finding| finding.check == "release");
     let needs_restart =
-        || !report.desired.is_empty() || service::restart_reason(&after.evaluation.files).is_some();
+        || !report.desired_entries.is_empty() || service::restart_reason(&after.evaluation.files).is_some();
     if restart && after.has_service && can_start && needs_restart() && service::restart(out)? == Answer::No {
         return Ok(Answer::No);
     }
@@ -240,7 +240,7 @@ impl Inspection {
     fn inspect_service(&mut self) {
         let Evaluation { report, files, .. } = &mut self.evaluation;
         if self.has_service
-            && report.desired.is_empty()
+            && report.desired_entries.is_empty()
             && let Some(reason) = service::restart_reason(files)
         {
             report

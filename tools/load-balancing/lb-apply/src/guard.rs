@@ -141,7 +141,7 @@ fn wait_for_lock(tree: &FileTree, location: &LocationArgs, timeout: Duration) ->
 pub(crate) fn confirm(location: &LocationArgs, keep: usize, out: &mut Out) -> cli::Result {
     let mut steps = StepReporter::new(out);
     let mut writer = job::lock(&location.tree("localhost")?, location, &mut steps)?;
-    let Some(id) = writer.unconfirmed().context("reading the journals")? else {
+    let Some(id) = writer.unconfirmed_change_id().context("reading the journals")? else {
         cli::warn("confirming: no change is waiting for confirmation");
         return Ok(Answer::No);
     };

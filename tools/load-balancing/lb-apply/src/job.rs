@@ -58,7 +58,7 @@ impl<'a> Job<'a> {
 
     /// Rolls back the changes that an earlier run left unfinished.
     pub(crate) fn recover(&mut self) -> cli::Result<Vec<RevertedChange>> {
-        if self.tree.unfinished().is_ok_and(|id| id.is_some()) {
+        if self.tree.unfinished_change_id().is_ok_and(|id| id.is_some()) {
             self.mark_reload_pending();
         }
         let recovered = self.writer.recover();

@@ -21,7 +21,7 @@ pub(crate) fn run(
     let mut job = Job::open(tree, location, service, stop, out)?;
     let was_pending = job.pending.is_set();
     // An unconfirmed change can be undone before its confirmation window ends.
-    let unconfirmed = job.writer.unconfirmed().context("reading the journals")?;
+    let unconfirmed = job.writer.unconfirmed_change_id().context("reading the journals")?;
     let unconfirmed = unconfirmed.filter(|unconfirmed| id.is_none_or(|id| id == *unconfirmed));
     // Recover from a killed run first: its partial change is not the one to undo.
     let recovered = if unconfirmed.is_none() { job.recover()? } else { Vec::new() };

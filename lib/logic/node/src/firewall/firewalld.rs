@@ -47,7 +47,7 @@ pub(super) fn check(
         .flat_map(|(zone, elements)| elements.iter().map(move |element| format!("{zone} {element}\n")));
     let lines: String = lines.collect();
     if !lines.is_empty() || machine.exists(MANAGED_ELEMENTS_PATH) {
-        report.desired.push(DesiredEntry::file(
+        report.desired_entries.push(DesiredEntry::file(
             MANAGED_ELEMENTS_PATH,
             format!("{MANAGED_ELEMENTS_HEADER}{lines}"),
             0o644,
@@ -222,7 +222,7 @@ fn reconcile_zone(
     } else {
         DesiredEntry::file(&path, text, 0o600)
     };
-    report.desired.push(desired);
+    report.desired_entries.push(desired);
     Ok(false)
 }
 

@@ -99,7 +99,7 @@ fn disable(firewall: &ActiveFirewall, machine: &Machine, report: &mut Inspection
         }
         ActiveFirewall::Ufw => {
             report.fail_fixable("firewall", "disabled by request").current("ufw").want("off");
-            report.desired.extend(ufw::disabled_config(machine)?);
+            report.desired_entries.extend(ufw::disabled_config(machine)?);
             return Ok(());
         }
         ActiveFirewall::Firewalld => "firewalld.service",
@@ -107,11 +107,11 @@ fn disable(firewall: &ActiveFirewall, machine: &Machine, report: &mut Inspection
         ActiveFirewall::Iptables(unit) => unit,
     };
     report.fail_fixable("firewall", "disabled by request").current(unit).want("masked");
-    report.desired.push(mask_unit(unit));
+    report.desired_entries.push(mask_unit(unit));
     // Stopping nftables.service would flush the rules of kube-proxy and Calico, so its own rules stay until
     // the next boot.
     if *firewall_name(firewall) == *"firewalld" && is_service_running(machine, unit) {
-        report.desired.push(DesiredEntry::setting(format!("service {unit}"), None));
+        report.desired_entries.push(DesiredEntry::setting(format!("service {unit}"), None));
     } else if machine.is_running() {
         report
             .warn("firewall-now", "rules that are loaded stay until the next boot")

@@ -115,11 +115,11 @@ pub(super) fn check(
     }
     super::report_open_ports(report, is_written && is_loaded, "nftables", MANAGED_FILE, rules);
     // Write the managed file before the include line, so that a boot in between still loads the old rules.
-    report.desired.push(DesiredEntry::file(MANAGED_FILE, text, 0o644));
+    report.desired_entries.push(DesiredEntry::file(MANAGED_FILE, text, 0o644));
     if !is_included {
-        report.desired.push(machine.with_content(&ruleset.main_path, with_include(&ruleset.text)));
+        report.desired_entries.push(machine.with_content(&ruleset.main_path, with_include(&ruleset.text)));
     }
-    report.desired.extend(settings);
+    report.desired_entries.extend(settings);
     Ok(())
 }
 

@@ -58,7 +58,7 @@ pub(super) fn check(
             return Ok(());
         };
         is_up_to_date &= edited == text;
-        report.desired.push(machine.with_content(file, edited));
+        report.desired_entries.push(machine.with_content(file, edited));
     }
     super::report_open_ports(report, is_up_to_date, "ufw", "/etc/ufw/before.rules", rules);
     Ok(())
