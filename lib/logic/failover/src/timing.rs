@@ -5,7 +5,7 @@ use load_balancing_records::Prediction;
 /// The timers that decide how long a failover takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// The VRRP version.
+    /// The VRRP version, which decides the unit of the skew time.
     pub version: VrrpVersion,
     /// The advert interval in milliseconds.
     pub advert_ms: u32,
@@ -17,7 +17,7 @@ pub struct Timing {
     pub detection: Detection,
 }
 
-/// A VRRP version.
+/// A version of the Virtual Router Redundancy Protocol, which sets the resolution of its timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VrrpVersion {
     /// RFC 3768: adverts in whole seconds.
@@ -57,8 +57,8 @@ pub enum Detection {
 
 /// The shortest and longest duration of an outage in milliseconds, with the formula behind them.
 struct OutageRange {
-    min: f64,
-    max: Option<f64>,
+    min_ms: f64,
+    max_ms: Option<f64>,
     formula: String,
 }
 
@@ -79,31 +79,32 @@ impl Timing {
 
     /// Predicts the outage for each kind of fault.
     pub fn predictions(&self) -> Vec<Prediction> {
-        let (graceful, silent) = (self.graceful(), self.silent());
+        let (graceful_outage, silent_outage) = (self.graceful_outage(), self.silent_outage());
         let case = |case: &str, outage: &OutageRange, explanation: &str| Prediction {
             case: case.into(),
-            min_ms: round_ms(outage.min),
+            min_ms: round_ms(outage.min_ms),
             unknown: false,
-            max_ms: outage.max.map(round_ms),
+            max_ms: outage.max_ms.map(round_ms),
             formula: outage.formula.clone(),
             why: explanation.into(),
             fate: None,
         };
-        let killed = OutageRange { min: 0.0, ..self.silent() };
+        let keepalived_killed_outage = OutageRange { min_ms: 0.0, ..self.silent_outage() };
         let failback = if self.preempt { f64::from(self.advert_ms) } else { 0.0 };
         let failback = OutageRange {
-            min: 0.0,
-            max: Some(failback),
+            min_ms: 0.0,
+            max_ms: Some(failback),
             formula: "0 ... advert if preempting, else 0".into(),
         };
-        let no_outage = |formula: &str| OutageRange { min: 0.0, max: Some(0.0), formula: formula.into() };
+        let no_outage =
+            |formula: &str| OutageRange { min_ms: 0.0, max_ms: Some(0.0), formula: formula.into() };
         vec![
-            case("graceful", &graceful, "the holder sends priority 0 and the backup waits its skew"),
-            case("silent", &silent, "the backup waits for adverts that do not come"),
-            case("keepalived-stopped", &graceful, "a keepalived told to stop sends priority 0"),
+            case("graceful", &graceful_outage, "the holder sends priority 0 and the backup waits its skew"),
+            case("silent", &silent_outage, "the backup waits for adverts that do not come"),
+            case("keepalived-stopped", &graceful_outage, "a keepalived told to stop sends priority 0"),
             case(
                 "keepalived-killed",
-                &killed,
+                &keepalived_killed_outage,
                 "the address stays on the dead holder while the backup takes it too: two holders until one is cleaned",
             ),
             case(
@@ -116,8 +117,8 @@ impl Timing {
                 &self.haproxy_hung(),
                 "only unanswered requests distinguish a hung haproxy from a slow one",
             ),
-            case("carrier", &silent, "a holder without carrier cannot announce that it stops"),
-            case("partition", &silent, "a holder that is cut off cannot announce that it stops"),
+            case("carrier", &silent_outage, "a holder without carrier cannot announce that it stops"),
+            case("partition", &silent_outage, "a holder that is cut off cannot announce that it stops"),
             case("failback", &failback, "a healed node takes the address back only if it preempts"),
             case("reload", &no_outage("0"), "the new worker inherits the listening sockets"),
             case("api-killed", &no_outage("0"), "a refused connection goes to another server at once"),
@@ -126,17 +127,17 @@ impl Timing {
         ]
     }
 
-    fn graceful(&self) -> OutageRange {
+    fn graceful_outage(&self) -> OutageRange {
         let skew = self.skew_ms();
-        OutageRange { min: skew, max: Some(skew), formula: format!("skew = {}", self.skew_formula()) }
+        OutageRange { min_ms: skew, max_ms: Some(skew), formula: format!("skew = {}", self.skew_formula()) }
     }
 
-    fn silent(&self) -> OutageRange {
+    fn silent_outage(&self) -> OutageRange {
         let advert = self.advert_ms;
         let formula = format!("3 x {advert} + skew - (0 ... {advert}), skew = {}", self.skew_formula());
         OutageRange {
-            min: self.master_down_ms() - f64::from(advert),
-            max: Some(self.master_down_ms()),
+            min_ms: self.master_down_ms() - f64::from(advert),
+            max_ms: Some(self.master_down_ms()),
             formula,
         }
     }
@@ -146,10 +147,10 @@ impl Timing {
             Detection::Watch { interval_ms, .. } => {
                 let skew = self.skew_ms();
                 let formula = format!("(0 ... interval {interval_ms}) + skew {skew:.0}");
-                OutageRange { min: skew, max: Some(skew + f64::from(interval_ms)), formula }
+                OutageRange { min_ms: skew, max_ms: Some(skew + f64::from(interval_ms)), formula }
             }
             Detection::Script { interval_ms, fall, .. } => self.detected_by_script(interval_ms, 0, fall),
-            Detection::Unmonitored => Self::undetected(),
+            Detection::Unmonitored => Self::undetected_outage(),
         }
     }
 
@@ -162,15 +163,15 @@ impl Timing {
                     "(0 ... interval {interval_ms}) + (fall {fall} - 1) x interval / 2 + timeout {timeout_ms} + skew {skew:.0}"
                 );
                 OutageRange {
-                    min: detection_ms + skew,
-                    max: Some(detection_ms + skew + f64::from(interval_ms)),
+                    min_ms: detection_ms + skew,
+                    max_ms: Some(detection_ms + skew + f64::from(interval_ms)),
                     formula,
                 }
             }
             Detection::Script { interval_ms, timeout_ms, fall, .. } => {
                 self.detected_by_script(interval_ms, timeout_ms, fall)
             }
-            Detection::Unmonitored => Self::undetected(),
+            Detection::Unmonitored => Self::undetected_outage(),
         }
     }
 
@@ -182,8 +183,8 @@ impl Timing {
         let fixed_ms = f64::from(timeout_ms) + takeover_ms;
         let interval = f64::from(interval_ms);
         OutageRange {
-            min: f64::from(fall.saturating_sub(1)) * interval + fixed_ms,
-            max: Some(f64::from(fall) * interval + fixed_ms),
+            min_ms: f64::from(fall.saturating_sub(1)) * interval + fixed_ms,
+            max_ms: Some(f64::from(fall) * interval + fixed_ms),
             formula: format!(
                 "({} ... {fall}) x interval {interval_ms} + timeout {timeout_ms} + {name} {takeover_ms:.0}",
                 fall.saturating_sub(1)
@@ -191,8 +192,8 @@ impl Timing {
         }
     }
 
-    fn undetected() -> OutageRange {
-        OutageRange { min: 0.0, max: None, formula: "no health check of haproxy".into() }
+    fn undetected_outage() -> OutageRange {
+        OutageRange { min_ms: 0.0, max_ms: None, formula: "no health check of haproxy".into() }
     }
 
     fn skew_formula(&self) -> String {
@@ -219,76 +220,79 @@ pub(crate) fn round_ms(ms: f64) -> u32 {
 mod tests {
     use super::*;
 
-    // The three configurations whose failovers were measured. `GUIDE` is from kubeadm's guide.
-    const GUIDE: Timing = Timing {
+    // The three configurations whose failovers were measured.
+    const KUBEADM_GUIDE_TIMING: Timing = Timing {
         version: VrrpVersion::V2,
         advert_ms: 1000,
         priority: 100,
         preempt: true,
         detection: Detection::Script { interval_ms: 3000, timeout_ms: 2000, fall: 10, weighted: true },
     };
-    const TUNED: Timing = Timing {
+    const TUNED_SCRIPT_TIMING: Timing = Timing {
         version: VrrpVersion::V3,
         advert_ms: 200,
         priority: 100,
         preempt: false,
         detection: Detection::Script { interval_ms: 1000, timeout_ms: 800, fall: 2, weighted: false },
     };
-    const WATCHED: Timing = Timing {
+    const TRACK_FILE_TIMING: Timing = Timing {
         advert_ms: 100,
         detection: Detection::Watch { interval_ms: 100, timeout_ms: 300, fall: 2 },
-        ..TUNED
+        ..TUNED_SCRIPT_TIMING
     };
 
     fn outage(timing: Timing, case: &str) -> (u32, Option<u32>) {
-        let matching = timing.predictions().into_iter().find(|prediction| prediction.case == case);
-        matching.map(|prediction| (prediction.min_ms, prediction.max_ms)).unwrap()
+        let case_prediction = timing.predictions().into_iter().find(|prediction| prediction.case == case);
+        case_prediction.map(|prediction| (prediction.min_ms, prediction.max_ms)).unwrap()
     }
 
     #[test]
     fn a_graceful_stop_costs_the_skew() {
-        assert_eq!(outage(GUIDE, "keepalived-stopped"), (609, Some(609)));
-        assert_eq!(outage(TUNED, "keepalived-stopped"), (122, Some(122)));
-        assert_eq!(outage(WATCHED, "keepalived-stopped"), (61, Some(61)));
+        assert_eq!(outage(KUBEADM_GUIDE_TIMING, "keepalived-stopped"), (609, Some(609)));
+        assert_eq!(outage(TUNED_SCRIPT_TIMING, "keepalived-stopped"), (122, Some(122)));
+        assert_eq!(outage(TRACK_FILE_TIMING, "keepalived-stopped"), (61, Some(61)));
     }
 
     #[test]
     fn a_silent_failure_costs_the_master_down_interval_minus_the_advert_age() {
         for case in ["silent", "carrier", "partition"] {
-            assert_eq!(outage(GUIDE, case), (2609, Some(3609)));
-            assert_eq!(outage(TUNED, case), (522, Some(722)));
-            assert_eq!(outage(WATCHED, case), (261, Some(361)));
+            assert_eq!(outage(KUBEADM_GUIDE_TIMING, case), (2609, Some(3609)));
+            assert_eq!(outage(TUNED_SCRIPT_TIMING, case), (522, Some(722)));
+            assert_eq!(outage(TRACK_FILE_TIMING, case), (261, Some(361)));
         }
     }
 
     #[test]
     fn a_dead_haproxy_adds_the_detection_time() {
-        assert_eq!(outage(GUIDE, "haproxy-killed"), (27000 + 3609, Some(30000 + 3609)));
-        assert_eq!(outage(TUNED, "haproxy-killed"), (1122, Some(2122)));
-        assert_eq!(outage(WATCHED, "haproxy-killed"), (61, Some(161)));
+        assert_eq!(outage(KUBEADM_GUIDE_TIMING, "haproxy-killed"), (27000 + 3609, Some(30000 + 3609)));
+        assert_eq!(outage(TUNED_SCRIPT_TIMING, "haproxy-killed"), (1122, Some(2122)));
+        assert_eq!(outage(TRACK_FILE_TIMING, "haproxy-killed"), (61, Some(161)));
     }
 
     #[test]
     fn a_hung_haproxy_adds_the_probe_timeout() {
-        assert_eq!(outage(TUNED, "haproxy-hung"), (1922, Some(2922)));
-        assert_eq!(outage(WATCHED, "haproxy-hung"), (411, Some(511)));
+        assert_eq!(outage(TUNED_SCRIPT_TIMING, "haproxy-hung"), (1922, Some(2922)));
+        assert_eq!(outage(TRACK_FILE_TIMING, "haproxy-hung"), (411, Some(511)));
         let three_probes = Detection::Watch { interval_ms: 100, timeout_ms: 100, fall: 3 };
         assert_eq!(
-            outage(Timing { priority: 253, detection: three_probes, ..WATCHED }, "haproxy-hung"),
+            outage(Timing { priority: 253, detection: three_probes, ..TRACK_FILE_TIMING }, "haproxy-hung"),
             (201, Some(301))
         );
     }
 
     #[test]
     fn an_outage_without_a_health_check_is_endless() {
-        assert_eq!(outage(Timing { detection: Detection::Unmonitored, ..TUNED }, "haproxy-hung"), (0, None));
+        assert_eq!(
+            outage(Timing { detection: Detection::Unmonitored, ..TUNED_SCRIPT_TIMING }, "haproxy-hung"),
+            (0, None)
+        );
     }
 
     #[test]
     fn priorities_near_the_top_leave_almost_no_skew() {
-        let high = |advert_ms| Timing { priority: 253, advert_ms, ..WATCHED };
-        assert_eq!(outage(high(100), "silent"), (201, Some(301)));
-        assert_eq!(outage(high(50), "silent"), (101, Some(151)));
-        assert_eq!(outage(high(30), "silent"), (60, Some(90)));
+        let high_priority_timing = |advert_ms| Timing { priority: 253, advert_ms, ..TRACK_FILE_TIMING };
+        assert_eq!(outage(high_priority_timing(100), "silent"), (201, Some(301)));
+        assert_eq!(outage(high_priority_timing(50), "silent"), (101, Some(151)));
+        assert_eq!(outage(high_priority_timing(30), "silent"), (60, Some(90)));
     }
 }

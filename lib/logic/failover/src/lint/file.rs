@@ -7,7 +7,7 @@ use super::Format;
 pub struct SourceFile {
     /// The name that findings show.
     pub name: String,
-    /// The file's content.
+    /// The text to lint, with any included files already expanded by the caller.
     pub text: String,
     /// The original file name and line number of each line of `text`. Empty if all lines are the file's own.
     pub line_origins: Vec<(String, u32)>,
@@ -48,12 +48,12 @@ impl SourceFile {
 /// Concatenates consecutive haproxy files as haproxy does, so that the defaults of one apply to the next. A
 /// file with its own `global` or `defaults` section starts the configuration of another node.
 pub(super) fn concatenate_haproxy_files(files: &[SourceFile]) -> Vec<SourceFile> {
-    let mut merged: Vec<SourceFile> = Vec::new();
+    let mut merged_files: Vec<SourceFile> = Vec::new();
     for file in files {
         let is_haproxy = |file: &SourceFile| Format::detect(file) == Some(Format::Haproxy);
         let has_section =
             |keyword: &str| file.text.lines().any(|line| line.split_whitespace().next() == Some(keyword));
-        match merged.last_mut() {
+        match merged_files.last_mut() {
             Some(previous)
                 if is_haproxy(previous)
                     && is_haproxy(file)
@@ -62,8 +62,8 @@ pub(super) fn concatenate_haproxy_files(files: &[SourceFile]) -> Vec<SourceFile>
             {
                 previous.append(file);
             }
-            _ => merged.push(file.clone()),
+            _ => merged_files.push(file.clone()),
         }
     }
-    merged
+    merged_files
 }

@@ -58,23 +58,23 @@ pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<
         haproxy::lint_final_newline(file, &mut Report { tool, file: &file.name, findings: &mut findings });
     }
     let files = concatenate_haproxy_files(files);
-    let parsed = ParsedFiles::parse(&files)?;
-    for file in &parsed.scripts {
+    let parsed_files = ParsedFiles::parse(&files)?;
+    for file in &parsed_files.scripts {
         script::lint(&file.text, &mut Report { tool, file: &file.name, findings: &mut findings });
     }
     let mut local_addresses = Vec::new();
-    for (file, config) in &parsed.keepalived_configs {
+    for (file, config) in &parsed_files.keepalived_configs {
         keepalived::lint(config, &mut Report { tool, file: &file.name, findings: &mut findings });
         local_addresses.extend(keepalived::local_addresses(config));
     }
-    for (file, config) in &parsed.haproxy_configs {
+    for (file, config) in &parsed_files.haproxy_configs {
         haproxy::lint(
             config,
             &local_addresses,
             &mut Report { tool, file: &file.name, findings: &mut findings },
         );
     }
-    pair::lint(tool, &parsed.keepalived_configs, &mut findings);
+    pair::lint(tool, &parsed_files.keepalived_configs, &mut findings);
     let order = |finding: &Finding| files.iter().position(|file| Some(&file.name) == finding.file.as_ref());
     findings.sort_by_key(|finding| (order(finding), finding.line));
     for finding in &mut findings {
@@ -107,7 +107,7 @@ struct ParsedFiles<'a> {
 
 impl<'a> ParsedFiles<'a> {
     fn parse(files: &'a [SourceFile]) -> Result<Self, Vec<ParseError>> {
-        let mut parsed = Self {
+        let mut parsed_files = Self {
             haproxy_configs: Vec::new(),
             keepalived_configs: Vec::new(),
             scripts: Vec::new(),
@@ -121,20 +121,20 @@ impl<'a> ParsedFiles<'a> {
                 ParseError { file: name.to_owned(), error }
             };
             match Format::detect(file) {
-                Some(Format::Script) => parsed.scripts.push(file),
-                Some(Format::Unit) => parsed.units.push(file),
+                Some(Format::Script) => parsed_files.scripts.push(file),
+                Some(Format::Unit) => parsed_files.units.push(file),
                 Some(Format::Haproxy) => match conf::haproxy::Config::parse(&file.text) {
-                    Ok(config) => parsed.haproxy_configs.push((file, config)),
+                    Ok(config) => parsed_files.haproxy_configs.push((file, config)),
                     Err(error) => errors.push(parse_error(Some(error))),
                 },
                 Some(Format::Keepalived) => match conf::keepalived::Config::parse(&file.text) {
-                    Ok(config) => parsed.keepalived_configs.push((file, config)),
+                    Ok(config) => parsed_files.keepalived_configs.push((file, config)),
                     Err(error) => errors.push(parse_error(Some(error))),
                 },
                 None => errors.push(parse_error(None)),
             }
         }
-        if errors.is_empty() { Ok(parsed) } else { Err(errors) }
+        if errors.is_empty() { Ok(parsed_files) } else { Err(errors) }
     }
 }
 
@@ -186,7 +186,7 @@ struct Report<'a> {
 impl Report<'_> {
     /// Adds a finding for a rule that is violated on `line`, or by the whole file if `line` is `None`.
     fn add_finding(&mut self, rule: &Rule, line: Option<u32>, current: impl Into<String>) {
-        let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+        let non_empty = |non_empty: &str| (!non_empty.is_empty()).then(|| non_empty.to_owned());
         self.findings.push(Finding {
             tool: self.tool.into(),
             target: self.file.into(),
@@ -195,11 +195,11 @@ impl Report<'_> {
             severity: rule.severity,
             file: Some(self.file.into()),
             line,
-            current: text(&current.into()),
-            want: text(rule.want),
+            current: non_empty(&current.into()),
+            want: non_empty(rule.expected_setting),
             why: rule.reason.into(),
-            fix: text(rule.fix),
-            reference: text(rule.reference),
+            fix: non_empty(rule.fix),
+            reference: non_empty(rule.reference),
         });
     }
 }

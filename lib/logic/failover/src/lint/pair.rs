@@ -8,7 +8,7 @@ use super::keepalived::{Instance, TrackDefinitions};
 use super::rule::{Rule, fail, warn};
 use super::{Report, SourceFile};
 
-const VRID: Rule = fail(
+const VRID_MISMATCH: Rule = fail(
     "pair-vrid",
     Critical,
     [
@@ -18,7 +18,7 @@ const VRID: Rule = fail(
         "RFC 5798 section 5.2.3",
     ],
 );
-const ADVERT: Rule = fail(
+const ADVERT_INTERVAL_MISMATCH: Rule = fail(
     "pair-advert",
     High,
     [
@@ -28,7 +28,7 @@ const ADVERT: Rule = fail(
         "RFC 5798 section 6.1",
     ],
 );
-const VERSION: Rule = fail(
+const VRRP_VERSION_MISMATCH: Rule = fail(
     "pair-version",
     Critical,
     [
@@ -38,7 +38,7 @@ const VERSION: Rule = fail(
         "RFC 5798 section 8.4",
     ],
 );
-const ADDRESSES: Rule = fail(
+const VIRTUAL_ADDRESS_MISMATCH: Rule = fail(
     "pair-addresses",
     High,
     [
@@ -48,7 +48,7 @@ const ADDRESSES: Rule = fail(
         "RFC 5798 section 7.1",
     ],
 );
-const PASSWORD: Rule = fail(
+const PASSWORD_MISMATCH: Rule = fail(
     "pair-password",
     Critical,
     [
@@ -58,7 +58,7 @@ const PASSWORD: Rule = fail(
         "RFC 3768 section 7.1",
     ],
 );
-const PRIORITY: Rule = warn(
+const EQUAL_PRIORITIES: Rule = warn(
     "pair-priority",
     Medium,
     [
@@ -68,7 +68,7 @@ const PRIORITY: Rule = warn(
         "RFC 5798 section 5.2.4",
     ],
 );
-const PEER: Rule = fail(
+const MISSING_UNICAST_PEER: Rule = fail(
     "pair-peer",
     Critical,
     [
@@ -78,7 +78,7 @@ const PEER: Rule = fail(
         "acassen/keepalived#2649",
     ],
 );
-const OWN_PEER: Rule = fail(
+const OWN_ADDRESS_AS_PEER: Rule = fail(
     "pair-self",
     High,
     [
@@ -88,7 +88,7 @@ const OWN_PEER: Rule = fail(
         "keepalived.conf(5), unicast_peer",
     ],
 );
-const SOURCE: Rule = warn(
+const MISSING_UNICAST_SOURCE: Rule = warn(
     "pair-source",
     Medium,
     [
@@ -98,7 +98,7 @@ const SOURCE: Rule = warn(
         "keepalived.conf(5), unicast_src_ip",
     ],
 );
-const MASTERS: Rule = fail(
+const MULTIPLE_MASTERS: Rule = fail(
     "pair-masters",
     High,
     [
@@ -109,7 +109,7 @@ const MASTERS: Rule = fail(
     ],
 );
 
-const WEIGHT: Rule = fail(
+const WEIGHT_TOO_SMALL: Rule = fail(
     "pair-weight",
     Critical,
     [
@@ -142,7 +142,7 @@ fn form_one_router(first: &Instance, second: &Instance) -> bool {
 pub(super) fn group_by_router<'a>(configs: &'a [(&'a SourceFile, Config)]) -> Vec<Vec<RouterMember<'a>>> {
     let mut routers: Vec<Vec<RouterMember>> = Vec::new();
     for (file, config) in configs {
-        for instance in Instance::all(config) {
+        for instance in Instance::all_in_config(config) {
             let is_same_router = |members: &&mut Vec<RouterMember>| {
                 members
                     .iter()
@@ -169,10 +169,11 @@ pub(super) fn lint(tool: &str, configs: &[(&SourceFile, Config)], findings: &mut
             }
             if index > 0 {
                 lint_differences(instance, &members[0], &mut report);
-                let equal = members[..index].iter().find(|(_, other)| other.priority == instance.priority);
-                if let Some((other, _)) = equal {
+                let equal_priority_member =
+                    members[..index].iter().find(|(_, other)| other.priority == instance.priority);
+                if let Some((other, _)) = equal_priority_member {
                     report_at(
-                        &PRIORITY,
+                        &EQUAL_PRIORITIES,
                         instance,
                         "priority",
                         format!("{}, as in {}", instance.priority, other.name),
@@ -186,23 +187,23 @@ pub(super) fn lint(tool: &str, configs: &[(&SourceFile, Config)], findings: &mut
 
 /// Checks that the weights lower the highest priority enough for another node to take over.
 fn lint_weights(instance: &Instance, config: &Config, members: &[RouterMember], report: &mut Report) {
-    let others = members.iter().filter(|(_, other)| !std::ptr::eq(other.node, instance.node));
-    let Some(next_priority) = others.map(|(_, other)| other.priority).max() else { return };
+    let other_members = members.iter().filter(|(_, other)| !std::ptr::eq(other.node, instance.node));
+    let Some(next_priority) = other_members.map(|(_, other)| other.priority).max() else { return };
     let definitions = TrackDefinitions::from_config(config);
-    let tracks = instance.tracks();
-    let weights: Vec<_> = tracks
+    let track_entries = instance.track_entries();
+    let weights: Vec<_> = track_entries
         .iter()
         .filter(|track| ["track_script", "track_file", "track_process"].contains(&track.kind))
         .map(|track| definitions.weight(track).unsigned_abs())
         .collect();
-    let lead = u32::from(instance.priority.saturating_sub(next_priority));
+    let priority_lead = u32::from(instance.priority.saturating_sub(next_priority));
     let total_weight: u32 = weights.iter().sum();
     // A check without a weight releases the address. `nopreempt` and priority 255 have their own rules.
-    let fails_over = weights.is_empty() || weights.contains(&0) || total_weight > lead;
+    let fails_over = weights.is_empty() || weights.contains(&0) || total_weight > priority_lead;
     if instance.priority > next_priority && instance.priority < 255 && !instance.nopreempt() && !fails_over {
-        let current =
+        let current_setting =
             format!("{total_weight} taken from {}, and the next has {next_priority}", instance.priority);
-        report_at(&WEIGHT, instance, tracks[0].kind, current, report);
+        report_at(&WEIGHT_TOO_SMALL, instance, track_entries[0].kind, current_setting, report);
     }
 }
 
@@ -213,48 +214,72 @@ fn lint_unicast_peers(instance: &Instance, members: &[RouterMember], report: &mu
     }
     let peers = instance.peers();
     match instance.source_address() {
-        None => report_at(&SOURCE, instance, "unicast_peer", String::new(), report),
+        None => report_at(&MISSING_UNICAST_SOURCE, instance, "unicast_peer", String::new(), report),
         Some(source) if peers.contains(&source) => {
-            report_at(&OWN_PEER, instance, "unicast_peer", source.to_string(), report);
+            report_at(&OWN_ADDRESS_AS_PEER, instance, "unicast_peer", source.to_string(), report);
         }
         Some(_) => {}
     }
-    for other in members.iter().filter_map(|(_, other)| other.source_address()) {
-        if Some(other) != instance.source_address() && !peers.contains(&other) {
-            report_at(&PEER, instance, "unicast_peer", format!("{other} is missing"), report);
+    for peer_address in members.iter().filter_map(|(_, peer_address)| peer_address.source_address()) {
+        if Some(peer_address) != instance.source_address() && !peers.contains(&peer_address) {
+            report_at(
+                &MISSING_UNICAST_PEER,
+                instance,
+                "unicast_peer",
+                format!("{peer_address} is missing"),
+                report,
+            );
         }
     }
 }
 
 /// Checks the settings that must be equal on every node.
-fn lint_differences(instance: &Instance, (first, other): &RouterMember, report: &mut Report) {
-    if instance.vrid() != other.vrid() {
-        let current = format!("{}, but {} in {}", instance.vrid(), other.vrid(), first.name);
-        report_at(&VRID, instance, "virtual_router_id", current, report);
+fn lint_differences(instance: &Instance, (first_file, first_instance): &RouterMember, report: &mut Report) {
+    if instance.vrid() != first_instance.vrid() {
+        let current_setting =
+            format!("{}, but {} in {}", instance.vrid(), first_instance.vrid(), first_file.name);
+        report_at(&VRID_MISMATCH, instance, "virtual_router_id", current_setting, report);
     }
     // The finding must not reveal the passwords.
-    if instance.version == other.version && instance.authentication() != other.authentication() {
-        report_at(&PASSWORD, instance, "authentication", format!("another than in {}", first.name), report);
+    if instance.version == first_instance.version
+        && instance.authentication() != first_instance.authentication()
+    {
+        report_at(
+            &PASSWORD_MISMATCH,
+            instance,
+            "authentication",
+            format!("another than in {}", first_file.name),
+            report,
+        );
     }
-    if instance.advert_ms != other.advert_ms {
-        let current = format!("{} ms, but {} ms in {}", instance.advert_ms, other.advert_ms, first.name);
-        report_at(&ADVERT, instance, "advert_int", current, report);
+    if instance.advert_ms != first_instance.advert_ms {
+        let current_setting =
+            format!("{} ms, but {} ms in {}", instance.advert_ms, first_instance.advert_ms, first_file.name);
+        report_at(&ADVERT_INTERVAL_MISMATCH, instance, "advert_int", current_setting, report);
     }
-    if instance.version != other.version {
-        let current = format!("{:?}, but {:?} in {}", instance.version, other.version, first.name);
-        report_at(&VERSION, instance, "version", current, report);
+    if instance.version != first_instance.version {
+        let current_setting =
+            format!("{:?}, but {:?} in {}", instance.version, first_instance.version, first_file.name);
+        report_at(&VRRP_VERSION_MISMATCH, instance, "version", current_setting, report);
     }
     let addresses = |instance: &Instance| {
         instance.addresses().into_iter().map(|(_, address)| address).collect::<Vec<_>>()
     };
-    if addresses(instance) != addresses(other) {
-        let current = format!("{:?}, but {:?} in {}", addresses(instance), addresses(other), first.name);
-        report_at(&ADDRESSES, instance, "virtual_ipaddress", current, report);
+    if addresses(instance) != addresses(first_instance) {
+        let current_setting =
+            format!("{:?}, but {:?} in {}", addresses(instance), addresses(first_instance), first_file.name);
+        report_at(&VIRTUAL_ADDRESS_MISMATCH, instance, "virtual_ipaddress", current_setting, report);
     }
     let starts_as_master =
         |instance: &Instance| instance.node.get("state").is_some_and(|state| state.word(1) == "MASTER");
-    if starts_as_master(instance) && starts_as_master(other) {
-        report_at(&MASTERS, instance, "state", format!("state MASTER, as in {}", first.name), report);
+    if starts_as_master(instance) && starts_as_master(first_instance) {
+        report_at(
+            &MULTIPLE_MASTERS,
+            instance,
+            "state",
+            format!("state MASTER, as in {}", first_file.name),
+            report,
+        );
     }
 }
 

@@ -7,7 +7,7 @@ pub(super) struct Rule {
     pub(super) check: &'static str,
     pub(super) status: Status,
     pub(super) severity: Severity,
-    pub(super) want: &'static str,
+    pub(super) expected_setting: &'static str,
     pub(super) reason: &'static str,
     pub(super) fix: &'static str,
     /// A man page, RFC or issue. Empty if the rule needs no source.
@@ -25,6 +25,6 @@ pub(super) const fn warn(check: &'static str, severity: Severity, texts: [&'stat
 }
 
 const fn rule(check: &'static str, status: Status, severity: Severity, texts: [&'static str; 4]) -> Rule {
-    let [want, reason, fix, reference] = texts;
-    Rule { check, status, severity, want, reason, fix, reference }
+    let [expected_setting, reason, fix, reference] = texts;
+    Rule { check, status, severity, expected_setting, reason, fix, reference }
 }

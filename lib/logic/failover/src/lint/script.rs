@@ -5,7 +5,7 @@ use records::Severity::{High, Low, Medium};
 use super::Report;
 use super::rule::{Rule, fail, warn};
 
-const STATUS: Rule = warn(
+const CURL_IGNORES_STATUS: Rule = warn(
     "script-status",
     High,
     [
@@ -15,7 +15,7 @@ const STATUS: Rule = warn(
         "curl(1), --fail",
     ],
 );
-const INSECURE: Rule = warn(
+const CURL_INSECURE: Rule = warn(
     "script-insecure",
     Medium,
     [
@@ -25,7 +25,7 @@ const INSECURE: Rule = warn(
         "curl(1), --insecure",
     ],
 );
-const DEADLINE: Rule = fail(
+const CURL_WITHOUT_TIMEOUT: Rule = fail(
     "script-deadline",
     High,
     [
@@ -35,7 +35,7 @@ const DEADLINE: Rule = fail(
         "acassen/keepalived#774",
     ],
 );
-const GREP: Rule = warn(
+const INEXACT_ADDRESS_GREP: Rule = warn(
     "script-grep",
     High,
     [
@@ -45,7 +45,7 @@ const GREP: Rule = warn(
         "",
     ],
 );
-const PATH: Rule = warn(
+const CHECKS_ROOT_PATH: Rule = warn(
     "script-path",
     Low,
     [
@@ -55,7 +55,7 @@ const PATH: Rule = warn(
         "kubernetes/kubernetes#88911",
     ],
 );
-const PROCESS: Rule = warn(
+const CHECKS_PROCESS_ONLY: Rule = warn(
     "script-process",
     Medium,
     [
@@ -75,41 +75,41 @@ pub(super) fn lint(text: &str, report: &mut Report) {
 /// Lints one line of a script, or a command given inline in keepalived.conf.
 pub(super) fn lint_command(line: &str, line_number: u32, report: &mut Report) {
     if !line.starts_with('#') {
-        let words: Vec<_> = line.split_whitespace().collect();
+        let command_args: Vec<_> = line.split_whitespace().collect();
         // Matches `-s`, `--silent` and clusters such as `-fsS`.
-        let has_option = |long: &str, short: char| {
-            words.iter().any(|word| {
-                word.split('=').next() == Some(long)
+        let has_option = |long_option: &str, short_option: char| {
+            command_args.iter().any(|word| {
+                word.split('=').next() == Some(long_option)
                     || word
                         .strip_prefix('-')
-                        .is_some_and(|cluster| !cluster.starts_with('-') && cluster.contains(short))
+                        .is_some_and(|cluster| !cluster.starts_with('-') && cluster.contains(short_option))
             })
         };
-        let runs = |name: &str| words.iter().any(|word| word.rsplit('/').next() == Some(name));
+        let runs_program = |name: &str| command_args.iter().any(|word| word.rsplit('/').next() == Some(name));
         let mut add_finding = |rule: &Rule| report.add_finding(rule, Some(line_number), line);
-        if runs("curl") {
+        if runs_program("curl") {
             if !has_option("--fail", 'f') && !has_option("--fail-with-body", 'f') {
-                add_finding(&STATUS);
+                add_finding(&CURL_IGNORES_STATUS);
             }
             if has_option("--insecure", 'k') {
-                add_finding(&INSECURE);
+                add_finding(&CURL_INSECURE);
             }
             if !has_option("--max-time", 'm') {
-                add_finding(&DEADLINE);
+                add_finding(&CURL_WITHOUT_TIMEOUT);
             }
-            if words
+            if command_args
                 .iter()
                 .any(|word| word.contains("://") && word.split("://").nth(1).is_some_and(is_root_url))
             {
-                add_finding(&PATH);
+                add_finding(&CHECKS_ROOT_PATH);
             }
         }
-        let greps_addresses = (runs("ip") || runs("ifconfig")) && runs("grep");
+        let greps_addresses = (runs_program("ip") || runs_program("ifconfig")) && runs_program("grep");
         if greps_addresses && !(has_option("--word-regexp", 'w') && has_option("--fixed-strings", 'F')) {
-            add_finding(&GREP);
+            add_finding(&INEXACT_ADDRESS_GREP);
         }
-        if runs("pidof") || runs("killall") || runs("pgrep") {
-            add_finding(&PROCESS);
+        if runs_program("pidof") || runs_program("killall") || runs_program("pgrep") {
+            add_finding(&CHECKS_PROCESS_ONLY);
         }
     }
 }

@@ -32,8 +32,8 @@ const LEADER_LEASE_MS: f64 = 15_000.0;
 /// Reports a missing final newline, without which haproxy does not start.
 pub(super) fn lint_final_newline(file: &SourceFile, report: &mut Report) {
     if !file.text.ends_with('\n') {
-        let last = u32::try_from(file.text.lines().count()).unwrap_or(u32::MAX);
-        report.add_finding(&rules::LAST_LINE, Some(last), "");
+        let last_line_number = u32::try_from(file.text.lines().count()).unwrap_or(u32::MAX);
+        report.add_finding(&rules::MISSING_FINAL_NEWLINE, Some(last_line_number), "");
     }
 }
 
@@ -50,7 +50,7 @@ pub(super) fn api_backends<'a>(proxies: &'a [Proxy<'a>]) -> Vec<&'a Proxy<'a>> {
 }
 
 pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Report) {
-    let proxies = Proxy::all(config);
+    let proxies = Proxy::all_in_config(config);
     let backends = api_backends(&proxies);
     for proxy in &backends {
         lint_health_check(proxy, report);
@@ -118,18 +118,23 @@ fn lint_frontend(proxy: &Proxy, report: &mut Report) {
 
 /// Lints the type and path of the health check.
 fn lint_health_check(proxy: &Proxy, report: &mut Report) {
-    let effective = proxy
+    let effective_check = proxy
         .lines()
         .filter(|line| line.keyword() == "option" && CHECK_OPTIONS.contains(&line.word(1)))
         .last();
     let httpchk = proxy.option("httpchk");
-    match (httpchk, effective) {
-        (Some(httpchk), Some(effective)) if effective.word(1) != "httpchk" => {
-            let current = format!("{} (overrides line {})", effective.statement(), httpchk.number);
-            report.add_finding(&rules::CHECK_OVERRIDDEN, Some(effective.number), current);
+    match (httpchk, effective_check) {
+        (Some(httpchk), Some(effective_check)) if effective_check.word(1) != "httpchk" => {
+            let current_setting =
+                format!("{} (overrides line {})", effective_check.statement(), httpchk.number);
+            report.add_finding(&rules::CHECK_OVERRIDDEN, Some(effective_check.number), current_setting);
         }
-        (None, Some(effective)) => {
-            report.add_finding(&rules::CHECK_SHALLOW, Some(effective.number), effective.statement());
+        (None, Some(effective_check)) => {
+            report.add_finding(
+                &rules::CHECK_SHALLOW,
+                Some(effective_check.number),
+                effective_check.statement(),
+            );
         }
         (None, None) => {
             report.add_finding(&rules::CHECK_SHALLOW, Some(proxy.section.header.number), "TCP connect");
@@ -146,7 +151,7 @@ fn lint_health_check(proxy: &Proxy, report: &mut Report) {
         report.add_finding(&rules::CHECK_PATH, Some(line.number), path);
     }
     // If `ssl-hello-chk` overrides the HTTP check, it uses TLS without `check-ssl`.
-    let uses_http_check = effective.is_some_and(|effective| effective.word(1) == "httpchk");
+    let uses_http_check = effective_check.is_some_and(|effective_check| effective_check.word(1) == "httpchk");
     for server in proxy.servers().filter(|_| uses_http_check) {
         if !proxy.server_has(server, "check-ssl") && !proxy.server_has(server, "ssl") {
             return report.add_finding(&rules::CHECK_PLAIN, Some(server.number), server.statement());
@@ -169,7 +174,7 @@ fn lint_servers(proxy: &Proxy, report: &mut Report) {
         .servers()
         .find(|server| proxy.server_value(server, "on-marked-down") != Some("shutdown-sessions"))
     {
-        report.add_finding(&rules::SESSIONS_KEPT, Some(server.number), "");
+        report.add_finding(&rules::SESSIONS_KEPT_ON_DOWN_SERVER, Some(server.number), "");
     }
 }
 
@@ -180,24 +185,31 @@ fn lint_detection_time(proxy: &Proxy, is_node_local: bool, report: &mut Report) 
     let inter = duration("inter").unwrap_or(2000.0);
     let fastinter = duration("fastinter").unwrap_or(inter);
     let fall = proxy.server_value(server, "fall").and_then(|fall| fall.parse().ok()).unwrap_or(3.0_f64);
-    let connect = proxy.timeout("connect").map_or(inter, |(_, connect)| connect.min(inter));
+    let connect_timeout_ms =
+        proxy.timeout("connect").map_or(inter, |(_, connect_timeout_ms)| connect_timeout_ms.min(inter));
     // A plain TCP check only connects and waits for no response.
     let awaits_response =
         proxy.lines().any(|line| line.keyword() == "option" && CHECK_OPTIONS.contains(&line.word(1)))
             || proxy.server_has(server, "check-ssl");
     let check_timeout = proxy.timeout("check");
     let uses_tls = proxy.server_has(server, "check-ssl") || proxy.server_has(server, "ssl");
-    if let Some((line, _)) = check_timeout.filter(|_| uses_tls && connect < inter.min(500.0)) {
-        report.add_finding(&rules::CHECK_HASTY, Some(line.number), format!("{connect} ms"));
+    if let Some((line, _)) = check_timeout.filter(|_| uses_tls && connect_timeout_ms < inter.min(500.0)) {
+        report.add_finding(
+            &rules::CHECK_HANDSHAKE_TIMEOUT_SHORT,
+            Some(line.number),
+            format!("{connect_timeout_ms} ms"),
+        );
     }
-    let per_check_ms =
-        check_timeout.map_or(inter, |(_, check)| if awaits_response { connect + check } else { connect });
+    let per_check_ms = check_timeout.map_or(inter, |(_, check)| {
+        if awaits_response { connect_timeout_ms + check } else { connect_timeout_ms }
+    });
     let pauses_ms = inter + (fall - 1.0).max(0.0) * fastinter;
     let total_ms = pauses_ms + fall * per_check_ms;
     if total_ms > 5000.0 {
         let line = check_timeout.filter(|_| awaits_response).map_or(server.number, |(line, _)| line.number);
         // A node-local proxy affects no other node.
-        let loses_lease = pauses_ms + fall * per_check_ms.min(connect) > LEADER_LEASE_MS && !is_node_local;
+        let loses_lease =
+            pauses_ms + fall * per_check_ms.min(connect_timeout_ms) > LEADER_LEASE_MS && !is_node_local;
         let rule = if loses_lease { &rules::CHECK_SLOW } else { &rules::CHECK_SLOW_WARNING };
         report.add_finding(rule, Some(line), format!("up to {:.1} s", total_ms / 1000.0));
     }
@@ -222,8 +234,8 @@ fn lint_connections(proxy: &Proxy, report: &mut Report) {
     }
     match proxy.last_line(&["balance"]) {
         Some(line) if line.word(1) == "leastconn" => {}
-        Some(line) => report.add_finding(&rules::BALANCE, Some(line.number), line.statement()),
-        None => report.add_finding(&rules::BALANCE, section_line, "roundrobin"),
+        Some(line) => report.add_finding(&rules::BALANCE_ALGORITHM, Some(line.number), line.statement()),
+        None => report.add_finding(&rules::BALANCE_ALGORITHM, section_line, "roundrobin"),
     }
 }
 
@@ -279,9 +291,9 @@ fn lint_global(config: &Config, report: &mut Report) {
     let global = config.sections("global").last();
     let line = global.map(|section| section.header.number);
     match global.and_then(|section| section.last(&["stats", "socket"])) {
-        None => report.add_finding(&rules::SOCKET, line, "no stats socket"),
+        None => report.add_finding(&rules::STATS_SOCKET, line, "no stats socket"),
         Some(socket) if !socket.has_word("expose-fd") => {
-            report.add_finding(&rules::SOCKET, Some(socket.number), socket.statement());
+            report.add_finding(&rules::STATS_SOCKET, Some(socket.number), socket.statement());
         }
         Some(_) => {}
     }

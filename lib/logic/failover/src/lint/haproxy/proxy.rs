@@ -13,16 +13,17 @@ pub(in crate::lint) struct Proxy<'a> {
 impl<'a> Proxy<'a> {
     /// Returns the proxies of a configuration. A section uses the defaults that it names with `from`, or else
     /// the last `defaults` section before it.
-    pub(in crate::lint) fn all(config: &'a Config) -> Vec<Self> {
+    pub(in crate::lint) fn all_in_config(config: &'a Config) -> Vec<Self> {
         let mut last_defaults = None;
         let mut proxies = Vec::new();
         for section in &config.sections {
             match section.kind() {
                 "defaults" => last_defaults = Some(section),
                 "frontend" | "backend" | "listen" => {
-                    let named = section.header.value_after("from");
-                    let named = named.and_then(|name| config.sections("defaults").find(|d| d.name() == name));
-                    let defaults = named.or(last_defaults);
+                    let named_defaults = section.header.value_after("from");
+                    let named_defaults = named_defaults
+                        .and_then(|name| config.sections("defaults").find(|d| d.name() == name));
+                    let defaults = named_defaults.or(last_defaults);
                     let lines = defaults.into_iter().chain([section]).flat_map(|section| &section.lines);
                     let default_servers = lines.filter(|line| line.keyword() == "default-server").collect();
                     proxies.push(Self { section, defaults, default_servers });
@@ -38,9 +39,9 @@ impl<'a> Proxy<'a> {
         self.defaults.into_iter().chain([self.section]).flat_map(|section| &section.lines)
     }
 
-    /// Returns the last line that starts with `words`, which is the one that takes effect.
-    pub(in crate::lint) fn last_line(&self, words: &[&str]) -> Option<&'a Line> {
-        self.lines().filter(|line| line.starts_with(words)).last()
+    /// Returns the last line that starts with `keywords`, which is the one that takes effect.
+    pub(in crate::lint) fn last_line(&self, keywords: &[&str]) -> Option<&'a Line> {
+        self.lines().filter(|line| line.starts_with(keywords)).last()
     }
 
     /// Returns the line that enables an option, unless a later `no option` disables it.
@@ -54,8 +55,8 @@ impl<'a> Proxy<'a> {
     /// Returns a timeout's line and its value in milliseconds. A timeout of 0 counts as unset.
     pub(in crate::lint) fn timeout(&self, name: &str) -> Option<(&'a Line, f64)> {
         let line = self.last_line(&["timeout", name])?;
-        let length = parse_duration_ms(line.word(2)).filter(|ms| *ms > 0.0)?;
-        Some((line, length))
+        let timeout_ms = parse_duration_ms(line.word(2)).filter(|ms| *ms > 0.0)?;
+        Some((line, timeout_ms))
     }
 
     pub(in crate::lint) fn is_tcp(&self) -> bool {
@@ -65,19 +66,20 @@ impl<'a> Proxy<'a> {
     /// Returns whether the servers are API servers, going by their port, the health check's path or the
     /// frontend's port.
     pub(in crate::lint) fn is_api_backend(&self, proxies: &[Self]) -> bool {
-        const PORT: &str = ":6443";
+        const API_PORT_SUFFIX: &str = ":6443";
         let has_health_path = |line: &Line| {
             line.words()
                 .any(|word| ["/readyz", "/livez", "/healthz"].iter().any(|path| word.starts_with(path)))
         };
-        let binds_api_port = |line: &Line| line.word(1).split(',').any(|endpoint| endpoint.ends_with(PORT));
+        let binds_api_port =
+            |line: &Line| line.word(1).split(',').any(|endpoint| endpoint.ends_with(API_PORT_SUFFIX));
         let routes_here = |frontend: &&Self| {
             frontend.section.lines.iter().any(|line| {
                 matches!(line.keyword(), "default_backend" | "use_backend")
                     && line.word(1) == self.section.name()
             })
         };
-        self.servers().any(|server| server.word(2).ends_with(PORT))
+        self.servers().any(|server| server.word(2).ends_with(API_PORT_SUFFIX))
             || self
                 .lines()
                 .any(|line| matches!(line.keyword(), "option" | "http-check") && has_health_path(line))
@@ -94,11 +96,11 @@ impl<'a> Proxy<'a> {
         let mut endpoints = proxies.iter().filter(routes_here).flat_map(|frontend| {
             frontend.section.find(&["bind"]).flat_map(|line| line.word(1).split(',')).collect::<Vec<_>>()
         });
-        let first = endpoints.next();
+        let first_endpoint = endpoints.next();
         let is_loopback = |endpoint: &str| {
             ["127.", "localhost:", "[::1]:", "::1:"].iter().any(|prefix| endpoint.starts_with(prefix))
         };
-        first.is_some_and(is_loopback) && endpoints.all(is_loopback)
+        first_endpoint.is_some_and(is_loopback) && endpoints.all(is_loopback)
     }
 
     /// Returns whether the proxy routes to one of the named backends, or is one of them and has servers.
@@ -132,7 +134,7 @@ impl<'a> Proxy<'a> {
 /// Parses a haproxy duration into milliseconds. A number without a unit is in milliseconds.
 pub(in crate::lint) fn parse_duration_ms(text: &str) -> Option<f64> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = match &text[digits.len()..] {
+    let unit_ms = match &text[digits.len()..] {
         "us" => 0.001,
         "" | "ms" => 1.0,
         "s" => 1000.0,
@@ -141,5 +143,5 @@ pub(in crate::lint) fn parse_duration_ms(text: &str) -> Option<f64> {
         "d" => 86_400_000.0,
         _ => return None,
     };
-    Some(f64::from(digits.parse::<u32>().ok()?) * unit)
+    Some(f64::from(digits.parse::<u32>().ok()?) * unit_ms)
 }

@@ -78,7 +78,7 @@ pub(super) const CHECK_SLOW: Rule = fail(
 );
 /// [`CHECK_SLOW`] as a warning, for delays that the cluster survives: controllers keep their leases for 15 s.
 pub(super) const CHECK_SLOW_WARNING: Rule = Rule { status: Status::Warn, ..CHECK_SLOW };
-pub(super) const CHECK_HASTY: Rule = warn(
+pub(super) const CHECK_HANDSHAKE_TIMEOUT_SHORT: Rule = warn(
     "check-hasty",
     High,
     [
@@ -128,7 +128,7 @@ pub(super) const REDISPATCH: Rule = fail(
         "haproxy configuration manual, option redispatch",
     ],
 );
-pub(super) const SESSIONS_KEPT: Rule = warn(
+pub(super) const SESSIONS_KEPT_ON_DOWN_SERVER: Rule = warn(
     "sessions-kept",
     Medium,
     [
@@ -148,7 +148,7 @@ pub(super) const KEEPALIVE: Rule = warn(
         "haproxy configuration manual, option clitcpka",
     ],
 );
-pub(super) const BALANCE: Rule = warn(
+pub(super) const BALANCE_ALGORITHM: Rule = warn(
     "balance",
     Low,
     [
@@ -168,7 +168,7 @@ pub(super) const STATS_PASSWORD: Rule = warn(
         "haproxy configuration manual, stats auth",
     ],
 );
-pub(super) const SOCKET: Rule = warn(
+pub(super) const STATS_SOCKET: Rule = warn(
     "stats-socket",
     Medium,
     [
@@ -228,7 +228,7 @@ pub(super) const MODE_TERMINATES: Rule = warn(
         "kubernetes.io, authentication",
     ],
 );
-pub(super) const LAST_LINE: Rule = fail(
+pub(super) const MISSING_FINAL_NEWLINE: Rule = fail(
     "last-line",
     Critical,
     [

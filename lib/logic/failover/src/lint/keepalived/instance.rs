@@ -17,13 +17,13 @@ pub(in crate::lint) struct Instance<'a> {
 }
 
 /// An entry of a `track_*` block of an instance or its sync group.
-pub(in crate::lint) struct Track<'a> {
+pub(in crate::lint) struct TrackEntry<'a> {
     pub(in crate::lint) kind: &'a str,
     pub(in crate::lint) node: &'a Node,
 }
 
 impl<'a> Instance<'a> {
-    pub(in crate::lint) fn all(config: &'a Config) -> Vec<Self> {
+    pub(in crate::lint) fn all_in_config(config: &'a Config) -> Vec<Self> {
         let global_version = config.find("global_defs").filter_map(|node| node.get("vrrp_version")).last();
         config.find("vrrp_instance").map(|node| Self::new(node, global_version, config)).collect()
     }
@@ -111,13 +111,13 @@ impl<'a> Instance<'a> {
     }
 
     /// Returns the entries tracked by the instance and by its sync group.
-    pub(in crate::lint) fn tracks(&self) -> Vec<Track<'a>> {
+    pub(in crate::lint) fn track_entries(&self) -> Vec<TrackEntry<'a>> {
         let owners = [Some(self.node), self.group].into_iter().flatten();
         let blocks = owners
             .flat_map(conf::keepalived::Node::nodes)
             .filter(|node| node.keyword().starts_with("track_"));
         blocks
-            .flat_map(|block| block.nodes().iter().map(|node| Track { kind: block.keyword(), node }))
+            .flat_map(|block| block.nodes().iter().map(|node| TrackEntry { kind: block.keyword(), node }))
             .collect()
     }
 }
@@ -139,7 +139,7 @@ impl<'a> TrackDefinitions<'a> {
     }
 
     /// Returns whether the weight is marked `reverse`, so that a passing check counts as failing.
-    pub(in crate::lint) fn is_reversed(&self, track: &Track) -> bool {
+    pub(in crate::lint) fn is_reversed(&self, track: &TrackEntry) -> bool {
         let has_reverse = |node: &Node| node.words().any(|word| word == "reverse");
         let defined_weight = self.find(track.node.keyword()).and_then(|node| node.get("weight"));
         has_reverse(track.node)
@@ -148,12 +148,12 @@ impl<'a> TrackDefinitions<'a> {
     }
 
     /// Returns the weight of a tracked entry: its own, or else that of its definition.
-    pub(in crate::lint) fn weight(&self, track: &Track) -> i32 {
-        let words: Vec<_> = track.node.words().collect();
-        let own_weight = words
+    pub(in crate::lint) fn weight(&self, track: &TrackEntry) -> i32 {
+        let entry_tokens: Vec<_> = track.node.words().collect();
+        let own_weight = entry_tokens
             .iter()
             .position(|word| *word == "weight")
-            .and_then(|index| words.get(index + 1)?.parse().ok());
+            .and_then(|index| entry_tokens.get(index + 1)?.parse().ok());
         let name = track.node.keyword();
         let defined_weight =
             || self.find(name)?.get("weight").map(|weight| weight.word(1).parse().unwrap_or(1));

@@ -125,7 +125,7 @@ pub(super) const VERSION_2: Rule = warn(
         "RFC 5798 section 6.1",
     ],
 );
-pub(super) const SKEW: Rule = warn(
+pub(super) const SKEW_TIME_LONG: Rule = warn(
     "skew",
     Low,
     [
@@ -155,7 +155,7 @@ pub(super) const STATE_MASTER: Rule = warn(
         "lablabs/ansible-role-rke2#60",
     ],
 );
-pub(super) const UNTRACKED: Rule = fail(
+pub(super) const HAPROXY_UNTRACKED: Rule = fail(
     "untracked",
     Critical,
     [
@@ -195,7 +195,7 @@ pub(super) const GARP_REFRESH: Rule = warn(
         "metallb/metallb#584",
     ],
 );
-pub(super) const SPLIT_REPAIR: Rule = warn(
+pub(super) const SPLIT_BRAIN_REPAIR: Rule = warn(
     "split-repair",
     Low,
     [
@@ -205,7 +205,7 @@ pub(super) const SPLIT_REPAIR: Rule = warn(
         "acassen/keepalived#166",
     ],
 );
-pub(super) const REALTIME: Rule = warn(
+pub(super) const PROCESS_PRIORITY_UNSET: Rule = warn(
     "realtime",
     Low,
     [
@@ -225,7 +225,7 @@ pub(super) const REALTIME_RELOAD: Rule = warn(
         "setrlimit(2)",
     ],
 );
-pub(super) const FAMILIES: Rule = fail(
+pub(super) const MIXED_ADDRESS_FAMILIES: Rule = fail(
     "families",
     High,
     [
@@ -235,7 +235,7 @@ pub(super) const FAMILIES: Rule = fail(
         "acassen/keepalived#497",
     ],
 );
-pub(super) const STRICT: Rule = fail(
+pub(super) const VRRP_STRICT: Rule = fail(
     "strict",
     Critical,
     [
@@ -245,7 +245,7 @@ pub(super) const STRICT: Rule = fail(
         "keepalived.conf(5), vrrp_strict",
     ],
 );
-pub(super) const OWNER: Rule = fail(
+pub(super) const OWNER_IGNORES_WEIGHT: Rule = fail(
     "owner",
     Critical,
     [
@@ -255,7 +255,7 @@ pub(super) const OWNER: Rule = fail(
         "keepalived.conf(5), priority",
     ],
 );
-pub(super) const VRID_TWICE: Rule = fail(
+pub(super) const DUPLICATE_VRID: Rule = fail(
     "vrid-twice",
     Critical,
     [

@@ -17,12 +17,12 @@ pub(super) struct Outcome {
 /// address. Returns `None` for a tie between nodes whose addresses are not configured.
 pub(super) fn initial_master(nodes: &[VrrpNode]) -> Option<usize> {
     let rank = |node: &VrrpNode| (node.priority, node.source_address);
-    let best = (0..nodes.len()).max_by_key(|index| rank(&nodes[*index]))?;
-    let is_tied = |index: usize| index != best && nodes[index].priority == nodes[best].priority;
+    let best_index = (0..nodes.len()).max_by_key(|index| rank(&nodes[*index]))?;
+    let is_tied = |index: usize| index != best_index && nodes[index].priority == nodes[best_index].priority;
     let is_decided = (0..nodes.len()).all(|index| {
-        !is_tied(index) || nodes[index].source_address.is_some() && nodes[best].source_address.is_some()
+        !is_tied(index) || nodes[index].source_address.is_some() && nodes[best_index].source_address.is_some()
     });
-    is_decided.then_some(best)
+    is_decided.then_some(best_index)
 }
 
 /// Returns the candidate whose timer expires first, and the length of that timer.
@@ -38,17 +38,17 @@ fn first_to_expire(
 
 /// Predicts the failover when the master stops sending adverts.
 pub(super) fn silent_failover(nodes: &[VrrpNode], master: usize) -> Outcome {
-    let advert = nodes[master].advert_ms;
+    let advert_ms = nodes[master].advert_ms;
     let Some((successor, wait)) =
-        first_to_expire(nodes, |index| index != master, |node| node.master_down_ms(advert))
+        first_to_expire(nodes, |index| index != master, |node| node.master_down_ms(advert_ms))
     else {
         return no_successor();
     };
     let node = &nodes[successor];
     Outcome {
         master: Some(successor),
-        outage_ms: Some((wait - f64::from(advert), wait)),
-        formula: format!("{} - (0 ... {advert})", master_down_formula(node, advert)),
+        outage_ms: Some((wait - f64::from(advert_ms), wait)),
+        formula: format!("{} - (0 ... {advert_ms})", master_down_formula(node, advert_ms)),
         explanation: format!(
             "{} gets no more adverts, and waits for {} adverts and its skew",
             node.name, node.down_timer_adverts
@@ -58,9 +58,9 @@ pub(super) fn silent_failover(nodes: &[VrrpNode], master: usize) -> Outcome {
 
 /// Predicts the failover when the master resigns by advertising priority 0.
 pub(super) fn graceful_failover(nodes: &[VrrpNode], master: usize) -> Outcome {
-    let advert = nodes[master].advert_ms;
+    let advert_ms = nodes[master].advert_ms;
     let Some((successor, skew)) =
-        first_to_expire(nodes, |index| index != master, |node| node.skew_ms(advert))
+        first_to_expire(nodes, |index| index != master, |node| node.skew_ms(advert_ms))
     else {
         return no_successor();
     };
@@ -84,7 +84,7 @@ pub(super) fn failover_after_check(
 ) -> Outcome {
     let master_node = &nodes[master];
     let checks = || master_node.checks.iter().map(|check| (check, detection_of(check)));
-    let unknown = checks().find_map(|(_, detection)| match detection {
+    let unknown_reason = checks().find_map(|(_, detection)| match detection {
         DetectionTime::Unknown(explanation) => Some(explanation),
         _ => None,
     });
@@ -104,24 +104,24 @@ pub(super) fn failover_after_check(
         let (failover, effect) = if check.weight == 0 {
             (graceful_failover(nodes, master), format!("then {}", master_node.name))
         } else {
-            let previous = priority;
+            let previous_priority = priority;
             priority = (priority - check.weight.abs()).max(1);
             (
                 preemption(nodes, master, priority),
-                format!("that lowers {} from {previous} to {priority}", master_node.name),
+                format!("that lowers {} from {previous_priority} to {priority}", master_node.name),
             )
         };
         let Some((failover_min, failover_max)) = failover.outage_ms else { continue };
-        let soonest = if unknown.is_some() { 0.0 } else { *min };
+        let min_detection_ms = if unknown_reason.is_some() { 0.0 } else { *min };
         let takeover = failover.explanation.strip_prefix(&master_node.name).unwrap_or(&failover.explanation);
         return Outcome {
-            outage_ms: Some((soonest + failover_min, max + failover_max)),
+            outage_ms: Some((min_detection_ms + failover_min, max + failover_max)),
             formula: format!("{formula} + {}", failover.formula),
             explanation: format!("{explanation}; {effect}{takeover}"),
             ..failover
         };
     }
-    if let Some(explanation) = unknown {
+    if let Some(explanation) = unknown_reason {
         return Outcome {
             master: None,
             outage_ms: None,
@@ -140,22 +140,22 @@ pub(super) fn failover_after_check(
 /// Predicts the failover when the master's priority drops to `priority`. A backup with a higher priority
 /// ignores the master's adverts until its own timer expires.
 fn preemption(nodes: &[VrrpNode], master: usize, priority: i32) -> Outcome {
-    let advert = nodes[master].advert_ms;
+    let advert_ms = nodes[master].advert_ms;
     let can_preempt =
         |index: usize| index != master && nodes[index].preempts && nodes[index].priority > priority;
-    let wait = |node: &VrrpNode| node.master_down_ms(advert) + f64::from(node.preempt_delay_ms);
+    let wait = |node: &VrrpNode| node.master_down_ms(advert_ms) + f64::from(node.preempt_delay_ms);
     let Some((successor, wait)) = first_to_expire(nodes, can_preempt, wait) else { return no_successor() };
     let node = &nodes[successor];
     // `preempt_delay` starts at the first advert with a lower priority (keepalived 2.2.7).
-    let delay = if node.preempt_delay_ms > 0 {
+    let delay_term = if node.preempt_delay_ms > 0 {
         format!(" + preempt_delay {}", node.preempt_delay_ms)
     } else {
         String::new()
     };
     Outcome {
         master: Some(successor),
-        outage_ms: Some((wait - f64::from(advert), wait)),
-        formula: format!("{} - (0 ... {advert}){delay}", master_down_formula(node, advert)),
+        outage_ms: Some((wait - f64::from(advert_ms), wait)),
+        formula: format!("{} - (0 ... {advert_ms}){delay_term}", master_down_formula(node, advert_ms)),
         explanation: format!(
             ", below the {} of {}, which ignores its adverts from then on, and waits out {} of them and its skew",
             node.priority, node.name, node.down_timer_adverts
@@ -165,15 +165,19 @@ fn preemption(nodes: &[VrrpNode], master: usize, priority: i32) -> Outcome {
 
 /// Explains why the master keeps the address although a check has failed.
 fn explain_no_failover(nodes: &[VrrpNode], master: usize, priority: i32, check: &str) -> String {
-    let others = || nodes.iter().enumerate().filter(|(index, _)| *index != master).map(|(_, node)| node);
-    let lowered =
+    let backup_nodes =
+        || nodes.iter().enumerate().filter(|(index, _)| *index != master).map(|(_, node)| node);
+    let priority_drop_text =
         format!("{check} lowers {} from {} to {priority}", nodes[master].name, nodes[master].priority);
-    match others().max_by_key(|node| node.priority) {
+    match backup_nodes().max_by_key(|node| node.priority) {
         Some(best) if best.priority > priority => {
-            format!("{lowered}, but {} has nopreempt: it does not take over from a living holder", best.name)
+            format!(
+                "{priority_drop_text}, but {} has nopreempt: it does not take over from a living holder",
+                best.name
+            )
         }
-        Some(best) => format!("{lowered}, and {} has no more than {}", best.name, best.priority),
-        None => lowered,
+        Some(best) => format!("{priority_drop_text}, and {} has no more than {}", best.name, best.priority),
+        None => priority_drop_text,
     }
 }
 

@@ -28,18 +28,18 @@ use super::{ParsedFiles, SourceFile};
 use crate::VrrpVersion;
 use crate::timing::round_ms;
 
-pub(super) fn predict_all(parsed: &ParsedFiles) -> Vec<Prediction> {
-    let routers = pair::group_by_router(&parsed.keepalived_configs);
+pub(super) fn predict_all(parsed_files: &ParsedFiles) -> Vec<Prediction> {
+    let routers = pair::group_by_router(&parsed_files.keepalived_configs);
     routers
         .iter()
         .filter(|members| members.len() > 1)
-        .flat_map(|members| predict_router(members, parsed))
+        .flat_map(|members| predict_router(members, parsed_files))
         .collect()
 }
 
 /// Predicts the faults of one virtual router, which moves one or more addresses together.
-fn predict_router(members: &[RouterMember], parsed: &ParsedFiles) -> Vec<Prediction> {
-    let names = node_names(members);
+fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<Prediction> {
+    let member_names = node_names(members);
     let addresses =
         || members.iter().flat_map(|(_, instance)| instance.addresses()).map(|(_, address)| address);
     let mut vips: Vec<String> = Vec::new();
@@ -49,10 +49,11 @@ fn predict_router(members: &[RouterMember], parsed: &ParsedFiles) -> Vec<Predict
         }
     });
     let haproxy_configs: Vec<_> =
-        members.iter().map(|(file, _)| matching_haproxy_config(file, parsed)).collect();
+        members.iter().map(|(file, _)| matching_haproxy_config(file, parsed_files)).collect();
     let mut nodes = Vec::new();
     for (index, (file, instance)) in members.iter().enumerate() {
-        let Some((_, config)) = parsed.keepalived_configs.iter().find(|(other, _)| other.name == file.name)
+        let Some((_, config)) =
+            parsed_files.keepalived_configs.iter().find(|(other, _)| other.name == file.name)
         else {
             continue;
         };
@@ -60,13 +61,18 @@ fn predict_router(members: &[RouterMember], parsed: &ParsedFiles) -> Vec<Predict
             ports: haproxy_configs[index].map(servers::listen_ports),
             addresses: addresses().chain(instance.source_address()).collect(),
         };
-        nodes.push(VrrpNode::new(&names[index], instance, config, &host, parsed));
+        nodes.push(VrrpNode::new(&member_names[index], instance, config, &host, parsed_files));
     }
     let router = VirtualRouter { vips, nodes };
     if let Some(rule) = split_brain_rule(members) {
         let explanation =
             format!("they do not get each other's adverts, so each holds the address: see {rule}");
-        return vec![router.unknown_prediction("none", Some(names.clone()), Some(names), &explanation)];
+        return vec![router.unknown_prediction(
+            "none",
+            Some(member_names.clone()),
+            Some(member_names),
+            &explanation,
+        )];
     }
     let Some(master) = election::initial_master(&router.nodes) else {
         let explanation =
@@ -159,42 +165,42 @@ impl VirtualRouter {
 
     /// Predicts the failback when the failed master recovers.
     fn failback_prediction(&self, master: usize) -> Option<Prediction> {
-        let recovered = &self.nodes[master];
+        let recovered_node = &self.nodes[master];
         let successor = election::silent_failover(&self.nodes, master).master?;
-        let (current, advert) = (&self.nodes[successor], self.nodes[successor].advert_ms);
-        let fails_back = recovered.preempts && recovered.priority > current.priority;
-        let delay_ms = recovered.master_down_ms(advert)
-            + f64::from(recovered.preempt_delay_ms)
-            + f64::from(recovered.startup_delay_ms);
+        let (current_master, advert_ms) = (&self.nodes[successor], self.nodes[successor].advert_ms);
+        let fails_back = recovered_node.preempts && recovered_node.priority > current_master.priority;
+        let delay_ms = recovered_node.master_down_ms(advert_ms)
+            + f64::from(recovered_node.preempt_delay_ms)
+            + f64::from(recovered_node.startup_delay_ms);
         let explanation = if fails_back {
             let delays = [
-                ("preempt_delay", recovered.preempt_delay_ms),
-                ("vrrp_startup_delay", recovered.startup_delay_ms),
+                ("preempt_delay", recovered_node.preempt_delay_ms),
+                ("vrrp_startup_delay", recovered_node.startup_delay_ms),
             ];
             let delays = delays.iter().filter(|(_, ms)| *ms > 0).map(|(name, _)| format!(", {name}"));
             let delays: String = delays.collect();
             format!(
                 "{} takes it back {:.1} s after it started: its adverts, its skew{delays}",
-                recovered.name,
+                recovered_node.name,
                 delay_ms / 1000.0
             )
         } else {
-            format!("{} has nopreempt, and does not take it back", recovered.name)
+            format!("{} has nopreempt, and does not take it back", recovered_node.name)
         };
-        let max_ms = if fails_back { advert } else { 0 };
+        let max_ms = if fails_back { advert_ms } else { 0 };
         let name = |node: &VrrpNode| Some(vec![node.name.clone()]);
         Some(Prediction {
             case: "failback".into(),
             min_ms: 0,
             max_ms: Some(max_ms),
             unknown: false,
-            formula: if fails_back { format!("0 ... advert {advert}") } else { "0".into() },
+            formula: if fails_back { format!("0 ... advert {advert_ms}") } else { "0".into() },
             why: explanation,
             fate: Some(FailoverOutcome {
                 vips: self.vips.clone(),
-                node: Some(recovered.name.clone()),
-                holders_before: name(current),
-                holders_after: name(if fails_back { recovered } else { current }),
+                node: Some(recovered_node.name.clone()),
+                holders_before: name(current_master),
+                holders_after: name(if fails_back { recovered_node } else { current_master }),
                 partial: None,
             }),
         })
@@ -271,31 +277,31 @@ fn with_local_server_loss(
 /// Returns the ID of the violated rule that keeps two nodes from accepting each other's adverts, if there is
 /// one.
 fn split_brain_rule(members: &[RouterMember]) -> Option<&'static str> {
-    let (_, first) = members.first()?;
+    let (_, first_instance) = members.first()?;
     members[1..].iter().find_map(|(_, other)| {
         let is_unicast = |member: &RouterMember| member.1.node.get("unicast_peer").is_some();
         let advertises_to = |sender: &super::keepalived::Instance, receiver: &super::keepalived::Instance| {
             sender.node.get("unicast_peer").is_none()
                 || receiver.source_address().is_none_or(|source| sender.peers().contains(&source))
         };
-        let is_version_2 = first.version == VrrpVersion::V2;
+        let is_version_2 = first_instance.version == VrrpVersion::V2;
         [
-            ("pair-vrid", first.vrid() != other.vrid()),
-            ("pair-version", first.version != other.version),
-            ("pair-password", first.authentication() != other.authentication()),
+            ("pair-vrid", first_instance.vrid() != other.vrid()),
+            ("pair-version", first_instance.version != other.version),
+            ("pair-password", first_instance.authentication() != other.authentication()),
             // Version 3 uses the interval in the received adverts, so only version 2 needs equal intervals.
-            ("pair-advert", is_version_2 && first.advert_ms != other.advert_ms),
+            ("pair-advert", is_version_2 && first_instance.advert_ms != other.advert_ms),
             ("pair-addresses", {
                 let addresses = |instance: &super::keepalived::Instance| {
                     instance.addresses().into_iter().map(|(_, address)| address).collect::<Vec<_>>()
                 };
-                addresses(first) != addresses(other)
+                addresses(first_instance) != addresses(other)
             }),
             (
                 "pair-peer",
                 members.iter().any(is_unicast) != members.iter().all(is_unicast)
-                    || !advertises_to(first, other)
-                    || !advertises_to(other, first),
+                    || !advertises_to(first_instance, other)
+                    || !advertises_to(other, first_instance),
             ),
         ]
         .into_iter()
@@ -304,16 +310,20 @@ fn split_brain_rule(members: &[RouterMember]) -> Option<&'static str> {
 }
 
 /// Finds the haproxy.cfg of a keepalived.conf's node: the only one given, or the one in the same directory.
-fn matching_haproxy_config<'a>(file: &SourceFile, parsed: &'a ParsedFiles) -> Option<&'a haproxy::Config> {
+fn matching_haproxy_config<'a>(
+    file: &SourceFile,
+    parsed_files: &'a ParsedFiles,
+) -> Option<&'a haproxy::Config> {
     let directory = |file: &SourceFile| Path::new(&file.name).parent().map(Path::to_owned);
-    match &parsed.haproxy_configs[..] {
+    match &parsed_files.haproxy_configs[..] {
         [] => None,
         [(_, config)] => Some(config),
         configs => {
             let mut siblings = configs.iter().filter(|(other, _)| directory(other) == directory(file));
             let sibling = siblings.next();
             // If a directory has several, pair the nth keepalived.conf with the nth haproxy.cfg.
-            let position = parsed.keepalived_configs.iter().position(|(other, _)| other.name == file.name)?;
+            let position =
+                parsed_files.keepalived_configs.iter().position(|(other, _)| other.name == file.name)?;
             let config = if siblings.next().is_none() { sibling } else { configs.get(position) };
             config.or_else(|| configs.get(position)).map(|(_, config)| config)
         }

@@ -6,7 +6,7 @@ use conf::keepalived::{Config, Node as Statement};
 
 use super::probe::{HostInfo, Probe, ProbeResult, base_name, split_words};
 use super::shell;
-use crate::lint::keepalived::{Instance, Track, TrackDefinitions};
+use crate::lint::keepalived::{Instance, TrackDefinitions, TrackEntry};
 use crate::lint::{ParsedFiles, SourceFile};
 use crate::{Timing, VrrpVersion};
 
@@ -55,10 +55,10 @@ impl VrrpNode {
         instance: &Instance,
         config: &Config,
         host: &HostInfo,
-        parsed: &ParsedFiles,
+        parsed_files: &ParsedFiles,
     ) -> Self {
         let globals: Vec<_> = config.find("global_defs").collect();
-        let global = |name: &str| globals.iter().rev().find_map(|node| node.get(name));
+        let global_setting = |name: &str| globals.iter().rev().find_map(|node| node.get(name));
         let parse_ms = |node: Option<&Statement>| {
             node.and_then(|node| node.word(1).parse::<f64>().ok())
                 .map_or(0, |s| crate::timing::round_ms(s.max(0.0) * 1000.0))
@@ -66,34 +66,36 @@ impl VrrpNode {
         let node = instance.node;
         let starts_as_master = node.get("state").is_some_and(|state| state.word(1) == "MASTER");
         let is_owner = instance.priority == 255;
-        let adverts = node.get("down_timer_adverts").or_else(|| global("vrrp_down_timer_adverts"));
+        let down_timer_setting =
+            node.get("down_timer_adverts").or_else(|| global_setting("vrrp_down_timer_adverts"));
         let definitions = TrackDefinitions::from_config(config);
-        let tracks = instance.tracks();
-        let checks: Vec<_> = tracks
+        let track_entries = instance.track_entries();
+        let checks: Vec<_> = track_entries
             .iter()
             .filter_map(|track| {
                 let weight = effective_weight(instance, track, &definitions)?;
                 // The address owner ignores every check that has a weight.
-                (!is_owner || weight == 0).then(|| evaluate_track(track, weight, &definitions, host, parsed))
+                (!is_owner || weight == 0)
+                    .then(|| evaluate_track(track, weight, &definitions, host, parsed_files))
             })
             .collect();
         // A positive weight is added while the check passes (keepalived.conf(5), vrrp_script).
-        let bonus: i32 = checks.iter().map(|check| check.weight.max(0)).sum();
+        let priority_bonus: i32 = checks.iter().map(|check| check.weight.max(0)).sum();
         let priority = i32::from(instance.priority);
         Self {
             name: name.to_owned(),
             version: instance.version,
             advert_ms: effective_advert_ms(instance),
-            down_timer_adverts: adverts.and_then(|node| node.word(1).parse().ok()).unwrap_or(3),
-            priority: if is_owner { priority } else { (priority + bonus).clamp(1, 254) },
+            down_timer_adverts: down_timer_setting.and_then(|node| node.word(1).parse().ok()).unwrap_or(3),
+            priority: if is_owner { priority } else { (priority + priority_bonus).clamp(1, 254) },
             source_address: instance.source_address(),
             // `state MASTER` disables both `nopreempt` and `preempt_delay` (keepalived 2.2.7 logs this at
             // startup).
             preempts: !instance.nopreempt() || starts_as_master || is_owner,
             preempt_delay_ms: if starts_as_master { 0 } else { parse_ms(node.get("preempt_delay")) },
-            startup_delay_ms: parse_ms(global("vrrp_startup_delay")),
+            startup_delay_ms: parse_ms(global_setting("vrrp_startup_delay")),
             group_timers_ms: sync_group_timers(instance, config),
-            tracks_bfd: tracks.iter().any(|track| track.kind == "track_bfd"),
+            tracks_bfd: track_entries.iter().any(|track| track.kind == "track_bfd"),
             checks,
         }
     }
@@ -118,7 +120,7 @@ impl VrrpNode {
 /// Returns the longest skew time and master-down interval among the members of an instance's sync group.
 fn sync_group_timers(instance: &Instance, config: &Config) -> (f64, f64) {
     let Some(group) = instance.group else { return (0.0, 0.0) };
-    let instances = Instance::all(config);
+    let instances = Instance::all_in_config(config);
     let members = instances
         .iter()
         .filter(|other| other.group.is_some_and(|other_group| other_group.line == group.line));
@@ -139,7 +141,7 @@ fn effective_advert_ms(instance: &Instance) -> u32 {
 
 /// Returns the weight in effect, or `None` if the tracked entry is ignored. In a sync group, an instance's
 /// own entries have no weight (keepalived.conf(5), VRRP synchronization group(s)).
-fn effective_weight(instance: &Instance, track: &Track, definitions: &TrackDefinitions) -> Option<i32> {
+fn effective_weight(instance: &Instance, track: &TrackEntry, definitions: &TrackDefinitions) -> Option<i32> {
     let weight = definitions.weight(track);
     let group_ignores_weights =
         instance.group.is_some_and(|group| group.get("sync_group_tracking_weight").is_none());
@@ -153,27 +155,29 @@ fn effective_weight(instance: &Instance, track: &Track, definitions: &TrackDefin
 }
 
 fn evaluate_track(
-    track: &Track,
+    track: &TrackEntry,
     weight: i32,
     definitions: &TrackDefinitions,
     host: &HostInfo,
-    parsed: &ParsedFiles,
+    parsed_files: &ParsedFiles,
 ) -> Check {
     let check_name = track.node.keyword().to_owned();
-    let unknown = |explanation: &str| {
+    let unknown_detection = |explanation: &str| {
         (DetectionTime::Unknown(explanation.to_owned()), DetectionTime::Unknown(explanation.to_owned()))
     };
-    let (killed, hung) = match definitions.find(&check_name) {
-        None => unknown(&format!("{check_name} is not defined in the files given")),
-        Some(_) if definitions.is_reversed(track) => unknown(&format!("{check_name} counts in reverse")),
+    let (when_killed, when_hung) = match definitions.find(&check_name) {
+        None => unknown_detection(&format!("{check_name} is not defined in the files given")),
+        Some(_) if definitions.is_reversed(track) => {
+            unknown_detection(&format!("{check_name} counts in reverse"))
+        }
         Some(definition) => match track.kind {
-            "track_script" => script_detection(definition, host, parsed),
+            "track_script" => script_detection(definition, host, parsed_files),
             "track_process" => process_detection(definition),
-            "track_file" => track_file_detection(definition, weight, parsed),
-            kind => unknown(&format!("{kind} was not evaluated")),
+            "track_file" => track_file_detection(definition, weight, parsed_files),
+            kind => unknown_detection(&format!("{kind} was not evaluated")),
         },
     };
-    Check { name: check_name, weight, when_killed: killed, when_hung: hung }
+    Check { name: check_name, weight, when_killed, when_hung }
 }
 
 /// Returns the detection times of a `vrrp_script` for a killed and for a hung haproxy.
@@ -183,14 +187,16 @@ fn evaluate_track(
 fn script_detection(
     definition: &Statement,
     host: &HostInfo,
-    parsed: &ParsedFiles,
+    parsed_files: &ParsedFiles,
 ) -> (DetectionTime, DetectionTime) {
-    let number = |name: &str| definition.get(name).and_then(|value| value.word(1).parse::<u32>().ok());
-    let interval = number("interval").unwrap_or(1).max(1).saturating_mul(1000);
-    let timeout_ms = number("timeout").map_or(interval, |timeout| timeout.max(1).saturating_mul(1000));
-    let fall = number("fall").unwrap_or(1).max(1);
+    let integer_setting =
+        |name: &str| definition.get(name).and_then(|value| value.word(1).parse::<u32>().ok());
+    let interval = integer_setting("interval").unwrap_or(1).max(1).saturating_mul(1000);
+    let timeout_ms =
+        integer_setting("timeout").map_or(interval, |timeout| timeout.max(1).saturating_mul(1000));
+    let fall = integer_setting("fall").unwrap_or(1).max(1);
     let check_name = definition.word(1);
-    let probe = evaluate_script(definition, host, parsed);
+    let probe = evaluate_script(definition, host, parsed_files);
     let detection = |result: &ProbeResult| match result {
         ProbeResult::Passes(explanation) => {
             DetectionTime::Never(format!("{check_name} does not notice it: {explanation}"))
@@ -215,7 +221,7 @@ fn script_detection(
             }
         }
     };
-    (detection(&probe.killed), detection(&probe.hung))
+    (detection(&probe.when_killed), detection(&probe.when_hung))
 }
 
 fn format_times(count: u32) -> String {
@@ -223,15 +229,15 @@ fn format_times(count: u32) -> String {
 }
 
 /// Predicts the results of a `vrrp_script`'s command for a killed and for a hung haproxy.
-fn evaluate_script(definition: &Statement, host: &HostInfo, parsed: &ParsedFiles) -> Probe {
-    let unknown = |explanation: String| Probe {
-        killed: ProbeResult::Unknown(explanation.clone()),
-        hung: ProbeResult::Unknown(explanation),
+fn evaluate_script(definition: &Statement, host: &HostInfo, parsed_files: &ParsedFiles) -> Probe {
+    let unknown_probe = |explanation: String| Probe {
+        when_killed: ProbeResult::Unknown(explanation.clone()),
+        when_hung: ProbeResult::Unknown(explanation),
     };
-    let Some(script) = definition.get("script") else { return unknown("it has no `script`".into()) };
+    let Some(script) = definition.get("script") else { return unknown_probe("it has no `script`".into()) };
     let command = script.words().skip(1).collect::<Vec<_>>().join(" ");
     if command.contains(['|', ';', '&', '<', '>', '`']) && !command.contains(" -c ") {
-        return unknown("keepalived starts it without a shell, but it uses shell syntax".into());
+        return unknown_probe("keepalived starts it without a shell, but it uses shell syntax".into());
     }
     if let Some((shell, text)) = command.split_once(" -c ")
         && ["sh", "bash", "dash"].contains(&base_name(shell))
@@ -241,40 +247,40 @@ fn evaluate_script(definition: &Statement, host: &HostInfo, parsed: &ParsedFiles
     if let Some(probe) = Probe::from_command(&command, host) {
         return probe;
     }
-    let words = split_words(&command);
-    let file = words
+    let command_args = split_words(&command);
+    let script_path = command_args
         .iter()
         .find(|word| !["sh", "bash", "dash"].contains(&base_name(word)) && !word.starts_with('-'));
-    let Some(script_name) = file.map(|file| base_name(file)) else {
-        return unknown("its command is empty".into());
+    let Some(script_name) = script_path.map(|script_path| base_name(script_path)) else {
+        return unknown_probe("its command is empty".into());
     };
-    match parsed.scripts.iter().find(|file| base_name(&file.name) == script_name) {
-        Some(file) if file.text.lines().next().is_some_and(|first| first.ends_with("sh")) => {
-            shell::evaluate(&file.text, host)
+    match parsed_files.scripts.iter().find(|script_path| base_name(&script_path.name) == script_name) {
+        Some(script_path) if script_path.text.lines().next().is_some_and(|first| first.ends_with("sh")) => {
+            shell::evaluate(&script_path.text, host)
         }
-        Some(_) => unknown(format!("{script_name} is not a shell script")),
-        None => unknown(format!("{script_name} is not among the files")),
+        Some(_) => unknown_probe(format!("{script_name} is not a shell script")),
+        None => unknown_probe(format!("{script_name} is not among the files")),
     }
 }
 
 /// Returns the detection times of a `vrrp_track_process`. The kernel reports a process exit immediately.
 fn process_detection(definition: &Statement) -> (DetectionTime, DetectionTime) {
     let check_name = definition.word(1);
-    let watched = definition.get("process").map_or("", |process| base_name(process.word(1)));
-    if watched != "haproxy" {
+    let tracked_process = definition.get("process").map_or("", |process| base_name(process.word(1)));
+    if tracked_process != "haproxy" {
         let explanation = format!("{check_name} follows another process than haproxy");
         return (DetectionTime::Never(explanation.clone()), DetectionTime::Never(explanation));
     }
     let delay = definition.get("terminate_delay").or_else(|| definition.get("delay"));
     let delay = delay.and_then(|delay| delay.word(1).parse::<f64>().ok()).unwrap_or(0.0) * 1000.0;
-    let killed = DetectionTime::Within {
+    let when_killed = DetectionTime::Within {
         min: delay,
         max: delay,
         formula: format!("delay {delay:.0}"),
         explanation: format!("{check_name} sees the process end"),
     };
     (
-        killed,
+        when_killed,
         DetectionTime::Never(format!("{check_name} does not notice it: a hung haproxy is still a process")),
     )
 }
@@ -284,22 +290,22 @@ fn process_detection(definition: &Statement) -> (DetectionTime, DetectionTime) {
 fn track_file_detection(
     definition: &Statement,
     weight: i32,
-    parsed: &ParsedFiles,
+    parsed_files: &ParsedFiles,
 ) -> (DetectionTime, DetectionTime) {
     let check_name = definition.word(1);
     let path = definition.get("file").map_or("", |file| file.word(1));
-    let unknown = |explanation: String| {
+    let unknown_detection = |explanation: String| {
         (DetectionTime::Unknown(explanation.clone()), DetectionTime::Unknown(explanation))
     };
     if weight != 0 {
-        return unknown(format!("the value in {path} times {weight} counts for {check_name}"));
+        return unknown_detection(format!("the value in {path} times {weight} counts for {check_name}"));
     }
-    let Some(watcher) = parsed.units.iter().find_map(|file| watcher_command(file, path)) else {
-        return unknown(format!("unknown what writes {path}: also give the unit that starts it"));
+    let Some(watcher) = parsed_files.units.iter().find_map(|file| watcher_command(file, path)) else {
+        return unknown_detection(format!("unknown what writes {path}: also give the unit that starts it"));
     };
     let option_ms = |option: &str, default: u32| {
-        let value = watcher.iter().skip_while(|word| *word != option).nth(1);
-        value.and_then(|value| value.strip_suffix("ms")?.parse().ok()).unwrap_or(default)
+        let option_text = watcher.iter().skip_while(|word| *word != option).nth(1);
+        option_text.and_then(|option_text| option_text.strip_suffix("ms")?.parse().ok()).unwrap_or(default)
     };
     let fall = watcher.iter().skip_while(|word| *word != "--fall").nth(1).and_then(|fall| fall.parse().ok());
     let (interval_ms, timeout_ms) = (option_ms("--interval", 100), option_ms("--timeout", 800));

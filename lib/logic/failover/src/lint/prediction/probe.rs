@@ -16,8 +16,8 @@ pub(super) enum ProbeResult {
 /// The results of a health-check command for a killed and for a hung haproxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Probe {
-    pub(super) killed: ProbeResult,
-    pub(super) hung: ProbeResult,
+    pub(super) when_killed: ProbeResult,
+    pub(super) when_hung: ProbeResult,
 }
 
 /// The facts known about the host on which a check runs.
@@ -31,70 +31,73 @@ pub(super) struct HostInfo {
 
 impl Probe {
     fn process_check() -> Self {
-        let hung = ProbeResult::Passes("a hung haproxy is still a process".into());
-        Self { killed: ProbeResult::Fails(Some(0)), hung }
+        let when_hung = ProbeResult::Passes("a hung haproxy is still a process".into());
+        Self { when_killed: ProbeResult::Fails(Some(0)), when_hung }
     }
 
-    fn always(result: &ProbeResult) -> Self {
-        Self { killed: result.clone(), hung: result.clone() }
+    fn same_for_both_faults(result: &ProbeResult) -> Self {
+        Self { when_killed: result.clone(), when_hung: result.clone() }
     }
 
     /// Evaluates a command. Returns `None` if it is not a recognized health check.
     pub(super) fn from_command(command: &str, host: &HostInfo) -> Option<Self> {
-        let words = split_words(command);
-        let mut words: &[String] = &words;
+        let command_args = split_words(command);
+        let mut command_args: &[String] = &command_args;
         let mut timeout_ms = None;
         // Skip wrappers, as in `timeout 2 curl …` and `sudo curl …`.
-        while let [first, rest @ ..] = words {
+        while let [first, rest @ ..] = command_args {
             match base_name(first) {
                 "timeout" => {
                     let options = rest.iter().take_while(|word| word.starts_with('-')).count();
                     timeout_ms = rest.get(options).and_then(|time| parse_seconds_as_ms(time));
-                    words = rest.get(options + 1..)?;
+                    command_args = rest.get(options + 1..)?;
                 }
-                "sudo" | "exec" | "command" => words = rest,
+                "sudo" | "exec" | "command" => command_args = rest,
                 _ => break,
             }
         }
-        let (program, rest) = words.split_first()?;
-        let has = |text: &str| rest.iter().any(|word| word.contains(text));
+        let (program, program_args) = command_args.split_first()?;
+        let has_argument = |text: &str| program_args.iter().any(|word| word.contains(text));
         let if_about_haproxy = |probe: Self| {
-            let unrelated = ProbeResult::Passes(format!("`{}` does not check haproxy", command.trim()));
-            if has("haproxy") { probe } else { Self::always(&unrelated) }
+            let unrelated_result =
+                ProbeResult::Passes(format!("`{}` does not check haproxy", command.trim()));
+            if has_argument("haproxy") { probe } else { Self::same_for_both_faults(&unrelated_result) }
         };
-        let sends_signal_0 = rest.iter().any(|word| word == "-0") || has("-s0");
+        let sends_signal_0 = program_args.iter().any(|word| word == "-0") || has_argument("-s0");
         match base_name(program) {
             "killall" | "pkill" | "kill" if sends_signal_0 => Some(if_about_haproxy(Self::process_check())),
             "pidof" | "pgrep" => Some(if_about_haproxy(Self::process_check())),
-            "systemctl" if has("is-active") => Some(if_about_haproxy(Self::process_check())),
-            "service" if has("status") => Some(if_about_haproxy(Self::process_check())),
+            "systemctl" if has_argument("is-active") => Some(if_about_haproxy(Self::process_check())),
+            "service" if has_argument("status") => Some(if_about_haproxy(Self::process_check())),
             "curl" => {
-                let target = rest.iter().find(|word| is_url(word))?;
-                let max_time_ms = option_value(rest, &["--max-time", "-m"], 'm')
+                let target = program_args.iter().find(|word| is_url(word))?;
+                let max_time_ms = option_value(program_args, &["--max-time", "-m"], 'm')
                     .and_then(parse_seconds_as_ms)
                     .or(timeout_ms);
                 Some(host.probe_url(target, ProbeResult::Fails(max_time_ms)))
             }
             "ha-vipcheck" => {
                 let timeout_ms =
-                    option_value(rest, &["--timeout"], '\0').map_or(Some(800), parse_duration_ms);
-                if let Some(target) = option_value(rest, &["--url"], '\0') {
+                    option_value(program_args, &["--timeout"], '\0').map_or(Some(800), parse_duration_ms);
+                if let Some(target) = option_value(program_args, &["--url"], '\0') {
                     return Some(host.probe_url(target, ProbeResult::Fails(timeout_ms)));
                 }
                 let track_file_only = ProbeResult::Passes("it checks the track file, not haproxy".into());
-                Some(match (has("--haproxy-socket"), has("--pidfile")) {
-                    (true, _) => {
-                        Self { killed: ProbeResult::Fails(Some(0)), hung: ProbeResult::Fails(timeout_ms) }
-                    }
+                Some(match (has_argument("--haproxy-socket"), has_argument("--pidfile")) {
+                    (true, _) => Self {
+                        when_killed: ProbeResult::Fails(Some(0)),
+                        when_hung: ProbeResult::Fails(timeout_ms),
+                    },
                     (false, true) => Self::process_check(),
-                    (false, false) => Self::always(&track_file_only),
+                    (false, false) => Self::same_for_both_faults(&track_file_only),
                 })
             }
-            "nc" | "ncat" if rest.iter().any(|word| word.starts_with('-') && word.contains('z')) => {
-                let operands: Vec<_> = rest.iter().filter(|word| !word.starts_with('-')).collect();
+            "nc" | "ncat" if program_args.iter().any(|word| word.starts_with('-') && word.contains('z')) => {
+                let operands: Vec<_> = program_args.iter().filter(|word| !word.starts_with('-')).collect();
                 let [.., hostname, port] = operands[..] else { return None };
-                let hung = ProbeResult::Passes("the kernel accepts connections for a hung haproxy".into());
-                Some(host.probe_url(&format!("tcp://{hostname}:{port}"), hung))
+                let when_hung =
+                    ProbeResult::Passes("the kernel accepts connections for a hung haproxy".into());
+                Some(host.probe_url(&format!("tcp://{hostname}:{port}"), when_hung))
             }
             _ => None,
         }
@@ -104,16 +107,16 @@ impl Probe {
 impl HostInfo {
     /// Predicts the results of a request to `url`. `hung` is the result if the request reaches a hung
     /// haproxy.
-    fn probe_url(&self, url: &str, hung: ProbeResult) -> Probe {
-        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
-        let authority = rest.split(['/', '?']).next().unwrap_or_default();
+    fn probe_url(&self, url: &str, when_hung: ProbeResult) -> Probe {
+        let (scheme, after_scheme) = url.split_once("://").unwrap_or(("http", url));
+        let authority = after_scheme.split(['/', '?']).next().unwrap_or_default();
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => (host, port),
             _ => (authority, if scheme == "https" { "443" } else { "80" }),
         };
-        let unknown = |reason: String| Probe::always(&ProbeResult::Unknown(reason));
+        let unknown_probe = |reason: String| Probe::same_for_both_faults(&ProbeResult::Unknown(reason));
         let Ok(port) = port.parse::<u16>() else {
-            return unknown(format!("the files do not show which host {url} is"));
+            return unknown_probe(format!("the files do not show which host {url} is"));
         };
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let is_local = host == "localhost"
@@ -121,12 +124,14 @@ impl HostInfo {
                 address.is_loopback() || address.is_unspecified() || self.addresses.contains(&address)
             });
         match &self.ports {
-            _ if !is_local => unknown(format!("the files do not show whether {host} is this balancer")),
-            None => unknown(format!("without its haproxy.cfg, it is unknown what listens on port {port}")),
-            Some(ports) if !ports.contains(&port) => Probe::always(&ProbeResult::Passes(format!(
-                "it checks port {port}, where haproxy does not listen"
-            ))),
-            Some(_) => Probe { killed: ProbeResult::Fails(Some(0)), hung },
+            _ if !is_local => unknown_probe(format!("the files do not show whether {host} is this balancer")),
+            None => {
+                unknown_probe(format!("without its haproxy.cfg, it is unknown what listens on port {port}"))
+            }
+            Some(ports) if !ports.contains(&port) => Probe::same_for_both_faults(&ProbeResult::Passes(
+                format!("it checks port {port}, where haproxy does not listen"),
+            )),
+            Some(_) => Probe { when_killed: ProbeResult::Fails(Some(0)), when_hung },
         }
     }
 }
@@ -146,14 +151,14 @@ fn is_url(word: &str) -> bool {
 }
 
 /// Returns an option's value, in any of the forms `--max-time 2`, `--max-time=2`, `-m 2`, `-m2` and `-sm 2`.
-fn option_value<'a>(words: &'a [String], names: &[&str], short: char) -> Option<&'a str> {
-    words.iter().enumerate().find_map(|(index, word)| {
-        let next = || words.get(index + 1).map(String::as_str);
-        let cluster = word.strip_prefix('-').filter(|rest| !rest.starts_with('-'));
-        match (word.split_once('='), cluster.and_then(|rest| rest.split_once(short))) {
-            _ if names.contains(&word.as_str()) => next(),
+fn option_value<'a>(args: &'a [String], names: &[&str], short: char) -> Option<&'a str> {
+    args.iter().enumerate().find_map(|(index, word)| {
+        let next_arg = || args.get(index + 1).map(String::as_str);
+        let short_options = word.strip_prefix('-').filter(|rest| !rest.starts_with('-'));
+        match (word.split_once('='), short_options.and_then(|rest| rest.split_once(short))) {
+            _ if names.contains(&word.as_str()) => next_arg(),
             (Some((name, value)), _) if names.contains(&name) => Some(value),
-            (_, Some((_, ""))) => next(),
+            (_, Some((_, ""))) => next_arg(),
             (_, Some((_, value))) if value.starts_with(|c: char| c.is_ascii_digit()) => Some(value),
             _ => None,
         }
@@ -177,7 +182,7 @@ mod tests {
 
     fn evaluate(command: &str) -> Option<(ProbeResult, ProbeResult)> {
         let host = HostInfo { ports: Some(vec![6443]), addresses: vec!["10.0.0.9".parse().unwrap()] };
-        Probe::from_command(command, &host).map(|probe| (probe.killed, probe.hung))
+        Probe::from_command(command, &host).map(|probe| (probe.when_killed, probe.when_hung))
     }
 
     #[test]
@@ -226,7 +231,10 @@ mod tests {
         assert!(matches!(evaluate("nc -z localhost 6443").unwrap().1, ProbeResult::Passes(_)));
         let without_config =
             Probe::from_command("curl -k https://localhost:6443/", &HostInfo::default()).unwrap();
-        assert!(matches!(without_config.killed, ProbeResult::Unknown(_)), "the owner of the port is unknown");
+        assert!(
+            matches!(without_config.when_killed, ProbeResult::Unknown(_)),
+            "the owner of the port is unknown"
+        );
         assert_eq!(evaluate("/etc/keepalived/check.sh"), None);
     }
 }

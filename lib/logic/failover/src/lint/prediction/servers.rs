@@ -29,7 +29,7 @@ pub(super) struct ClientImpact {
 
 /// Returns the ports on which haproxy listens.
 pub(super) fn listen_ports(config: &Config) -> Vec<u16> {
-    let proxies = Proxy::all(config);
+    let proxies = Proxy::all_in_config(config);
     let binds = proxies.iter().flat_map(|proxy| proxy.section.find(&["bind"]));
     let endpoints = binds.flat_map(|line| line.word(1).split(','));
     endpoints.filter_map(|endpoint| endpoint.rsplit(':').next()?.parse().ok()).collect()
@@ -37,7 +37,7 @@ pub(super) fn listen_ports(config: &Config) -> Vec<u16> {
 
 /// Returns the addresses of the API servers.
 pub(super) fn api_server_addresses(config: &Config) -> Vec<IpAddr> {
-    let proxies = Proxy::all(config);
+    let proxies = Proxy::all_in_config(config);
     let servers = api_backends(&proxies).into_iter().flat_map(|proxy| proxy.servers().collect::<Vec<_>>());
     servers
         .filter_map(|server| server.word(2).parse::<SocketAddr>().ok())
@@ -47,24 +47,25 @@ pub(super) fn api_server_addresses(config: &Config) -> Vec<IpAddr> {
 
 /// Predicts the effect of losing one API server. Returns `None` if the configuration has none.
 pub(super) fn predict_server_loss(config: &Config, failure: ServerFailure) -> Option<ClientImpact> {
-    let proxies = Proxy::all(config);
+    let proxies = Proxy::all_in_config(config);
     let proxy = api_backends(&proxies).into_iter().next()?;
-    let (backups, active): (Vec<_>, Vec<_>) = proxy.servers().partition(|server| server.has_word("backup"));
-    let mark_down = MarkDownTime::new(proxy, active.first()?, failure);
-    let until = mark_down.describe_duration();
-    if active.len() == 1 {
+    let (backups, active_servers): (Vec<_>, Vec<_>) =
+        proxy.servers().partition(|server| server.has_word("backup"));
+    let mark_down = MarkDownTime::new(proxy, active_servers.first()?, failure);
+    let duration_text = mark_down.describe_duration();
+    if active_servers.len() == 1 {
         let (max_outage_ms, explanation) = match (&mark_down.range_ms, backups.is_empty()) {
             (_, true) => (None, "no other server".into()),
             (None, false) => (None, "it has no health check, so the backup servers are never used".into()),
             (Some((_, max_outage_ms)), false) => {
-                (Some(*max_outage_ms), format!("backup servers are used {until}"))
+                (Some(*max_outage_ms), format!("backup servers are used {duration_text}"))
             }
         };
         return Some(ClientImpact { max_outage_ms, partial: None, formula: mark_down.formula, explanation });
     }
     let retry = Redispatch::new(proxy, failure);
-    let partial = (retry.wait_ms != Some(0.0)).then(|| PartialOutage {
-        one_in: retry.spreads_evenly.then(|| u32::try_from(active.len()).unwrap_or(u32::MAX)),
+    let partial_outage = (retry.wait_ms != Some(0.0)).then(|| PartialOutage {
+        one_in: retry.spreads_evenly.then(|| u32::try_from(active_servers.len()).unwrap_or(u32::MAX)),
         wait_ms: retry.wait_ms.map(round_ms),
         until_min_ms: mark_down.range_ms.map_or(0, |(min, _)| round_ms(min)),
         until_max_ms: mark_down.range_ms.map(|(_, max_outage_ms)| round_ms(max_outage_ms)),
@@ -77,14 +78,17 @@ pub(super) fn predict_server_loss(config: &Config, failure: ServerFailure) -> Op
         Some(0.0) => ("0".into(), format!("a connection that {symptom} goes to another server at once")),
         Some(wait) => (
             mark_down.formula,
-            format!("a connection that {symptom} goes to another server after {} s, {until}", wait / 1000.0),
+            format!(
+                "a connection that {symptom} goes to another server after {} s, {duration_text}",
+                wait / 1000.0
+            ),
         ),
         None => (
             mark_down.formula,
-            format!("a connection that {symptom} fails, {until}: {}", retry.failure_reason),
+            format!("a connection that {symptom} fails, {duration_text}: {}", retry.failure_reason),
         ),
     };
-    Some(ClientImpact { max_outage_ms: Some(0.0), partial, formula, explanation })
+    Some(ClientImpact { max_outage_ms: Some(0.0), partial: partial_outage, formula, explanation })
 }
 
 /// The time that health checks need to mark a failed server down.
@@ -106,11 +110,11 @@ impl MarkDownTime {
         // A check's connect timeout is min(timeout connect, inter) if `timeout check` is set, and `inter`
         // otherwise (haproxy 2.6 configuration manual, timeout check). The next check starts one interval
         // after the previous one ends.
-        let connect = match (proxy.timeout("check"), proxy.timeout("connect")) {
-            (Some(_), Some((_, connect))) => connect.min(inter),
+        let connect_timeout_ms = match (proxy.timeout("check"), proxy.timeout("connect")) {
+            (Some(_), Some((_, connect_timeout_ms))) => connect_timeout_ms.min(inter),
             _ => inter,
         };
-        let per_check_ms = if failure == ServerFailure::Silent { connect } else { 0.0 };
+        let per_check_ms = if failure == ServerFailure::Silent { connect_timeout_ms } else { 0.0 };
         // With `observe`, an error on a client's connection may bring the next check forward.
         let observes = proxy.server_value(server, "observe").is_some();
         let checks_early =
@@ -160,31 +164,33 @@ impl Redispatch {
         let is_hash_based = !spreads_evenly && !["leastconn", "first"].contains(&balance);
         let retries =
             proxy.last_line(&["retries"]).and_then(|line| line.word(1).parse().ok()).unwrap_or(3_i32);
-        let connect = proxy.timeout("connect").map(|(_, connect)| connect);
-        let failed = |failure_reason| Self { wait_ms: None, failure_reason, spreads_evenly };
+        let connect_timeout_ms = proxy.timeout("connect").map(|(_, connect_timeout_ms)| connect_timeout_ms);
+        let no_redispatch = |failure_reason| Self { wait_ms: None, failure_reason, spreads_evenly };
         let Some(option) = proxy.option("redispatch") else {
-            return failed("no `option redispatch`");
+            return no_redispatch("no `option redispatch`");
         };
         let interval = option.word(2).parse().unwrap_or(-1_i32);
         // The number of the first retry that goes to another server, counted from 1.
         let redispatch_retry = match interval {
-            _ if retries < 1 => return failed("no retries"),
+            _ if retries < 1 => return no_redispatch("no retries"),
             _ if !is_hash_based => 1,
-            0 => return failed("`option redispatch 0` keeps it on the same server"),
+            0 => return no_redispatch("`option redispatch 0` keeps it on the same server"),
             1.. => interval,
             _ => (retries + 1 + interval).max(1),
         };
         if redispatch_retry > retries {
-            return failed("its retries end before one goes to another server");
+            return no_redispatch("its retries end before one goes to another server");
         }
-        let wait = match (failure, connect) {
+        let redispatch_wait_ms = match (failure, connect_timeout_ms) {
             // A retry on the same server waits min(timeout connect, 1 s).
-            (ServerFailure::Killed, connect) => {
-                f64::from(redispatch_retry - 1) * connect.unwrap_or(1000.0).min(1000.0)
+            (ServerFailure::Killed, connect_timeout_ms) => {
+                f64::from(redispatch_retry - 1) * connect_timeout_ms.unwrap_or(1000.0).min(1000.0)
             }
-            (ServerFailure::Silent, Some(connect)) => f64::from(redispatch_retry) * connect,
-            (ServerFailure::Silent, None) => return failed("no `timeout connect`"),
+            (ServerFailure::Silent, Some(connect_timeout_ms)) => {
+                f64::from(redispatch_retry) * connect_timeout_ms
+            }
+            (ServerFailure::Silent, None) => return no_redispatch("no `timeout connect`"),
         };
-        Self { wait_ms: Some(wait), failure_reason: "", spreads_evenly }
+        Self { wait_ms: Some(redispatch_wait_ms), failure_reason: "", spreads_evenly }
     }
 }

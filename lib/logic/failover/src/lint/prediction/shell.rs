@@ -18,17 +18,21 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
     let analysis = script.analyze(&lines);
     if let Err(line) = &analysis {
         let reason = format!("the effect of `{line}` in the script is unclear");
-        script
-            .probes
-            .push(Probe { killed: ProbeResult::Unknown(reason.clone()), hung: ProbeResult::Unknown(reason) });
+        script.probes.push(Probe {
+            when_killed: ProbeResult::Unknown(reason.clone()),
+            when_hung: ProbeResult::Unknown(reason),
+        });
     }
     let script_result = |select: fn(&Probe) -> &ProbeResult| {
-        let deciding =
+        let deciding_result =
             script.probes.iter().map(select).find(|result| !matches!(result, ProbeResult::Passes(_)));
         let no_check = || ProbeResult::Unknown("no known check of haproxy in the script".into());
-        deciding.or(script.probes.iter().map(select).next_back()).cloned().unwrap_or_else(no_check)
+        deciding_result.or(script.probes.iter().map(select).next_back()).cloned().unwrap_or_else(no_check)
     };
-    Probe { killed: script_result(|probe| &probe.killed), hung: script_result(|probe| &probe.hung) }
+    Probe {
+        when_killed: script_result(|probe| &probe.when_killed),
+        when_hung: script_result(|probe| &probe.when_hung),
+    }
 }
 
 struct ScriptAnalyzer<'a> {
@@ -46,22 +50,22 @@ impl ScriptAnalyzer<'_> {
         let mut has_errexit = false;
         let mut index = 0;
         while let Some(line) = lines.get(index) {
-            let rest = &lines[index + 1..];
-            let first = line.split([' ', ';']).next().unwrap_or_default();
+            let following_lines = &lines[index + 1..];
+            let first_token = line.split([' ', ';']).next().unwrap_or_default();
             if line.contains("()") {
-                let length = rest.iter().position(|line| line == "}").ok_or(line)?;
-                if rest[..length].iter().any(|line| self.exits_with_failure(line)) {
+                let body_line_count = following_lines.iter().position(|line| line == "}").ok_or(line)?;
+                if following_lines[..body_line_count].iter().any(|line| self.exits_with_failure(line)) {
                     self.failing_functions
                         .push(line.split("()").next().unwrap_or_default().trim().to_owned());
                 }
-                index += length + 2;
-            } else if first == "if" {
-                index += self.analyze_if(line, rest)? + 2;
-            } else if first == "set" {
+                index += body_line_count + 2;
+            } else if first_token == "if" {
+                index += self.analyze_if(line, following_lines)? + 2;
+            } else if first_token == "set" {
                 has_errexit |=
                     line.split_whitespace().any(|word| word.starts_with('-') && word.contains('e'));
                 index += 1;
-            } else if first == "exit" {
+            } else if first_token == "exit" {
                 return Ok(());
             } else if let Some((variable, value)) = parse_assignment(line) {
                 let value = self.expand_variables(value);
@@ -73,14 +77,14 @@ impl ScriptAnalyzer<'_> {
                     Probe::from_command(&self.expand_variables(&first_pipeline_command(command)), self.host)
                         .ok_or(line)?;
                 if on_success.trim() != "exit 0"
-                    || !rest.first().is_some_and(|line| self.exits_with_failure(line))
+                    || !following_lines.first().is_some_and(|line| self.exits_with_failure(line))
                 {
                     return Err(line.clone());
                 }
                 self.probes.push(probe);
                 index += 1;
             } else {
-                let is_last = rest.is_empty() || rest[0].starts_with("exit $?");
+                let is_last = following_lines.is_empty() || following_lines[0].starts_with("exit $?");
                 self.analyze_command(line, has_errexit || is_last)?;
                 index += 1;
             }
@@ -91,11 +95,12 @@ impl ScriptAnalyzer<'_> {
     /// Analyzes one command with an optional `|| fallback`.
     fn analyze_command(&mut self, line: &str, decides_status: bool) -> Result<(), String> {
         let (command, fallback) = line.split_once("||").unwrap_or((line, ""));
-        let harmless = ["echo", "sleep", "export", "logger", "cd", "true", "printf", "source", "."];
+        let harmless_commands = ["echo", "sleep", "export", "logger", "cd", "true", "printf", "source", "."];
         match Probe::from_command(&self.expand_variables(&first_pipeline_command(command)), self.host) {
             Some(probe) if decides_status || self.exits_with_failure(fallback) => self.probes.push(probe),
             Some(_) => {}
-            None if harmless.contains(&base_name(command.split_whitespace().next().unwrap_or_default())) => {}
+            None if harmless_commands
+                .contains(&base_name(command.split_whitespace().next().unwrap_or_default())) => {}
             None => return Err(line.to_owned()),
         }
         Ok(())
@@ -104,13 +109,13 @@ impl ScriptAnalyzer<'_> {
     /// Analyzes an `if` statement and returns the number of lines between it and its `fi`.
     fn analyze_if(&mut self, line: &str, rest: &[String]) -> Result<usize, String> {
         let mut depth = 1;
-        let end = rest.iter().position(|line| {
+        let fi_index = rest.iter().position(|line| {
             depth += usize::from(line.starts_with("if "));
             depth -= usize::from(line == "fi" || line.starts_with("fi ") || line.starts_with("fi;"));
             depth == 0
         });
-        let end = end.ok_or(line)?;
-        let body: Vec<_> = rest[..end].iter().filter(|line| *line != "then").cloned().collect();
+        let fi_index = fi_index.ok_or(line)?;
+        let body: Vec<_> = rest[..fi_index].iter().filter(|line| *line != "then").cloned().collect();
         let is_simple = body.iter().all(|line| !line.starts_with("if ") && !line.starts_with("el"));
         let condition =
             line.trim_start_matches("if").trim().trim_end_matches("then").trim().trim_end_matches(';');
@@ -128,7 +133,7 @@ impl ScriptAnalyzer<'_> {
         } else if let Some(probe) =
             Probe::from_command(&self.expand_variables(&first_pipeline_command(condition)), self.host)
         {
-            let fails_afterwards = rest.get(end + 1).is_some_and(|line| self.exits_with_failure(line));
+            let fails_afterwards = rest.get(fi_index + 1).is_some_and(|line| self.exits_with_failure(line));
             match (is_negated, is_simple) {
                 (true, true) if body_fails => self.probes.push(probe),
                 (false, true) if body.iter().any(|line| line == "exit 0") && fails_afterwards => {
@@ -139,18 +144,18 @@ impl ScriptAnalyzer<'_> {
         } else {
             return Err(line.to_owned());
         }
-        Ok(end)
+        Ok(fi_index)
     }
 
     /// Returns whether a line exits the script with a failure status.
     fn exits_with_failure(&self, line: &str) -> bool {
-        let words = split_words(line);
+        let tokens = split_words(line);
         let is_failing_exit = |pair: &[String]| {
             pair[0] == "exit"
                 && pair[1].trim_end_matches([';', '}']).parse::<u8>().is_ok_and(|status| status != 0)
         };
-        words.windows(2).any(is_failing_exit)
-            || words.first().is_some_and(|first| self.failing_functions.contains(first))
+        tokens.windows(2).any(is_failing_exit)
+            || tokens.first().is_some_and(|first| self.failing_functions.contains(first))
     }
 
     /// Expands the known variables in `text`.
@@ -171,8 +176,8 @@ fn parse_assignment(line: &str) -> Option<(&str, &str)> {
 /// Returns the first command of a pipeline, without redirections. If that command prints nothing, a `grep`
 /// after it fails too.
 fn first_pipeline_command(command: &str) -> String {
-    let first = command.split(['|', ';']).next().unwrap_or(command);
-    first.split_whitespace().take_while(|word| !word.contains('>')).collect::<Vec<_>>().join(" ")
+    let first_command = command.split(['|', ';']).next().unwrap_or(command);
+    first_command.split_whitespace().take_while(|word| !word.contains('>')).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -182,16 +187,23 @@ mod tests {
     fn script_results(text: &str) -> (ProbeResult, ProbeResult) {
         let host = HostInfo { ports: Some(vec![6443]), addresses: vec!["10.77.0.100".parse().unwrap()] };
         let probe = evaluate(text, &host);
-        (probe.killed, probe.hung)
+        (probe.when_killed, probe.when_hung)
     }
 
     #[test]
     fn the_kubeadm_script_fails_immediately_or_at_its_timeout() {
-        let guide = include_str!("../../../../../../tests/fixtures/kubeadm-guide/check_apiserver.sh");
-        assert_eq!(script_results(guide), (ProbeResult::Fails(Some(0)), ProbeResult::Fails(Some(2000))));
-        let function = "#!/bin/sh\nPORT=6443\ngive_up() {\n  echo \"*** $*\" 1>&2\n  exit 1\n}\n\
+        let kubeadm_script =
+            include_str!("../../../../../../tests/fixtures/kubeadm-guide/check_apiserver.sh");
+        assert_eq!(
+            script_results(kubeadm_script),
+            (ProbeResult::Fails(Some(0)), ProbeResult::Fails(Some(2000)))
+        );
+        let script_with_function = "#!/bin/sh\nPORT=6443\ngive_up() {\n  echo \"*** $*\" 1>&2\n  exit 1\n}\n\
                         curl -sfk -m 1 \"https://localhost:${PORT}/healthz\" -o /dev/null || give_up \"dead\"\n";
-        assert_eq!(script_results(function), (ProbeResult::Fails(Some(0)), ProbeResult::Fails(Some(1000))));
+        assert_eq!(
+            script_results(script_with_function),
+            (ProbeResult::Fails(Some(0)), ProbeResult::Fails(Some(1000)))
+        );
     }
 
     #[test]

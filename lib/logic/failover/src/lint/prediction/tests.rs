@@ -38,7 +38,7 @@ fn predict_pair(script: &str, instance: &str) -> Vec<Prediction> {
 #[test]
 fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
     let file = |name| {
-        let text = match name {
+        let file_text = match name {
             "haproxy.cfg" => include_str!("../../../../../../tests/fixtures/kubeadm-guide/haproxy.cfg"),
             "keepalived.conf" => {
                 include_str!("../../../../../../tests/fixtures/kubeadm-guide/keepalived.conf")
@@ -48,7 +48,7 @@ fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
             }
             _ => include_str!("../../../../../../tests/fixtures/kubeadm-guide/check_apiserver.sh"),
         };
-        (name, text)
+        (name, file_text)
     };
     let files = ["haproxy.cfg", "keepalived.conf", "keepalived-backup.conf", "check_apiserver.sh"].map(file);
     let predictions = predict_files(&files);
@@ -61,7 +61,7 @@ fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
     assert_eq!(summary(&predictions, "keepalived-stopped"), "keepalived>keepalived-backup 609..609");
     assert_eq!(summary(&predictions, "failback"), "keepalived-backup>keepalived 0..1000");
     assert_eq!(summary(&predictions, "api-killed"), "keepalived>keepalived 0..0");
-    let silent = predictions
+    let silent_server_outage = predictions
         .iter()
         .find(|candidate| candidate.case == "api-silent")
         .and_then(|candidate| candidate.fate.as_ref()?.partial);
@@ -72,7 +72,7 @@ fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
         until_min_ms: 10_000,
         until_max_ms: Some(12_000),
     };
-    assert_eq!(silent, Some(partial));
+    assert_eq!(silent_server_outage, Some(partial));
     let without_script = predict_files(&files[..3]);
     assert_eq!(summary(&without_script, "haproxy-killed"), "keepalived>? -..-", "its script was not read");
     assert!(
@@ -84,30 +84,36 @@ fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
 
 #[test]
 fn an_unweighted_check_fails_over_faster_than_a_weighted_one() {
-    let killed = |script: &str| summary(&predict_pair(script, ""), "haproxy-killed");
-    assert_eq!(killed("script \"killall -0 haproxy\"\n interval 2\n fall 2"), "lb1>lb2 2609..4609");
-    assert_eq!(killed("script \"killall -0 haproxy\"\n interval 2\n weight -20"), "lb1>lb2 2609..5609");
+    let killed_summary = |script: &str| summary(&predict_pair(script, ""), "haproxy-killed");
+    assert_eq!(killed_summary("script \"killall -0 haproxy\"\n interval 2\n fall 2"), "lb1>lb2 2609..4609");
+    assert_eq!(
+        killed_summary("script \"killall -0 haproxy\"\n interval 2\n weight -20"),
+        "lb1>lb2 2609..5609"
+    );
     // The positive weight of a passing check raises both priorities, which shortens the skew to 154/256 s.
-    assert_eq!(killed("script \"killall -0 haproxy\"\n interval 2\n weight 2"), "lb1>lb2 2602..5602");
+    assert_eq!(killed_summary("script \"killall -0 haproxy\"\n interval 2\n weight 2"), "lb1>lb2 2602..5602");
     assert_eq!(summary(&predict_pair("script \"killall -0 haproxy\"", ""), "haproxy-hung"), "lb1>lb1 0..-");
 }
 
 #[test]
 fn a_small_weight_or_nopreempt_prevents_failover() {
-    let weak = "script \"killall -0 haproxy\"\n weight -1";
+    let small_weight_script = "script \"killall -0 haproxy\"\n weight -1";
     assert_eq!(
-        summary(&predict_pair(weak, ""), "haproxy-killed"),
+        summary(&predict_pair(small_weight_script, ""), "haproxy-killed"),
         "lb1>lb1 0..-",
         "an equal priority does not preempt"
     );
-    let enough = "script \"killall -0 haproxy\"\n weight -2";
-    assert_eq!(summary(&predict_pair(enough, "nopreempt"), "haproxy-killed"), "lb1>lb1 0..-");
+    let large_weight_script = "script \"killall -0 haproxy\"\n weight -2";
+    assert_eq!(summary(&predict_pair(large_weight_script, "nopreempt"), "haproxy-killed"), "lb1>lb1 0..-");
     assert_eq!(
-        summary(&predict_pair(enough, "nopreempt\n state MASTER"), "haproxy-killed"),
+        summary(&predict_pair(large_weight_script, "nopreempt\n state MASTER"), "haproxy-killed"),
         "lb1>lb2 2609..4609"
     );
-    assert_eq!(summary(&predict_pair(enough, "preempt_delay 5"), "haproxy-killed"), "lb1>lb2 7609..9609");
-    assert_eq!(summary(&predict_pair(enough, "nopreempt"), "failback"), "lb2>lb2 0..0");
+    assert_eq!(
+        summary(&predict_pair(large_weight_script, "preempt_delay 5"), "haproxy-killed"),
+        "lb1>lb2 7609..9609"
+    );
+    assert_eq!(summary(&predict_pair(large_weight_script, "nopreempt"), "failback"), "lb2>lb2 0..0");
 }
 
 #[test]
@@ -116,8 +122,12 @@ fn version_3_scales_the_skew_by_the_advert_interval() {
     let predictions = predict_pair("script \"pidof haproxy\"", version_3);
     assert_eq!(summary(&predictions, "keepalived-stopped"), "lb1>lb2 122..122");
     assert_eq!(summary(&predictions, "host-killed"), "lb1>lb2 522..722");
-    let rounded = predict_pair("script \"pidof haproxy\"", "advert_int 0.2");
-    assert_eq!(summary(&rounded, "host-killed"), "lb1>lb2 2609..3609", "version 2 rounds up to a second");
+    let version_2_predictions = predict_pair("script \"pidof haproxy\"", "advert_int 0.2");
+    assert_eq!(
+        summary(&version_2_predictions, "host-killed"),
+        "lb1>lb2 2609..3609",
+        "version 2 rounds up to a second"
+    );
     let five_adverts = predict_pair("script \"pidof haproxy\"", "down_timer_adverts 5");
     assert_eq!(summary(&five_adverts, "host-killed"), "lb1>lb2 4609..5609");
 }
@@ -130,15 +140,15 @@ fn a_tracked_process_has_weight_1_by_default() {
             .replace("track_script", "track_process")
             .replace("{\n \n}", &format!("{{\n process haproxy\n {weight}\n}}"))
     };
-    let killed = |weight| {
+    let killed_summary = |weight| {
         let files = [
             ("a/keepalived.conf", tracking_conf(weight, 101)),
             ("b/keepalived.conf", tracking_conf(weight, 100)),
         ];
         summary(&predict_files(&[(files[0].0, &files[0].1), (files[1].0, &files[1].1)]), "haproxy-killed")
     };
-    assert_eq!(killed(""), "a>a 0..-");
-    assert_eq!(killed("weight 0"), "a>b 609..609");
+    assert_eq!(killed_summary(""), "a>a 0..-");
+    assert_eq!(killed_summary("weight 0"), "a>b 609..609");
 }
 
 #[test]
@@ -160,11 +170,12 @@ fn weights_within_a_sync_group_are_ignored() {
 #[test]
 fn a_sync_group_waits_for_its_slowest_member() {
     let grouped_conf = |priority| {
-        let second = keepalived_conf("script /x", "advert_int 4", priority);
-        let second = second.split_once("}\n").unwrap().1.replace("API", "WEB").replace(" 7\n", " 8\n");
+        let second_instance = keepalived_conf("script /x", "advert_int 4", priority);
+        let second_instance =
+            second_instance.split_once("}\n").unwrap().1.replace("API", "WEB").replace(" 7\n", " 8\n");
         let group = "vrrp_sync_group G {\n group {\n API\n WEB\n }\n}\n";
         keepalived_conf("script \"pidof haproxy\"", "", priority)
-            + &second.replace("10.0.0.9", "10.0.0.10")
+            + &second_instance.replace("10.0.0.9", "10.0.0.10")
             + group
     };
     let predictions = predict_files(&[("lb1.conf", &grouped_conf(101)), ("lb2.conf", &grouped_conf(100))]);
@@ -183,7 +194,7 @@ fn failover_with_bfd_is_unknown() {
 
 #[test]
 fn predicts_each_virtual_address_separately() {
-    let second = |priority| {
+    let second_instance = |priority| {
         keepalived_conf("script /x", "", priority)
             .split_once("}\n")
             .unwrap()
@@ -193,8 +204,10 @@ fn predicts_each_virtual_address_separately() {
             .replace("10.0.0.9", "10.0.0.10")
     };
     let script = "script \"pidof haproxy\"";
-    let (lb1, lb2) =
-        (keepalived_conf(script, "", 101) + &second(100), keepalived_conf(script, "", 100) + &second(101));
+    let (lb1, lb2) = (
+        keepalived_conf(script, "", 101) + &second_instance(100),
+        keepalived_conf(script, "", 100) + &second_instance(101),
+    );
     let predictions = predict_files(&[("lb1.conf", &lb1), ("lb2.conf", &lb2)]);
     let summary_for = |vip: &str| {
         let for_vip: Vec<_> = predictions
@@ -214,9 +227,9 @@ fn predicts_each_virtual_address_separately() {
 fn a_split_brain_or_tied_pair_is_not_predicted() {
     let script = "script \"pidof haproxy\"";
     let with_change = |change: (&str, &str)| {
-        let second = keepalived_conf(script, "", 100).replace(change.0, change.1);
+        let backup_conf = keepalived_conf(script, "", 100).replace(change.0, change.1);
         let predictions =
-            predict_files(&[("lb1.conf", &keepalived_conf(script, "", 101)), ("lb2.conf", &second)]);
+            predict_files(&[("lb1.conf", &keepalived_conf(script, "", 101)), ("lb2.conf", &backup_conf)]);
         (predictions.len(), summary(&predictions, "none"))
     };
     assert_eq!(with_change(("router_id 7", "router_id 8")), (1, "lb1+lb2>lb1+lb2 -..-".into()));
@@ -241,7 +254,7 @@ fn losing_a_balancer_on_a_control_plane_node_also_loses_its_api_server() {
         let unicast = format!("unicast_src_ip 10.0.0.{local}\n unicast_peer {{\n 10.0.0.{peer}\n }}");
         keepalived_conf("script \"pidof haproxy\"", &unicast, 200 - local)
     };
-    let partial = |servers: &str| {
+    let affected_one_in = |servers: &str| {
         let config = format!("{HAPROXY_BASE} option redispatch\n{servers}");
         let predictions = predict_files(&[
             ("lb1.conf", &unicast_conf(1, 2)),
@@ -251,15 +264,15 @@ fn losing_a_balancer_on_a_control_plane_node_also_loses_its_api_server() {
         let host_killed =
             predictions.into_iter().find(|prediction| prediction.case == "host-killed").unwrap();
         assert_eq!(host_killed.max_ms, Some(3227));
-        host_killed.fate.unwrap().partial.and_then(|partial| partial.one_in)
+        host_killed.fate.unwrap().partial.and_then(|affected_one_in| affected_one_in.one_in)
     };
-    assert_eq!(partial(" server a 10.0.0.1:6443 check\n server b 10.0.0.2:6443 check\n"), Some(2));
-    assert_eq!(partial(" server a 10.0.0.3:6443 check\n server b 10.0.0.4:6443 check\n"), None);
+    assert_eq!(affected_one_in(" server a 10.0.0.1:6443 check\n server b 10.0.0.2:6443 check\n"), Some(2));
+    assert_eq!(affected_one_in(" server a 10.0.0.3:6443 check\n server b 10.0.0.4:6443 check\n"), None);
 }
 
 #[test]
 fn a_failed_server_gets_connections_until_it_is_marked_down() {
-    let partial = |one_in, wait_ms, until_min_ms, until_max_ms| {
+    let partial_outage = |one_in, wait_ms, until_min_ms, until_max_ms| {
         (
             Some(0.0),
             Some(load_balancing_records::PartialOutage { one_in, wait_ms, until_min_ms, until_max_ms }),
@@ -269,27 +282,30 @@ fn a_failed_server_gets_connections_until_it_is_marked_down() {
     // The first check fails within one interval, and the second 3 s later.
     assert_eq!(
         client_impacts(two_servers),
-        [partial(Some(2), None, 3000, Some(6000)), partial(Some(2), None, 9000, Some(12_000))]
+        [partial_outage(Some(2), None, 3000, Some(6000)), partial_outage(Some(2), None, 9000, Some(12_000))]
     );
     let redispatch = format!(" option redispatch\n{two_servers}");
     assert_eq!(
         client_impacts(&redispatch),
-        [(Some(0.0), None), partial(Some(2), Some(4000), 9000, Some(12_000))]
+        [(Some(0.0), None), partial_outage(Some(2), Some(4000), 9000, Some(12_000))]
     );
     let leastconn = format!(" balance leastconn\n{redispatch}");
     assert_eq!(
         client_impacts(&leastconn),
-        [(Some(0.0), None), partial(None, Some(4000), 9000, Some(12_000))]
+        [(Some(0.0), None), partial_outage(None, Some(4000), 9000, Some(12_000))]
     );
     // A client that is bound to a server by its source address waits for the last of three retries, 1 s
     // apart.
     let source_hash = format!(" balance source\n{redispatch}");
     assert_eq!(
         client_impacts(&source_hash),
-        [partial(None, Some(2000), 3000, Some(6000)), partial(None, Some(12_000), 9000, Some(12_000))]
+        [
+            partial_outage(None, Some(2000), 3000, Some(6000)),
+            partial_outage(None, Some(12_000), 9000, Some(12_000))
+        ]
     );
-    let unchecked = redispatch.replace(" check inter 3s fall 2", "");
-    assert_eq!(client_impacts(&unchecked)[1], partial(Some(2), Some(4000), 0, None));
+    let unchecked_config = redispatch.replace(" check inter 3s fall 2", "");
+    assert_eq!(client_impacts(&unchecked_config)[1], partial_outage(Some(2), Some(4000), 0, None));
     assert_eq!(client_impacts(" server a 10.0.0.1:6443 check")[0], (None, None), "there is no other");
     let with_backup = " server a 10.0.0.1:6443 check inter 1s fall 2\n server b 10.0.0.2:6443 check backup";
     assert_eq!(client_impacts(with_backup)[0], (Some(2000.0), None));
