@@ -10,7 +10,7 @@ pub trait Files {
     type Error;
 
     /// Returns a file's text, or `None` if there is no such file.
-    fn text(&self, path: &str) -> Result<Option<String>, Self::Error>;
+    fn read_text(&self, path: &str) -> Result<Option<String>, Self::Error>;
 
     /// Returns the sorted names in a directory.
     fn list_directory(&self, directory: &str) -> Vec<String>;
@@ -25,20 +25,21 @@ pub trait Files {
 
     /// Returns the sorted paths that match a glob pattern.
     fn glob(&self, pattern: &str) -> Vec<String> {
-        let Some(first) = pattern.find(['*', '?', '[']) else {
+        let Some(first_wildcard) = pattern.find(['*', '?', '[']) else {
             return if self.exists(pattern) { vec![pattern.to_owned()] } else { Vec::new() };
         };
-        let (start, rest) = pattern.split_at(pattern[..first].rfind('/').unwrap_or(0));
-        let mut found = vec![start.to_owned()];
-        for segment in rest.split('/').filter(|segment| !segment.is_empty()) {
+        let (base_directory, wildcard_part) =
+            pattern.split_at(pattern[..first_wildcard].rfind('/').unwrap_or(0));
+        let mut matching_paths = vec![base_directory.to_owned()];
+        for segment in wildcard_part.split('/').filter(|segment| !segment.is_empty()) {
             let Ok(segment) = Pattern::new(segment) else { return Vec::new() };
-            let matching = |directory: &String| -> Vec<String> {
+            let matching_children = |directory: &String| -> Vec<String> {
                 let names = self.list_directory(&format!("{directory}/")).into_iter();
                 names.filter(|name| segment.matches(name)).map(|name| format!("{directory}/{name}")).collect()
             };
-            found = found.iter().flat_map(matching).collect();
+            matching_paths = matching_paths.iter().flat_map(matching_children).collect();
         }
-        found
+        matching_paths
     }
 
     /// Returns the drop-ins of several directories, sorted by name. A file hides those of its name in
@@ -57,21 +58,22 @@ pub trait Files {
 
 /// Whether `path` is `directory` or lies below it.
 pub fn is_within(path: &str, directory: &str) -> bool {
-    let rest = path.strip_prefix(directory.trim_end_matches('/'));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    let relative_path = path.strip_prefix(directory.trim_end_matches('/'));
+    relative_path.is_some_and(|relative_path| relative_path.is_empty() || relative_path.starts_with('/'))
 }
 
 /// Returns a digest of the machine ID, which itself is confidential (machine-id(5)).
 pub fn machine_id_sha256(system: &impl Files) -> Option<String> {
-    let text = system.text("/etc/machine-id").ok()??;
-    (!["", "uninitialized"].contains(&text.trim())).then(|| files::sha256_hex(text.trim().as_bytes()))
+    let machine_id = system.read_text("/etc/machine-id").ok()??;
+    (!["", "uninitialized"].contains(&machine_id.trim()))
+        .then(|| files::sha256_hex(machine_id.trim().as_bytes()))
 }
 
 /// An in-memory file system of (path, text) pairs, without links.
 impl Files for [(&str, &str)] {
     type Error = std::convert::Infallible;
 
-    fn text(&self, path: &str) -> Result<Option<String>, Self::Error> {
+    fn read_text(&self, path: &str) -> Result<Option<String>, Self::Error> {
         Ok(self.iter().find(|(file, _)| *file == path).map(|(_, text)| (*text).to_owned()))
     }
 

@@ -14,24 +14,29 @@ const MODPROBE_DIRECTORIES: [&str; 5] = [
 
 /// The sysctl assignments that systemd, procps and ufw each apply, in order.
 #[derive(Debug)]
-pub struct Parameters {
+pub struct SysctlParameters {
     systemd: Vec<Assignment>,
     procps: Vec<Assignment>,
     ufw: Vec<Assignment>,
 }
 
-impl Parameters {
+impl SysctlParameters {
     /// Reads sysctl.d, `/etc/sysctl.conf`, and the file of ufw if that is enabled.
     pub fn read<F: Files + ?Sized>(system: &F) -> Result<Self, F::Error> {
-        let read = |path: &str| system.text(path).map(|text| sysctl::parse(path, &text.unwrap_or_default()));
+        let read_assignments =
+            |path: &str| system.read_text(path).map(|text| sysctl::parse(path, &text.unwrap_or_default()));
         let mut systemd = Vec::new();
         for path in system.drop_ins(&sysctl::DIRECTORIES, ".conf") {
-            systemd.extend(read(&path)?);
+            systemd.extend(read_assignments(&path)?);
         }
-        let procps = [systemd.clone(), read(sysctl::SYSCTL_CONF)?].concat();
-        let ufw = system.text("/etc/ufw/ufw.conf")?.unwrap_or_default();
-        let has_ufw = ufw.lines().any(|line| line.trim() == "ENABLED=yes");
-        Ok(Self { systemd, procps, ufw: if has_ufw { read("/etc/ufw/sysctl.conf")? } else { Vec::new() } })
+        let procps = [systemd.clone(), read_assignments(sysctl::SYSCTL_CONF)?].concat();
+        let ufw_config = system.read_text("/etc/ufw/ufw.conf")?.unwrap_or_default();
+        let has_ufw = ufw_config.lines().any(|line| line.trim() == "ENABLED=yes");
+        Ok(Self {
+            systemd,
+            procps,
+            ufw: if has_ufw { read_assignments("/etc/ufw/sysctl.conf")? } else { Vec::new() },
+        })
     }
 
     /// Returns the effective assignment of a key at boot, after `sysctl --system` and after ufw starts,
@@ -53,8 +58,8 @@ pub fn find_module_block<F: Files + ?Sized>(
     name: &str,
 ) -> Result<Option<(String, u32)>, F::Error> {
     for path in system.drop_ins(&MODPROBE_DIRECTORIES, ".conf") {
-        let text = system.text(&path)?.unwrap_or_default();
-        for (number, line) in (1..).zip(text.lines()) {
+        let modprobe_conf = system.read_text(&path)?.unwrap_or_default();
+        for (number, line) in (1..).zip(modprobe_conf.lines()) {
             if let ["install", module, program, ..] = line.split_whitespace().collect::<Vec<_>>()[..]
                 && module.replace('-', "_") == name.replace('-', "_")
                 && (program.ends_with("/true") || program.ends_with("/false"))

@@ -86,35 +86,39 @@ pub struct PodData {
 impl PodData {
     /// Reads the configuration of a system. Unreadable files are skipped.
     pub fn find<F: Files + ?Sized>(system: &F) -> Self {
-        let text = options::read_runtime_config(system);
-        let configured = |key, defaults: &[&str]| -> Vec<String> {
-            defaults.iter().map(|&path| path.to_owned()).chain(options::paths_for_key(&text, key)).collect()
+        let runtime_config = options::read_runtime_config(system);
+        let configured_paths = |key, defaults: &[&str]| -> Vec<String> {
+            defaults
+                .iter()
+                .map(|&path| path.to_owned())
+                .chain(options::paths_for_key(&runtime_config, key))
+                .collect()
         };
-        let data_dirs = configured("data-dir", &DEFAULT_DATA_DIRS);
+        let data_dirs = configured_paths("data-dir", &DEFAULT_DATA_DIRS);
         let kubelet_roots = [
-            configured("root-dir", &DEFAULT_KUBELET_ROOTS),
-            configured("kubelet-root-dir", &[]),
-            join(&data_dirs, &DISTRIBUTION_KUBELET_ROOTS),
+            configured_paths("root-dir", &DEFAULT_KUBELET_ROOTS),
+            configured_paths("kubelet-root-dir", &[]),
+            join_paths(&data_dirs, &DISTRIBUTION_KUBELET_ROOTS),
         ];
         let mut stores: Vec<_> = DEFAULT_STORES.iter().flat_map(|pattern| system.glob(pattern)).collect();
-        stores.extend(join(&data_dirs, &DISTRIBUTION_STORES));
-        stores.extend(join(&kubelet_roots.concat(), &["pods", "plugins"]));
-        let containerd =
-            options::read_matching(system, &join(&data_dirs, &["agent/etc/containerd/config*.toml"]));
+        stores.extend(join_paths(&data_dirs, &DISTRIBUTION_STORES));
+        stores.extend(join_paths(&kubelet_roots.concat(), &["pods", "plugins"]));
+        let containerd_config =
+            options::read_matching(system, &join_paths(&data_dirs, &["agent/etc/containerd/config*.toml"]));
         for key in STORE_OPTIONS {
             stores.extend(
-                options::paths_for_key(&text, key)
+                options::paths_for_key(&runtime_config, key)
                     .into_iter()
-                    .chain(options::paths_for_key(&containerd, key)),
+                    .chain(options::paths_for_key(&containerd_config, key)),
             );
         }
 
         let manifest_directories = [
-            configured("staticPodPath", &["/etc/kubernetes/manifests"]),
-            configured("pod-manifest-path", &[]),
-            join(&data_dirs, &["agent/pod-manifests", "server/manifests"]),
+            configured_paths("staticPodPath", &["/etc/kubernetes/manifests"]),
+            configured_paths("pod-manifest-path", &[]),
+            join_paths(&data_dirs, &["agent/pod-manifests", "server/manifests"]),
         ];
-        let manifests = options::read_matching(system, &join(&manifest_directories.concat(), &["*"]));
+        let manifests = options::read_matching(system, &join_paths(&manifest_directories.concat(), &["*"]));
         let mut volumes = options::volume_paths(&manifests);
         // The `nodePathMap` of local-path-provisioner.
         volumes.extend(options::paths_for_key(&manifests, "paths"));
@@ -124,14 +128,14 @@ impl PodData {
             "storage/overlay-containers/*/userdata/config.json",
             "containers/*/config.v2.json",
         ];
-        let specifications = options::read_matching(system, &join(&stores, &bundles));
+        let specifications = options::read_matching(system, &join_paths(&stores, &bundles));
         volumes
             .extend(["source", "Source"].iter().flat_map(|key| options::paths_for_key(&specifications, key)));
 
-        let mut found = Self { stores: resolve_non_host_paths(system, &stores), volumes: BTreeSet::new() };
-        volumes.extend(found.bind_sources(system));
-        found.volumes = resolve_non_host_paths(system, &volumes);
-        found
+        let mut pod_data = Self { stores: resolve_non_host_paths(system, &stores), volumes: BTreeSet::new() };
+        volumes.extend(pod_data.bind_sources(system));
+        pod_data.volumes = resolve_non_host_paths(system, &volumes);
+        pod_data
     }
 
     /// Whether a path belongs to containers. Its symbolic links must already be resolved.
@@ -141,15 +145,17 @@ impl PodData {
 
     /// Lists the directories that are, or will be, bind-mounted onto or into a store.
     fn bind_sources<F: Files + ?Sized>(&self, system: &F) -> Vec<String> {
-        let read = |path| system.text(path).ok().flatten().unwrap_or_default();
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let mut binds: Vec<(String, String)> = Fstab::new(read("/etc/fstab"))
+        let read_file = |path| system.read_text(path).ok().flatten().unwrap_or_default();
+        let lossy_string = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let mut binds: Vec<(String, String)> = Fstab::new(read_file("/etc/fstab"))
             .entries()
-            .filter(|entry| text(&entry.options).split(',').any(|option| ["bind", "rbind"].contains(&option)))
-            .map(|entry| (text(&entry.source), text(&entry.target)))
+            .filter(|entry| {
+                lossy_string(&entry.options).split(',').any(|option| ["bind", "rbind"].contains(&option))
+            })
+            .map(|entry| (lossy_string(&entry.source), lossy_string(&entry.target)))
             .collect();
         // proc_pid_mountinfo(5): device, root within its file system, mount point.
-        let mountinfo = read("/proc/self/mountinfo");
+        let mountinfo = read_file("/proc/self/mountinfo");
         let mounts: Vec<Vec<String>> = mountinfo
             .lines()
             .map(|line| {
@@ -199,7 +205,7 @@ pub fn is_store_name(path: &str) -> bool {
         || (parent.ends_with("/pods") && is_uid(name))
 }
 
-fn join(directories: &[String], names: &[&str]) -> Vec<String> {
+fn join_paths(directories: &[String], names: &[&str]) -> Vec<String> {
     let paths = directories.iter().map(|directory| directory.trim_end_matches('/'));
     paths.flat_map(|directory| names.iter().map(move |name| format!("{directory}/{name}"))).collect()
 }

@@ -3,7 +3,7 @@
 use base_image_records::AcceptedValues;
 use conf::sshd;
 
-const BOOLEANS: [[&str; 6]; 2] =
+const BOOLEAN_SPELLINGS: [[&str; 6]; 2] =
     [["yes", "true", "on", "1", "with", "enable"], ["no", "false", "off", "0", "without", "disable"]];
 /// The values of `PermitRootLogin`, from loose to strict. The second and third are synonyms.
 const ROOT_LOGINS: [&str; 5] = ["yes", "prohibit-password", "without-password", "forced-commands-only", "no"];
@@ -47,9 +47,10 @@ impl Scale {
         let is_in_range = accepted.min.is_none_or(|min| number.is_some_and(|number| number >= min))
             && accepted.max.is_none_or(|max| number.is_some_and(|number| number <= max));
         // A list may remove from the default (`-`) or add to it (`+`, `^`).
-        let list = if value.starts_with('-') { "" } else { value.trim_start_matches(['+', '^']) };
+        let enabled_algorithms =
+            if value.starts_with('-') { "" } else { value.trim_start_matches(['+', '^']) };
         is_in_range
-            && list.split(',').all(|item| !contains_ignore_case(&accepted.without, item))
+            && enabled_algorithms.split(',').all(|item| !contains_ignore_case(&accepted.without, item))
             && (accepted.any.is_empty()
                 || accepted.any.iter().any(|required| self.is_as_strict(value, required)))
     }
@@ -62,9 +63,9 @@ impl Scale {
             (Self::Umask, Some((current, target))) => format!("{:0width$o}", current | target),
             (Self::Mode, Some((current, target))) => format!("{:0width$o}", current & target),
             (Self::Algorithms, _) if is_explicit_list(current) => {
-                let allowed: Vec<_> =
+                let allowed_algorithms: Vec<_> =
                     current.split(',').filter(|item| self.accepts(accepted, item)).collect();
-                if allowed.is_empty() { target.to_owned() } else { allowed.join(",") }
+                if allowed_algorithms.is_empty() { target.to_owned() } else { allowed_algorithms.join(",") }
             }
             _ => target.to_owned(),
         }
@@ -76,7 +77,7 @@ impl Scale {
         match (self, ROOT_LOGINS.iter().position(is_required)) {
             (Self::RootLogin, Some(2)) => ROOT_LOGINS[1..].to_vec(),
             (Self::RootLogin, Some(rank)) => ROOT_LOGINS[rank..].to_vec(),
-            _ => BOOLEANS
+            _ => BOOLEAN_SPELLINGS
                 .iter()
                 .find(|words| words[..3].iter().any(is_required))
                 .map_or(vec![required], |words| words.to_vec()),
@@ -151,7 +152,10 @@ mod tests {
 
     #[test]
     fn a_fixed_list_gains_no_algorithm() {
-        let fixed = |current| Scale::Algorithms.tighten(&accepting("a,b,c"), current, "a,b,c");
-        assert_eq!([fixed(Some("weak,b")), fixed(Some("weak")), fixed(None)], ["b", "a,b,c", "a,b,c"]);
+        let tightened_list = |current| Scale::Algorithms.tighten(&accepting("a,b,c"), current, "a,b,c");
+        assert_eq!(
+            [tightened_list(Some("weak,b")), tightened_list(Some("weak")), tightened_list(None)],
+            ["b", "a,b,c", "a,b,c"]
+        );
     }
 }

@@ -8,7 +8,7 @@ use conf::accounts::{self, Group, ShadowEntry, User};
 use conf::os_release::OsRelease;
 use conf::sshd::Directive;
 use hardening::Files;
-use hardening::kernel::Parameters;
+use hardening::kernel::SysctlParameters;
 
 use crate::rules::AccessRule;
 use crate::system::System;
@@ -22,7 +22,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) file_rules: Vec<AccessRule>,
     accounts: OnceCell<Result<AccountDatabase, String>>,
     sshd: OnceCell<Option<Result<Sshd, String>>>,
-    sysctl: OnceCell<Result<Parameters, String>>,
+    sysctl: OnceCell<Result<SysctlParameters, String>>,
     packages: OnceCell<Result<Option<BTreeMap<String, String>>, String>>,
     modules: OnceCell<Result<Option<BTreeSet<String>>, String>>,
     units: OnceCell<BTreeMap<String, String>>,
@@ -77,11 +77,14 @@ impl<'a> Facts<'a> {
 
     pub(crate) fn accounts(&self) -> Result<&AccountDatabase, String> {
         let cached = self.accounts.get_or_init(|| {
-            let text = |path| Ok::<_, String>(self.system.text(path)?.unwrap_or_default());
+            let text = |path| Ok::<_, String>(self.system.read_text(path)?.unwrap_or_default());
             Ok(AccountDatabase {
                 users: accounts::parse_passwd(&text("/etc/passwd")?),
                 groups: accounts::parse_group(&text("/etc/group")?),
-                shadow_entries: self.system.text("/etc/shadow")?.map(|text| accounts::parse_shadow(&text)),
+                shadow_entries: self
+                    .system
+                    .read_text("/etc/shadow")?
+                    .map(|text| accounts::parse_shadow(&text)),
             })
         });
         cached.as_ref().map_err(Clone::clone)
@@ -105,12 +108,12 @@ impl<'a> Facts<'a> {
     }
 
     fn read_sshd(&self, program: &str) -> Result<Sshd, String> {
-        let lines = hardening::sshd::read(self.system)?;
+        let lines = hardening::sshd::read_directives(self.system)?;
         Ok(Sshd { lines, version: openssh_version(&self.system.bytes(program)?.unwrap_or_default()) })
     }
 
-    pub(crate) fn sysctl(&self) -> Result<&Parameters, String> {
-        self.sysctl.get_or_init(|| Parameters::read(self.system)).as_ref().map_err(Clone::clone)
+    pub(crate) fn sysctl(&self) -> Result<&SysctlParameters, String> {
+        self.sysctl.get_or_init(|| SysctlParameters::read(self.system)).as_ref().map_err(Clone::clone)
     }
 
     /// Returns the installed distribution packages with their versions, or `None` if there is no supported
@@ -143,7 +146,7 @@ impl<'a> Facts<'a> {
             let kernels = self.system.glob("/lib/modules/*/modules.dep");
             let mut modules = BTreeSet::new();
             for path in &kernels {
-                let text = self.system.text(path)?.unwrap_or_default();
+                let text = self.system.read_text(path)?.unwrap_or_default();
                 // `kernel/fs/udf/udf.ko.xz: kernel/lib/crc-itu-t.ko.xz`
                 let names = text.lines().filter_map(|line| {
                     let path = line.split(':').next()?;
@@ -180,7 +183,7 @@ impl<'a> Facts<'a> {
     }
 
     pub(crate) fn release(&self) -> Result<Option<OsRelease>, String> {
-        Ok(self.system.text("/etc/os-release")?.map(|text| OsRelease::parse(&text)))
+        Ok(self.system.read_text("/etc/os-release")?.map(|text| OsRelease::parse(&text)))
     }
 }
 

@@ -147,7 +147,7 @@ impl System {
 impl Files for System {
     type Error = String;
 
-    fn text(&self, path: &str) -> Result<Option<String>, String> {
+    fn read_text(&self, path: &str) -> Result<Option<String>, String> {
         Ok(self.bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
@@ -208,7 +208,7 @@ pub(crate) mod tests {
             ("etc/loop@", "loop"),
         ]);
         for path in ["/etc/os-release", "/lib/os-release", "/etc/../lib/./os-release"] {
-            assert_eq!(system.text(path).unwrap().as_deref(), Some("ID=x\n"), "{path}");
+            assert_eq!(system.read_text(path).unwrap().as_deref(), Some("ID=x\n"), "{path}");
         }
         assert!(!system.exists("/etc/out") && !system.exists("/etc/loop") && !system.exists("/etc/none"));
         assert_eq!(system.read_link("/etc/out"), Some("../../../../../../etc/passwd"));

@@ -96,7 +96,7 @@ impl Findings {
         }
         let system = StagedSystem::open(destination)?;
         let audited = root.as_ref().unwrap_or(target);
-        let release = system.text("/etc/os-release").context("reading the release")?;
+        let release = system.read_text("/etc/os-release").context("reading the release")?;
         let local_distro = release.map(|text| OsRelease::parse(&text).name_and_version());
         let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
         let reason = if self.audit.place == AuditTargetKind::Tree

@@ -4,8 +4,8 @@ use base_image_records::{Remedy, SettingSyntax};
 use cli::Context;
 use conf::{accounts, sshd};
 use hardening::Files;
-use hardening::kernel::Parameters;
-use hardening::settings::{self, Key};
+use hardening::kernel::SysctlParameters;
+use hardening::settings::{self, ConfigKey};
 
 use crate::edit;
 use crate::error::Result;
@@ -97,7 +97,7 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
         Remedy::Mask { unit } => tree.mask(unit),
         Remedy::Setting { path, form: format, section, key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
-            let key = Key {
+            let key = ConfigKey {
                 file: settings::main_file(path),
                 form: *format,
                 section: section.as_deref(),
@@ -122,7 +122,7 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
 /// that they or the running kernel already have.
 fn set_parameter(tree: &mut StagedSystem, key: &str, requirement: &Requirement) -> Result<()> {
     let running = tree.running_parameter(key);
-    let parameters = Parameters::read(tree)?;
+    let parameters = SysctlParameters::read(tree)?;
     let configured =
         parameters.effective_assignments(key).into_iter().filter_map(|line| line.value.as_deref());
     let passing = configured.chain(running.as_deref()).find(|value| requirement.accepts(value));
@@ -132,7 +132,7 @@ fn set_parameter(tree: &mut StagedSystem, key: &str, requirement: &Requirement) 
         tree.set_running_parameter(key, value);
     }
     loop {
-        let parameters = Parameters::read(tree)?;
+        let parameters = SysctlParameters::read(tree)?;
         let mut assignments = parameters.effective_assignments(key).into_iter();
         match assignments.find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value))) {
             Some(line) if line.file != SYSCTL_DROP_IN => {
@@ -154,23 +154,23 @@ fn set_sshd_keyword(
     // The lines of these lists add up, so another one would admit more users.
     let lowercase_keyword = keyword.to_lowercase();
     let is_extension = ["allowusers", "allowgroups"].contains(&lowercase_keyword.as_str())
-        && sshd::effective(&hardening::sshd::read(tree)?, &lowercase_keyword).is_some();
+        && sshd::effective(&hardening::sshd::read_directives(tree)?, &lowercase_keyword).is_some();
     if is_extension || !requirement.accepts(value) {
         return Ok(());
     }
     let mut with_drop_in = tree.clone();
     with_drop_in.edit(SSHD_DROP_IN, 0o600, |text| edit::set_line(&with_header(text), keyword, " ", value))?;
-    if hardening::sshd::read(&with_drop_in)?
+    if hardening::sshd::read_directives(&with_drop_in)?
         .iter()
         .any(|line| line.file == SSHD_DROP_IN && line.match_criteria.is_none())
     {
         *tree = with_drop_in;
     } else {
-        let shipped = tree.text(hardening::sshd::config_path(tree))?.unwrap_or_default();
+        let shipped = tree.read_text(hardening::sshd::config_path(tree))?.unwrap_or_default();
         tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{shipped}"))?;
     }
     loop {
-        match sshd::effective(&hardening::sshd::read(tree)?, &lowercase_keyword) {
+        match sshd::effective(&hardening::sshd::read_directives(tree)?, &lowercase_keyword) {
             Some(line) if !requirement.accepts(&line.value) => {
                 tree.edit(&line.file, 0o600, |text| edit::comment_out(text, line.line_number))?;
             }
@@ -179,7 +179,7 @@ fn set_sshd_keyword(
     }
 }
 
-fn set_key(tree: &mut StagedSystem, key: &Key, requirement: &Requirement) -> Result<()> {
+fn set_key(tree: &mut StagedSystem, key: &ConfigKey, requirement: &Requirement) -> Result<()> {
     let value = requirement.replacement(key.read(tree)?.as_ref().map(|current| current.text.as_str()));
     let set = |text: &str| edit::set_value(text, key.form, key.section, key.name, &value);
     let edited_file = key.file_to_edit();

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base_image_records::{Remedy, SettingSyntax};
 use conf::accounts;
-use hardening::settings::{self, Key};
+use hardening::settings::{self, ConfigKey};
 use hardening::{Files, Scale};
 
 use crate::findings::{Fix, parse_mode};
@@ -167,7 +167,7 @@ fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
             let rule = encode_requirement(&Requirement::new(key, value, accepted.as_ref()));
             let file = settings::main_file(path);
             let edited_file =
-                Key { file, form: *format, section: section.as_deref(), name: key }.file_to_edit();
+                ConfigKey { file, form: *format, section: section.as_deref(), name: key }.file_to_edit();
             let format = match format {
                 SettingSyntax::Words => "words",
                 SettingSyntax::Equals => "equals",
@@ -196,7 +196,7 @@ fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
 /// account owns it, restricting it would lock the user out.
 fn required_directory_owner(tree: &StagedSystem, path: &str, forbidden: u32) -> Option<String> {
     let stat = tree.stat(path).filter(|stat| stat.is_directory && forbidden & 0o001 != 0)?;
-    let users = accounts::parse_passwd(&tree.text("/etc/passwd").ok()??);
+    let users = accounts::parse_passwd(&tree.read_text("/etc/passwd").ok()??);
     users
         .into_iter()
         .find(|user| user.uid == stat.user && hardening::is_within(path, &user.home))

@@ -90,7 +90,7 @@ impl StagedSystem {
 
     /// Returns the ID of a user or group; `file` is `/etc/passwd` or `/etc/group`.
     pub(crate) fn lookup_id(&self, file: &str, name: &str) -> Result<u32> {
-        let text = self.text(file)?.unwrap_or_default();
+        let text = self.read_text(file)?.unwrap_or_default();
         let mut rows = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
         let id = rows.find(|row| row.first() == Some(&name)).and_then(|row| row.get(2)?.parse().ok());
         id.ok_or_else(|| Error::invalid(format!("{file} has no {name}")))
@@ -185,7 +185,7 @@ impl StagedSystem {
 impl Files for StagedSystem {
     type Error = Error;
 
-    fn text(&self, path: &str) -> Result<Option<String>> {
+    fn read_text(&self, path: &str) -> Result<Option<String>> {
         Ok(self.bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 

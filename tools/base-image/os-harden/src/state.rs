@@ -3,8 +3,8 @@
 use base_image_records::{AcceptedValues, Remedy};
 use conf::fstab::{self, Fstab};
 use conf::{accounts, sshd};
-use hardening::kernel::{self, Parameters};
-use hardening::settings::{self, Key};
+use hardening::kernel::{self, SysctlParameters};
+use hardening::settings::{self, ConfigKey};
 use hardening::{Files, Scale};
 
 use crate::error::Result;
@@ -38,15 +38,15 @@ impl<'a> Requirement<'a> {
 
 /// Whether the check that produced a remedy passes on this system.
 pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
-    let text = |path: &str| tree.text(path).map(Option::unwrap_or_default);
+    let text = |path: &str| tree.read_text(path).map(Option::unwrap_or_default);
     Ok(match remedy {
         Remedy::Access { path, .. } => restricted_stat(tree, remedy)? == tree.stat(path),
         Remedy::File { path, content: None, .. } => !tree.exists(path),
         Remedy::File { path, keep_existing: true, .. } => tree.exists(path),
-        Remedy::File { path, content, .. } => tree.text(path)? == *content,
+        Remedy::File { path, content, .. } => tree.read_text(path)? == *content,
         Remedy::Sysctl { key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
-            let parameters = Parameters::read(tree)?;
+            let parameters = SysctlParameters::read(tree)?;
             let assignments = parameters.effective_assignments(key);
             !assignments.is_empty()
                 && assignments
@@ -76,17 +76,17 @@ pub(crate) fn current_value(tree: &StagedSystem, remedy: &Remedy) -> Result<Opti
     Ok(match remedy {
         Remedy::Sysctl { key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
-            let parameters = Parameters::read(tree)?;
+            let parameters = SysctlParameters::read(tree)?;
             let mut values =
                 parameters.effective_assignments(key).into_iter().filter_map(|line| line.value.clone());
             values.find(|value| !requirement.accepts(value))
         }
         Remedy::Sshd { keyword, .. } => {
-            sshd::effective(&hardening::sshd::read(tree)?, &keyword.to_lowercase())
+            sshd::effective(&hardening::sshd::read_directives(tree)?, &keyword.to_lowercase())
                 .map(|line| line.value.clone())
         }
         Remedy::Setting { path, form: format, section, key, .. } => {
-            let key = Key {
+            let key = ConfigKey {
                 file: settings::main_file(path),
                 form: *format,
                 section: section.as_deref(),

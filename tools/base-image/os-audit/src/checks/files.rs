@@ -148,7 +148,7 @@ pub(super) fn check_content(
             outcomes.collect()
         }
         FileState::Empty => {
-            let text = facts.system.text(&rule.path)?.unwrap_or_default();
+            let text = facts.system.read_text(&rule.path)?.unwrap_or_default();
             // Emptying the file would make systemd skip its first-boot units (machine-id(5)).
             let is_unset = rule.path == "/etc/machine-id" && text.trim() == "uninitialized";
             let outcome = outcome_at(text.trim().is_empty() || is_unset, &rule.path).with_expected("empty");

@@ -74,7 +74,7 @@ fn find_builtin_list(name: &str, facts: &Facts) -> Result<Option<String>, String
     for path in facts.system.glob("/lib/modules/*/modules.builtin") {
         if facts
             .system
-            .text(&path)?
+            .read_text(&path)?
             .is_some_and(|text| normalize_module_name(&text).lines().any(|line| line.ends_with(&suffix)))
         {
             return Ok(Some(path));
@@ -159,7 +159,7 @@ fn check_mount_unit(path: &str, options: &[String], facts: &Facts) -> Result<Opt
     let Some(unit_file) = files.first() else { return Ok(None) };
     let (mut file, mut line, mut present) = (unit_file, None, String::new());
     for path in &files {
-        for (number, text) in (1..).zip(facts.system.text(path)?.unwrap_or_default().lines()) {
+        for (number, text) in (1..).zip(facts.system.read_text(path)?.unwrap_or_default().lines()) {
             if let Some((_, value)) = text.split_once('=').filter(|(key, _)| key.trim() == "Options") {
                 (file, line, present) = (path, Some(number), value.trim().to_owned());
             }

@@ -38,7 +38,7 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
         .chain(facts.system.glob("/etc/apt/sources.list.d/*"))
     {
         if let Some(format) = Format::from_file_name(&path) {
-            files.push((path.clone(), File::new(format, facts.system.text(&path)?.unwrap_or_default())));
+            files.push((path.clone(), File::new(format, facts.system.read_text(&path)?.unwrap_or_default())));
         }
     }
     if !facts.system.exists("/etc/apt") {

@@ -15,7 +15,7 @@ use crate::facts::Facts;
 const DISTRO_INFO_DIR: &str = "/usr/share/distro-info";
 
 pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
-    let Some(text) = facts.system.text("/etc/os-release")? else {
+    let Some(text) = facts.system.read_text("/etc/os-release")? else {
         return Err("there is no /etc/os-release".to_owned());
     };
     let os = conf::os_release::OsRelease::parse(&text);
@@ -25,7 +25,7 @@ pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
         return Ok(check_eol_dates(&name, &[("its end", end)], facts.now).at("/etc/os-release", None));
     }
     let file = format!("{DISTRO_INFO_DIR}/{}.csv", os.id);
-    let system_table = facts.system.text(&file)?;
+    let system_table = facts.system.read_text(&file)?;
     // An ID with a slash is not a distribution name, and must not become a path on this host.
     let table =
         system_table.or_else(|| (!os.id.contains('/')).then(|| fs::read_to_string(&file).ok()).flatten());

@@ -115,14 +115,14 @@ fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
     }
     // On first boot, systemd enables units according to the presets (machine-id(5)).
     let is_first_boot = !system.is_running()
-        && match system.text("/etc/machine-id")? {
+        && match system.read_text("/etc/machine-id")? {
             None => {
                 system.find("/etc/machine-id").is_none_or(|(_, node)| !matches!(node.kind, NodeKind::File(_)))
             }
             Some(text) => text.trim() == "uninitialized",
         };
     let is_installable =
-        || Ok::<_, String>(system.text(&file)?.is_some_and(|text| text.contains("[Install]")));
+        || Ok::<_, String>(system.read_text(&file)?.is_some_and(|text| text.contains("[Install]")));
     if is_first_boot
         && system.exists("/usr/lib/systemd/systemd")
         && is_installable()?
@@ -137,7 +137,7 @@ fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
 /// matches, the unit is enabled (systemd.preset(5)).
 fn enabling_preset(unit: &str, system: &System) -> Result<Option<String>, String> {
     for path in system.drop_ins(&PRESET_DIRS, ".preset") {
-        let text = system.text(&path)?.unwrap_or_default();
+        let text = system.read_text(&path)?.unwrap_or_default();
         for line in text.lines() {
             let mut words = line.split_whitespace();
             let (Some(directive @ ("enable" | "disable")), Some(pattern)) = (words.next(), words.next())

@@ -2,7 +2,7 @@
 
 use base_image_records::Remedy;
 use hardening::Files;
-use hardening::settings::Key;
+use hardening::settings::ConfigKey;
 use records::Status;
 
 use super::{Outcome, check_value};
@@ -10,7 +10,8 @@ use crate::facts::Facts;
 use crate::rules::{ForbiddenWords, SettingRule};
 
 pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Outcome, String> {
-    let key = Key { file: &rule.file, form: rule.format, section: rule.section.as_deref(), name: &rule.key };
+    let key =
+        ConfigKey { file: &rule.file, form: rule.format, section: rule.section.as_deref(), name: &rule.key };
     let remedy = rule.value.target_value().map(|value| Remedy::Setting {
         path: key.file_to_edit(),
         form: rule.format,
@@ -38,7 +39,7 @@ pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Res
     }
     let mut violations = Vec::new();
     for path in paths {
-        let text = facts.system.text(&path)?.unwrap_or_default();
+        let text = facts.system.read_text(&path)?.unwrap_or_default();
         for (number, line) in (1..).zip(text.lines()) {
             for word in rule
                 .words

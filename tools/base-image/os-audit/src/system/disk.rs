@@ -39,7 +39,7 @@ struct Disk<'a> {
 impl Files for Disk<'_> {
     type Error = String;
 
-    fn text(&self, path: &str) -> Result<Option<String>, String> {
+    fn read_text(&self, path: &str) -> Result<Option<String>, String> {
         let resolved = self.resolve(path).filter(|resolved| self.root.join(&resolved[1..]).is_file());
         let bytes = resolved
             .map(|resolved| read(self.root, Path::new(&resolved[1..]), MAX_FILE_BYTES))

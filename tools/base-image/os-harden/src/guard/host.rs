@@ -59,13 +59,13 @@ impl Account<'_> {
 
 impl<'a> Host<'a> {
     pub(super) fn read(tree: &'a StagedSystem, now: SystemTime) -> Self {
-        let text = |path| tree.text(path).ok().flatten().unwrap_or_default();
+        let text = |path| tree.read_text(path).ok().flatten().unwrap_or_default();
         let name =
             if tree.is_running() { cli::host_name(None).unwrap_or_default() } else { text("/etc/hostname") };
         let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut host = Self {
             tree,
-            sshd_config: hardening::sshd::read(tree).unwrap_or_default(),
+            sshd_config: hardening::sshd::read_directives(tree).unwrap_or_default(),
             users: accounts::parse_passwd(&text("/etc/passwd")),
             groups: accounts::parse_group(&text("/etc/group")),
             shadow_entries: accounts::parse_shadow(&text("/etc/shadow")),
@@ -81,7 +81,7 @@ impl<'a> Host<'a> {
     }
 
     pub(super) fn text(&self, path: &str) -> Option<String> {
-        self.tree.text(path).ok().flatten()
+        self.tree.read_text(path).ok().flatten()
     }
 
     pub(super) fn accounts(&self) -> impl Iterator<Item = Account<'_>> {
