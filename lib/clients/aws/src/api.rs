@@ -56,13 +56,13 @@ const fn query_api(signing_name: &'static str, env_suffix: &'static str, version
 const JSON_1_0: &str = "application/x-amz-json-1.0";
 const JSON_1_1: &str = "application/x-amz-json-1.1";
 
-/// `DynamoDB`.
+/// The endpoint and protocol of the `DynamoDB` API.
 pub const DYNAMODB: Api = json_api("dynamodb", "DYNAMODB", "DynamoDB_20120810", JSON_1_0);
 /// The Data API of Redshift.
 pub const REDSHIFT_DATA: Api = json_api("redshift-data", "REDSHIFT_DATA", "RedshiftData", JSON_1_1);
 /// Systems Manager: parameters, documents, associations.
 pub const SSM: Api = json_api("ssm", "SSM", "AmazonSSM", JSON_1_1);
-/// EC2 Image Builder.
+/// The endpoint and protocol of the EC2 Image Builder API.
 pub const IMAGEBUILDER: Api =
     Api { protocol: Protocol::Rest, ..json_api("imagebuilder", "IMAGEBUILDER", "", "") };
 /// IAM, which has one endpoint for all regions.

@@ -31,10 +31,7 @@ impl CredentialChain<'_> {
         InstanceMetadata::connect(self.env)?.map_or(Ok(None), |instance| instance.region())
     }
 
-    /// Credentials; none if there are none anywhere.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be read or a role cannot be assumed.
+    /// Returns the credentials of the first provider in the chain that has any, or `None` if none does.
     pub fn credentials(&self) -> Result<Option<Credentials>, FailureReason> {
         if let Some(credentials) = self.env_credentials() {
             return Ok(Some(credentials));
@@ -74,8 +71,8 @@ impl CredentialChain<'_> {
         if let Some(region) = env("AWS_REGION").or_else(|| env("AWS_DEFAULT_REGION")) {
             return Ok(Some(region));
         }
-        let name = env("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
-        Ok(Profile::load(&name, env)?.get("region").map(str::to_owned))
+        let profile_name = env("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
+        Ok(Profile::load(&profile_name, env)?.get("region").map(str::to_owned))
     }
 
     fn profile_credentials(
@@ -93,8 +90,8 @@ impl CredentialChain<'_> {
             let session_token = profile.get("aws_session_token").map(str::to_owned);
             return Ok(Some(Credentials { access_key_id, secret_access_key, session_token }));
         }
-        let unsupported = ["sso_session", "sso_start_url", "login_session", "credential_process"];
-        match unsupported.into_iter().find(|name| profile.get(name).is_some()) {
+        let unsupported_settings = ["sso_session", "sso_start_url", "login_session", "credential_process"];
+        match unsupported_settings.into_iter().find(|name| profile.get(name).is_some()) {
             Some(setting) => Err(unsupported_setting(profile, setting)),
             None => Ok(None),
         }
@@ -169,14 +166,14 @@ impl CredentialChain<'_> {
             "RoleSessionName": session_name.unwrap_or("bareplane"),
             "WebIdentityToken": String::from_utf8_lossy(&token).trim(),
         });
-        let anonymous = Credentials {
+        let empty_credentials = Credentials {
             access_key_id: String::new(),
             secret_access_key: String::new(),
             session_token: None,
         };
         parse_assumed_role(
             role_arn,
-            self.sts_client(anonymous)?.call_unsigned("AssumeRoleWithWebIdentity", &body),
+            self.sts_client(empty_credentials)?.call_unsigned("AssumeRoleWithWebIdentity", &body),
         )
     }
 
@@ -203,12 +200,12 @@ fn parse_assumed_role(
             FailureReason::new("auth", error.kind(), format!("assuming the role {role_arn}: {error}"));
         FailureReason { hint: error.hint(), ..reason }
     })?;
-    let field = |name: &str| response["Credentials"][name].as_str().map(str::to_owned);
-    let keys = field("AccessKeyId").zip(field("SecretAccessKey"));
+    let credential_field = |name: &str| response["Credentials"][name].as_str().map(str::to_owned);
+    let keys = credential_field("AccessKeyId").zip(credential_field("SecretAccessKey"));
     let credentials = keys.map(|(access_key_id, secret_access_key)| Credentials {
         access_key_id,
         secret_access_key,
-        session_token: field("SessionToken"),
+        session_token: credential_field("SessionToken"),
     });
     credentials.ok_or_else(|| {
         FailureReason::unavailable(

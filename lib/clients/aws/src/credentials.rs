@@ -48,13 +48,13 @@ mod tests {
 
     #[test]
     fn parses_the_keys_of_the_named_profile_only() {
-        let text = "[other]\naws_access_key_id = no\naws_secret_access_key = no\n# a note\n[default]\n\
+        let credentials_file = "[other]\naws_access_key_id = no\naws_secret_access_key = no\n# a note\n[default]\n\
                     aws_access_key_id=A\naws_secret_access_key = b=c/d+\nregion = x\n[third]\n";
-        let credentials = Credentials::parse(text, "default").unwrap();
+        let credentials = Credentials::parse(credentials_file, "default").unwrap();
         assert_eq!(
             (&*credentials.access_key_id, &*credentials.secret_access_key, credentials.session_token),
             ("A", "b=c/d+", None)
         );
-        assert!(Credentials::parse(text, "third").is_none());
+        assert!(Credentials::parse(credentials_file, "third").is_none());
     }
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::Credentials;
 
-/// Short, because a metadata endpoint is either local or absent.
+/// The timeout of a metadata request. It is short because the endpoint is either local or absent.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The size limit for a metadata response or a token file.
 const MAX_RESPONSE_BYTES: u64 = 64 << 10;
@@ -30,9 +30,10 @@ pub(crate) fn container_credentials(env: EnvLookup) -> Result<Option<Credentials
     }
     let token = match env("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
         Some(path) => {
-            let text = files::read(path.as_ref(), MAX_RESPONSE_BYTES);
-            let text = text.map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
-            Some(String::from_utf8_lossy(&text).trim().to_owned())
+            let token_bytes = files::read(path.as_ref(), MAX_RESPONSE_BYTES);
+            let token_bytes =
+                token_bytes.map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
+            Some(String::from_utf8_lossy(&token_bytes).trim().to_owned())
         }
         None => env("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
     };
@@ -130,12 +131,15 @@ fn send(client: &Client, request: &Request) -> http_client::Result<Response> {
 
 /// Parses `{"AccessKeyId": …, "SecretAccessKey": …, "Token": …}`.
 fn parse_credentials(body: &Value) -> Result<Credentials, FailureReason> {
-    let field = |name: &str| body[name].as_str().map(str::to_owned);
-    if let (Some(access_key_id), Some(secret_access_key)) = (field("AccessKeyId"), field("SecretAccessKey")) {
-        return Ok(Credentials { access_key_id, secret_access_key, session_token: field("Token") });
+    let string_field = |name: &str| body[name].as_str().map(str::to_owned);
+    if let (Some(access_key_id), Some(secret_access_key)) =
+        (string_field("AccessKeyId"), string_field("SecretAccessKey"))
+    {
+        return Ok(Credentials { access_key_id, secret_access_key, session_token: string_field("Token") });
     }
-    let message =
-        field("Message").or_else(|| field("Code")).unwrap_or_else(|| "unexpected answer".to_owned());
+    let message = string_field("Message")
+        .or_else(|| string_field("Code"))
+        .unwrap_or_else(|| "unexpected answer".to_owned());
     Err(FailureReason::new("garbled", FaultKind::Unavailable, format!("the role's credentials: {message}")))
 }
 

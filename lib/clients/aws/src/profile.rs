@@ -64,9 +64,10 @@ impl Profile {
 
 fn read_or_empty(path: Option<PathBuf>) -> Result<String, FailureReason> {
     let Some(path) = path.filter(|path| path.exists()) else { return Ok(String::new()) };
-    let text = files::read(&path, MAX_FILE_BYTES);
-    let text = text.map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
-    Ok(String::from_utf8_lossy(&text).into_owned())
+    let file_bytes = files::read(&path, MAX_FILE_BYTES);
+    let file_bytes =
+        file_bytes.map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
+    Ok(String::from_utf8_lossy(&file_bytes).into_owned())
 }
 
 #[cfg(test)]
@@ -85,8 +86,8 @@ mod tests {
             _ => None,
         };
         let profile = Profile::load("a", &env).unwrap();
-        let values = ["aws_access_key_id", "region", "output"].map(|name| profile.get(name));
-        assert_eq!(values, [Some("K"), Some("r"), None]);
+        let setting_values = ["aws_access_key_id", "region", "output"].map(|name| profile.get(name));
+        assert_eq!(setting_values, [Some("K"), Some("r"), None]);
         assert!(!Profile::load("c", &env).unwrap().exists);
     }
 }

@@ -37,8 +37,8 @@ fn flatten(name: &str, list_infix: &str, value: &Value, add_pair: &mut impl FnMu
 pub(crate) fn decode_response(text: &str) -> Option<Value> {
     let document = xml::parse(text).ok()?;
     let root = document.root_element();
-    let result = root.children().find(|child| child.tag_name().name().ends_with("Result"));
-    Some(element_to_json(result.unwrap_or(root)))
+    let result_element = root.children().find(|child| child.tag_name().name().ends_with("Result"));
+    Some(element_to_json(result_element.unwrap_or(root)))
 }
 
 fn element_to_json(node: Node) -> Value {
@@ -49,9 +49,9 @@ fn element_to_json(node: Node) -> Value {
     if children.iter().all(|child| matches!(child.tag_name().name(), "member" | "item")) {
         return children.into_iter().map(element_to_json).collect();
     }
-    let fields =
+    let json_fields =
         children.into_iter().map(|child| (child.tag_name().name().to_owned(), element_to_json(child)));
-    Value::Object(fields.collect::<Map<_, _>>())
+    Value::Object(json_fields.collect::<Map<_, _>>())
 }
 
 /// Converts an XML error to the shape of a JSON error. Services of every protocol respond in XML before they
@@ -76,12 +76,12 @@ mod tests {
     fn flattens_a_request_into_a_form() {
         let body = json!({"Filter": [{"Name": "a b", "Value": ["x", 1]}], "DryRun": true, "None": null});
         let ec2 = "Action=D&Version=1&DryRun=true&Filter.1.Name=a%20b&Filter.1.Value.1=x&Filter.1.Value.2=1";
-        let sorted = |form: String| {
+        let sort_parameters = |form: String| {
             let mut parts: Vec<_> = form.split('&').map(str::to_owned).collect();
             parts[2..].sort();
             parts.join("&")
         };
-        assert_eq!(sorted(encode_request("D", "1", "", &body)), ec2);
+        assert_eq!(sort_parameters(encode_request("D", "1", "", &body)), ec2);
         assert_eq!(
             encode_request("D", "1", ".member", &json!({"Names": ["a"]})),
             "Action=D&Version=1&Names.member.1=a"
@@ -90,9 +90,9 @@ mod tests {
 
     #[test]
     fn decodes_a_single_member_as_a_list() {
-        let text = "<R xmlns='u'><RResult><Groups><member><Name>a</Name><Tags/></member></Groups></RResult>\
+        let response_xml = "<R xmlns='u'><RResult><Groups><member><Name>a</Name><Tags/></member></Groups></RResult>\
                     <ResponseMetadata><RequestId>1</RequestId></ResponseMetadata></R>";
-        assert_eq!(decode_response(text), Some(json!({"Groups": [{"Name": "a", "Tags": ""}]})));
+        assert_eq!(decode_response(response_xml), Some(json!({"Groups": [{"Name": "a", "Tags": ""}]})));
         let ec2 = "<R><requestId>1</requestId><imagesSet><item><imageId>i</imageId></item></imagesSet></R>";
         assert_eq!(decode_response(ec2).unwrap()["imagesSet"][0]["imageId"], "i");
     }

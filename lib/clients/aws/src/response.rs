@@ -15,7 +15,7 @@ pub fn parse_response<T: DeserializeOwned>(
     operation: &str,
     response: impl Into<Value>,
 ) -> Result<T, ApiError> {
-    serde_json::from_value(response.into()).map_err(|error| malformed(operation, &error))
+    serde_json::from_value(response.into()).map_err(|error| malformed_response_error(operation, &error))
 }
 
 /// Deserializes one required top-level field of the response to `operation`.
@@ -29,7 +29,7 @@ pub fn parse_field<T: DeserializeOwned>(
 ) -> Result<T, ApiError> {
     match response.get_mut(field) {
         Some(value) => parse_response(operation, value.take()),
-        None => Err(malformed(operation, &Error::missing_field(field))),
+        None => Err(malformed_response_error(operation, &Error::missing_field(field))),
     }
 }
 
@@ -47,7 +47,7 @@ pub fn empty_as_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default
     }
 }
 
-fn malformed(operation: &str, error: &serde_json::Error) -> ApiError {
+fn malformed_response_error(operation: &str, error: &serde_json::Error) -> ApiError {
     ApiError::network(format!("unexpected response to {operation}: {error}"))
 }
 

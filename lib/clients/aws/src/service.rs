@@ -90,7 +90,7 @@ impl Service {
 
     fn send(&self, call: &EncodedRequest, credentials: Option<&Credentials>) -> Result<Value, ApiError> {
         let protocol_headers: Vec<_> = call.headers.iter().map(|(name, value)| (*name, &**value)).collect();
-        let signable = SignableRequest {
+        let signable_request = SignableRequest {
             service: self.api.signing_name,
             method: call.method,
             host: &self.host,
@@ -102,7 +102,7 @@ impl Service {
         };
         let region = self.api.signing_region(&self.options.region);
         let auth_headers =
-            credentials.map(|credentials| signable.sign(credentials, region, SystemTime::now()));
+            credentials.map(|credentials| signable_request.sign(credentials, region, SystemTime::now()));
         let auth_headers = auth_headers.iter().flatten().map(|(name, value)| (*name, &**value));
         let query = if call.query.is_empty() { String::new() } else { format!("?{}", call.query) };
         let mut request = Request::new(call.method, &format!("{}{}{query}", self.endpoint, call.path));
@@ -113,18 +113,20 @@ impl Service {
         let response = self.client.send(&request.body(call.body.clone()), deadline)?;
         let (status, retry_after, date) = (response.status(), response.retry_after(), response.date());
         let error_type = response.header("x-amzn-errortype").map(str::to_owned);
-        let bytes = response.bytes(MAX_RESPONSE_BYTES)?;
+        let response_bytes = response.bytes(MAX_RESPONSE_BYTES)?;
         if (200..300).contains(&status) {
             let body = match self.api.protocol {
-                Protocol::Query { .. } => query_protocol::decode_response(&String::from_utf8_lossy(&bytes)),
-                _ if bytes.is_empty() => Some(Value::Null),
-                _ => serde_json::from_slice(&bytes).ok(),
+                Protocol::Query { .. } => {
+                    query_protocol::decode_response(&String::from_utf8_lossy(&response_bytes))
+                }
+                _ if response_bytes.is_empty() => Some(Value::Null),
+                _ => serde_json::from_slice(&response_bytes).ok(),
             };
             return body.ok_or_else(|| ApiError::network("unexpected answer"));
         }
-        let mut body = serde_json::from_slice(&bytes)
+        let mut body = serde_json::from_slice(&response_bytes)
             .ok()
-            .or_else(|| query_protocol::decode_error(&String::from_utf8_lossy(&bytes)))
+            .or_else(|| query_protocol::decode_error(&String::from_utf8_lossy(&response_bytes)))
             .unwrap_or_default();
         if let (Some(error_type), Value::Object(fields)) = (error_type, &mut body) {
             fields.entry("__type").or_insert_with(|| error_type.split(':').next().unwrap_or_default().into());
@@ -146,19 +148,19 @@ struct EncodedRequest<'a> {
 
 impl<'a> EncodedRequest<'a> {
     fn new(protocol: &Protocol, operation: &'a str, body: &Value) -> Self {
-        let post = |content_type: &str, body| {
+        let post_request = |content_type: &str, body| {
             let headers = vec![("content-type", content_type.to_owned())];
             Self { method: "POST", path: "/".to_owned(), query: String::new(), headers, body }
         };
         match protocol {
             Protocol::Json { target_prefix, content_type } => {
-                let mut call = post(content_type, body.to_string());
+                let mut call = post_request(content_type, body.to_string());
                 call.headers.push(("x-amz-target", format!("{target_prefix}.{operation}")));
                 call
             }
             Protocol::Query { version, list_infix } => {
                 let form = query_protocol::encode_request(operation, version, list_infix, body);
-                post("application/x-www-form-urlencoded; charset=utf-8", form)
+                post_request("application/x-www-form-urlencoded; charset=utf-8", form)
             }
             Protocol::Rest => {
                 let (method, path) = operation.split_once(' ').unwrap_or(("POST", operation));
@@ -169,7 +171,7 @@ impl<'a> EncodedRequest<'a> {
                         let query = query_string(fields);
                         Self { method, path, query, headers: Vec::new(), body: String::new() }
                     }
-                    _ => Self { method, path, ..post("application/json", body.to_string()) },
+                    _ => Self { method, path, ..post_request("application/json", body.to_string()) },
                 }
             }
         }
@@ -177,14 +179,14 @@ impl<'a> EncodedRequest<'a> {
 }
 
 fn query_string(fields: &Map<String, Value>) -> String {
-    let mut pairs = Vec::new();
+    let mut query_pairs = Vec::new();
     for (name, value) in fields {
         let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-        pairs.extend(values.iter().map(|value| {
-            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            format!("{}={}", percent_encode(name, ""), percent_encode(&text, ""))
+        query_pairs.extend(values.iter().map(|value| {
+            let value_text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            format!("{}={}", percent_encode(name, ""), percent_encode(&value_text, ""))
         }));
     }
-    pairs.sort();
-    pairs.join("&")
+    query_pairs.sort();
+    query_pairs.join("&")
 }

@@ -54,12 +54,12 @@ impl SignableRequest<'_> {
         let scope = format!("{date}/{region}/{}/aws4_request", self.service);
         let request_hash = hex(digest::digest(&digest::SHA256, canonical_request.as_bytes()).as_ref());
         let string_to_sign = format!("AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{request_hash}");
-        let key = [&*date, region, self.service, "aws4_request"]
+        let signing_key = [&*date, region, self.service, "aws4_request"]
             .iter()
-            .fold(format!("AWS4{}", credentials.secret_access_key).into_bytes(), |key, part| {
-                hmac_sha256(&key, part.as_bytes())
+            .fold(format!("AWS4{}", credentials.secret_access_key).into_bytes(), |signing_key, part| {
+                hmac_sha256(&signing_key, part.as_bytes())
             });
-        let signature = hex(&hmac_sha256(&key, string_to_sign.as_bytes()));
+        let signature = hex(&hmac_sha256(&signing_key, string_to_sign.as_bytes()));
         let mut auth_headers = vec![
             ("x-amz-content-sha256", payload_hash),
             ("x-amz-date", timestamp),
@@ -93,9 +93,9 @@ fn hex(bytes: &[u8]) -> String {
 fn format_timestamps(now: SystemTime) -> (String, String) {
     let seconds = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO).as_secs();
     let micros = i64::try_from(seconds).unwrap_or_default().saturating_mul(1_000_000);
-    let mut text = String::new();
-    values::time::write_rfc3339(micros, &mut text);
-    let timestamp: String = text.chars().filter(|c| !matches!(c, '-' | ':')).collect();
+    let mut rfc3339_time = String::new();
+    values::time::write_rfc3339(micros, &mut rfc3339_time);
+    let timestamp: String = rfc3339_time.chars().filter(|c| !matches!(c, '-' | ':')).collect();
     (timestamp.chars().take(8).collect(), timestamp)
 }
 
@@ -122,7 +122,7 @@ mod tests {
     // The examples of Amazon S3's API reference, "Authenticating Requests (AWS Signature Version 4)".
     #[test]
     fn signatures_match_the_s3_reference_examples() {
-        let get = SignableRequest {
+        let get_request = SignableRequest {
             service: "s3",
             method: "GET",
             host: "examplebucket.s3.amazonaws.com",
@@ -131,10 +131,17 @@ mod tests {
             body: b"",
             headers: &[("range", "bytes=0-9")],
         };
-        assert_eq!(signature(&get), "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41");
-        let list = SignableRequest { query: "max-keys=2&prefix=J", path: "/", headers: &[], ..get };
-        assert_eq!(signature(&list), "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7");
-        let put = SignableRequest {
+        assert_eq!(
+            signature(&get_request),
+            "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"
+        );
+        let list_request =
+            SignableRequest { query: "max-keys=2&prefix=J", path: "/", headers: &[], ..get_request };
+        assert_eq!(
+            signature(&list_request),
+            "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"
+        );
+        let put_request = SignableRequest {
             method: "PUT",
             path: "/test%24file.text",
             query: "",
@@ -143,9 +150,12 @@ mod tests {
                 ("date", "Fri, 24 May 2013 00:00:00 GMT"),
                 ("x-amz-storage-class", "REDUCED_REDUNDANCY"),
             ],
-            ..list
+            ..list_request
         };
-        assert_eq!(signature(&put), "98ad721746da40c64f1a55b78f14c238d841ea1380cd77a1b5971af0ece108bd");
+        assert_eq!(
+            signature(&put_request),
+            "98ad721746da40c64f1a55b78f14c238d841ea1380cd77a1b5971af0ece108bd"
+        );
     }
 
     #[test]
