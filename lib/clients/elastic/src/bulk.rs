@@ -16,8 +16,8 @@ pub struct Bulk {
 /// The byte offsets of a document in a [`Bulk`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Document {
-    start: usize,
-    source: usize,
+    action_start: usize,
+    source_start: usize,
     end: usize,
     /// The number of the input line that the document came from.
     pub line: u64,
@@ -40,13 +40,13 @@ impl Bulk {
         let explicit_id = row.strip_prefix(ID_PREFIX).and_then(|rest| {
             let end = find_closing_quote(rest).filter(|end| *end > 0)?;
             // Skip the comma if more fields follow.
-            let fields = rest[end + 1..].strip_prefix(b",").unwrap_or(&rest[end + 1..]);
-            Some((&rest[..end], fields))
+            let other_fields = rest[end + 1..].strip_prefix(b",").unwrap_or(&rest[end + 1..]);
+            Some((&rest[..end], other_fields))
         });
         self.body.extend_from_slice(b"{\"create\":{\"_id\":\"");
-        let source = if let Some((id, fields)) = explicit_id {
+        let source = if let Some((id, other_fields)) = explicit_id {
             self.body.extend_from_slice(id);
-            fields
+            other_fields
         } else {
             self.body.extend_from_slice(default_id().as_bytes());
             &row[1..]
@@ -55,7 +55,7 @@ impl Bulk {
         let source_start = self.body.len() - 1;
         self.body.extend_from_slice(source);
         self.body.push(b'\n');
-        self.documents.push(Document { start, source: source_start, end: self.body.len(), line });
+        self.documents.push(Document { action_start: start, source_start, end: self.body.len(), line });
         true
     }
 
@@ -89,20 +89,21 @@ impl Bulk {
         if indices.len() == self.documents.len() {
             return body.clone();
         }
-        let mut subset = Vec::new();
+        let mut partial_body = Vec::new();
         for index in indices {
-            subset.extend_from_slice(&body[self.documents[*index].start..self.documents[*index].end]);
+            partial_body
+                .extend_from_slice(&body[self.documents[*index].action_start..self.documents[*index].end]);
         }
-        subset.into()
+        partial_body.into()
     }
 
     /// Reconstructs the input row of a document, with its `_id` as the first field.
     pub fn row(&self, index: usize) -> Vec<u8> {
-        let Document { start, source, end, .. } = self.documents[index];
-        let id: Range<usize> = start + b"{\"create\":".len()..source - b"}}\n".len();
-        let rest = &self.body[source + 1..end - 1];
-        let comma: &[u8] = if rest.trim_ascii_start().starts_with(b"}") { b"" } else { b"," };
-        [&self.body[id], comma, rest].concat()
+        let Document { action_start, source_start, end, .. } = self.documents[index];
+        let id_range: Range<usize> = action_start + b"{\"create\":".len()..source_start - b"}}\n".len();
+        let source_fields = &self.body[source_start + 1..end - 1];
+        let comma: &[u8] = if source_fields.trim_ascii_start().starts_with(b"}") { b"" } else { b"," };
+        [&self.body[id_range], comma, source_fields].concat()
     }
 }
 
@@ -124,9 +125,9 @@ fn move_id_first(row: &[u8]) -> Cow<'_, [u8]> {
     if row.starts_with(ID_PREFIX) || memchr::memmem::find(row, b"\"_id\"").is_none() {
         return row.into();
     }
-    let (mut id, mut rest) = (None, Vec::new());
-    let parsed = ndjson::for_each_field(row, |name, value| {
-        let raw = match value {
+    let (mut id, mut other_fields) = (None, Vec::new());
+    let parse_result = ndjson::for_each_field(row, |name, value| {
+        let raw_value = match value {
             Value::Missing | Value::Null => "null",
             Value::Bool(flag) => ["false", "true"][usize::from(flag)],
             Value::Text(text) => text.quoted(),
@@ -135,11 +136,11 @@ fn move_id_first(row: &[u8]) -> Cow<'_, [u8]> {
         match (name.as_plain_str(), value) {
             (Some("_id"), Value::Text(text)) => id = Some(text.quoted().to_owned()),
             (Some("_id"), Value::Number(text)) => id = Some(format!("\"{text}\"")),
-            _ => rest.extend([",", name.quoted(), ":", raw]),
+            _ => other_fields.extend([",", name.quoted(), ":", raw_value]),
         }
     });
-    match id.filter(|_| parsed.is_ok()) {
-        Some(id) => ["{\"_id\":", &id, &rest.concat(), "}"].concat().into_bytes().into(),
+    match id.filter(|_| parse_result.is_ok()) {
+        Some(id) => ["{\"_id\":", &id, &other_fields.concat(), "}"].concat().into_bytes().into(),
         None => row.into(),
     }
 }

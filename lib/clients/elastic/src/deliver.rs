@@ -142,20 +142,21 @@ impl Index {
             retry_timeout: self.retry_timeout,
             on_stall,
         };
-        let mut pending = vec![(0..bulk.documents().len()).collect::<Vec<_>>()];
-        while let Some(indices) = pending.pop().filter(|indices| !indices.is_empty()) {
-            let result = self.send(bulk.request_body(body, &indices), &mut report.sent_bytes);
-            let (to_retry, reason, retry_after) = match result {
+        let mut pending_requests = vec![(0..bulk.documents().len()).collect::<Vec<_>>()];
+        while let Some(indices) = pending_requests.pop().filter(|indices| !indices.is_empty()) {
+            let send_result = self.send(bulk.request_body(body, &indices), &mut report.sent_bytes);
+            let (retry_indices, reason, retry_after) = match send_result {
                 Ok(outcomes) if outcomes.len() == indices.len() => {
                     let accepted_before = report.created + report.duplicates;
-                    let (to_retry, reason) = record_outcomes(&mut report, &indices, outcomes, backoff.tries)?;
+                    let (retry_indices, reason) =
+                        record_outcomes(&mut report, &indices, outcomes, backoff.tries)?;
                     if report.created + report.duplicates > accepted_before {
                         self.single_rejections.store(0, Ordering::Relaxed);
                     }
-                    if to_retry.len() < indices.len() {
+                    if retry_indices.len() < indices.len() {
                         backoff.reset();
                     }
-                    (to_retry, reason, None)
+                    (retry_indices, reason, None)
                 }
                 Ok(outcomes) => (
                     indices.clone(),
@@ -174,16 +175,16 @@ impl Index {
                             .rejected
                             .push(Rejection { index, reason: format!("answered {status}: {text}") });
                     } else {
-                        let (first, second) = indices.split_at(indices.len() / 2);
-                        pending.extend([second.to_vec(), first.to_vec()]);
+                        let (first_half, second_half) = indices.split_at(indices.len() / 2);
+                        pending_requests.extend([second_half.to_vec(), first_half.to_vec()]);
                     }
                     continue;
                 }
                 // Send smaller requests to a slow server.
                 Err(http_client::Error::Timeout) if indices.len() > 1 => {
                     backoff.wait("no answer in time", None)?;
-                    let (first, second) = indices.split_at(indices.len() / 2);
-                    pending.extend([second.to_vec(), first.to_vec()]);
+                    let (first_half, second_half) = indices.split_at(indices.len() / 2);
+                    pending_requests.extend([second_half.to_vec(), first_half.to_vec()]);
                     continue;
                 }
                 Err(error)
@@ -194,10 +195,10 @@ impl Index {
                 }
                 Err(error) => return Err(error.into()),
             };
-            if !to_retry.is_empty() {
-                report.retried += to_retry.len() as u64;
+            if !retry_indices.is_empty() {
+                report.retried += retry_indices.len() as u64;
                 backoff.wait(&reason, retry_after)?;
-                pending.push(to_retry);
+                pending_requests.push(retry_indices);
             }
         }
         Ok(report)
@@ -230,7 +231,7 @@ fn record_outcomes(
     outcomes: Vec<Outcome>,
     tries: u32,
 ) -> Result<(Vec<usize>, String), Error> {
-    let (mut to_retry, mut last_reason) = (Vec::new(), String::new());
+    let (mut retry_indices, mut last_reason) = (Vec::new(), String::new());
     let all_retryable = outcomes.iter().all(|outcome| matches!(outcome, Outcome::Retryable(_)));
     for (index, outcome) in indices.iter().copied().zip(outcomes) {
         match outcome {
@@ -241,13 +242,13 @@ fn record_outcomes(
                 report.rejected.push(Rejection { index, reason });
             }
             Outcome::Retryable(reason) | Outcome::ServerError(reason) => {
-                to_retry.push(index);
+                retry_indices.push(index);
                 last_reason = reason;
             }
             Outcome::Forbidden(reason) => return Err(Error::Forbidden(reason)),
         }
     }
-    Ok((to_retry, last_reason))
+    Ok((retry_indices, last_reason))
 }
 
 /// Retry delays that grow until a request makes progress.

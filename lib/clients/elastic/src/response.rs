@@ -24,11 +24,11 @@ pub(crate) const FILTER_PATH: &str = "filter_path=items.*.status,items.*.error";
 
 #[derive(Deserialize)]
 struct BulkResponse {
-    items: Vec<Item>,
+    items: Vec<BulkItem>,
 }
 
 #[derive(Deserialize)]
-struct Item {
+struct BulkItem {
     #[serde(alias = "index")]
     create: ItemResult,
 }
@@ -76,10 +76,11 @@ pub fn parse_outcomes(body: &[u8]) -> serde_json::Result<Vec<Outcome>> {
 fn count_if_all_created(body: &[u8]) -> Option<usize> {
     const CREATED_ITEM: &[u8] = b"{\"create\":{\"status\":201}},";
     let items = body.strip_prefix(b"{\"items\":[")?.strip_suffix(b"]}")?;
-    let (leading, last) = items.split_at_checked(items.len().checked_sub(CREATED_ITEM.len() - 1)?)?;
-    let all_created =
-        CREATED_ITEM.starts_with(last) && leading.chunks(CREATED_ITEM.len()).all(|item| item == CREATED_ITEM);
-    all_created.then_some(leading.len() / CREATED_ITEM.len() + 1)
+    let (leading_items, last_item) =
+        items.split_at_checked(items.len().checked_sub(CREATED_ITEM.len() - 1)?)?;
+    let all_created = CREATED_ITEM.starts_with(last_item)
+        && leading_items.chunks(CREATED_ITEM.len()).all(|item| item == CREATED_ITEM);
+    all_created.then_some(leading_items.len() / CREATED_ITEM.len() + 1)
 }
 
 fn classify(item: &ItemResult) -> Outcome {
@@ -128,16 +129,25 @@ mod tests {
 
     #[test]
     fn fast_path_counts_only_all_created_responses() {
-        let created = r#"{"create":{"status":201}}"#;
+        let created_item = r#"{"create":{"status":201}}"#;
         let response = |items: &[&str]| format!(r#"{{"items":[{}]}}"#, items.join(","));
-        assert_eq!(count_if_all_created(response(&[created]).as_bytes()), Some(1));
-        assert_eq!(count_if_all_created(response(&[created, created, created]).as_bytes()), Some(3));
-        let throttled = r#"{"create":{"status":429}}"#;
-        for items in [&[][..], &[throttled], &[created, throttled], &[throttled, created], &[created, ""]] {
+        assert_eq!(count_if_all_created(response(&[created_item]).as_bytes()), Some(1));
+        assert_eq!(
+            count_if_all_created(response(&[created_item, created_item, created_item]).as_bytes()),
+            Some(3)
+        );
+        let throttled_item = r#"{"create":{"status":429}}"#;
+        for items in [
+            &[][..],
+            &[throttled_item],
+            &[created_item, throttled_item],
+            &[throttled_item, created_item],
+            &[created_item, ""],
+        ] {
             assert_eq!(count_if_all_created(response(items).as_bytes()), None, "{items:?}");
         }
         assert_eq!(
-            parse_outcomes(response(&[created, created]).as_bytes()).unwrap(),
+            parse_outcomes(response(&[created_item, created_item]).as_bytes()).unwrap(),
             [Outcome::Created, Outcome::Created]
         );
     }
