@@ -42,19 +42,24 @@ pub struct Health {
     /// The HTTP status.
     pub status: u16,
     /// The names of checks that passed.
-    pub passed: Vec<String>,
+    pub passed_checks: Vec<String>,
     /// The names of checks that failed.
-    pub failed: Vec<String>,
+    pub failed_checks: Vec<String>,
 }
 
 impl Health {
     /// Parses `?verbose` output, which has one line per check: `[+]NAME ok` or `[-]NAME failed: …`.
     pub(crate) fn parse(status: u16, text: &str) -> Self {
-        let names = |prefix: &str| {
+        let check_names = |prefix: &str| {
             let lines = text.lines().filter_map(|line| line.trim().strip_prefix(prefix));
             lines.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect()
         };
-        Self { ok: status == 200, status, passed: names("[+]"), failed: names("[-]") }
+        Self {
+            ok: status == 200,
+            status,
+            passed_checks: check_names("[+]"),
+            failed_checks: check_names("[-]"),
+        }
     }
 }
 
@@ -94,7 +99,7 @@ impl Client {
     /// # Errors
     /// Fails if the server returns an error or the list is not complete by the deadline.
     pub fn list<T: DeserializeOwned>(&self, path: &str, query: &str, deadline: Instant) -> Result<Vec<T>> {
-        let mut items = Vec::new();
+        let mut objects = Vec::new();
         let mut continue_token = String::new();
         for _ in 0..MAX_PAGES {
             let continue_param = if continue_token.is_empty() {
@@ -105,10 +110,10 @@ impl Client {
             let selectors = if query.is_empty() { String::new() } else { format!("&{query}") };
             let page: ListPage<T> =
                 self.get(&format!("{path}?limit={PAGE_SIZE}{selectors}{continue_param}"), deadline)?;
-            items.extend(page.items.unwrap_or_default());
+            objects.extend(page.items.unwrap_or_default());
             continue_token = page.metadata.continue_token.unwrap_or_default();
             if continue_token.is_empty() {
-                return Ok(items);
+                return Ok(objects);
             }
         }
         Err(http_client::Error::InvalidBody("a list without end".to_owned()).into())
@@ -241,8 +246,8 @@ impl Client {
 /// Returns a random delay of up to a quarter of `wait`, so that throttled clients do not all retry at once.
 fn jitter(wait: Duration) -> Duration {
     // The random keys of a `RandomState` are good enough for jitter.
-    let random = u32::try_from(RandomState::new().hash_one(wait) % 1_000).unwrap_or_default();
-    wait / 4 * random / 1_000
+    let random_permille = u32::try_from(RandomState::new().hash_one(wait) % 1_000).unwrap_or_default();
+    wait / 4 * random_permille / 1_000
 }
 
 /// Builds `DeleteOptions` with a precondition on the UID.
@@ -268,13 +273,13 @@ fn api_error(response: Response) -> Error {
     let message = message.chars().filter(|c| !c.is_control()).take(1000).collect();
     let is_blocked_by_budget =
         api_status.details.causes.iter().any(|cause| cause.reason == "DisruptionBudget");
-    let wait = api_status.details.retry_after_seconds.map(Duration::from_secs);
+    let body_retry_after = api_status.details.retry_after_seconds.map(Duration::from_secs);
     Error::Api {
         status,
         reason: api_status.reason,
         message,
         is_blocked_by_budget,
-        retry_after: retry_after.or(wait),
+        retry_after: retry_after.or(body_retry_after),
     }
 }
 
@@ -320,11 +325,12 @@ mod tests {
 
     #[test]
     fn parses_passed_and_failed_health_checks() {
-        let text = "[+]ping ok\n[-]etcd failed: reason withheld\n[+]etcd-readiness ok\nreadyz check failed\n";
-        let health = Health::parse(500, text);
+        let readyz_output =
+            "[+]ping ok\n[-]etcd failed: reason withheld\n[+]etcd-readiness ok\nreadyz check failed\n";
+        let health = Health::parse(500, readyz_output);
         assert!(!health.ok);
-        assert_eq!(health.failed, ["etcd"]);
-        assert_eq!(health.passed, ["ping", "etcd-readiness"]);
+        assert_eq!(health.failed_checks, ["etcd"]);
+        assert_eq!(health.passed_checks, ["ping", "etcd-readiness"]);
     }
 
     #[test]

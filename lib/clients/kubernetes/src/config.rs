@@ -36,9 +36,9 @@ impl Config {
     /// # Errors
     /// Fails if the file cannot be read, or with every problem found in it.
     pub fn load(path: &Path) -> Result<Self> {
-        let text = files::read(path, yaml::MAX_BYTES)?;
+        let kubeconfig_bytes = files::read(path, yaml::MAX_BYTES)?;
         let dir = path.parent().unwrap_or(Path::new(""));
-        Self::parse(&String::from_utf8_lossy(&text), dir)
+        Self::parse(&String::from_utf8_lossy(&kubeconfig_bytes), dir)
     }
 
     /// Parses a kubeconfig. Relative paths in it are resolved against `dir`.
@@ -46,9 +46,9 @@ impl Config {
     /// # Errors
     /// Returns every problem found. No message quotes a secret.
     pub fn parse(text: &str, dir: &Path) -> Result<Self> {
-        let tree = yaml::parse(text).map_err(Error::Config)?;
+        let yaml_tree = yaml::parse(text).map_err(Error::Config)?;
         let problems = Problems::default();
-        match decode_config(&Field::root(&tree, &problems), dir) {
+        match decode_config(&Field::root(&yaml_tree, &problems), dir) {
             Some(config) if problems.is_empty() => Ok(config),
             _ => Err(Error::Config(problems.into_sorted())),
         }
@@ -84,14 +84,16 @@ impl Config {
 }
 
 fn decode_config(root: &Field, dir: &Path) -> Option<Config> {
-    let mut keys = root.mapping()?;
-    let current = keys.required("current-context", Field::text)?;
-    let mut context = find_named_entry(root, &mut keys, ("contexts", "context"), &current)?.mapping()?;
+    let mut root_mapping = root.mapping()?;
+    let current_context = root_mapping.required("current-context", Field::text)?;
+    let mut context =
+        find_named_entry(root, &mut root_mapping, ("contexts", "context"), &current_context)?.mapping()?;
     let cluster = context.required("cluster", Field::text);
     let user = context.optional("user", Field::text);
-    let mut cluster = find_named_entry(root, &mut keys, ("clusters", "cluster"), &cluster?)?.mapping()?;
+    let mut cluster =
+        find_named_entry(root, &mut root_mapping, ("clusters", "cluster"), &cluster?)?.mapping()?;
     let user = match user.filter(|user| !user.is_empty()) {
-        Some(user) => Some(find_named_entry(root, &mut keys, ("users", "user"), &user)?),
+        Some(user) => Some(find_named_entry(root, &mut root_mapping, ("users", "user"), &user)?),
         None => None,
     };
     let credentials = match user {
@@ -147,9 +149,9 @@ fn find_named_entry<'a>(
 ) -> Option<Field<'a>> {
     let entries = keys.required(list_key, |field| {
         field.list(|entry| {
-            let mut keys = entry.mapping()?;
-            let entry_name = keys.required("name", Field::text)?;
-            Some((entry_name, keys.get(value_key)))
+            let mut entry_mapping = entry.mapping()?;
+            let entry_name = entry_mapping.required("name", Field::text)?;
+            Some((entry_name, entry_mapping.get(value_key)))
         })
     })?;
     match entries.into_iter().find(|(entry_name, _)| entry_name == name) {
@@ -167,10 +169,10 @@ fn find_named_entry<'a>(
 
 /// Validates a server URL, `https://HOST[:PORT]`, and removes trailing slashes.
 fn decode_server_url(field: &Field, credentials: Option<&Credentials>) -> Option<String> {
-    let text = field.text()?;
-    let text = text.trim_end_matches('/');
-    let (scheme, _) = text.split_once("://").unwrap_or_default();
-    let Some((_, _)) = host_and_port(text).filter(|_| ["https", "http"].contains(&scheme)) else {
+    let url = field.text()?;
+    let url = url.trim_end_matches('/');
+    let (scheme, _) = url.split_once("://").unwrap_or_default();
+    let Some((_, _)) = host_and_port(url).filter(|_| ["https", "http"].contains(&scheme)) else {
         field.report_with_hint("is not the URL of a server", "such as https://10.0.0.10:6443");
         return None;
     };
@@ -178,7 +180,7 @@ fn decode_server_url(field: &Field, credentials: Option<&Credentials>) -> Option
         field.report_with_hint("the token would be sent unencrypted", "https");
         return None;
     }
-    Some(text.to_owned())
+    Some(url.to_owned())
 }
 
 /// Returns a URL's host, without IPv6 brackets, and its port.
@@ -207,9 +209,9 @@ struct Credentials {
 }
 
 fn decode_credentials(user: &Field, dir: &Path) -> Option<Credentials> {
-    let mut keys = user.mapping()?;
+    let mut user_mapping = user.mapping()?;
     for unsupported in ["exec", "auth-provider", "username", "password", "as"] {
-        if let Some(field) = keys.get(unsupported) {
+        if let Some(field) = user_mapping.get(unsupported) {
             field.report_with_hint(
                 "is not supported: only client certificates and tokens are",
                 "kubeadm's admin.conf has a client certificate",
@@ -217,15 +219,15 @@ fn decode_credentials(user: &Field, dir: &Path) -> Option<Credentials> {
         }
     }
     let mut credentials = Credentials::default();
-    let certificate = load_pem(&mut keys, "client-certificate", dir);
-    let key = load_pem(&mut keys, "client-key", dir);
-    match (certificate, key) {
-        (PemLookup::Found(certificate), PemLookup::Found(key)) => {
+    let certificate = load_pem(&mut user_mapping, "client-certificate", dir);
+    let private_key = load_pem(&mut user_mapping, "client-key", dir);
+    match (certificate, private_key) {
+        (PemLookup::Found(certificate), PemLookup::Found(private_key)) => {
             match x509::parse_certificates(&certificate) {
                 Ok(chain) => credentials.cert_expires_at = chain.first().map(|leaf| leaf.not_after),
                 Err(error) => user.report(format!("the client certificate: {error}")),
             }
-            credentials.identity = Some(Identity::from_pem(&certificate, &key));
+            credentials.identity = Some(Identity::from_pem(&certificate, &private_key));
         }
         (PemLookup::Absent, PemLookup::Absent) => {}
         (PemLookup::Found(_), PemLookup::Absent) => user.report("a client certificate without its key"),
@@ -233,9 +235,11 @@ fn decode_credentials(user: &Field, dir: &Path) -> Option<Credentials> {
         _ => return None,
     }
     // As in client-go, `tokenFile` takes precedence over `token`.
-    let file = keys.optional("tokenFile", Field::text).filter(|file| !file.is_empty());
-    let token = keys.optional("token", decode_secret).filter(|token| !token.is_empty());
-    credentials.token = file.map(|file| Token::File(dir.join(file))).or(token.map(Token::Text));
+    let token_file =
+        user_mapping.optional("tokenFile", Field::text).filter(|token_file| !token_file.is_empty());
+    let token = user_mapping.optional("token", decode_secret).filter(|token| !token.is_empty());
+    credentials.token =
+        token_file.map(|token_file| Token::File(dir.join(token_file))).or(token.map(Token::Text));
     Some(credentials)
 }
 
@@ -266,9 +270,9 @@ fn load_pem(keys: &mut MappingReader, name: &'static str, dir: &Path) -> PemLook
         _ => "client-key-data",
     };
     if let Some(field) = keys.get(data_key) {
-        let Some(text) = decode_secret(&field) else { return PemLookup::Invalid };
-        let text: String = text.split_whitespace().collect();
-        match BASE64.decode(text.as_bytes()) {
+        let Some(base64_text) = decode_secret(&field) else { return PemLookup::Invalid };
+        let base64_text: String = base64_text.split_whitespace().collect();
+        match BASE64.decode(base64_text.as_bytes()) {
             Ok(pem) if !pem.is_empty() => return PemLookup::Found(pem),
             Ok(_) => {}
             Err(_) => {
@@ -278,15 +282,15 @@ fn load_pem(keys: &mut MappingReader, name: &'static str, dir: &Path) -> PemLook
         }
     }
     let Some(field) = keys.get(name) else { return PemLookup::Absent };
-    let Some(file) = field.text() else { return PemLookup::Invalid };
-    if file.is_empty() {
+    let Some(pem_path) = field.text() else { return PemLookup::Invalid };
+    if pem_path.is_empty() {
         return PemLookup::Absent;
     }
-    match files::read(&PathBuf::from(dir).join(file), MAX_PEM_BYTES) {
+    match files::read(&PathBuf::from(dir).join(pem_path), MAX_PEM_BYTES) {
         Ok(pem) => PemLookup::Found(pem),
         Err(error) => {
-            let text = error.to_string();
-            field.report(text.split(" (os error").next().unwrap_or_default());
+            let message = error.to_string();
+            field.report(message.split(" (os error").next().unwrap_or_default());
             PemLookup::Invalid
         }
     }
@@ -317,8 +321,8 @@ mod tests {
     }
 
     fn certificate_and_key() -> (String, String) {
-        let generated = rcgen::generate_simple_self_signed(vec!["me".into()]).unwrap();
-        (generated.cert.pem(), generated.signing_key.serialize_pem())
+        let self_signed = rcgen::generate_simple_self_signed(vec!["me".into()]).unwrap();
+        (self_signed.cert.pem(), self_signed.signing_key.serialize_pem())
     }
 
     #[test]
@@ -343,11 +347,11 @@ mod tests {
         std::fs::write(dir.path().join("c.pem"), certificate).unwrap();
         std::fs::write(dir.path().join("k.pem"), key).unwrap();
         let path = dir.path().join("admin.conf");
-        let text = kubeconfig(
+        let kubeconfig_text = kubeconfig(
             &format!("{SERVER}, certificate-authority: c.pem"),
             "client-certificate: c.pem, client-key: k.pem",
         );
-        std::fs::write(&path, text).unwrap();
+        std::fs::write(&path, kubeconfig_text).unwrap();
         assert!(Config::load(&path).unwrap().options.identity.is_some());
         std::fs::remove_file(dir.path().join("k.pem")).unwrap();
         assert!(Config::load(&path).unwrap_err().to_string().contains("k.pem"));
@@ -371,10 +375,22 @@ mod tests {
         assert!(parse_error("server: nonsense", "").contains("server: is not the URL of a server"));
         assert!(parse_error("other: 1", "").contains("server: missing"));
         assert!(parse_error(SERVER, "client-certificate-data: '%%'").contains("is not base64"));
-        let text = kubeconfig(SERVER, "").replace("current-context: me@lab", "current-context: other");
-        assert!(Config::parse(&text, Path::new("")).unwrap_err().to_string().contains("no cluster `gone`"));
-        let text = kubeconfig(SERVER, "").replace("current-context: me@lab", "current-context: none");
-        assert!(Config::parse(&text, Path::new("")).unwrap_err().to_string().contains("no context `none`"));
+        let kubeconfig_text =
+            kubeconfig(SERVER, "").replace("current-context: me@lab", "current-context: other");
+        assert!(
+            Config::parse(&kubeconfig_text, Path::new(""))
+                .unwrap_err()
+                .to_string()
+                .contains("no cluster `gone`")
+        );
+        let kubeconfig_text =
+            kubeconfig(SERVER, "").replace("current-context: me@lab", "current-context: none");
+        assert!(
+            Config::parse(&kubeconfig_text, Path::new(""))
+                .unwrap_err()
+                .to_string()
+                .contains("no context `none`")
+        );
     }
 
     #[test]

@@ -19,7 +19,7 @@ where
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ObjectMeta {
-    /// The object's name.
+    /// The object's name, unique among objects of its kind in its namespace.
     pub name: String,
     /// The namespace; empty for a cluster-scoped object.
     pub namespace: String,
@@ -29,10 +29,10 @@ pub struct ObjectMeta {
     pub resource_version: String,
     /// The number of changes to the spec; 0 for kinds that do not count them.
     pub generation: u64,
-    /// The object's labels.
+    /// The key-value pairs that label selectors match.
     #[serde(deserialize_with = "null_as_default")]
     pub labels: BTreeMap<String, String>,
-    /// The object's annotations.
+    /// Key-value pairs that tools attach to the object and that selectors do not match.
     #[serde(deserialize_with = "null_as_default")]
     pub annotations: BTreeMap<String, String>,
     /// The objects that own this one.
@@ -55,7 +55,7 @@ impl ObjectMeta {
 pub struct OwnerReference {
     /// The owner's kind, such as `DaemonSet`.
     pub kind: String,
-    /// The owner's name.
+    /// The name of the owning object.
     pub name: String,
     /// Whether the owner is the controller, which recreates the object after its deletion.
     pub controller: bool,
@@ -65,11 +65,11 @@ pub struct OwnerReference {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Node {
-    /// The node's metadata.
+    /// The node's name, labels and other standard object metadata.
     pub metadata: ObjectMeta,
-    /// The desired state.
+    /// The node's desired state: cordoning, pod CIDRs and taints.
     pub spec: NodeSpec,
-    /// The observed state.
+    /// The node's observed state: conditions, addresses and software versions.
     pub status: NodeStatus,
 }
 
@@ -82,7 +82,7 @@ pub struct NodeSpec {
     /// The CIDRs from which the node's pods get their addresses.
     #[serde(rename = "podCIDRs", deserialize_with = "null_as_default")]
     pub pod_cidrs: Vec<String>,
-    /// The node's taints.
+    /// The taints that keep pods without a matching toleration off the node.
     #[serde(deserialize_with = "null_as_default")]
     pub taints: Vec<Taint>,
 }
@@ -104,7 +104,7 @@ pub struct NodeStatus {
     /// The `Ready` condition and the pressure conditions.
     #[serde(deserialize_with = "null_as_default")]
     pub conditions: Vec<Condition>,
-    /// The node's addresses.
+    /// The IP addresses and host names at which the node is reachable.
     #[serde(deserialize_with = "null_as_default")]
     pub addresses: Vec<NodeAddress>,
     /// The versions of the node's software.
@@ -168,8 +168,8 @@ impl Node {
 
     /// Returns the `InternalIP` addresses, at which other nodes reach this one.
     pub fn internal_ips(&self) -> impl Iterator<Item = IpAddr> {
-        let internal = self.status.addresses.iter().filter(|address| address.kind == "InternalIP");
-        internal.filter_map(|address| address.address.parse().ok())
+        let internal_addresses = self.status.addresses.iter().filter(|address| address.kind == "InternalIP");
+        internal_addresses.filter_map(|address| address.address.parse().ok())
     }
 
     /// Whether the node has the control plane role label.
@@ -178,15 +178,15 @@ impl Node {
     }
 }
 
-/// A pod.
+/// A Kubernetes `Pod`, reduced to the fields that the commands read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Pod {
-    /// The pod's metadata.
+    /// The pod's name, namespace, owners and other standard object metadata.
     pub metadata: ObjectMeta,
-    /// The desired state.
+    /// The pod's desired state: its node, volumes and containers.
     pub spec: PodSpec,
-    /// The observed state.
+    /// The pod's observed state: its phase, conditions and container statuses.
     pub status: PodStatus,
 }
 
@@ -196,7 +196,7 @@ pub struct Pod {
 pub struct PodSpec {
     /// The pod's node; empty until the pod is scheduled.
     pub node_name: String,
-    /// The pod's volumes.
+    /// The volumes that the pod's containers can mount.
     #[serde(deserialize_with = "null_as_default")]
     pub volumes: Vec<Volume>,
     /// The init containers, including sidecars.
@@ -211,13 +211,13 @@ pub struct PodSpec {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Container {
-    /// The container's name.
+    /// The container's name, unique within its pod.
     pub name: String,
     /// The image reference as written in the spec.
     pub image: String,
 }
 
-/// A volume of a pod.
+/// A volume in a pod spec. Only `emptyDir` is read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Volume {
@@ -229,7 +229,7 @@ pub struct Volume {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodStatus {
-    /// `Pending`, `Running`, `Succeeded`, `Failed`, `Unknown`.
+    /// The pod's lifecycle phase: `Pending`, `Running`, `Succeeded`, `Failed` or `Unknown`.
     pub phase: String,
     /// The status of each application container.
     #[serde(deserialize_with = "null_as_default")]
@@ -246,7 +246,7 @@ pub struct PodStatus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ContainerStatus {
-    /// The container's name.
+    /// The name of the container in the pod spec that this status describes.
     pub name: String,
     /// Whether the container is ready to serve.
     pub ready: bool,
@@ -272,7 +272,7 @@ impl Pod {
         format!("/api/v1/namespaces/{}/pods/{}", self.metadata.namespace, self.metadata.name)
     }
 
-    /// Returns `NAMESPACE/NAME`.
+    /// Returns the pod's name in the form `NAMESPACE/NAME`.
     pub fn namespaced_name(&self) -> String {
         format!("{}/{}", self.metadata.namespace, self.metadata.name)
     }
@@ -293,15 +293,15 @@ impl Pod {
     }
 }
 
-/// A deployment.
+/// A Kubernetes `Deployment`, reduced to the fields that the commands read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Deployment {
-    /// The deployment's metadata.
+    /// The deployment's name, generation and other standard object metadata.
     pub metadata: ObjectMeta,
-    /// The desired state.
+    /// The deployment's desired state: replica count, selector and pod template.
     pub spec: DeploymentSpec,
-    /// The observed state.
+    /// The deployment's observed state: replica counts and rollout conditions.
     pub status: DeploymentStatus,
 }
 
@@ -332,7 +332,7 @@ pub struct LabelSelector {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ReplicaSet {
-    /// The replica set's metadata.
+    /// The replica set's name, owners and other standard object metadata.
     pub metadata: ObjectMeta,
 }
 
@@ -363,15 +363,15 @@ pub struct DeploymentStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// A daemon set.
+/// A Kubernetes `DaemonSet`, which runs one pod on each eligible node.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct DaemonSet {
-    /// The daemon set's metadata.
+    /// The daemon set's name, namespace and other standard object metadata.
     pub metadata: ObjectMeta,
     /// The unparsed spec, which includes the pod template.
     pub spec: serde_json::Value,
-    /// The observed state.
+    /// The numbers of nodes that should run the pod and on which it is ready.
     pub status: DaemonSetStatus,
 }
 
@@ -385,13 +385,13 @@ pub struct DaemonSetStatus {
     pub number_ready: u32,
 }
 
-/// A service.
+/// A Kubernetes `Service`, reduced to its metadata and cluster IP addresses.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Service {
-    /// The service's metadata.
+    /// The service's name, namespace and other standard object metadata.
     pub metadata: ObjectMeta,
-    /// The desired state.
+    /// The service's desired state, of which only the cluster IP addresses are read.
     pub spec: ServiceSpec,
 }
 
@@ -408,7 +408,7 @@ pub struct ServiceSpec {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct EndpointSlice {
-    /// The slice's metadata.
+    /// The endpoint slice's name, labels and other standard object metadata.
     pub metadata: ObjectMeta,
     /// The endpoints in this slice.
     #[serde(deserialize_with = "null_as_default")]
@@ -473,9 +473,9 @@ impl Lease {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct IpPool {
-    /// The pool's metadata.
+    /// The IP pool's name and other standard object metadata.
     pub metadata: ObjectMeta,
-    /// The pool's settings.
+    /// The IP pool's network, block size and encapsulation modes.
     pub spec: IpPoolSpec,
 }
 
@@ -546,8 +546,8 @@ mod tests {
             {"addresses": ["c"], "conditions": {"ready": true}}]}))
         .unwrap();
         assert_eq!(slice.ready_count(), 2);
-        let empty: EndpointSlice = serde_json::from_value(json!({"endpoints": null})).unwrap();
-        assert_eq!(empty.ready_count(), 0);
+        let empty_slice: EndpointSlice = serde_json::from_value(json!({"endpoints": null})).unwrap();
+        assert_eq!(empty_slice.ready_count(), 0);
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub enum WatchEvent<T> {
 #[derive(Debug)]
 pub struct WatchStream<T> {
     lines: LineReader<http_client::BodyReader>,
-    pending: VecDeque<Result<WatchEvent<T>>>,
+    pending_events: VecDeque<Result<WatchEvent<T>>>,
     object_type: PhantomData<T>,
 }
 
@@ -46,7 +46,7 @@ impl<T: DeserializeOwned> WatchStream<T> {
     pub(crate) fn new(response: Response) -> Self {
         Self {
             lines: LineReader::new(response.reader(), MAX_EVENT_BYTES),
-            pending: VecDeque::new(),
+            pending_events: VecDeque::new(),
             object_type: PhantomData,
         }
     }
@@ -55,7 +55,7 @@ impl<T: DeserializeOwned> WatchStream<T> {
     fn fill(&mut self) -> Result<bool> {
         let has_more = self.lines.fill().map_err(unwrap_read_error)?;
         while let Some(line) = self.lines.next_line() {
-            self.pending.extend(parse_event(line.bytes).transpose());
+            self.pending_events.extend(parse_event(line.bytes).transpose());
         }
         Ok(has_more)
     }
@@ -66,12 +66,12 @@ impl<T: DeserializeOwned> Iterator for WatchStream<T> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(event) = self.pending.pop_front() {
+            if let Some(event) = self.pending_events.pop_front() {
                 return Some(event);
             }
             match self.fill() {
                 Ok(true) => {}
-                Ok(false) => return self.pending.pop_front(),
+                Ok(false) => return self.pending_events.pop_front(),
                 Err(error) => return Some(Err(error)),
             }
         }
@@ -80,19 +80,22 @@ impl<T: DeserializeOwned> Iterator for WatchStream<T> {
 
 /// Parses one line. Returns `None` for an event that changes no object, such as a bookmark.
 fn parse_event<T: DeserializeOwned>(line: &[u8]) -> Result<Option<WatchEvent<T>>> {
-    let malformed =
+    let malformed_event_error =
         |error: serde_json::Error| Error::from(http_client::Error::InvalidBody(error.to_string()));
-    let raw: RawEvent = serde_json::from_slice(line).map_err(malformed)?;
-    match raw.kind.as_str() {
-        "ADDED" | "MODIFIED" => {
-            Ok(Some(WatchEvent::Applied(serde_json::from_value(raw.object).map_err(malformed)?)))
-        }
+    let raw_event: RawEvent = serde_json::from_slice(line).map_err(malformed_event_error)?;
+    match raw_event.kind.as_str() {
+        "ADDED" | "MODIFIED" => Ok(Some(WatchEvent::Applied(
+            serde_json::from_value(raw_event.object).map_err(malformed_event_error)?,
+        ))),
         "DELETED" => Ok(Some(WatchEvent::Deleted)),
         // For example 410: the requested resource version has expired.
         "ERROR" => Err(Error::Api {
-            status: raw.object["code"].as_u64().and_then(|code| u16::try_from(code).ok()).unwrap_or(500),
-            reason: raw.object["reason"].as_str().unwrap_or_default().to_owned(),
-            message: raw.object["message"].as_str().unwrap_or_default().to_owned(),
+            status: raw_event.object["code"]
+                .as_u64()
+                .and_then(|code| u16::try_from(code).ok())
+                .unwrap_or(500),
+            reason: raw_event.object["reason"].as_str().unwrap_or_default().to_owned(),
+            message: raw_event.object["message"].as_str().unwrap_or_default().to_owned(),
             is_blocked_by_budget: false,
             retry_after: None,
         }),
@@ -119,8 +122,9 @@ mod tests {
 
     #[test]
     fn parses_modified_deleted_and_bookmark_events() {
-        let modified = parse(r#"{"type": "MODIFIED", "object": {"metadata": {"name": "w1"}}}"#).unwrap();
-        assert!(matches!(modified, Some(WatchEvent::Applied(node)) if node.metadata.name == "w1"));
+        let modified_event =
+            parse(r#"{"type": "MODIFIED", "object": {"metadata": {"name": "w1"}}}"#).unwrap();
+        assert!(matches!(modified_event, Some(WatchEvent::Applied(node)) if node.metadata.name == "w1"));
         assert!(matches!(parse(r#"{"type": "DELETED", "object": {}}"#), Ok(Some(WatchEvent::Deleted))));
         assert!(matches!(parse(r#"{"type": "BOOKMARK", "object": {}}"#), Ok(None)));
     }

@@ -37,10 +37,10 @@ fn mock_server(responses: Vec<(u16, &'static str, Value)>) -> (Client, Requests)
             .unwrap();
         }
     });
-    let text = format!(
+    let kubeconfig_text = format!(
         "current-context: c\ncontexts: [{{name: c, context: {{cluster: c}}}}]\nclusters: [{{name: c, cluster: {{server: '{url}'}}}}]\n"
     );
-    (Client::new(&Config::parse(&text, Path::new("")).unwrap()).unwrap(), requests)
+    (Client::new(&Config::parse(&kubeconfig_text, Path::new("")).unwrap()).unwrap(), requests)
 }
 
 fn read_request(connection: &TcpStream) -> (String, Value) {
@@ -87,13 +87,13 @@ fn lists_across_pages() {
 
 #[test]
 fn retries_a_throttled_request_after_retry_after() {
-    let busy = || (429, "Retry-After: 1\r\n", status("TooManyRequests", "too many requests"));
-    let (client, _) = mock_server(vec![busy(), (200, "", json!({"gitVersion": "v1.36.3"}))]);
+    let throttled_response = || (429, "Retry-After: 1\r\n", status("TooManyRequests", "too many requests"));
+    let (client, _) = mock_server(vec![throttled_response(), (200, "", json!({"gitVersion": "v1.36.3"}))]);
     let start = Instant::now();
     assert_eq!(client.version(deadline()).unwrap().git_version, "v1.36.3");
     assert!(start.elapsed() >= Duration::from_secs(1));
     // The request fails at once if the delay would pass the deadline.
-    let (client, _) = mock_server(vec![busy()]);
+    let (client, _) = mock_server(vec![throttled_response()]);
     let error = client.version(Instant::now() + Duration::from_millis(500)).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("throttled", FaultKind::Unavailable));
 }

@@ -17,12 +17,12 @@ pub(super) fn check(servers: &[ApiServer]) -> Vec<Finding> {
 pub(super) fn check_ready(rule: &Rule, server: &ApiServer) -> Finding {
     let finding = match &server.health {
         Ok(health) if health.ok => rule.pass_if(&server.name, true).with_current("ready"),
-        Ok(health) if health.failed.is_empty() => {
+        Ok(health) if health.failed_checks.is_empty() => {
             rule.pass_if(&server.name, false).with_current(format!("answers {}", health.status))
         }
-        Ok(health) => {
-            rule.pass_if(&server.name, false).with_current(format!("failed: {}", comma_list(&health.failed)))
-        }
+        Ok(health) => rule
+            .pass_if(&server.name, false)
+            .with_current(format!("failed: {}", comma_list(&health.failed_checks))),
         Err(error) => {
             rule.pass_if(&server.name, false).with_current(format!("{}: {}", server.url, error.message))
         }

@@ -48,7 +48,7 @@ fn check_etcd_reachable(server: &ApiServer) -> Finding {
     let etcd_checks = |names: &[String]| -> Vec<String> {
         names.iter().filter(|name| name.starts_with("etcd")).cloned().collect()
     };
-    let (failed, passed) = (etcd_checks(&health.failed), etcd_checks(&health.passed));
+    let (failed, passed) = (etcd_checks(&health.failed_checks), etcd_checks(&health.passed_checks));
     match (failed.is_empty(), passed.is_empty()) {
         (false, _) => {
             REACHED.pass_if(&server.name, false).with_current(format!("failed: {}", comma_list(failed)))

@@ -44,7 +44,7 @@ pub(super) fn server(name: &str) -> ApiServer {
     ApiServer {
         name: name.to_owned(),
         url: format!("https://{name}:6443"),
-        health: Ok(Health { ok: true, status: 200, passed, failed: vec![] }),
+        health: Ok(Health { ok: true, status: 200, passed_checks: passed, failed_checks: vec![] }),
         version: Ok(Version { git_version: "v1.36.3".to_owned() }),
         date: Some((NOW + Duration::from_secs(100), NOW + Duration::from_millis(100_500))),
     }

@@ -119,7 +119,7 @@ fn reports_wrong_node_addresses_and_pod_cidrs() {
 fn reports_unready_and_unreachable_api_servers() {
     let mut unready = healthy();
     let health = unready.servers[1].health.as_mut().unwrap();
-    (health.ok, health.failed, health.passed) = (false, vec!["etcd".to_owned()], vec![]);
+    (health.ok, health.failed_checks, health.passed_checks) = (false, vec!["etcd".to_owned()], vec![]);
     assert_eq!(problems(&unready), ["Fail api-ready cp2", "Fail etcd-reached cp2"]);
     let findings = all_findings(&unready, &ExternalRecords::default());
     let ready =
