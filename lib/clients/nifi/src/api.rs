@@ -35,12 +35,12 @@ pub enum RunAction {
     Stop,
 }
 
-/// A parameter context.
+/// A `NiFi` parameter context: a named set of parameters that process groups are bound to.
 #[derive(Clone, Debug)]
 pub struct ParameterContext {
     /// The context's UUID.
     pub id: String,
-    /// The context's description.
+    /// The free-text description stored with the parameter context.
     pub description: String,
     /// The parameters by name.
     pub parameters: BTreeMap<String, Value>,
@@ -60,8 +60,8 @@ impl ParameterContext {
                 ancestors.any(|ancestor| ancestor["id"] == id || ancestor["component"]["parentGroupId"] == id)
             })
         };
-        let outside = self.bound_groups.iter().filter(|bound| !is_inside(bound));
-        outside.map(|bound| bound["component"]["name"].as_str().unwrap_or_default()).collect()
+        let outside_groups = self.bound_groups.iter().filter(|bound| !is_inside(bound));
+        outside_groups.map(|bound| bound["component"]["name"].as_str().unwrap_or_default()).collect()
     }
 }
 
@@ -75,8 +75,8 @@ impl Api {
     #[must_use]
     pub fn with_time_reserved(&self, reserve: Duration) -> Self {
         let now = Instant::now();
-        let remaining = self.deadline.saturating_duration_since(now);
-        let deadline = now + remaining.saturating_sub(reserve).max(remaining / 2);
+        let time_left = self.deadline.saturating_duration_since(now);
+        let deadline = now + time_left.saturating_sub(reserve).max(time_left / 2);
         Self { http: self.http.clone(), base_url: self.base_url.clone(), deadline }
     }
 
@@ -111,11 +111,11 @@ impl Api {
             Err(http_client::Error::Status { status: 409, text, .. }) => return Err(Error::Rejected(text)),
             response => response?,
         };
-        let bytes = response.bytes(MAX_RESPONSE_BYTES)?;
-        if bytes.is_empty() {
+        let response_bytes = response.bytes(MAX_RESPONSE_BYTES)?;
+        if response_bytes.is_empty() {
             return Ok(Value::Null);
         }
-        serde_json::from_slice(&bytes).map_err(|error| Error::Unexpected(format!("{path}: {error}")))
+        serde_json::from_slice(&response_bytes).map_err(|error| Error::Unexpected(format!("{path}: {error}")))
     }
 
     /// Calls `poll` until it returns a value, or fails with `timeout_message` at the deadline.
@@ -133,16 +133,16 @@ impl Api {
 
     /// Submits an asynchronous request, polls it below `status_path` until it completes, and deletes it.
     fn run_async_request(&self, path: &str, body: &Value, status_path: &str) -> Result<()> {
-        let submitted = self.send("POST", path, Some(body))?;
-        let id = required_string(&submitted["request"]["requestId"])?;
-        let request_path = format!("{status_path}/{id}");
-        let completed = self.poll_until("the change is still running", || {
+        let submit_response = self.send("POST", path, Some(body))?;
+        let request_id = required_string(&submit_response["request"]["requestId"])?;
+        let request_path = format!("{status_path}/{request_id}");
+        let completed_request = self.poll_until("the change is still running", || {
             let request = self.get(&request_path)?["request"].take();
             Ok((request["complete"] == true).then_some(request))
         });
         // Delete the request whatever its outcome. If that fails, the server expires it later.
         let _ = self.send("DELETE", &request_path, None);
-        match completed?["failureReason"].as_str() {
+        match completed_request?["failureReason"].as_str() {
             Some(reason) => Err(Error::Rejected(reason.to_owned())),
             None => Ok(()),
         }
@@ -169,13 +169,13 @@ impl Api {
             None => required_string(&self.get("/flow/process-groups/root")?["processGroupFlow"]["id"])?,
         };
         let groups = self.get(&format!("/process-groups/{parent}/process-groups"))?;
-        let matching: Vec<_> = array_items(&groups["processGroups"])
+        let matching_groups: Vec<_> = array_items(&groups["processGroups"])
             .filter(|group| group["component"]["name"] == name)
             .collect();
-        match matching[..] {
+        match matching_groups[..] {
             [] => Ok((parent, None)),
             [group] => Ok((parent, Some(required_string(&group["id"])?))),
-            _ => Err(Error::Unexpected(format!("{} groups are named {name}", matching.len()))),
+            _ => Err(Error::Unexpected(format!("{} groups are named {name}", matching_groups.len()))),
         }
     }
 
@@ -193,12 +193,15 @@ impl Api {
     /// As [`Api::get`].
     pub fn create_group(&self, parent: &str, name: &str, snapshot: &Value) -> Result<String> {
         let siblings = self.get(&format!("/process-groups/{parent}/process-groups"))?;
-        let x = array_items(&siblings["processGroups"]).filter_map(|group| group["position"]["x"].as_f64());
-        let x = x.fold(None, |max: Option<f64>, x| Some(max.map_or(x, |max| max.max(x))));
+        let sibling_xs =
+            array_items(&siblings["processGroups"]).filter_map(|group| group["position"]["x"].as_f64());
+        let rightmost_x = sibling_xs.fold(None, |max: Option<f64>, rightmost_x| {
+            Some(max.map_or(rightmost_x, |max| max.max(rightmost_x)))
+        });
         let body = json!({
             "groupId": parent,
             "groupName": name,
-            "positionDTO": {"x": x.map_or(0.0, |x| x + 440.0), "y": 0.0},
+            "positionDTO": {"x": rightmost_x.map_or(0.0, |rightmost_x| rightmost_x + 440.0), "y": 0.0},
             "revisionDTO": {"version": 0},
             "flowSnapshot": snapshot,
         });
@@ -258,8 +261,8 @@ impl Api {
     /// As [`Api::get`].
     pub fn set_run_status(&self, processor: &ProcessorEntity, state: &str) -> Result<()> {
         let id = &processor.id;
-        let current = self.get(&format!("/processors/{id}"))?;
-        let body = json!({"revision": current["revision"], "state": state});
+        let processor_entity = self.get(&format!("/processors/{id}"))?;
+        let body = json!({"revision": processor_entity["revision"], "state": state});
         self.send("PUT", &format!("/processors/{id}/run-status"), Some(&body))?;
         Ok(())
     }
@@ -324,7 +327,7 @@ impl Api {
     /// # Errors
     /// As [`Api::get`].
     pub fn queues(&self, group: &str) -> Result<Vec<ConnectionStatusSnapshot>> {
-        fn collect(status: &Value, queues: &mut Vec<Value>) {
+        fn collect_queues(status: &Value, queues: &mut Vec<Value>) {
             let entries = |name: &str| array_items(&status[name]).cloned().collect::<Vec<_>>();
             queues.extend(
                 entries("connectionStatusSnapshots")
@@ -332,13 +335,13 @@ impl Api {
                     .map(|mut entry| entry["connectionStatusSnapshot"].take()),
             );
             for child in entries("processGroupStatusSnapshots") {
-                collect(&child["processGroupStatusSnapshot"], queues);
+                collect_queues(&child["processGroupStatusSnapshot"], queues);
             }
         }
         let path = format!("/flow/process-groups/{group}/status?recursive=true");
         let status = self.get(&path)?;
         let mut queues = Vec::new();
-        collect(&status["processGroupStatus"]["aggregateSnapshot"], &mut queues);
+        collect_queues(&status["processGroupStatus"]["aggregateSnapshot"], &mut queues);
         parse_items(&path, queues)
     }
 
@@ -355,11 +358,11 @@ impl Api {
             .collect();
         groups.insert(group.to_owned());
         // Filter here, because the server's group filter leaves out descendant groups.
-        let after = after.map_or(String::new(), |id| format!("?after={id}"));
-        let board = self.get(&format!("/flow/bulletin-board{after}"))?;
+        let after_query = after.map_or(String::new(), |id| format!("?after={id}"));
+        let bulletin_board = self.get(&format!("/flow/bulletin-board{after_query}"))?;
         let is_in_groups =
             |entry: &&Value| entry["groupId"].as_str().is_some_and(|group| groups.contains(group));
-        Ok(array_items(&board["bulletinBoard"]["bulletins"])
+        Ok(array_items(&bulletin_board["bulletinBoard"]["bulletins"])
             .filter(is_in_groups)
             .map(|entry| entry["bulletin"].clone())
             .collect())
@@ -371,9 +374,9 @@ impl Api {
     /// As [`Api::get`].
     pub fn parameter_context(&self, name: &str) -> Result<Option<ParameterContext>> {
         let response = self.get("/flow/parameter-contexts")?;
-        let mut matching = array_items(&response["parameterContexts"])
+        let mut matching_contexts = array_items(&response["parameterContexts"])
             .filter(|context| context["component"]["name"] == name);
-        let Some(context) = matching.next() else { return Ok(None) };
+        let Some(context) = matching_contexts.next() else { return Ok(None) };
         let component = &context["component"];
         let parameters = array_items(&component["parameters"]).map(|entry| entry["parameter"].clone());
         let parameters =
@@ -391,12 +394,12 @@ impl Api {
     /// # Errors
     /// As [`Api::get`].
     pub fn set_parameters(&self, context: &str, parameters: &[Value]) -> Result<()> {
-        let current = self.get(&format!("/parameter-contexts/{context}"))?;
+        let context_entity = self.get(&format!("/parameter-contexts/{context}"))?;
         let parameters: Vec<_> = parameters.iter().map(|parameter| json!({"parameter": parameter})).collect();
         let body = json!({
             "id": context,
-            "revision": current["revision"],
-            "component": {"id": context, "name": current["component"]["name"], "parameters": parameters},
+            "revision": context_entity["revision"],
+            "component": {"id": context, "name": context_entity["component"]["name"], "parameters": parameters},
         });
         let path = format!("/parameter-contexts/{context}/update-requests");
         self.run_async_request(&path, &body, &path)
@@ -407,8 +410,8 @@ impl Api {
     /// # Errors
     /// As [`Api::get`]. The server rejects the request while a group uses the context.
     pub fn delete_parameter_context(&self, context: &str) -> Result<()> {
-        let current = self.get(&format!("/parameter-contexts/{context}"))?;
-        let version = &current["revision"]["version"];
+        let context_entity = self.get(&format!("/parameter-contexts/{context}"))?;
+        let version = &context_entity["revision"]["version"];
         self.send("DELETE", &format!("/parameter-contexts/{context}?version={version}"), None)?;
         Ok(())
     }
@@ -438,9 +441,9 @@ mod tests {
     fn reserving_time_and_timeouts_shorten_the_deadline() {
         let client = Client::new(&http_client::Options::default()).unwrap();
         let api = Api::new(client, "http://a", Instant::now() + Duration::from_mins(5));
-        let reserved = |time| api.deadline - api.with_time_reserved(time).deadline;
-        assert_eq!(reserved(Duration::from_secs(10)), Duration::from_secs(10));
-        assert!(reserved(Duration::from_hours(1)) <= Duration::from_secs(150));
+        let reserved_time = |time| api.deadline - api.with_time_reserved(time).deadline;
+        assert_eq!(reserved_time(Duration::from_secs(10)), Duration::from_secs(10));
+        assert!(reserved_time(Duration::from_hours(1)) <= Duration::from_secs(150));
         assert!(api.with_timeout(Duration::from_secs(9)).deadline <= Instant::now() + Duration::from_secs(9));
         assert_eq!(api.with_timeout(Duration::from_hours(1)).deadline, api.deadline);
     }

@@ -100,8 +100,8 @@ impl Catalogue {
         if length == 4 && magic == *b"PK\x03\x04" {
             self.add_archive(file)
         } else {
-            let text = self.read_limited(file)?;
-            self.add_manifest(&text)
+            let manifest_xml = self.read_limited(file)?;
+            self.add_manifest(&manifest_xml)
         }
     }
 
@@ -115,24 +115,24 @@ impl Catalogue {
         for index in 0..zip.len() {
             let file = zip.by_index(index).map_err(zip_error)?;
             if file.name().map_err(zip_error)?.ends_with("extension-manifest.xml") {
-                let text = self.read_limited(file)?;
-                self.add_manifest(&text)?;
+                let manifest_xml = self.read_limited(file)?;
+                self.add_manifest(&manifest_xml)?;
             }
         }
         Ok(())
     }
 
     fn read_limited(&mut self, reader: impl Read) -> Result<String> {
-        let mut text = String::new();
+        let mut manifest_xml = String::new();
         reader
             .take(MAX_MANIFEST_BYTES + 1)
-            .read_to_string(&mut text)
+            .read_to_string(&mut manifest_xml)
             .map_err(|error| Error::Manifest(error.to_string()))?;
-        self.read_bytes += text.len() as u64;
-        if text.len() as u64 > MAX_MANIFEST_BYTES || self.read_bytes > MAX_TOTAL_BYTES {
+        self.read_bytes += manifest_xml.len() as u64;
+        if manifest_xml.len() as u64 > MAX_MANIFEST_BYTES || self.read_bytes > MAX_TOTAL_BYTES {
             return Err(Error::Manifest("too long for a manifest".into()));
         }
-        Ok(text)
+        Ok(manifest_xml)
     }
 
     /// Adds the extensions of a manifest. Rejects a DTD, since real manifests define no entities.
@@ -189,9 +189,9 @@ fn parse_property(node: Node) -> Property {
         identifies_service: child(node, "controllerServiceDefinition").is_some(),
         dependencies: list_items(node, "dependencies", "dependency")
             .filter_map(|dependency| {
-                let values =
+                let dependent_values =
                     list_items(dependency, "dependentValues", "dependentValue").filter_map(|v| v.text());
-                Some((child_text(dependency, "propertyName")?, values.map(str::to_owned).collect()))
+                Some((child_text(dependency, "propertyName")?, dependent_values.map(str::to_owned).collect()))
             })
             .collect(),
     }
@@ -206,8 +206,11 @@ fn list_items<'a, 'b: 'a>(
     list: &str,
     name: &'static str,
 ) -> impl Iterator<Item = Node<'a, 'b>> {
-    let list = child(node, list);
-    list.into_iter().flat_map(|list| list.children()).filter(move |child| child.has_tag_name(name))
+    let list_element = child(node, list);
+    list_element
+        .into_iter()
+        .flat_map(|list_element| list_element.children())
+        .filter(move |child| child.has_tag_name(name))
 }
 
 fn child_text(node: Node, name: &str) -> Option<String> {

@@ -106,26 +106,32 @@ impl Validator<'_> {
         self.component_count += 1;
         let class = component["type"].as_str().unwrap_or_default();
         let candidates = self.catalogue.get(class);
-        let bundle = |name: &str| component["bundle"][name].as_str().unwrap_or_default();
-        let (archive, version) = (bundle("artifact"), bundle("version"));
+        let bundle_field = |name: &str| component["bundle"][name].as_str().unwrap_or_default();
+        let (archive, version) = (bundle_field("artifact"), bundle_field("version"));
         let Some(extension) = candidates
             .iter()
             .find(|candidate| candidate.bundle.0 == archive && candidate.bundle.1 == version)
         else {
-            let requested = format!("{class} of {archive} {version}");
-            let available =
+            let requested_type = format!("{class} of {archive} {version}");
+            let available_bundles =
                 candidates.iter().map(|candidate| format!("{} {}", candidate.bundle.0, candidate.bundle.1));
-            let available = available.collect::<Vec<_>>().join(", ");
-            if available.is_empty() {
-                self.report(path, "no-such-type", Some(&requested), None, "no archive has this type".into());
+            let available_bundles = available_bundles.collect::<Vec<_>>().join(", ");
+            if available_bundles.is_empty() {
+                self.report(
+                    path,
+                    "no-such-type",
+                    Some(&requested_type),
+                    None,
+                    "no archive has this type".into(),
+                );
             } else {
                 let message = "the type exists, but in another archive or version".into();
-                self.report(path, "no-such-version", Some(&requested), Some(available), message);
+                self.report(path, "no-such-version", Some(&requested_type), Some(available_bundles), message);
             }
             return None;
         };
         let extension = extension.clone();
-        let value = |name: &str| component["properties"][name].as_str();
+        let property_value = |name: &str| component["properties"][name].as_str();
         for (name, text) in component["properties"].as_object().into_iter().flatten() {
             let Some(text) = text.as_str() else { continue };
             self.check_parameter_references(path, name, text);
@@ -140,14 +146,14 @@ impl Validator<'_> {
         }
         for (name, property) in &extension.properties {
             let applies = property.dependencies.iter().all(|(dependency, values)| {
-                let default =
+                let default_value =
                     extension.properties.get(dependency).and_then(|descriptor| descriptor.default.as_deref());
-                let effective = value(dependency).or(default);
-                effective.is_some_and(|effective| {
-                    values.is_empty() || values.iter().any(|value| value == effective)
+                let effective_value = property_value(dependency).or(default_value);
+                effective_value.is_some_and(|effective_value| {
+                    values.is_empty() || values.iter().any(|property_value| property_value == effective_value)
                 })
             });
-            if property.required && applies && property.default.is_none() && value(name).is_none() {
+            if property.required && applies && property.default.is_none() && property_value(name).is_none() {
                 self.report(
                     path,
                     "missing-property",
@@ -172,12 +178,12 @@ impl Validator<'_> {
             && !is_parameter
             && !property.allowable_values.iter().any(|allowed| allowed == text)
         {
-            let expected = Some(property.allowable_values.join(", "));
+            let allowed_values = Some(property.allowable_values.join(", "));
             self.report(
                 path,
                 "no-such-value",
                 Some(text),
-                expected,
+                allowed_values,
                 format!("`{name}` does not accept this value"),
             );
         }
@@ -195,24 +201,27 @@ impl Validator<'_> {
     }
 
     fn check_relationships(&mut self, path: &str, processor: &Value, extension: &Extension, group: &Value) {
-        let mut defined: BTreeSet<&str> = extension.relationships.iter().map(String::as_str).collect();
+        let mut defined_relationships: BTreeSet<&str> =
+            extension.relationships.iter().map(String::as_str).collect();
         if extension.has_dynamic_relationships {
-            let names =
+            let property_names =
                 processor["properties"].as_object().into_iter().flatten().map(|(name, _)| name.as_str());
-            defined.extend(names.filter(|name| !extension.properties.contains_key(*name)));
+            defined_relationships
+                .extend(property_names.filter(|name| !extension.properties.contains_key(*name)));
         }
-        let outgoing = array_items(&group["connections"])
+        let outgoing_connections = array_items(&group["connections"])
             .filter(|queue| queue["source"]["id"] == processor["identifier"]);
-        let connected = outgoing.flat_map(|queue| array_items(&queue["selectedRelationships"]));
-        let handled: BTreeSet<_> = connected
+        let connected_relationships =
+            outgoing_connections.flat_map(|queue| array_items(&queue["selectedRelationships"]));
+        let handled_relationships: BTreeSet<_> = connected_relationships
             .chain(array_items(&processor["autoTerminatedRelationships"]))
             .filter_map(Value::as_str)
             .collect();
-        for name in defined.difference(&handled) {
+        for name in defined_relationships.difference(&handled_relationships) {
             let message = format!("`{name}` is neither connected nor terminated");
             self.report(path, "loose-relationship", Some(name), None, message);
         }
-        for name in handled.difference(&defined) {
+        for name in handled_relationships.difference(&defined_relationships) {
             let message = format!("the type has no relationship `{name}`");
             self.report(path, "no-such-relationship", Some(name), None, message);
         }

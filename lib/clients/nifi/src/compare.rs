@@ -86,17 +86,17 @@ pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeM
                 group[field].as_str().map(|text| (format!("{prefix}{GROUP_KEY}.{field}"), text.to_owned())),
             );
         }
-        let name = |component: &Value| component["name"].as_str().unwrap_or("?").to_owned();
+        let component_name = |component: &Value| component["name"].as_str().unwrap_or("?").to_owned();
         for component in array_items(&group["processors"]).chain(array_items(&group["controllerServices"])) {
-            let component_path = format!("{prefix}{}", name(component));
+            let component_path = format!("{prefix}{}", component_name(component));
             let class = component["type"].as_str().unwrap_or_default();
             settings.insert(format!("{component_path}.type"), class.to_owned());
-            for (name, value) in component["properties"].as_object().into_iter().flatten() {
-                if defaults.is_overridden(class, name, value) {
-                    let value = services
+            for (component_name, value) in component["properties"].as_object().into_iter().flatten() {
+                if defaults.is_overridden(class, component_name, value) {
+                    let display_value = services
                         .get(&value.as_str())
                         .map_or_else(|| format_value(value), |service| (*service).to_owned());
-                    settings.insert(format!("{component_path}.{name}"), value);
+                    settings.insert(format!("{component_path}.{component_name}"), display_value);
                 }
             }
             settings.extend(
@@ -108,8 +108,11 @@ pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeM
         }
         for queue in array_items(&group["connections"]) {
             let origin = if is_rendered(queue) { "" } else { " (manual)" };
-            let connection_path =
-                format!("{prefix}{} > {}{origin}", name(&queue["source"]), name(&queue["destination"]));
+            let connection_path = format!(
+                "{prefix}{} > {}{origin}",
+                component_name(&queue["source"]),
+                component_name(&queue["destination"])
+            );
             settings.extend(
                 CONNECTION_FIELDS
                     .iter()
@@ -124,9 +127,9 @@ fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Array(items) => {
-            let mut items: Vec<_> = items.iter().map(format_value).collect();
-            items.sort();
-            items.join(", ")
+            let mut formatted_items: Vec<_> = items.iter().map(format_value).collect();
+            formatted_items.sort();
+            formatted_items.join(", ")
         }
         other => other.to_string(),
     }
@@ -148,9 +151,9 @@ mod tests {
                 "processors": [{"identifier": format!("p{id}"), "name": "Read", "type": "R", "properties": properties,
                     "scheduledState": id, "retriedRelationships": ["b", "a"]}]}})
         };
-        let live =
+        let live_processors =
             json!([{"component": {"type": "R", "config": {"descriptors": {"Size": {"defaultValue": "0"}}}}}]);
-        let defaults = PropertyDefaults::from_components(live.as_array().unwrap(), &[]);
+        let defaults = PropertyDefaults::from_components(live_processors.as_array().unwrap(), &[]);
         let settings = flatten_settings(&flow("1", 0, json!({})), &defaults);
         assert_eq!(settings, flatten_settings(&flow("2", 9, json!({"Size": "0", "Other": null})), &defaults));
         assert_eq!(settings["Read.Writer"], "JSON");

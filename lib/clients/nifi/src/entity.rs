@@ -12,7 +12,7 @@ use crate::{Error, Result};
 pub struct ProcessorEntity {
     /// The processor's UUID.
     pub id: String,
-    /// `None` if the user may not read the processor.
+    /// The processor's name, run state and validation status; `None` if the user may not read it.
     pub component: Option<Component>,
     input_requirement: Option<String>,
     status: Option<ProcessorStatus>,
@@ -50,7 +50,7 @@ impl ProcessorEntity {
 /// The status fields of a `ControllerServiceEntity`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ControllerServiceEntity {
-    /// `None` if the user may not read the service.
+    /// The service's name, run state and validation status; `None` if the user may not read it.
     pub component: Option<Component>,
 }
 
@@ -62,7 +62,7 @@ pub struct Component {
     pub name: String,
     /// The run state, such as `RUNNING` or `ENABLING`.
     pub state: String,
-    /// `VALID`, `INVALID` or `VALIDATING`.
+    /// The component's validation status: `VALID`, `INVALID` or `VALIDATING`.
     pub validation_status: Option<String>,
     /// The reasons why the component is invalid.
     pub validation_errors: Option<Vec<String>>,

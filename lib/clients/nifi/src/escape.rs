@@ -7,17 +7,17 @@ pub fn is_literal(text: &str) -> bool {
 
 /// Returns a Java regular expression that matches exactly `text`. The result satisfies [`is_literal`].
 pub fn escape_regex(text: &str) -> String {
-    let mut escaped = String::new();
+    let mut regex = String::new();
     for c in text.chars() {
         match c {
             // Use hex escapes, because these two characters could start a parameter or an expression.
-            '#' => escaped.push_str("\\x23"),
-            '$' => escaped.push_str("\\x24"),
-            c if c.is_ascii_punctuation() => escaped.extend(['\\', c]),
-            c => escaped.push(c),
+            '#' => regex.push_str("\\x23"),
+            '$' => regex.push_str("\\x24"),
+            c if c.is_ascii_punctuation() => regex.extend(['\\', c]),
+            c => regex.push(c),
         }
     }
-    escaped
+    regex
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::identifier::uuid;
 /// A NiFi version such as 2.3.0. Bundle coordinates need the full text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    text: String,
+    full_version: String,
     release: Release,
 }
 
@@ -26,7 +26,7 @@ impl std::str::FromStr for Version {
             }
             (Some(0..2), ..) => Err("NiFi 1 has other processors: use 2.0.0 or later".into()),
             (Some(major), Some(minor), ..) => {
-                Ok(Self { text: text.to_owned(), release: Release(major, minor) })
+                Ok(Self { full_version: text.to_owned(), release: Release(major, minor) })
             }
         }
     }
@@ -34,7 +34,7 @@ impl std::str::FromStr for Version {
 
 impl std::fmt::Display for Version {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&self.full_version)
     }
 }
 
@@ -52,7 +52,7 @@ pub enum Schedule {
 /// The definition of a processor to add to a [`ProcessGroup`].
 #[derive(Clone, Debug)]
 pub struct Processor<'a> {
-    /// The processor's type.
+    /// The processor's Java class and the archive that contains it.
     pub kind: &'static ComponentType,
     /// The name on the canvas, which must be unique within the group.
     pub name: &'a str,
@@ -62,11 +62,11 @@ pub struct Processor<'a> {
     pub properties: Vec<(&'static str, String)>,
     /// The dynamic (user-defined) properties.
     pub dynamic_properties: Vec<(String, String)>,
-    /// The auto-terminated relationships.
+    /// The relationships whose flow files are dropped instead of routed to a connection.
     pub auto_terminated: &'a [&'a str],
     /// The relationships to which a flow file is routed only after its retries are exhausted.
-    pub retried: &'a [&'a str],
-    /// The scheduling strategy.
+    pub retried_relationships: &'a [&'a str],
+    /// Determines when the processor runs: continuously, at an interval or by cron expression.
     pub schedule: Schedule,
     /// Whether the processor runs only on the cluster's primary node.
     pub primary_node_only: bool,
@@ -168,21 +168,21 @@ impl ProcessGroup {
         name: &str,
         properties: Vec<(&'static str, String)>,
     ) -> String {
-        let (common, id) = self.common_fields("CONTROLLER_SERVICE", kind, name, properties, vec![]);
+        let (shared_fields, id) = self.common_fields("CONTROLLER_SERVICE", kind, name, properties, vec![]);
         let apis =
             kind.service_api.map(|(class, archive)| json!({"type": class, "bundle": self.bundle(archive)}));
-        let specific = json!({
+        let service_fields = json!({
             "controllerServiceApis": apis.into_iter().collect::<Vec<_>>(),
             "scheduledState": "ENABLED",
             "bulletinLevel": "WARN",
         });
-        self.services.push(merge_objects(common, specific));
+        self.services.push(merge_objects(shared_fields, service_fields));
         id
     }
 
     /// Adds a processor.
     pub fn add_processor(&mut self, processor: Processor) -> Connectable {
-        let (common, id) = self.common_fields(
+        let (shared_fields, id) = self.common_fields(
             "PROCESSOR",
             processor.kind,
             processor.name,
@@ -196,7 +196,7 @@ impl ProcessGroup {
             Schedule::Every(ms) => ("TIMER_DRIVEN", format!("{ms} millis"), "0 sec"),
             Schedule::Cron(expression) => ("CRON_DRIVEN", expression, "0 sec"),
         };
-        let specific = json!({
+        let processor_fields = json!({
             "position": position_json(processor.position),
             "style": {},
             "schedulingPeriod": period,
@@ -210,11 +210,11 @@ impl ProcessGroup {
             "autoTerminatedRelationships": processor.auto_terminated,
             "scheduledState": "ENABLED",
             "retryCount": 10,
-            "retriedRelationships": processor.retried,
+            "retriedRelationships": processor.retried_relationships,
             "backoffMechanism": "PENALIZE_FLOWFILE",
             "maxBackoffPeriod": "10 mins",
         });
-        self.processors.push(merge_objects(common, specific));
+        self.processors.push(merge_objects(shared_fields, processor_fields));
         Connectable { id, name: processor.name.to_owned(), kind: "PROCESSOR" }
     }
 
@@ -256,7 +256,7 @@ impl ProcessGroup {
     }
 
     fn bundle(&self, archive: &str) -> Value {
-        json!({"group": "org.apache.nifi", "artifact": archive, "version": self.version.text})
+        json!({"group": "org.apache.nifi", "artifact": archive, "version": self.version.full_version})
     }
 
     /// Returns the fields that processors and controller services share, and the component's identifier.
@@ -269,12 +269,12 @@ impl ProcessGroup {
         dynamic_properties: Vec<(String, String)>,
     ) -> (Value, String) {
         let id = uuid(&format!("{}/{name}", self.path));
-        let pairs = properties
+        let property_pairs = properties
             .into_iter()
             .map(|(name, value)| (kind.property_name(name, self.version.release).to_owned(), value))
             .chain(dynamic_properties);
-        let properties: Map<_, _> = pairs.map(|(name, value)| (name, Value::from(value))).collect();
-        let fields = json!({
+        let properties: Map<_, _> = property_pairs.map(|(name, value)| (name, Value::from(value))).collect();
+        let shared_fields = json!({
             "identifier": id,
             "name": name,
             "type": kind.class,
@@ -284,7 +284,7 @@ impl ProcessGroup {
             "componentType": type_,
             "groupIdentifier": self.id,
         });
-        (fields, id)
+        (shared_fields, id)
     }
 
     fn into_json(self) -> Value {
@@ -321,16 +321,16 @@ impl ProcessGroup {
         let parameters: Vec<_> = parameters
             .iter()
             .map(|parameter| {
-                let mut value = json!({
+                let mut parameter_json = json!({
                     "name": parameter.name,
                     "description": parameter.description,
                     "sensitive": parameter.sensitive,
                     "provided": false,
                 });
                 if let Some(text) = &parameter.value {
-                    value["value"] = text.as_str().into();
+                    parameter_json["value"] = text.as_str().into();
                 }
-                value
+                parameter_json
             })
             .collect();
         let context = self.parameter_context.clone();

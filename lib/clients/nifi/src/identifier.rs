@@ -3,21 +3,21 @@
 use sha1::{Digest, Sha1};
 
 /// The UUID namespace of all component names. Its value is arbitrary but must not change.
-const NAMESPACE: [u8; 16] =
+const UUID_NAMESPACE: [u8; 16] =
     [0x5e, 0x1b, 0x0c, 0x7a, 0x3f, 0x4d, 0x4c, 0x2e, 0x9a, 0x61, 0xba, 0x2e, 0x91, 0xa0, 0x0e, 0x01];
 
 /// Returns the name-based UUID of `name` (RFC 9562, version 5).
 pub fn uuid(name: &str) -> String {
-    uuid_v5(&NAMESPACE, name)
+    uuid_v5(&UUID_NAMESPACE, name)
 }
 
 fn uuid_v5(namespace: &[u8; 16], name: &str) -> String {
     let hash = Sha1::new().chain_update(namespace).chain_update(name).finalize();
-    let mut bytes = [0; 16];
-    bytes.copy_from_slice(&hash[..16]);
-    bytes[6] = bytes[6] & 0x0f | 0x50;
-    bytes[8] = bytes[8] & 0x3f | 0x80;
-    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let mut uuid_bytes = [0; 16];
+    uuid_bytes.copy_from_slice(&hash[..16]);
+    uuid_bytes[6] = uuid_bytes[6] & 0x0f | 0x50;
+    uuid_bytes[8] = uuid_bytes[8] & 0x3f | 0x80;
+    let hex: String = uuid_bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
 }
 

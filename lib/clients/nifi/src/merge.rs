@@ -58,7 +58,7 @@ pub(crate) fn is_rendered(component: &Value) -> bool {
 /// Returns the snapshot without the components that users have added. Their connections to and from
 /// rendered components stay, since they change what the flow does.
 pub fn rendered_part(snapshot: &Value) -> Value {
-    fn strip(group: &mut Value) {
+    fn strip_added_components(group: &mut Value) {
         for name in COMPONENT_LISTS {
             let Some(components) = group.get_mut(name).and_then(Value::as_array_mut) else { continue };
             components.retain(|component| {
@@ -66,12 +66,12 @@ pub fn rendered_part(snapshot: &Value) -> Value {
                     || ["source", "destination"].iter().any(|end| is_rendered_id(&component[*end]["id"]))
             });
             if name == "processGroups" {
-                components.iter_mut().for_each(strip);
+                components.iter_mut().for_each(strip_added_components);
             }
         }
     }
     let mut snapshot = snapshot.clone();
-    strip(&mut snapshot["flowContents"]);
+    strip_added_components(&mut snapshot["flowContents"]);
     snapshot
 }
 
@@ -84,9 +84,11 @@ pub fn added_components(group: &Value) -> Vec<String> {
             .flat_map(|name| array_items(&group[*name]))
             .filter(|component| !is_rendered(component))
         {
-            let texts =
+            let display_names =
                 ["name", "label", "componentType"].into_iter().filter_map(|field| component[field].as_str());
-            names.extend(texts.filter(|text| !text.is_empty()).take(1).map(|name| format!("{path}/{name}")));
+            names.extend(
+                display_names.filter(|text| !text.is_empty()).take(1).map(|name| format!("{path}/{name}")),
+            );
         }
     });
     names
@@ -100,27 +102,27 @@ pub fn added_components(group: &Value) -> Vec<String> {
 /// # Errors
 /// Names the users' components that would be deleted with a group, or that use a service that is removed.
 pub fn merge(desired: &Value, live: &Value, keeps: KeepsProperty) -> Result<Value, Vec<String>> {
-    let mut merged = desired.clone();
-    let mut lost = Vec::new();
-    merge_group(&mut merged["flowContents"], &live["flowContents"], keeps, &mut lost);
+    let mut merged_snapshot = desired.clone();
+    let mut lost_components = Vec::new();
+    merge_group(&mut merged_snapshot["flowContents"], &live["flowContents"], keeps, &mut lost_components);
     if let Some(comments) = live["flowContents"].get("comments") {
-        merged["flowContents"]["comments"] = comments.clone();
+        merged_snapshot["flowContents"]["comments"] = comments.clone();
     }
-    let ids = identifiers(&merged["flowContents"]);
-    drop_dangling_connections(&mut merged["flowContents"], &ids);
-    let removed = &identifiers(&live["flowContents"]) - &ids;
-    visit_groups(&merged["flowContents"], "", &mut |path, group| {
+    let merged_ids = identifiers(&merged_snapshot["flowContents"]);
+    drop_dangling_connections(&mut merged_snapshot["flowContents"], &merged_ids);
+    let removed_ids = &identifiers(&live["flowContents"]) - &merged_ids;
+    visit_groups(&merged_snapshot["flowContents"], "", &mut |path, group| {
         for component in array_items(&group["processors"]).chain(array_items(&group["controllerServices"])) {
-            let mut values =
+            let mut property_values =
                 component["properties"].as_object().into_iter().flat_map(|properties| properties.values());
-            if values.any(|value| value.as_str().is_some_and(|id| removed.contains(id))) {
-                lost.push(format!("{path}/{}", component["name"].as_str().unwrap_or_default()));
+            if property_values.any(|value| value.as_str().is_some_and(|id| removed_ids.contains(id))) {
+                lost_components.push(format!("{path}/{}", component["name"].as_str().unwrap_or_default()));
             }
         }
     });
     for section in ["externalControllerServices", "parameterContexts", "parameterProviders"] {
         for (name, live) in live[section].as_object().into_iter().flatten() {
-            let entry = &mut merged[section][name];
+            let entry = &mut merged_snapshot[section][name];
             if entry.is_null() {
                 *entry = live.clone();
             } else if let Some(inherited) = live.get("inheritedParameterContexts") {
@@ -128,12 +130,12 @@ pub fn merge(desired: &Value, live: &Value, keeps: KeepsProperty) -> Result<Valu
             }
         }
     }
-    if lost.is_empty() { Ok(merged) } else { Err(lost) }
+    if lost_components.is_empty() { Ok(merged_snapshot) } else { Err(lost_components) }
 }
 
 fn merge_group(group: &mut Value, live: &Value, keeps: KeepsProperty, lost: &mut Vec<String>) {
     copy_fields(group, live, UNMANAGED_FIELDS.into_iter().filter(|field| *field != "comments"));
-    let rendered = |group: &Value| -> BTreeSet<String> {
+    let rendered_ids = |group: &Value| -> BTreeSet<String> {
         let components = COMPONENT_LISTS
             .iter()
             .flat_map(|name| array_items(&group[*name]))
@@ -141,22 +143,27 @@ fn merge_group(group: &mut Value, live: &Value, keeps: KeepsProperty, lost: &mut
         components.map(|component| component["identifier"].to_string()).collect()
     };
     // New components are placed for the rendered layout, and would cover moved ones.
-    let keeps_layout = rendered(group).is_subset(&rendered(live));
+    let keeps_layout = rendered_ids(group).is_subset(&rendered_ids(live));
     for name in COMPONENT_LISTS {
         let mut components: Vec<_> = array_items(&group[name]).cloned().collect();
-        for old in array_items(&live[name]) {
-            match components.iter_mut().find(|component| component["identifier"] == old["identifier"]) {
-                Some(component) if is_rendered(old) && component["type"] == old["type"] => {
-                    copy_fields(component, old, keeps_layout.then_some("position"));
+        for live_component in array_items(&live[name]) {
+            match components
+                .iter_mut()
+                .find(|component| component["identifier"] == live_component["identifier"])
+            {
+                Some(component)
+                    if is_rendered(live_component) && component["type"] == live_component["type"] =>
+                {
+                    copy_fields(component, live_component, keeps_layout.then_some("position"));
                     match name {
-                        "processGroups" => merge_group(component, old, keeps, lost),
-                        _ => merge_component(name, component, old, keeps),
+                        "processGroups" => merge_group(component, live_component, keeps, lost),
+                        _ => merge_component(name, component, live_component, keeps),
                     }
                 }
                 Some(_) => {}
-                None if is_rendered(old) => lost.extend(added_components(old)),
-                None if is_rendered_id(&old["destination"]["id"]) => {}
-                None => components.push(old.clone()),
+                None if is_rendered(live_component) => lost.extend(added_components(live_component)),
+                None if is_rendered_id(&live_component["destination"]["id"]) => {}
+                None => components.push(live_component.clone()),
             }
         }
         group[name] = components.into();
@@ -204,12 +211,14 @@ fn identifiers(group: &Value) -> BTreeSet<String> {
 
 fn drop_dangling_connections(group: &mut Value, ids: &BTreeSet<String>) {
     // The ports of remote groups are not among the identifiers.
-    let exists = |end: &Value| {
+    let endpoint_exists = |end: &Value| {
         end["type"].as_str().is_some_and(|kind| kind.starts_with("REMOTE"))
             || end["id"].as_str().is_some_and(|id| ids.contains(id))
     };
     if let Some(connections) = group.get_mut("connections").and_then(Value::as_array_mut) {
-        connections.retain(|connection| exists(&connection["source"]) && exists(&connection["destination"]));
+        connections.retain(|connection| {
+            endpoint_exists(&connection["source"]) && endpoint_exists(&connection["destination"])
+        });
     }
     for child in group.get_mut("processGroups").and_then(Value::as_array_mut).into_iter().flatten() {
         drop_dangling_connections(child, ids);
@@ -223,7 +232,7 @@ mod tests {
     use super::*;
     use crate::uuid;
 
-    const MANUAL: &str = "0a6d1c52-0000-3000-8000-000000000001";
+    const MANUAL_COMPONENT_ID: &str = "0a6d1c52-0000-3000-8000-000000000001";
 
     fn flow(processors: &[Value], connections: &[Value]) -> Value {
         let orders = json!({"identifier": uuid("orders"), "name": "orders", "processors": processors, "connections": connections});
@@ -232,22 +241,33 @@ mod tests {
 
     #[test]
     fn keeps_an_added_processor_and_its_input_but_drops_a_connection_into_the_flow() {
-        let (read, audit) =
-            (json!({"identifier": uuid("Read")}), json!({"identifier": MANUAL, "name": "Audit"}));
+        let (read_processor, audit_processor) = (
+            json!({"identifier": uuid("Read")}),
+            json!({"identifier": MANUAL_COMPONENT_ID, "name": "Audit"}),
+        );
         let connection = |name: &str, from: &str, to: &str| json!({"identifier": name, "source": {"id": from}, "destination": {"id": to}});
-        let (tap, inlet) =
-            (connection("tap", &uuid("Read"), MANUAL), connection("inlet", MANUAL, &uuid("Read")));
-        let live = flow(&[read.clone(), audit.clone()], &[tap.clone(), inlet]);
-        let merged = merge(&flow(std::slice::from_ref(&read), &[]), &live, &|_, _, _| false).unwrap();
-        let orders = &merged["flowContents"]["processGroups"][0];
-        assert_eq!((&orders["processors"], &orders["connections"]), (&json!([read, audit]), &json!([tap])));
+        let (tap, inlet) = (
+            connection("tap", &uuid("Read"), MANUAL_COMPONENT_ID),
+            connection("inlet", MANUAL_COMPONENT_ID, &uuid("Read")),
+        );
+        let live_flow = flow(&[read_processor.clone(), audit_processor.clone()], &[tap.clone(), inlet]);
+        let merged_flow =
+            merge(&flow(std::slice::from_ref(&read_processor), &[]), &live_flow, &|_, _, _| false).unwrap();
+        let orders = &merged_flow["flowContents"]["processGroups"][0];
+        assert_eq!(
+            (&orders["processors"], &orders["connections"]),
+            (&json!([read_processor, audit_processor]), &json!([tap]))
+        );
     }
 
     #[test]
     fn a_group_with_an_added_processor_is_not_removed() {
-        let live = flow(&[json!({"identifier": MANUAL, "name": "Audit"})], &[]);
-        let without = json!({"flowContents": {"name": "shop"}});
-        assert_eq!(merge(&without, &live, &|_, _, _| false), Err(vec!["orders/Audit".to_owned()]));
-        assert!(merge(&without, &flow(&[], &[]), &|_, _, _| false).is_ok());
+        let live_flow = flow(&[json!({"identifier": MANUAL_COMPONENT_ID, "name": "Audit"})], &[]);
+        let flow_without_group = json!({"flowContents": {"name": "shop"}});
+        assert_eq!(
+            merge(&flow_without_group, &live_flow, &|_, _, _| false),
+            Err(vec!["orders/Audit".to_owned()])
+        );
+        assert!(merge(&flow_without_group, &flow(&[], &[]), &|_, _, _| false).is_ok());
     }
 }

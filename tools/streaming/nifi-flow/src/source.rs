@@ -50,7 +50,7 @@ fn new_processor<'a>(
         properties,
         dynamic_properties: vec![],
         auto_terminated: &[],
-        retried: &[],
+        retried_relationships: &[],
         schedule: Schedule::Always,
         primary_node_only: false,
     }
@@ -66,7 +66,7 @@ impl ProcessorChain<'_> {
         failures: &'a [&'a str],
     ) -> Connectable {
         processor.position = (0, self.next_y);
-        processor.retried = failures;
+        processor.retried_relationships = failures;
         self.next_y += ROW_SPACING;
         let node = self.group.add_processor(processor);
         if let Some((last, relationship)) = &self.last {
@@ -336,7 +336,7 @@ fn add_record_clean(
         dynamic_properties: shell_arguments("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
         auto_terminated: &["original"],
         position: (COLUMN_SPACING, chain.next_y - ROW_SPACING),
-        retried: &["nonzero status"],
+        retried_relationships: &["nonzero status"],
         ..new_processor(&component_type::EXECUTE_STREAM_COMMAND, "Find rejected rows", properties())
     };
     let rejected = chain.group.add_processor(rejected);
@@ -445,7 +445,7 @@ fn add_reject_publisher(chain: ProcessorChain, services: &Services, topic: &str,
     let publish = Processor {
         position: (COLUMN_SPACING, 4 * ROW_SPACING),
         auto_terminated: &["success"],
-        retried: &["failure"],
+        retried_relationships: &["failure"],
         ..new_processor(&component_type::PUBLISH_KAFKA, "Publish rejected rows", properties)
     };
     let publish = group.add_processor(publish);
