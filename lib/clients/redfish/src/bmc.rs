@@ -26,7 +26,7 @@ const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duratio
 /// The timeout for deleting the session, which applies even after the deadline.
 const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The authentication method.
+/// The way in which the client authenticates to a BMC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Auth {
     /// Uses a session, and falls back to basic authentication if the BMC has no session available.
@@ -44,7 +44,7 @@ pub struct ConnectOptions {
     pub client: Client,
     /// The user name and password; `None` sends unauthenticated requests.
     pub credentials: Option<(String, String)>,
-    /// The authentication method.
+    /// Selects between a session token and HTTP basic authentication.
     pub auth: Auth,
     /// The timeout of one request.
     pub request_timeout: Duration,
@@ -111,13 +111,14 @@ impl<'a> Bmc<'a> {
         if options.auth == Auth::Basic {
             bmc.lock_session().is_basic = true;
         } else {
-            let linked = resource_path(&root["Links"]["Sessions"])
+            let linked_sessions_path = resource_path(&root["Links"]["Sessions"])
                 .or_else(|| resource_path(&root["links"]["Sessions"]));
-            let conventional =
+            let default_sessions_path =
                 resource_path(&root["SessionService"]).map(|service| format!("{service}/Sessions"));
-            bmc.lock_session().collection_path = linked.map(str::to_owned).or(conventional);
-            let login = bmc.log_in();
-            match login {
+            bmc.lock_session().collection_path =
+                linked_sessions_path.map(str::to_owned).or(default_sessions_path);
+            let login_result = bmc.log_in();
+            match login_result {
                 // The BMC has no session service or no free session, so use basic authentication.
                 Err(error)
                     if options.auth == Auth::Auto && matches!(error.code, "busy" | "absent" | "status") =>
@@ -146,9 +147,9 @@ impl<'a> Bmc<'a> {
         };
         let (user, password) =
             self.options.credentials.as_ref().expect("a session is only created with credentials");
-        let login = json!({"UserName": user, "Password": password}).to_string();
+        let login_body = json!({"UserName": user, "Password": password}).to_string();
         let response = self.with_retries(|| {
-            let request = Request::post_json(&format!("{}{collection_path}", self.url), login.clone());
+            let request = Request::post_json(&format!("{}{collection_path}", self.url), login_body.clone());
             let response = self.send(&request)?;
             match response.status() {
                 // Some BMCs respond to a wrong password with 400.
@@ -255,12 +256,13 @@ impl<'a> Bmc<'a> {
 
 impl Source for Bmc<'_> {
     fn get(&self, path: &str) -> Result<Value> {
-        let result = self.with_retries(|| self.fetch(path));
+        let fetch_result = self.with_retries(|| self.fetch(path));
         let mut session = self.lock_session();
-        let has_expired = result.as_ref().is_err_and(|error| error.code == "auth") && session.token.is_some();
+        let has_expired =
+            fetch_result.as_ref().is_err_and(|error| error.code == "auth") && session.token.is_some();
         if !has_expired || session.was_just_renewed {
-            session.was_just_renewed &= result.is_err();
-            return result;
+            session.was_just_renewed &= fetch_result.is_err();
+            return fetch_result;
         }
         // The session has expired: log in again and repeat the request.
         session.token = None;

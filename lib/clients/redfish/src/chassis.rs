@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use monitoring_records::{Health, Metric};
 use serde_json::Value;
 
-use crate::field::{Status, array_items, last_segment, number, resource_path, text};
-use crate::sensor::{TEMPERATURE, build_metric, legacy_sensor_metric, sensor_metric};
+use crate::field::{Status, array_items, last_segment, parse_number, resource_path, text_field};
+use crate::sensor::{TEMPERATURE_METRIC, build_metric, legacy_sensor_metric, sensor_metric};
 use crate::walk::{Group, Walk};
 
 /// The metrics of one chassis, indexed by sensor ID.
@@ -36,30 +36,30 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
     }
     for chassis in walk.members(root, "Chassis") {
         let id = resource_path(&chassis).map_or("", last_segment).to_owned();
-        let mut collected = ChassisMetrics::default();
+        let mut chassis_metrics = ChassisMetrics::default();
         if wants_thermal || wants_power {
             for resource in walk.members(&chassis, "Sensors") {
                 if let Some(id) = resource_path(&resource) {
-                    collected.push(sensor_metric(&resource, id));
+                    chassis_metrics.push(sensor_metric(&resource, id));
                 }
             }
         }
         if wants_thermal {
-            collect_thermal_subsystem(walk, &chassis, &mut collected);
-            collect_legacy_thermal(walk, &chassis, &mut collected);
+            collect_thermal_subsystem(walk, &chassis, &mut chassis_metrics);
+            collect_legacy_thermal(walk, &chassis, &mut chassis_metrics);
         }
         if wants_power {
-            collect_power(walk, &chassis, &mut collected);
+            collect_power(walk, &chassis, &mut chassis_metrics);
         }
         if walk.wants(Group::System) {
-            collected.metrics.extend(health_metric(&chassis, "chassis"));
+            chassis_metrics.metrics.extend(health_metric(&chassis, "chassis"));
         }
         let is_wanted = |metric: &Metric| match metric.name.as_str() {
             "part_health" => true,
-            TEMPERATURE | "humidity_percent" | "fan_speed_rpm" | "fan_speed_percent" => wants_thermal,
+            TEMPERATURE_METRIC | "humidity_percent" | "fan_speed_rpm" | "fan_speed_percent" => wants_thermal,
             _ => wants_power,
         };
-        for mut metric in collected.metrics.into_iter().filter(is_wanted) {
+        for mut metric in chassis_metrics.metrics.into_iter().filter(is_wanted) {
             metric.labels.insert("chassis".into(), id.clone());
             walk.report.metrics.push(metric);
         }
@@ -84,50 +84,50 @@ pub(crate) fn health_metric(resource: &Value, kind: &str) -> Option<Metric> {
 
 /// Collects fans from `ThermalSubsystem`, which has each fan's health and a link to its sensor. Also takes
 /// its temperatures if no sensor had any.
-fn collect_thermal_subsystem(walk: &mut Walk, chassis: &Value, collected: &mut ChassisMetrics) {
+fn collect_thermal_subsystem(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut ChassisMetrics) {
     let subsystem = walk.follow_expanded(chassis, "ThermalSubsystem", 2).unwrap_or_default();
     for fan in walk.members(&subsystem, "Fans") {
-        collected.metrics.extend(health_metric(&fan, "fan"));
+        chassis_metrics.metrics.extend(health_metric(&fan, "fan"));
         let speed = &fan["SpeedPercent"];
         let sensor_id =
             speed["DataSourceUri"].as_str().or_else(|| resource_path(&fan)).unwrap_or_default().to_owned();
-        match collected.index_by_id.get(&sensor_id) {
+        match chassis_metrics.index_by_id.get(&sensor_id) {
             // A percentage sensor does not state what it measures. The fan's link identifies it as a speed.
-            Some(&index) if collected.metrics[index].name == "level_percent" => {
-                "fan_speed_percent".clone_into(&mut collected.metrics[index].name);
+            Some(&index) if chassis_metrics.metrics[index].name == "level_percent" => {
+                "fan_speed_percent".clone_into(&mut chassis_metrics.metrics[index].name);
             }
             None if !speed["Reading"].is_null() => {
-                collected.push(build_metric(&fan, "fan_speed_percent", &speed["Reading"], &sensor_id));
+                chassis_metrics.push(build_metric(&fan, "fan_speed_percent", &speed["Reading"], &sensor_id));
             }
             _ => {}
         }
         if !speed["SpeedRPM"].is_null() {
-            collected.metrics.push(build_metric(&fan, "fan_speed_rpm", &speed["SpeedRPM"], &sensor_id));
+            chassis_metrics.metrics.push(build_metric(&fan, "fan_speed_rpm", &speed["SpeedRPM"], &sensor_id));
         }
     }
-    if !collected.has_any(&[TEMPERATURE]) {
+    if !chassis_metrics.has_any(&[TEMPERATURE_METRIC]) {
         let metrics = walk.follow(&subsystem, "ThermalMetrics").unwrap_or_default();
         for entry in array_items(&metrics["TemperatureReadingsCelsius"]) {
             if let Some(id) = entry["DataSourceUri"].as_str() {
-                collected.push(build_metric(entry, TEMPERATURE, &entry["Reading"], id));
+                chassis_metrics.push(build_metric(entry, TEMPERATURE_METRIC, &entry["Reading"], id));
             }
         }
     }
 }
 
 /// Collects from the legacy `Thermal` resource whatever the newer schemas did not provide.
-fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, collected: &mut ChassisMetrics) {
-    let has_fans = collected.has_any(&["fan_speed_rpm", "fan_speed_percent"]);
-    let has_temperatures = collected.has_any(&[TEMPERATURE]);
+fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut ChassisMetrics) {
+    let has_fans = chassis_metrics.has_any(&["fan_speed_rpm", "fan_speed_percent"]);
+    let has_temperatures = chassis_metrics.has_any(&[TEMPERATURE_METRIC]);
     if has_fans && has_temperatures {
         return;
     }
     let Some(thermal) = walk.follow(chassis, "Thermal") else { return };
     if !has_temperatures {
         for (id, entry) in items_with_ids(&thermal, "Temperatures") {
-            collected.push(legacy_sensor_metric(
+            chassis_metrics.push(legacy_sensor_metric(
                 entry,
-                TEMPERATURE,
+                TEMPERATURE_METRIC,
                 first_numeric(entry, &["ReadingCelsius", "CurrentReading"]),
                 &id,
             ));
@@ -136,10 +136,11 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, collected: &mut Chas
     if !has_fans {
         for (id, entry) in items_with_ids(&thermal, "Fans") {
             // A reading without a unit is a percentage. BMCs that report RPM state the unit.
-            let unit = text(entry, "ReadingUnits").or_else(|| text(entry, "Units")).unwrap_or_default();
+            let unit =
+                text_field(entry, "ReadingUnits").or_else(|| text_field(entry, "Units")).unwrap_or_default();
             let is_rpm = unit.eq_ignore_ascii_case("rpm");
             let name = if is_rpm { "fan_speed_rpm" } else { "fan_speed_percent" };
-            collected.push(legacy_sensor_metric(
+            chassis_metrics.push(legacy_sensor_metric(
                 entry,
                 name,
                 first_numeric(entry, &["Reading", "ReadingRPM", "CurrentReading"]),
@@ -147,44 +148,55 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, collected: &mut Chas
             ));
         }
     }
-    collected.metrics.extend(redundancy_metrics(&thermal));
+    chassis_metrics.metrics.extend(redundancy_metrics(&thermal));
 }
 
-fn collect_power(walk: &mut Walk, chassis: &Value, collected: &mut ChassisMetrics) {
+fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut ChassisMetrics) {
     let subsystem = walk.follow_expanded(chassis, "PowerSubsystem", 2).unwrap_or_default();
     for (name, kind) in [("PowerSupplies", "power_supply"), ("Batteries", "battery")] {
         for member in walk.members(&subsystem, name) {
-            collected.metrics.extend(health_metric(&member, kind));
+            chassis_metrics.metrics.extend(health_metric(&member, kind));
         }
     }
     let is_supply = |metric: &Metric| metric.labels.get("part").is_some_and(|kind| kind == "power_supply");
     let (has_power, has_supplies) =
-        (collected.has_any(&["power_watts"]), collected.metrics.iter().any(is_supply));
+        (chassis_metrics.has_any(&["power_watts"]), chassis_metrics.metrics.iter().any(is_supply));
     if has_power && has_supplies {
         return;
     }
     let Some(power) = walk.follow(chassis, "Power") else { return };
     if !has_power {
         for (id, control) in items_with_ids(&power, "PowerControl") {
-            collected.push(legacy_sensor_metric(control, "power_watts", &control["PowerConsumedWatts"], &id));
+            chassis_metrics.push(legacy_sensor_metric(
+                control,
+                "power_watts",
+                &control["PowerConsumedWatts"],
+                &id,
+            ));
         }
         for (id, voltage) in items_with_ids(&power, "Voltages") {
-            collected.push(legacy_sensor_metric(voltage, "voltage_volts", &voltage["ReadingVolts"], &id));
+            chassis_metrics.push(legacy_sensor_metric(
+                voltage,
+                "voltage_volts",
+                &voltage["ReadingVolts"],
+                &id,
+            ));
         }
     }
     for (id, supply) in items_with_ids(&power, "PowerSupplies") {
         if !has_supplies {
-            collected.metrics.extend(health_metric(&with_id(supply, &id), "power_supply"));
+            chassis_metrics.metrics.extend(health_metric(&with_id(supply, &id), "power_supply"));
         }
-        let output = ["PowerOutputWatts", "LastPowerOutputWatts", "PowerInputWatts"];
-        for (name, readings) in [("power_watts", &output[..]), ("voltage_volts", &["LineInputVoltage"])] {
+        let power_fields = ["PowerOutputWatts", "LastPowerOutputWatts", "PowerInputWatts"];
+        for (name, readings) in [("power_watts", &power_fields[..]), ("voltage_volts", &["LineInputVoltage"])]
+        {
             let reading = first_numeric(supply, readings);
             if !has_power && !reading.is_null() {
-                collected.push(legacy_sensor_metric(supply, name, reading, &id));
+                chassis_metrics.push(legacy_sensor_metric(supply, name, reading, &id));
             }
         }
     }
-    collected.metrics.extend(redundancy_metrics(&power));
+    chassis_metrics.metrics.extend(redundancy_metrics(&power));
 }
 
 fn redundancy_metrics(resource: &Value) -> Vec<Metric> {
@@ -214,7 +226,11 @@ fn with_id(item: &Value, id: &str) -> Value {
 
 /// Returns the first of the named fields that holds a number, or null.
 fn first_numeric<'a>(resource: &'a Value, names: &[&str]) -> &'a Value {
-    names.iter().map(|name| &resource[*name]).find(|value| number(value).is_some()).unwrap_or(&Value::Null)
+    names
+        .iter()
+        .map(|name| &resource[*name])
+        .find(|value| parse_number(value).is_some())
+        .unwrap_or(&Value::Null)
 }
 
 #[cfg(test)]
@@ -224,14 +240,14 @@ mod tests {
 
     #[test]
     fn an_unplugged_supply_is_faulty_but_an_empty_slot_is_not() {
-        let value = |state, health| {
+        let health_value = |state, health| {
             let supply = json!({"@odata.id": "/s", "Status": {"State": state, "Health": health}});
             health_metric(&supply, "power_supply").and_then(|part| part.value)
         };
-        assert_eq!(value("UnavailableOffline", "Critical"), Some(2.0));
-        assert_eq!(value("UnavailableOffline", "OK"), None);
-        assert_eq!((value("Absent", "Critical"), value("Absent", "OK")), (None, None));
-        assert_eq!(value("Enabled", "OK"), Some(0.0));
+        assert_eq!(health_value("UnavailableOffline", "Critical"), Some(2.0));
+        assert_eq!(health_value("UnavailableOffline", "OK"), None);
+        assert_eq!((health_value("Absent", "Critical"), health_value("Absent", "OK")), (None, None));
+        assert_eq!(health_value("Enabled", "OK"), Some(0.0));
     }
 
     #[test]

@@ -4,12 +4,12 @@ use monitoring_records::Health;
 use serde_json::Value;
 
 /// Returns a trimmed string field, or `None` if it is missing or blank.
-pub(crate) fn text<'a>(resource: &'a Value, name: &str) -> Option<&'a str> {
+pub(crate) fn text_field<'a>(resource: &'a Value, name: &str) -> Option<&'a str> {
     resource[name].as_str().map(str::trim).filter(|text| !text.is_empty())
 }
 
 /// Returns a finite number. Some BMCs write numbers as strings.
-pub(crate) fn number(value: &Value) -> Option<f64> {
+pub(crate) fn parse_number(value: &Value) -> Option<f64> {
     let number = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok());
     number.filter(|number| number.is_finite())
 }
@@ -49,11 +49,13 @@ pub(crate) fn snake_case(text: &str) -> String {
             }
             continue;
         }
-        let previous = index.checked_sub(1).map(|index| letters[index]);
+        let previous_letter = index.checked_sub(1).map(|index| letters[index]);
         let starts_word = letter.is_uppercase()
-            && previous.is_some_and(|previous| {
+            && previous_letter.is_some_and(|previous_letter| {
                 let next_is_lower = letters.get(index + 1).is_some_and(|next| next.is_lowercase());
-                previous.is_lowercase() || previous.is_numeric() || previous.is_uppercase() && next_is_lower
+                previous_letter.is_lowercase()
+                    || previous_letter.is_numeric()
+                    || previous_letter.is_uppercase() && next_is_lower
             });
         if starts_word && !out.ends_with('_') {
             out.push('_');
@@ -77,8 +79,11 @@ impl Status {
         let health =
             ["Health", "HealthRollup", "HealthRollUp"].iter().filter_map(|name| parse_health(&status[name]));
         // Dell lists sensors for hardware that is not installed, with a null state and no value.
-        let unknown = || status.get("State").is_some_and(Value::is_null).then(|| "unknown".to_owned());
-        Self { state: text(status, "State").map(snake_case).or_else(unknown), health: health.max() }
+        let unknown_state = || status.get("State").is_some_and(Value::is_null).then(|| "unknown".to_owned());
+        Self {
+            state: text_field(status, "State").map(snake_case).or_else(unknown_state),
+            health: health.max(),
+        }
     }
 
     /// Whether the component is present and online, so that its readings are meaningful.

@@ -39,9 +39,9 @@ pub fn fuzz(bytes: &[u8]) {
     let groups = Group::ALL.map(|(_, group)| group).into();
     let options = CollectOptions { groups, expand: true, concurrency: 1, seen_entries: BTreeMap::new() };
     let report = collect(&source, &options);
-    let mut seen = BTreeSet::new();
+    let mut seen_metrics = BTreeSet::new();
     for metric in &report.metrics {
-        assert!(seen.insert((&metric.name, &metric.labels["id"])), "{metric:?} occurs twice");
+        assert!(seen_metrics.insert((&metric.name, &metric.labels["id"])), "{metric:?} occurs twice");
     }
 }
 

@@ -3,7 +3,7 @@
 use monitoring_records::HardwareEvent;
 use serde_json::{Value, json};
 
-use crate::field::{last_segment, parse_health, resource_path, text};
+use crate::field::{last_segment, parse_health, resource_path, text_field};
 use crate::walk::{Group, SeenEntries, Walk};
 
 pub(crate) fn collect(walk: &mut Walk, root: &Value) {
@@ -24,8 +24,8 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
 }
 
 fn collect_entries(walk: &mut Walk, service: &Value) {
-    let Some(log) = resource_path(service).map(str::to_owned) else { return };
-    if walk.report.seen_entries.contains_key(&log) {
+    let Some(log_path) = resource_path(service).map(str::to_owned) else { return };
+    if walk.report.seen_entries.contains_key(&log_path) {
         return; // Systems and managers may share one.
     }
     let missed_before = walk.report.missed.len();
@@ -36,27 +36,30 @@ fn collect_entries(walk: &mut Walk, service: &Value) {
         return;
     }
     entries.sort_by_cached_key(|entry| {
-        let number = text(entry, "Id").and_then(|id| id.parse::<u64>().ok());
-        (text(entry, "Created").map(str::to_owned), number)
+        let numeric_id = text_field(entry, "Id").and_then(|id| id.parse::<u64>().ok());
+        (text_field(entry, "Created").map(str::to_owned), numeric_id)
     });
-    let previous = walk.options.seen_entries.get(&log);
-    let has_hashes = previous.is_some_and(|keys| keys.iter().any(|key| !key.contains(' ')));
-    let mut seen = SeenEntries::new();
+    let previous_keys = walk.options.seen_entries.get(&log_path);
+    let has_hashes = previous_keys.is_some_and(|keys| keys.iter().any(|key| !key.contains(' ')));
+    let mut seen_keys = SeenEntries::new();
     for entry in &entries {
-        let (id, time) = (text(entry, "Id").unwrap_or_default(), text(entry, "Created"));
-        let key = format!("{id} {}", time.unwrap_or_default());
-        let event = parse_event(entry, id, time, &log);
-        let hash = format!("{:.8}", files::sha256_hex(format!("{key} {}", event.message).as_bytes()));
-        if !previous.is_some_and(|keys| keys.contains(&key) && (!has_hashes || keys.contains(&hash))) {
+        let (id, time) = (text_field(entry, "Id").unwrap_or_default(), text_field(entry, "Created"));
+        let entry_key = format!("{id} {}", time.unwrap_or_default());
+        let event = parse_event(entry, id, time, &log_path);
+        let entry_hash =
+            format!("{:.8}", files::sha256_hex(format!("{entry_key} {}", event.message).as_bytes()));
+        if !previous_keys
+            .is_some_and(|keys| keys.contains(&entry_key) && (!has_hashes || keys.contains(&entry_hash)))
+        {
             walk.report.events.push(event);
         }
-        seen.extend([key, hash]);
+        seen_keys.extend([entry_key, entry_hash]);
     }
     // Entries that could not be read this time must not look new next time.
     if walk.report.missed.len() > missed_before {
-        seen.extend(previous.into_iter().flatten().cloned());
+        seen_keys.extend(previous_keys.into_iter().flatten().cloned());
     }
-    walk.report.seen_entries.insert(log, seen);
+    walk.report.seen_entries.insert(log_path, seen_keys);
 }
 
 fn parse_event(entry: &Value, id: &str, time: Option<&str>, log: &str) -> HardwareEvent {
@@ -69,15 +72,18 @@ fn parse_event(entry: &Value, id: &str, time: Option<&str>, log: &str) -> Hardwa
             .and_then(values::time::parse_micros)
             .filter(|&time| time >= values::time::MICROS_PER_DAY * 365)
             .map(|time| {
-                let mut text = String::new();
-                values::time::write_rfc3339(time, &mut text);
-                text
+                let mut rfc3339_time = String::new();
+                values::time::write_rfc3339(time, &mut rfc3339_time);
+                rfc3339_time
             }),
         severity: parse_health(&entry["Severity"]),
-        message: text(entry, "Message").or_else(|| text(entry, "Name")).unwrap_or_default().to_owned(),
-        part: text(entry, "SensorType")
+        message: text_field(entry, "Message")
+            .or_else(|| text_field(entry, "Name"))
+            .unwrap_or_default()
+            .to_owned(),
+        part: text_field(entry, "SensorType")
             .or_else(|| resource_path(&entry["Links"]["OriginOfCondition"]))
             .map(str::to_owned),
-        code: text(entry, "MessageId").or_else(|| text(entry, "EntryCode")).map(str::to_owned),
+        code: text_field(entry, "MessageId").or_else(|| text_field(entry, "EntryCode")).map(str::to_owned),
     }
 }

@@ -3,7 +3,7 @@
 use monitoring_records::{Metric, Thresholds};
 use serde_json::Value;
 
-use crate::field::{Status, number, snake_case, text};
+use crate::field::{Status, parse_number, snake_case, text_field};
 
 /// The supported sensor types: `ReadingType`, spellings of `ReadingUnits`, metric name, and metric unit.
 const READING_TYPES: [(&str, &[&str], &str, &str); 15] = [
@@ -25,11 +25,11 @@ const READING_TYPES: [(&str, &[&str], &str, &str); 15] = [
 ];
 
 /// The name of the temperature metric, the only one for which 0 can be a real threshold.
-pub(crate) const TEMPERATURE: &str = "temperature_celsius";
+pub(crate) const TEMPERATURE_METRIC: &str = "temperature_celsius";
 
 /// Converts a member of a `Sensors` collection.
 pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Metric {
-    let (reading_type, units) = (text(resource, "ReadingType"), text(resource, "ReadingUnits"));
+    let (reading_type, units) = (text_field(resource, "ReadingType"), text_field(resource, "ReadingUnits"));
     let by_type =
         reading_type.and_then(|reading_type| READING_TYPES.iter().find(|entry| entry.0 == reading_type));
     let by_unit = || units.and_then(|unit| READING_TYPES.iter().find(|entry| entry.1.contains(&unit)));
@@ -39,16 +39,16 @@ pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Metric {
     };
     let mut metric = build_metric(resource, &name, &resource["Reading"], id);
     metric.unit = unit;
-    let limit = |limit: &str| number(&resource["Thresholds"][limit]["Reading"]);
+    let threshold = |threshold: &str| parse_number(&resource["Thresholds"][threshold]["Reading"]);
     metric.limits = parse_limits(
         &name,
         [
-            limit("LowerFatal"),
-            limit("LowerCritical"),
-            limit("LowerCaution"),
-            limit("UpperCaution"),
-            limit("UpperCritical"),
-            limit("UpperFatal"),
+            threshold("LowerFatal"),
+            threshold("LowerCritical"),
+            threshold("LowerCaution"),
+            threshold("UpperCaution"),
+            threshold("UpperCritical"),
+            threshold("UpperFatal"),
         ],
     );
     metric
@@ -58,16 +58,16 @@ pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Metric {
 /// fields.
 pub(crate) fn legacy_sensor_metric(resource: &Value, name: &str, reading: &Value, id: &str) -> Metric {
     let mut metric = build_metric(resource, name, reading, id);
-    let limit = |limit: &str| number(&resource[limit]);
+    let threshold = |threshold: &str| parse_number(&resource[threshold]);
     metric.limits = parse_limits(
         name,
         [
-            limit("LowerThresholdFatal"),
-            limit("LowerThresholdCritical"),
-            limit("LowerThresholdNonCritical"),
-            limit("UpperThresholdNonCritical"),
-            limit("UpperThresholdCritical"),
-            limit("UpperThresholdFatal"),
+            threshold("LowerThresholdFatal"),
+            threshold("LowerThresholdCritical"),
+            threshold("LowerThresholdNonCritical"),
+            threshold("UpperThresholdNonCritical"),
+            threshold("UpperThresholdCritical"),
+            threshold("UpperThresholdFatal"),
         ],
     );
     metric
@@ -79,17 +79,19 @@ pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &s
     let status = Status::from_resource(resource);
     let mut metric = Metric {
         name: name.to_owned(),
-        value: number(reading).filter(|_| status.is_active()),
+        value: parse_number(reading).filter(|_| status.is_active()),
         unit: READING_TYPES.iter().find(|entry| entry.2 == name).map(|entry| entry.3.to_owned()),
         state: status.state,
         health: status.health,
         ..Metric::default()
     };
     metric.labels.insert("id".into(), id.to_owned());
-    let display_name =
-        ["Name", "FanName", "DeviceName", "MemberId", "Id"].iter().find_map(|field| text(resource, field));
+    let display_name = ["Name", "FanName", "DeviceName", "MemberId", "Id"]
+        .iter()
+        .find_map(|field| text_field(resource, field));
     metric.labels.insert("name".into(), display_name.unwrap_or(crate::field::last_segment(id)).to_owned());
-    if let Some(context) = text(resource, "PhysicalContext").or_else(|| text(resource, "Context")) {
+    if let Some(context) = text_field(resource, "PhysicalContext").or_else(|| text_field(resource, "Context"))
+    {
         metric.labels.insert("context".into(), snake_case(context));
     }
     metric
@@ -99,7 +101,7 @@ pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &s
 /// 0 is dropped, except as a lower threshold of a temperature that has an upper one.
 fn parse_limits(name: &str, thresholds: [Option<f64>; 6]) -> Option<Thresholds> {
     let is_set = |limit: &Option<f64>| limit.is_some_and(|limit| limit != 0.0);
-    let keeps_zero_lower = name == TEMPERATURE && thresholds[3..].iter().any(is_set);
+    let keeps_zero_lower = name == TEMPERATURE_METRIC && thresholds[3..].iter().any(is_set);
     let [lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal] =
         std::array::from_fn(|index| {
             thresholds[index].filter(|&limit| limit != 0.0 || keeps_zero_lower && index < 3)
@@ -125,7 +127,7 @@ mod tests {
     fn an_absent_sensor_has_no_value_and_no_zero_limits() {
         let resource = json!({"Name": "CPU2", "ReadingCelsius": 0, "UpperThresholdCritical": 0,
             "LowerThresholdCritical": 0, "Status": {"State": "Absent"}});
-        let metric = legacy_sensor_metric(&resource, TEMPERATURE, &resource["ReadingCelsius"], "/t/1");
+        let metric = legacy_sensor_metric(&resource, TEMPERATURE_METRIC, &resource["ReadingCelsius"], "/t/1");
         assert_eq!((metric.value, metric.limits, metric.state.as_deref()), (None, None, Some("absent")));
     }
 
@@ -135,7 +137,7 @@ mod tests {
             "Thresholds": {"LowerCritical": {"Reading": 0}, "UpperCritical": {"Reading": 45}, "UpperFatal": {}}});
         let metric = sensor_metric(&resource, "/s/1");
         let limits = metric.limits.unwrap();
-        assert_eq!((metric.name.as_str(), metric.value), (TEMPERATURE, Some(21.5)));
+        assert_eq!((metric.name.as_str(), metric.value), (TEMPERATURE_METRIC, Some(21.5)));
         assert_eq!(
             (limits.lower_critical, limits.upper_critical, limits.upper_fatal),
             (Some(0.0), Some(45.0), None)

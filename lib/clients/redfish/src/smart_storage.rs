@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chassis::health_metric;
 use crate::drive;
-use crate::field::{array_items, number, text};
+use crate::field::{array_items, parse_number, text_field};
 use crate::walk::Walk;
 
 /// Collects a system's array controllers, except those in `reported_serials`. Returns whether the system has
@@ -20,22 +20,22 @@ pub(crate) fn collect(walk: &mut Walk, system: &Value, reported_serials: &BTreeS
         }
     }
     for controller in &controllers {
-        if text(controller, "SerialNumber").is_some_and(|serial| reported_serials.contains(serial)) {
+        if text_field(controller, "SerialNumber").is_some_and(|serial| reported_serials.contains(serial)) {
             continue;
         }
-        let name = text(controller, "Model").unwrap_or("Array controller").to_owned();
+        let name = text_field(controller, "Model").unwrap_or("Array controller").to_owned();
         walk.report
             .metrics
             .extend(health_metric(&with_fields(controller, json!({"Name": name})), "storage_controller"));
-        for physical in walk.members(links(controller), "PhysicalDrives") {
-            drive::add_metrics(walk, &with_fields(&physical, standard_drive_fields(&physical)));
+        for physical_drive in walk.members(links(controller), "PhysicalDrives") {
+            drive::add_metrics(walk, &with_fields(&physical_drive, standard_drive_fields(&physical_drive)));
         }
-        for logical in walk.members(links(controller), "LogicalDrives") {
-            let name = text(&logical, "LogicalDriveName")
-                .map_or_else(|| display_name("Logical drive", &logical, "Id"), str::to_owned);
+        for logical_drive in walk.members(links(controller), "LogicalDrives") {
+            let name = text_field(&logical_drive, "LogicalDriveName")
+                .map_or_else(|| display_name("Logical drive", &logical_drive, "Id"), str::to_owned);
             walk.report
                 .metrics
-                .extend(health_metric(&with_fields(&logical, json!({"Name": name})), "volume"));
+                .extend(health_metric(&with_fields(&logical_drive, json!({"Name": name})), "volume"));
         }
     }
     !controllers.is_empty()
@@ -51,14 +51,14 @@ fn standard_drive_fields(drive: &Value) -> Value {
     let reasons = &drive["DiskDriveStatusReasons"];
     json!({
         "Name": display_name("Drive", drive, "Location"),
-        "PredictedMediaLifeLeftPercent": number(&drive["SSDEnduranceUtilizationPercentage"]).map(|used| 100.0 - used),
+        "PredictedMediaLifeLeftPercent": parse_number(&drive["SSDEnduranceUtilizationPercentage"]).map(|used| 100.0 - used),
         "FailurePredicted": reasons.is_array().then(|| array_items(reasons).iter().any(|reason| reason == "PredictiveFail")),
     })
 }
 
 /// Builds a name from `kind` and a field, because HPE gives all drives the same `Name`.
 fn display_name(kind: &str, resource: &Value, field: &str) -> String {
-    format!("{kind} {}", text(resource, field).unwrap_or_default()).trim_end().to_owned()
+    format!("{kind} {}", text_field(resource, field).unwrap_or_default()).trim_end().to_owned()
 }
 
 fn with_fields(resource: &Value, fields: Value) -> Value {
@@ -82,35 +82,35 @@ mod tests {
 
     impl Source for MockBmc {
         fn get(&self, path: &str) -> Result<Value> {
-            let absent = || Error::new("absent", fault::FaultKind::Invalid, "not found");
-            self.0.get(path.trim_end_matches('/')).cloned().ok_or_else(absent)
+            let absent_error = || Error::new("absent", fault::FaultKind::Invalid, "not found");
+            self.0.get(path.trim_end_matches('/')).cloned().ok_or_else(absent_error)
         }
     }
 
-    const ROOT: &str = "/redfish/v1";
+    const SERVICE_ROOT: &str = "/redfish/v1";
 
     /// Builds a BMC with one controller and two drives in HPE's schema. `links_key` and `href_key` give the
     /// spelling of its links.
     fn mock_bmc(vendor: &str, links_key: &str, href_key: &str, standard_storage: &Value) -> MockBmc {
-        let link = |path: &str| json!({href_key: format!("{ROOT}/{path}/")});
-        let collection = |path: &str| json!({"Members": [{"@odata.id": format!("{ROOT}/{path}/")}]});
-        let ok = json!({"State": "Enabled", "Health": "OK"});
+        let link = |path: &str| json!({href_key: format!("{SERVICE_ROOT}/{path}/")});
+        let collection = |path: &str| json!({"Members": [{"@odata.id": format!("{SERVICE_ROOT}/{path}/")}]});
+        let ok_status = json!({"State": "Enabled", "Health": "OK"});
         let mut tree = json!({
-            ROOT: {"Systems": link("s")},
+            SERVICE_ROOT: {"Systems": link("s")},
             "/redfish/v1/s": collection("s/1"),
             "/redfish/v1/s/1": {"Storage": standard_storage, "Oem": {vendor: {links_key: {"SmartStorage": link("smart")}}}},
             "/redfish/v1/smart": {links_key: {"ArrayControllers": link("arrays")}},
             "/redfish/v1/arrays": collection("arrays/0"),
-            "/redfish/v1/arrays/0": {"Model": "P440", "SerialNumber": "C1", "Status": ok,
+            "/redfish/v1/arrays/0": {"Model": "P440", "SerialNumber": "C1", "Status": ok_status,
                 links_key: {"PhysicalDrives": link("drives"), "LogicalDrives": link("volumes")}},
             "/redfish/v1/drives": collection("drives/4"),
-            "/redfish/v1/drives/4": {"Name": "HpSmartStorageDiskDrive", "Location": "1I:1:2", "Status": ok,
+            "/redfish/v1/drives/4": {"Name": "HpSmartStorageDiskDrive", "Location": "1I:1:2", "Status": ok_status,
                 "DiskDriveStatusReasons": ["PredictiveFail"], "SSDEnduranceUtilizationPercentage": 3},
             "/redfish/v1/volumes": collection("volumes/1"),
             "/redfish/v1/volumes/1": {"Name": "HpSmartStorageLogicalDrive", "Id": "1", "Status": {"Health": "Warning"}},
             "/redfish/v1/storage": collection("storage/1"),
             "/redfish/v1/storage/1": {"StorageControllers": [{"SerialNumber": "C1"}], "Drives": [link("bay")]},
-            "/redfish/v1/bay": {"Name": "Bay 2", "Status": ok},
+            "/redfish/v1/bay": {"Name": "Bay 2", "Status": ok_status},
         });
         for (path, resource) in tree.as_object_mut().unwrap() {
             resource["@odata.id"] = json!(format!("{path}/"));
@@ -148,8 +148,10 @@ mod tests {
 
     #[test]
     fn reports_a_controller_in_both_schemas_once() {
-        let both = mock_bmc("Hpe", "Links", "@odata.id", &json!({"@odata.id": "/redfish/v1/storage"}));
-        let names: Vec<_> = storage_metrics(&both).into_iter().map(|(_, name, _)| name).collect();
+        let bmc_with_both_schemas =
+            mock_bmc("Hpe", "Links", "@odata.id", &json!({"@odata.id": "/redfish/v1/storage"}));
+        let names: Vec<_> =
+            storage_metrics(&bmc_with_both_schemas).into_iter().map(|(_, name, _)| name).collect();
         assert_eq!(names, ["Bay 2"]);
     }
 }

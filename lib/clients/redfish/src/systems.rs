@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::chassis::health_metric;
-use crate::field::{array_items, resource_path, text};
+use crate::field::{array_items, resource_path, text_field};
 use crate::sensor::metric_with_unit;
 use crate::walk::{Group, Walk};
 use crate::{drive, smart_storage};
@@ -43,7 +43,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
 
 fn collect_system(walk: &mut Walk, system: &Value, kind: &str) {
     walk.report.metrics.extend(health_metric(system, kind));
-    let (Some(id), Some(power)) = (resource_path(system), text(system, "PowerState")) else { return };
+    let (Some(id), Some(power)) = (resource_path(system), text_field(system, "PowerState")) else { return };
     let power_on = u8::from(power != "Off" && power != "PoweringOff");
     let mut metric = metric_with_unit(system, "power_on", &Value::Null, "", id);
     // Set the value directly: a powered-off system is `StandbyOffline`, which would suppress it.
@@ -54,7 +54,7 @@ fn collect_system(walk: &mut Walk, system: &Value, kind: &str) {
 fn collect_interfaces(walk: &mut Walk, system: &Value) {
     for interface in walk.members(system, "EthernetInterfaces") {
         walk.report.metrics.extend(health_metric(&interface, "network_interface"));
-        let (Some(id), Some(link)) = (resource_path(&interface), text(&interface, "LinkStatus")) else {
+        let (Some(id), Some(link)) = (resource_path(&interface), text_field(&interface, "LinkStatus")) else {
             continue;
         };
         walk.report.metrics.push(metric_with_unit(
@@ -84,7 +84,7 @@ fn collect_storage(walk: &mut Walk, system: &Value) {
             reported_serials.extend(
                 controllers
                     .iter()
-                    .filter_map(|controller| text(controller, "SerialNumber"))
+                    .filter_map(|controller| text_field(controller, "SerialNumber"))
                     .map(str::to_owned),
             );
         }

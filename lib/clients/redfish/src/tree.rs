@@ -50,15 +50,15 @@ impl SavedTree {
 
 impl Source for SavedTree {
     fn get(&self, path: &str) -> Result<Value> {
-        let absent = || Error::new("absent", FaultKind::Invalid, "not in the saved tree");
-        let relative = relative_path(path).ok_or_else(absent)?;
-        let file = self.file_path(&relative);
+        let absent_error = || Error::new("absent", FaultKind::Invalid, "not in the saved tree");
+        let tree_path = relative_path(path).ok_or_else(absent_error)?;
+        let file = self.file_path(&tree_path);
         if !file.is_file() {
-            return Err(absent());
+            return Err(absent_error());
         }
-        let text = files::read(&file, MAX_RESOURCE_BYTES)
+        let file_bytes = files::read(&file, MAX_RESOURCE_BYTES)
             .map_err(|error| Error::new("local", FaultKind::Invalid, error.to_string()))?;
-        parse_body(&text)
+        parse_body(&file_bytes)
     }
 }
 
@@ -88,8 +88,9 @@ impl Source for RecordingSource<'_> {
             std::fs::create_dir_all(parent).map_err(|error| {
                 Error::new("local", FaultKind::Unavailable, format!("{}: {error}", parent.display()))
             })?;
-            let text = format!("{:#}\n", without_secrets(response.clone()));
-            files::replace(&file, text.as_bytes(), &files::Attributes::mode(0o600)).map_err(write_error)?;
+            let response_json = format!("{:#}\n", without_secrets(response.clone()));
+            files::replace(&file, response_json.as_bytes(), &files::Attributes::mode(0o600))
+                .map_err(write_error)?;
         }
         Ok(response)
     }
@@ -99,11 +100,11 @@ impl Source for RecordingSource<'_> {
 /// `None` for a path that would leave the tree.
 fn relative_path(path: &str) -> Option<String> {
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
-    let relative =
+    let tree_path =
         path.strip_prefix("/redfish/v1").filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
-    let relative = relative.trim_end_matches('/');
+    let tree_path = tree_path.trim_end_matches('/');
     let is_safe = |segment: &str| segment != ".." && segment != "." && !segment.contains('\\');
-    if !relative.split('/').skip(1).all(|segment| is_safe(segment) && !segment.is_empty()) {
+    if !tree_path.split('/').skip(1).all(|segment| is_safe(segment) && !segment.is_empty()) {
         return None;
     }
     let page_query: String = query
@@ -114,22 +115,23 @@ fn relative_path(path: &str) -> Option<String> {
     if page_query.contains('/') {
         return None;
     }
-    Some(if page_query.is_empty() { relative.to_owned() } else { format!("{relative}/?{page_query}") })
+    Some(if page_query.is_empty() { tree_path.to_owned() } else { format!("{tree_path}/?{page_query}") })
 }
 
 /// Parses a response body, skipping a byte order mark or text before the JSON. Truncated JSON and other
 /// content give different errors.
 pub(crate) fn parse_body(body: &[u8]) -> Result<Value> {
-    let text = body.trim_ascii_start();
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let json_bytes = body.trim_ascii_start();
+    let json_bytes = json_bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json_bytes);
     let not_redfish = |content: &str| {
         Error::new("protocol", FaultKind::Invalid, format!("it answered with {content}, not with Redfish"))
     };
-    if text.starts_with(b"<") {
+    if json_bytes.starts_with(b"<") {
         return Err(not_redfish("a web page"));
     }
-    let start = text.iter().position(|&byte| byte == b'{').ok_or_else(|| not_redfish("something else"))?;
-    serde_json::from_slice(&text[start..]).map_err(|error| {
+    let start =
+        json_bytes.iter().position(|&byte| byte == b'{').ok_or_else(|| not_redfish("something else"))?;
+    serde_json::from_slice(&json_bytes[start..]).map_err(|error| {
         if error.is_eof() {
             return Error::new("truncated", FaultKind::Unavailable, "its answer is cut off");
         }
@@ -143,13 +145,14 @@ const SECRET_KEYWORDS: [&str; 6] = ["password", "secret", "token", "community", 
 fn without_secrets(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
-            let cleaned = fields.into_iter().map(|(name, value)| {
-                let lower = name.to_ascii_lowercase();
+            let redacted_fields = fields.into_iter().map(|(name, value)| {
+                let lowercase_name = name.to_ascii_lowercase();
                 let is_text = value.is_string() || value.is_array();
-                let is_secret = is_text && SECRET_KEYWORDS.iter().any(|keyword| lower.contains(keyword));
+                let is_secret =
+                    is_text && SECRET_KEYWORDS.iter().any(|keyword| lowercase_name.contains(keyword));
                 (name, if is_secret { "removed".into() } else { without_secrets(value) })
             });
-            Value::Object(cleaned.collect())
+            Value::Object(redacted_fields.collect())
         }
         Value::Array(items) => items.into_iter().map(without_secrets).collect(),
         other => other,
@@ -190,13 +193,13 @@ mod tests {
     #[test]
     fn a_saved_tree_round_trips_without_secrets() {
         let dir = tempfile::tempdir().unwrap();
-        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
-        std::fs::create_dir_all(from.join("redfish/v1")).unwrap();
-        std::fs::write(from.join("redfish/v1/index.json"), r#"{"Name":"r","TrapCommunity":"public"}"#)
+        let (source_dir, target_dir) = (dir.path().join("from"), dir.path().join("to"));
+        std::fs::create_dir_all(source_dir.join("redfish/v1")).unwrap();
+        std::fs::write(source_dir.join("redfish/v1/index.json"), r#"{"Name":"r","TrapCommunity":"public"}"#)
             .unwrap();
-        let tree = SavedTree::open(&from).unwrap();
-        RecordingSource::new(&tree, to.clone()).get("/redfish/v1/").unwrap();
-        let saved = SavedTree::open(&to).unwrap().get("/redfish/v1").unwrap();
-        assert_eq!(saved, json!({"Name": "r", "TrapCommunity": "removed"}));
+        let tree = SavedTree::open(&source_dir).unwrap();
+        RecordingSource::new(&tree, target_dir.clone()).get("/redfish/v1/").unwrap();
+        let saved_resource = SavedTree::open(&target_dir).unwrap().get("/redfish/v1").unwrap();
+        assert_eq!(saved_resource, json!({"Name": "r", "TrapCommunity": "removed"}));
     }
 }

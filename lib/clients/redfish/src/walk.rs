@@ -22,20 +22,20 @@ pub enum Group {
     System,
     /// Controllers, drives and volumes.
     Storage,
-    /// Memory modules.
+    /// The health of memory modules.
     Memory,
-    /// Processors.
+    /// The health of processors.
     Processors,
-    /// Network interfaces.
+    /// The health and link state of network interfaces.
     Network,
-    /// Log entries.
+    /// New entries from the BMC's log services.
     Logs,
     /// The metric reports of the BMC's telemetry service.
     Telemetry,
 }
 
 impl Group {
-    /// All groups with their names.
+    /// Every metric group, with the name that selects it.
     pub const ALL: [(&str, Self); 9] = [
         ("thermal", Self::Thermal),
         ("power", Self::Power),
@@ -52,7 +52,7 @@ impl Group {
 /// The options of one collection.
 #[derive(Clone, Debug)]
 pub struct CollectOptions {
-    /// The groups to collect.
+    /// The groups of metrics and events to request from the BMC.
     pub groups: BTreeSet<Group>,
     /// Whether to fetch many resources per request with `$expand`, if the BMC supports it.
     pub expand: bool,
@@ -62,7 +62,7 @@ pub struct CollectOptions {
     pub seen_entries: BTreeMap<String, SeenEntries>,
 }
 
-/// The result of one collection.
+/// The metrics, log entries and failures from one collection from a BMC.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// The metrics, without target and time. Each has a unique `id` label.
@@ -93,14 +93,14 @@ pub(crate) struct ExpandSupport {
 
 impl ExpandSupport {
     fn from_service_root(root: &Value) -> Option<Self> {
-        let offered = &root["ProtocolFeaturesSupported"]["ExpandQuery"];
-        let mode = match (offered["NoLinks"].as_bool(), offered["ExpandAll"].as_bool()) {
+        let expand_query = &root["ProtocolFeaturesSupported"]["ExpandQuery"];
+        let mode = match (expand_query["NoLinks"].as_bool(), expand_query["ExpandAll"].as_bool()) {
             (Some(true), _) => '.',
             (_, Some(true)) => '*',
             _ => return None,
         };
         let max_levels =
-            if offered["Levels"] == true { offered["MaxLevels"].as_u64().unwrap_or(1) } else { 1 };
+            if expand_query["Levels"] == true { expand_query["MaxLevels"].as_u64().unwrap_or(1) } else { 1 };
         Some(Self { mode, max_levels })
     }
 
@@ -158,23 +158,24 @@ impl<'a> Walk<'a> {
         let mut page = first_page;
         for page_index in 0..MAX_PAGES {
             let Some(collection) = page else { break };
-            let listed = array_items(&collection["Members"]).iter();
+            let page_members = array_items(&collection["Members"]).iter();
             members.extend(
-                listed
+                page_members
                     .filter(|member| {
                         resource_path(member).is_none_or(|member_path| paths.insert(member_path.to_owned()))
                     })
                     .cloned(),
             );
-            let next = collection["Members@odata.nextLink"].as_str().filter(|next| next.starts_with('/'));
+            let next_link =
+                collection["Members@odata.nextLink"].as_str().filter(|next_link| next_link.starts_with('/'));
             let reported_count = collection["Members@odata.count"].as_u64().unwrap_or_default();
             // If the order changes between pages, some members appear twice and others not at all.
-            if page_index > 0 && next.is_none() && (members.len() as u64) < reported_count {
+            if page_index > 0 && next_link.is_none() && (members.len() as u64) < reported_count {
                 let message = format!("it listed {} of {reported_count} members", members.len());
                 let id = resource_path(field).unwrap_or(name).to_owned();
                 self.report.missed.push(MissedItem { id, error: "incomplete".into(), why: message });
             }
-            page = next.and_then(|next| self.get(next));
+            page = next_link.and_then(|next_link| self.get(next_link));
         }
         self.resolve(&members)
     }
@@ -195,8 +196,8 @@ impl<'a> Walk<'a> {
         if self.report.fatal_error.is_some() {
             return None;
         }
-        let result = self.source.get(path);
-        self.record_result(path, result)
+        let fetch_result = self.source.get(path);
+        self.record_result(path, fetch_result)
     }
 
     fn get_expanded(&mut self, path: &str, levels: u64) -> Option<Value> {
@@ -228,11 +229,11 @@ impl<'a> Walk<'a> {
             };
             return paths.iter().map(fetch).collect();
         }
-        let next = AtomicUsize::new(0);
+        let next_index = AtomicUsize::new(0);
         let mut results: Vec<_> = std::thread::scope(|scope| {
             let worker = || {
                 let mut results = Vec::new();
-                while let Some((index, path)) = Some(next.fetch_add(1, Ordering::Relaxed))
+                while let Some((index, path)) = Some(next_index.fetch_add(1, Ordering::Relaxed))
                     .and_then(|index| paths.get(index).map(|path| (index, path)))
                 {
                     results.push((index, self.source.get(path)));
