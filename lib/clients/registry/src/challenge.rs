@@ -20,10 +20,11 @@ pub(crate) enum Challenge {
 impl Challenge {
     /// Selects one of a registry's challenges, preferring `Bearer` to `Basic`.
     pub(crate) fn select<'a>(headers: impl Iterator<Item = &'a str>) -> Option<Self> {
-        let mut supported: Vec<_> = headers.filter_map(Self::parse).collect();
-        let bearer = supported.iter().position(|challenge| matches!(challenge, Self::Bearer { .. }));
-        let index = bearer.or(if supported.is_empty() { None } else { Some(0) })?;
-        Some(supported.swap_remove(index))
+        let mut supported_challenges: Vec<_> = headers.filter_map(Self::parse).collect();
+        let bearer =
+            supported_challenges.iter().position(|challenge| matches!(challenge, Self::Bearer { .. }));
+        let index = bearer.or(if supported_challenges.is_empty() { None } else { Some(0) })?;
+        Some(supported_challenges.swap_remove(index))
     }
 
     /// Removes repository scopes from a challenge to `GET /v2/`, where the registry cannot know the
@@ -31,8 +32,8 @@ impl Challenge {
     pub(crate) fn without_repository_scopes(self) -> Self {
         let Self::Bearer { realm, service, scope } = self else { return self };
         let scope = scope.map(|scope| {
-            let remaining = scope.split_whitespace().filter(|scope| !scope.starts_with("repository:"));
-            remaining.collect::<Vec<_>>().join(" ")
+            let other_scopes = scope.split_whitespace().filter(|scope| !scope.starts_with("repository:"));
+            other_scopes.collect::<Vec<_>>().join(" ")
         });
         Self::Bearer { realm, service, scope: scope.filter(|scope| !scope.is_empty()) }
     }
@@ -66,13 +67,13 @@ fn parse_parameter(text: &str) -> Option<(&str, String, &str)> {
         let end = value.find(',').unwrap_or(value.len());
         return Some((name.trim(), value[..end].trim().to_owned(), &value[end..]));
     };
-    let mut unescaped = String::new();
+    let mut unescaped_value = String::new();
     let mut characters = quoted.char_indices();
     while let Some((index, character)) = characters.next() {
         match character {
-            '"' => return Some((name.trim(), unescaped, &quoted[index + 1..])),
-            '\\' => unescaped.extend(characters.next().map(|(_, escaped)| escaped)),
-            _ => unescaped.push(character),
+            '"' => return Some((name.trim(), unescaped_value, &quoted[index + 1..])),
+            '\\' => unescaped_value.extend(characters.next().map(|(_, escaped)| escaped)),
+            _ => unescaped_value.push(character),
         }
     }
     None
@@ -97,11 +98,14 @@ mod tests {
 
     #[test]
     fn drops_repository_scopes_from_the_version_check() {
-        let stripped = |scope| bearer("https://a.lan", None, scope).without_repository_scopes();
-        assert_eq!(stripped(Some("repository:user/image:pull")), bearer("https://a.lan", None, None));
+        let stripped_challenge = |scope| bearer("https://a.lan", None, scope).without_repository_scopes();
+        assert_eq!(
+            stripped_challenge(Some("repository:user/image:pull")),
+            bearer("https://a.lan", None, None)
+        );
         let catalogue = Some("registry:catalog:*");
         assert_eq!(
-            stripped(Some("registry:catalog:* repository:a/b:pull")),
+            stripped_challenge(Some("registry:catalog:* repository:a/b:pull")),
             bearer("https://a.lan", None, catalogue)
         );
         assert_eq!(Challenge::Basic.without_repository_scopes(), Challenge::Basic);

@@ -11,7 +11,7 @@ use http_client::{Client, Options};
 #[derive(Debug)]
 pub(crate) struct ClientPool {
     options: Options,
-    idle: Mutex<Vec<Client>>,
+    idle_clients: Mutex<Vec<Client>>,
     /// The minimum interval between two requests.
     min_interval: Duration,
     /// The earliest time for the next request.
@@ -29,7 +29,12 @@ impl ClientPool {
     /// Creates a pool whose clients together make at most `rate` requests per second.
     pub(crate) fn new(options: Options, rate: Option<u32>) -> Self {
         let min_interval = rate.map_or(Duration::ZERO, |rate| Duration::from_secs(1) / rate.max(1));
-        Self { options, idle: Mutex::default(), min_interval, next_request_at: Mutex::new(Instant::now()) }
+        Self {
+            options,
+            idle_clients: Mutex::default(),
+            min_interval,
+            next_request_at: Mutex::new(Instant::now()),
+        }
     }
 
     /// Waits for the rate limit and returns a client for one request.
@@ -48,8 +53,8 @@ impl ClientPool {
 
     /// Returns a client without waiting for the rate limit.
     pub(crate) fn acquire_unthrottled(self: &Arc<Self>) -> http_client::Result<PooledClient> {
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let client = idle.map_or_else(|| Client::new(&self.options), Ok)?;
+        let idle_client = self.idle_clients.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let client = idle_client.map_or_else(|| Client::new(&self.options), Ok)?;
         Ok(PooledClient { client, pool: Arc::clone(self) })
     }
 }
@@ -64,7 +69,7 @@ impl Deref for PooledClient {
 
 impl Drop for PooledClient {
     fn drop(&mut self) {
-        self.pool.idle.lock().unwrap_or_else(PoisonError::into_inner).push(self.client.clone());
+        self.pool.idle_clients.lock().unwrap_or_else(PoisonError::into_inner).push(self.client.clone());
     }
 }
 

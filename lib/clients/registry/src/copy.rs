@@ -82,16 +82,18 @@ pub fn copy(
 fn publish(repository: &Repository, source: &ImageSource, name: Option<&str>, plan: &CopyPlan) -> Result<()> {
     let root = &source.root;
     let version = name.unwrap_or(root.digest.as_str());
-    let mut found = repository.digest(version)?;
+    let mut tagged_digest = repository.digest(version)?;
     let is_new = plan.documents.iter().any(|(document, _)| document.digest == root.digest);
-    if !is_new && found.as_ref() != Some(&root.digest) {
+    if !is_new && tagged_digest.as_ref() != Some(&root.digest) {
         repository.push_manifest(root, &source.read_document(root)?, version, None)?;
-        found = repository.digest(version)?;
+        tagged_digest = repository.digest(version)?;
     }
     let context = format!("{repository:?} {version}");
-    match found {
-        Some(found) if found == root.digest => Ok(()),
-        Some(found) => Err(Error::DigestMismatch { context, expected: root.digest.clone(), found }),
+    match tagged_digest {
+        Some(tagged_digest) if tagged_digest == root.digest => Ok(()),
+        Some(tagged_digest) => {
+            Err(Error::DigestMismatch { context, expected: root.digest.clone(), found: tagged_digest })
+        }
         None => Err(Error::InvalidResponse {
             context,
             reason: "it accepted the manifest, but does not have it".to_owned(),
@@ -112,7 +114,7 @@ impl CopyPlan {
         if !visited.insert(document.digest.clone()) {
             return Ok(());
         }
-        let bytes = source.read_document(document)?;
+        let document_bytes = source.read_document(document)?;
         let is_present = match target {
             CopyTarget::Registry(repository) => repository.digest(document.digest.as_str())?.is_some(),
             _ => false,
@@ -122,18 +124,18 @@ impl CopyPlan {
                 let reason = format!("{}: indexes nested too deeply", document.digest);
                 return Err(Error::Image(oci::Error::Unreadable(reason)));
             }
-            for child in &Index::parse(&bytes)?.manifests {
+            for child in &Index::parse(&document_bytes)?.manifests {
                 self.collect(source, child, target, visited, depth + 1)?;
             }
         } else {
-            let manifest = Manifest::parse(&bytes)?;
+            let manifest = Manifest::parse(&document_bytes)?;
             let blobs = std::iter::once(manifest.config).chain(manifest.layers);
             for blob in blobs.filter(|blob| !blob.is_foreign() && visited.insert(blob.digest.clone())) {
                 if is_present { self.skipped += 1 } else { self.blobs.push(blob) }
             }
         }
         if !is_present {
-            self.documents.push((document.clone(), bytes));
+            self.documents.push((document.clone(), document_bytes));
         }
         Ok(())
     }
@@ -146,17 +148,17 @@ impl CopyTarget<'_> {
         blob: &Descriptor,
         transferred: &Arc<AtomicU64>,
     ) -> Result<BlobOutcome> {
-        let content = |offset| source.store.open_blob(blob, offset);
+        let open_content = |offset| source.store.open_blob(blob, offset);
         match self {
             Self::Registry(repository) => {
-                repository.push_blob(blob, &|offset| Ok(content(offset)? as Box<dyn Read>), transferred)
+                repository.push_blob(blob, &|offset| Ok(open_content(offset)? as Box<dyn Read>), transferred)
             }
             Self::Layout(layout) if layout.has_blob(blob)? => Ok(BlobOutcome::Skipped),
             Self::Layout(layout) => {
                 layout.put_resumable(blob, |offset| {
                     Ok(Box::new(CountingReader {
-                        inner: content(offset)?,
-                        transferred: Arc::clone(transferred),
+                        inner: open_content(offset)?,
+                        transferred_bytes: Arc::clone(transferred),
                     }))
                 })?;
                 Ok(BlobOutcome::Uploaded)
@@ -165,7 +167,10 @@ impl CopyTarget<'_> {
             Self::Other(sink) => {
                 sink.put(
                     blob,
-                    &mut CountingReader { inner: content(0)?, transferred: Arc::clone(transferred) },
+                    &mut CountingReader {
+                        inner: open_content(0)?,
+                        transferred_bytes: Arc::clone(transferred),
+                    },
                 )?;
                 Ok(BlobOutcome::Uploaded)
             }
@@ -185,14 +190,14 @@ impl CopyTarget<'_> {
 
 struct CountingReader {
     inner: Box<dyn Read + Send>,
-    transferred: Arc<AtomicU64>,
+    transferred_bytes: Arc<AtomicU64>,
 }
 
 impl Read for CountingReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.inner.read(buffer)?;
-        self.transferred.fetch_add(count as u64, Ordering::Relaxed);
-        Ok(count)
+        let bytes_read = self.inner.read(buffer)?;
+        self.transferred_bytes.fetch_add(bytes_read as u64, Ordering::Relaxed);
+        Ok(bytes_read)
     }
 }
 
@@ -202,19 +207,19 @@ fn map_parallel<T: Send>(
     jobs: usize,
     work: impl Fn(&Descriptor) -> Result<T> + Sync,
 ) -> Result<Vec<T>> {
-    let next = AtomicUsize::new(0);
+    let next_index = AtomicUsize::new(0);
     let results = Mutex::new(Ok(Vec::new()));
     thread::scope(|scope| {
         for _ in 0..jobs.clamp(1, blobs.len().max(1)) {
             scope.spawn(|| {
-                while let Some(blob) = blobs.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let result = work(blob);
+                while let Some(blob) = blobs.get(next_index.fetch_add(1, Ordering::Relaxed)) {
+                    let blob_result = work(blob);
                     let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
-                    match (&mut *results, result) {
+                    match (&mut *results, blob_result) {
                         (Ok(values), Ok(value)) => values.push(value),
                         (Ok(_), Err(error)) => {
                             *results = Err(error);
-                            next.store(blobs.len(), Ordering::Relaxed);
+                            next_index.store(blobs.len(), Ordering::Relaxed);
                         }
                         (Err(_), _) => {}
                     }

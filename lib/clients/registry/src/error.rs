@@ -37,15 +37,15 @@ pub enum Error {
     DigestMismatch {
         /// The operation and its URL.
         context: String,
-        /// The expected digest.
+        /// The digest that the content was requested or pushed under.
         expected: Digest,
-        /// The actual digest.
+        /// The digest that was computed from the content or reported by the registry.
         found: Digest,
     },
     /// The credentials for the registry could not be looked up.
     #[error("looking for the login of {registry}: {source}")]
     Login {
-        /// The registry name.
+        /// The name of the registry whose credentials were looked up.
         registry: String,
         /// The lookup error.
         source: crate::login::Error,
@@ -146,8 +146,9 @@ fn simplify_error_body(error: Http) -> Http {
             });
             // The text is untrusted: it could contain terminal escapes or be very long.
             let sanitize = |c: char| if c.is_control() { ' ' } else { c };
-            let text = summary.unwrap_or(text).chars().map(sanitize).take(MAX_QUOTED_CHARS).collect();
-            Http::Status { status, retry_after, text }
+            let sanitized_body =
+                summary.unwrap_or(text).chars().map(sanitize).take(MAX_QUOTED_CHARS).collect();
+            Http::Status { status, retry_after, text: sanitized_body }
         }
         other => other,
     }
@@ -163,12 +164,13 @@ mod tests {
 
     #[test]
     fn formats_an_error_response_without_its_json() {
-        let text = r#"{"errors":[{"code":"DENIED","message":"not yours","detail":[]},{"code":"UNKNOWN"}]}"#;
-        let error = status_error(403, text);
+        let error_body =
+            r#"{"errors":[{"code":"DENIED","message":"not yours","detail":[]},{"code":"UNKNOWN"}]}"#;
+        let error = status_error(403, error_body);
         assert_eq!(error.to_string(), "registry.lan/app: answered 403: DENIED: not yours; UNKNOWN");
         assert_eq!(status_error(502, "<html>").to_string(), "registry.lan/app: answered 502: <html>");
-        let text = r#"{"errors":[{"message":"a\u001b[2Jb"}]}"#;
-        assert_eq!(status_error(403, text).to_string(), "registry.lan/app: answered 403: a [2Jb");
+        let error_body = r#"{"errors":[{"message":"a\u001b[2Jb"}]}"#;
+        assert_eq!(status_error(403, error_body).to_string(), "registry.lan/app: answered 403: a [2Jb");
         assert!(status_error(400, &format!("{{{}", "x".repeat(9999))).to_string().len() < 600);
     }
 

@@ -10,15 +10,25 @@ use crate::push::BlobOpener;
 /// The source of a blob being uploaded, with the hash of the bytes read so far.
 pub(crate) struct HashedBlob<'a> {
     pub(crate) blob: &'a Descriptor,
-    content: BlobOpener<'a>,
-    transferred: &'a AtomicU64,
+    open_content: BlobOpener<'a>,
+    transferred_bytes: &'a AtomicU64,
     hasher: Hasher,
     hashed_bytes: u64,
 }
 
 impl<'a> HashedBlob<'a> {
-    pub(crate) fn new(blob: &'a Descriptor, content: BlobOpener<'a>, transferred: &'a AtomicU64) -> Self {
-        Self { blob, content, transferred, hasher: Hasher::new(blob.digest.algorithm()), hashed_bytes: 0 }
+    pub(crate) fn new(
+        blob: &'a Descriptor,
+        open_content: BlobOpener<'a>,
+        transferred_bytes: &'a AtomicU64,
+    ) -> Self {
+        Self {
+            blob,
+            open_content,
+            transferred_bytes,
+            hasher: Hasher::new(blob.digest.algorithm()),
+            hashed_bytes: 0,
+        }
     }
 
     /// Returns the number of bytes that have been read, counted from the start of the blob.
@@ -32,7 +42,7 @@ impl<'a> HashedBlob<'a> {
 
     /// Returns a reader that starts at `offset`, which must not exceed the bytes read so far.
     pub(crate) fn read_from(&mut self, offset: u64) -> oci::Result<HashingReader<'a, '_>> {
-        let inner = (self.content)(offset)?;
+        let inner = (self.open_content)(offset)?;
         Ok(HashingReader { inner, offset, source: self })
     }
 
@@ -41,9 +51,12 @@ impl<'a> HashedBlob<'a> {
         if self.hashed_bytes < self.blob.size {
             return Err(oci::Error::Truncated(self.blob.digest.to_string()));
         }
-        let found = self.hasher.clone().finalize();
-        if found != self.blob.digest || self.hashed_bytes > self.blob.size {
-            return Err(oci::Error::DigestMismatch { expected: self.blob.digest.clone(), found });
+        let actual_digest = self.hasher.clone().finalize();
+        if actual_digest != self.blob.digest || self.hashed_bytes > self.blob.size {
+            return Err(oci::Error::DigestMismatch {
+                expected: self.blob.digest.clone(),
+                found: actual_digest,
+            });
         }
         Ok(())
     }
@@ -58,14 +71,14 @@ pub(crate) struct HashingReader<'a, 'b> {
 
 impl Read for HashingReader<'_, '_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.inner.read(buffer)?;
-        self.offset += count as u64;
-        let unhashed = usize::try_from(self.offset.saturating_sub(self.source.hashed_bytes))
-            .map_or(count, |unhashed| unhashed.min(count));
-        self.source.hasher.update(&buffer[count - unhashed..count]);
+        let bytes_read = self.inner.read(buffer)?;
+        self.offset += bytes_read as u64;
+        let unhashed_bytes = usize::try_from(self.offset.saturating_sub(self.source.hashed_bytes))
+            .map_or(bytes_read, |unhashed_bytes| unhashed_bytes.min(bytes_read));
+        self.source.hasher.update(&buffer[bytes_read - unhashed_bytes..bytes_read]);
         self.source.hashed_bytes = self.source.hashed_bytes.max(self.offset);
-        self.source.transferred.fetch_add(count as u64, Ordering::Relaxed);
-        Ok(count)
+        self.source.transferred_bytes.fetch_add(bytes_read as u64, Ordering::Relaxed);
+        Ok(bytes_read)
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) struct Host {
     /// The name as it appears in image references.
     pub(crate) name: String,
     /// The root of its API, `…/v2/`.
-    pub(crate) base: Url,
+    pub(crate) base_url: Url,
     /// The authentication challenge; `None` if the registry allows anonymous access.
     pub(crate) challenge: Option<Challenge>,
     pub(crate) config: Arc<RegistryConfig>,
@@ -47,7 +47,7 @@ impl Host {
             })?;
             let mut host = Self {
                 name: name.to_owned(),
-                base,
+                base_url: base,
                 challenge: None,
                 config: Arc::clone(config),
                 clients: Arc::clone(clients),
@@ -95,31 +95,32 @@ impl Host {
 
     /// Whether `url` has the registry's origin, the only one that receives the `Authorization` header.
     pub(crate) fn is_same_origin(&self, url: &Url) -> bool {
-        url.origin() == self.base.origin()
+        url.origin() == self.base_url.origin()
     }
 
     /// Whether a request to `url` is at least as confidential as one to the registry itself.
     pub(crate) fn is_secure_enough(&self, url: &Url) -> bool {
-        url.scheme() == "https" || self.base.scheme() == "http" || is_local(url.authority())
+        url.scheme() == "https" || self.base_url.scheme() == "http" || is_local(url.authority())
     }
 
     /// Resolves a `Location` header against the URL of its request, rejecting a downgrade from TLS.
     pub(crate) fn resolve_location(&self, request_url: &Url, location: &str) -> Result<Url> {
-        let invalid = |reason: &str| Error::InvalidResponse {
+        let invalid_response_error = |reason: &str| Error::InvalidResponse {
             context: request_url.to_string(),
             reason: reason.to_owned(),
         };
-        let mut target = request_url.join(location).map_err(|_| invalid("it redirects without a URL"))?;
+        let mut target =
+            request_url.join(location).map_err(|_| invalid_response_error("it redirects without a URL"))?;
         // A registry behind a proxy may not know that its clients use TLS.
         let host_and_port = |url: &Url| (url.host_str().map(str::to_owned), url.port());
         if target.scheme() == "http"
-            && self.base.scheme() == "https"
-            && host_and_port(&target) == host_and_port(&self.base)
+            && self.base_url.scheme() == "https"
+            && host_and_port(&target) == host_and_port(&self.base_url)
         {
             let _ = target.set_scheme("https");
         }
         if !self.is_secure_enough(&target) {
-            return Err(invalid("it redirects to an address without TLS"));
+            return Err(invalid_response_error("it redirects to an address without TLS"));
         }
         Ok(target)
     }

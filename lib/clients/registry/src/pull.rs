@@ -14,7 +14,7 @@ use crate::response::BufferedResponse;
 use crate::retry::RetryBudget;
 use crate::{Error, Repository, Result};
 
-/// A [`Store`] for an image in a registry.
+/// A [`BlobStore`] for an image in a registry.
 #[derive(Debug)]
 pub(crate) struct RemoteStore {
     repository: Repository,
@@ -66,9 +66,10 @@ impl BlobStore for RemoteStore {
         if manifest.digest == self.root.0.digest {
             return Ok(Box::new(io::Cursor::new(self.root.1.clone())));
         }
-        let fetched = self.repository.manifest(manifest.digest.as_str())?;
-        let missing = || oci::Error::Unreadable(format!("{}: not in {:?}", manifest.digest, self.repository));
-        Ok(Box::new(io::Cursor::new(fetched.ok_or_else(missing)?.1)))
+        let fetched_manifest = self.repository.manifest(manifest.digest.as_str())?;
+        let missing_manifest_error =
+            || oci::Error::Unreadable(format!("{}: not in {:?}", manifest.digest, self.repository));
+        Ok(Box::new(io::Cursor::new(fetched_manifest.ok_or_else(missing_manifest_error)?.1)))
     }
 }
 
@@ -108,7 +109,8 @@ impl BlobDownload {
                     client.send(request, deadline)
                 })?;
             let request_error = with_context(&call.describe());
-            let invalid = |reason: String| Error::InvalidResponse { context: call.describe(), reason };
+            let invalid_response_error =
+                |reason: String| Error::InvalidResponse { context: call.describe(), reason };
             let is_full_body = match response.status() {
                 // A redirect to blob storage, which authorizes the request by its URL alone.
                 301 | 302 | 303 | 307 | 308 => {
@@ -125,19 +127,21 @@ impl BlobDownload {
                     ));
                 }
             };
-            let start = response.header("content-range").and_then(content_range_start);
-            if !is_full_body && start.is_some_and(|start| start != self.offset) {
-                return Err(invalid("it sends another part than requested".to_owned()));
+            let range_start = response.header("content-range").and_then(content_range_start);
+            if !is_full_body && range_start.is_some_and(|range_start| range_start != self.offset) {
+                return Err(invalid_response_error("it sends another part than requested".to_owned()));
             }
-            let expected = if is_full_body { self.size } else { self.size - self.offset };
-            if let Some(length) = response.content_length().filter(|length| *length != expected) {
-                return Err(invalid(format!("it sends {length} bytes instead of {expected}")));
+            let expected_bytes = if is_full_body { self.size } else { self.size - self.offset };
+            if let Some(length) = response.content_length().filter(|length| *length != expected_bytes) {
+                return Err(invalid_response_error(format!(
+                    "it sends {length} bytes instead of {expected_bytes}"
+                )));
             }
             let mut reader = response.reader();
             if is_full_body {
                 // The server ignored the range, so skip the bytes that were already read.
-                let skipped = io::copy(&mut reader.by_ref().take(self.offset), &mut io::sink());
-                skipped.map_err(|error| body_error(&call.describe(), error))?;
+                let skip_result = io::copy(&mut reader.by_ref().take(self.offset), &mut io::sink());
+                skip_result.map_err(|error| body_error(&call.describe(), error))?;
             }
             return Ok((reader, client));
         }

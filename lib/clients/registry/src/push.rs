@@ -129,11 +129,11 @@ impl Repository {
     /// # Errors
     /// See [`Repository::push_blob`].
     pub fn push_bytes(&self, blob: &Descriptor, bytes: &[u8]) -> Result<BlobOutcome> {
-        let content = |offset: u64| {
+        let open_content = |offset: u64| {
             let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
             Ok(Box::new(&bytes[start..]) as Box<dyn Read>)
         };
-        self.push_blob(blob, &content, &AtomicU64::new(0))
+        self.push_blob(blob, &open_content, &AtomicU64::new(0))
     }
 
     fn start_upload(&self) -> Result<Upload> {
@@ -192,8 +192,9 @@ impl Repository {
         let response = BufferedResponse::read(response)
             .and_then(BufferedResponse::error_for_status)
             .map_err(with_context(&call.describe()))?;
-        let reported = response.digest.filter(|reported| reported.algorithm() == blob.digest.algorithm());
-        match reported.filter(|reported| *reported != blob.digest) {
+        let reported_digest =
+            response.digest.filter(|reported_digest| reported_digest.algorithm() == blob.digest.algorithm());
+        match reported_digest.filter(|reported_digest| *reported_digest != blob.digest) {
             Some(found) => {
                 Err(Error::DigestMismatch { context: call.describe(), expected: blob.digest.clone(), found })
             }
@@ -218,12 +219,12 @@ impl Repository {
             .map_err(with_context(&call.describe()))?;
         upload.url =
             self.host.resolve_location(&call.url, response.location.as_deref().unwrap_or_default())?;
-        let received = response.received_bytes.unwrap_or(end);
-        if received <= upload.offset || received > end {
-            let reason = format!("it has {received} bytes after {end} were sent");
+        let received_bytes = response.received_bytes.unwrap_or(end);
+        if received_bytes <= upload.offset || received_bytes > end {
+            let reason = format!("it has {received_bytes} bytes after {end} were sent");
             return Err(Error::InvalidResponse { context: call.describe(), reason });
         }
-        upload.offset = received;
+        upload.offset = received_bytes;
         Ok(())
     }
 }

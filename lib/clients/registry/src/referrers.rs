@@ -71,19 +71,20 @@ impl Repository {
     ) -> Result<()> {
         for _ in 0..MAX_INDEX_UPDATES {
             let mut index = self.fallback_index(image)?;
-            let obsolete = supersedes.filter(|obsolete| **obsolete != entry.digest);
+            let superseded_digest =
+                supersedes.filter(|superseded_digest| **superseded_digest != entry.digest);
             let is_listed = index.manifests.iter().any(|listed| listed.digest == entry.digest);
-            if is_listed && !index.manifests.iter().any(|listed| Some(&listed.digest) == obsolete) {
+            if is_listed && !index.manifests.iter().any(|listed| Some(&listed.digest) == superseded_digest) {
                 return Ok(());
             }
             index
                 .manifests
-                .retain(|listed| listed.digest != entry.digest && Some(&listed.digest) != obsolete);
+                .retain(|listed| listed.digest != entry.digest && Some(&listed.digest) != superseded_digest);
             index.manifests.push(entry.clone());
-            let bytes = to_json(&index)?;
+            let index_json = to_json(&index)?;
             self.put_manifest(
-                &Descriptor::from_content(media_type::INDEX, &bytes),
-                &bytes,
+                &Descriptor::from_content(media_type::INDEX, &index_json),
+                &index_json,
                 &fallback_tag(image),
             )?;
             // The next iteration verifies that no concurrent writer overwrote the entry.

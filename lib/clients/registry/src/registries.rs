@@ -58,8 +58,9 @@ impl Registries {
     pub fn source(&self, location: &ImageLocation) -> Result<ImageSource> {
         let Some(reference) = parse_reference(location) else { return Ok(location.open_source()?) };
         let repository = self.repository(&reference, Permission::Pull)?;
-        let missing = || Error::Image(oci::Error::Unreadable(format!("{reference}: no such image")));
-        repository.source(reference.digest_or_tag())?.ok_or_else(missing)
+        let missing_image_error =
+            || Error::Image(oci::Error::Unreadable(format!("{reference}: no such image")));
+        repository.source(reference.digest_or_tag())?.ok_or_else(missing_image_error)
     }
 
     /// Opens an image for one platform: the requested one, the only one available, or the host's.
@@ -80,11 +81,11 @@ pub fn parse_reference(location: &ImageLocation) -> Option<Reference> {
     match location {
         ImageLocation::Registry(reference) => Some(reference.clone()),
         ImageLocation::Path(path) if location.resolve_transport().is_err() => {
-            let text = path.to_str()?;
-            let (registry, _) = text.split_once('/')?;
+            let path_text = path.to_str()?;
+            let (registry, _) = path_text.split_once('/')?;
             let has_registry =
                 registry == "localhost" || (registry.contains(['.', ':']) && !registry.starts_with('.'));
-            text.parse().ok().filter(|_| has_registry)
+            path_text.parse().ok().filter(|_| has_registry)
         }
         _ => None,
     }
@@ -96,15 +97,20 @@ mod tests {
 
     #[test]
     fn a_missing_path_that_starts_with_a_registry_is_a_reference() {
-        let parsed = |text: &str| parse_reference(&text.parse().unwrap()).map(|parsed| parsed.to_string());
-        assert_eq!(parsed("registry.lan/app:1").as_deref(), Some("registry.lan/app:1"));
-        assert_eq!(parsed("127.0.0.1:5000/team/app").as_deref(), Some("127.0.0.1:5000/team/app:latest"));
-        assert_eq!(parsed("docker://debian").as_deref(), Some("docker.io/library/debian:latest"));
+        let parse_location = |text: &str| {
+            parse_reference(&text.parse().unwrap()).map(|parse_location| parse_location.to_string())
+        };
+        assert_eq!(parse_location("registry.lan/app:1").as_deref(), Some("registry.lan/app:1"));
+        assert_eq!(
+            parse_location("127.0.0.1:5000/team/app").as_deref(),
+            Some("127.0.0.1:5000/team/app:latest")
+        );
+        assert_eq!(parse_location("docker://debian").as_deref(), Some("docker.io/library/debian:latest"));
         // A missing file must not be looked up on Docker Hub.
         for file in ["debian", "build/app", "./a.b/app", "../app", "/a.b/app", "oci:a.b/app", "app.tar"] {
-            assert_eq!(parsed(file), None, "{file}");
+            assert_eq!(parse_location(file), None, "{file}");
         }
         // `Cargo.toml` exists, so the rest names an image inside that file.
-        assert_eq!(parsed("Cargo.toml:5000/app"), None);
+        assert_eq!(parse_location("Cargo.toml:5000/app"), None);
     }
 }

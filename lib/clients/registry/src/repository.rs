@@ -107,18 +107,18 @@ impl Repository {
 
     /// Returns the API URL for a path below the repository.
     pub(crate) fn url(&self, path: &str) -> Result<Url> {
-        let relative = format!("{}/{path}", self.name);
+        let relative_path = format!("{}/{path}", self.name);
         self.host
-            .base
-            .join(&relative)
-            .map_err(|error| Error::InvalidResponse { context: relative, reason: error.to_string() })
+            .base_url
+            .join(&relative_path)
+            .map_err(|error| Error::InvalidResponse { context: relative_path, reason: error.to_string() })
     }
 
     /// Returns the cached authorization or obtains a new one; `None` if there is no challenge, or no
     /// credentials for it.
     fn authorize(&self, challenge: Option<&Challenge>) -> Result<Option<Authorization>> {
-        let mut cached = self.authorization.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(auth) = cached.as_ref().filter(|auth| !auth.is_expired()) {
+        let mut cached_authorization = self.authorization.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(auth) = cached_authorization.as_ref().filter(|auth| !auth.is_expired()) {
             return Ok(Some(auth.clone()));
         }
         // A registry that allows an anonymous version check may still challenge a repository request later.
@@ -128,7 +128,7 @@ impl Repository {
             .logins
             .lookup(name, &self.name, config.stall_timeout)
             .map_err(|source| Error::Login { registry: name.clone(), source })?;
-        *cached = match (challenge, &login) {
+        *cached_authorization = match (challenge, &login) {
             (_, Some(Login::Token(token))) => Some(Authorization::bearer(token)),
             (Challenge::Basic, Some(Login::Password { user, password })) => {
                 Some(Authorization::basic(user, password))
@@ -145,7 +145,7 @@ impl Repository {
                 )?)
             }
         };
-        Ok(cached.clone())
+        Ok(cached_authorization.clone())
     }
 
     /// Returns the scopes for a token: those that this client needs and those that the challenge names.
@@ -245,19 +245,23 @@ impl Repository {
         let call = ApiCall::new("GET", self.url(&format!("manifests/{version}"))?)
             .header("accept", ACCEPTED_MANIFEST_TYPES.join(", "));
         let Some(response) = self.execute_optional(&call)? else { return Ok(None) };
-        let requested = version.parse::<Digest>().ok();
-        let mut hasher = Hasher::new(requested.as_ref().map_or(Algorithm::Sha256, Digest::algorithm));
+        let requested_digest = version.parse::<Digest>().ok();
+        let mut hasher = Hasher::new(requested_digest.as_ref().map_or(Algorithm::Sha256, Digest::algorithm));
         hasher.update(&response.body);
-        let found = hasher.finalize();
+        let actual_digest = hasher.finalize();
         // The registry chooses the algorithm of the header's digest; one of another algorithm cannot be
         // compared.
-        let reported = response.digest.filter(|reported| reported.algorithm() == found.algorithm());
-        if let Some(expected) = requested.or(reported).filter(|expected| *expected != found) {
-            return Err(Error::DigestMismatch { context: call.describe(), expected, found });
+        let reported_digest = response
+            .digest
+            .filter(|reported_digest| reported_digest.algorithm() == actual_digest.algorithm());
+        if let Some(expected) =
+            requested_digest.or(reported_digest).filter(|expected| *expected != actual_digest)
+        {
+            return Err(Error::DigestMismatch { context: call.describe(), expected, found: actual_digest });
         }
         let content_type =
             DeclaredType::parse(&response.body).media_type.or(response.media_type).unwrap_or_default();
-        Ok(Some((Descriptor::new(&content_type, found, response.body.len() as u64), response.body)))
+        Ok(Some((Descriptor::new(&content_type, actual_digest, response.body.len() as u64), response.body)))
     }
 
     /// Resolves a tag or digest to the digest of its manifest; `None` if it does not exist.
@@ -289,9 +293,11 @@ impl Repository {
         let mut call = ApiCall::new("PUT", url).header("content-type", manifest.media_type.clone());
         bytes.clone_into(&mut call.body);
         let response = self.execute(&call)?.error_for_status().map_err(with_context(&call.describe()))?;
-        let reported =
-            response.digest.clone().filter(|reported| reported.algorithm() == manifest.digest.algorithm());
-        match reported.filter(|reported| *reported != manifest.digest) {
+        let reported_digest = response
+            .digest
+            .clone()
+            .filter(|reported_digest| reported_digest.algorithm() == manifest.digest.algorithm());
+        match reported_digest.filter(|reported_digest| *reported_digest != manifest.digest) {
             Some(found) => Err(Error::DigestMismatch {
                 context: call.describe(),
                 expected: manifest.digest.clone(),
@@ -310,16 +316,23 @@ impl Repository {
     ) -> Result<bool> {
         let mut call = first;
         for page in 0..MAX_PAGES {
-            let invalid =
+            let invalid_response_error =
                 |reason: &str| Error::InvalidResponse { context: call.describe(), reason: reason.to_owned() };
             let Some(response) = self.execute_optional(&call)? else {
-                return if page == 0 { Ok(false) } else { Err(invalid("its next page does not exist")) };
+                return if page == 0 {
+                    Ok(false)
+                } else {
+                    Err(invalid_response_error("its next page does not exist"))
+                };
             };
-            on_page(serde_json::from_slice(&response.body).map_err(|error| invalid(&error.to_string()))?);
+            on_page(
+                serde_json::from_slice(&response.body)
+                    .map_err(|error| invalid_response_error(&error.to_string()))?,
+            );
             let Some(next_url) = response.link.as_deref().and_then(next_page_url) else { return Ok(true) };
             let url = self.host.resolve_location(&call.url, next_url)?;
             if url == call.url || !self.host.is_same_origin(&url) {
-                return Err(invalid("its next page has an invalid address"));
+                return Err(invalid_response_error("its next page has an invalid address"));
             }
             call.url = url;
         }

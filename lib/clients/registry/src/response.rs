@@ -66,8 +66,8 @@ impl BufferedResponse {
 
     /// Converts the response into a status error.
     pub(crate) fn into_error(self) -> http_client::Error {
-        let text = String::from_utf8_lossy(&self.body);
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        http_client::Error::Status { status: self.status, retry_after: self.retry_after, text }
+        let body_text = String::from_utf8_lossy(&self.body);
+        let body_text = body_text.split_whitespace().collect::<Vec<_>>().join(" ");
+        http_client::Error::Status { status: self.status, retry_after: self.retry_after, text: body_text }
     }
 }

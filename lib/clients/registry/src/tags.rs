@@ -29,10 +29,10 @@ impl Repository {
         default_call.max_response_bytes = MAX_PAGE_BYTES;
         let mut sized_call = default_call.clone();
         sized_call.url.query_pairs_mut().append_pair("n", PAGE_SIZE);
-        let mut collect = |page: TagPage| tags.extend(page.tags.into_iter().flatten());
-        let exists = match self.for_each_page(sized_call, &mut collect) {
+        let mut collect_tags = |page: TagPage| tags.extend(page.tags.into_iter().flatten());
+        let exists = match self.for_each_page(sized_call, &mut collect_tags) {
             // Some registries reject a page size above their own limit.
-            Err(error) if error.status() == Some(400) => self.for_each_page(default_call, collect)?,
+            Err(error) if error.status() == Some(400) => self.for_each_page(default_call, collect_tags)?,
             result => result?,
         };
         tags.sort_unstable();

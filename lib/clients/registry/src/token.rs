@@ -50,8 +50,8 @@ impl Authorization {
 
     /// Creates a basic authorization from a user name and password.
     pub(crate) fn basic(user: &str, password: &str) -> Self {
-        let encoded = BASE64.encode(format!("{user}:{password}").as_bytes());
-        Self { header: format!("Basic {encoded}"), expires_at: None }
+        let encoded_login = BASE64.encode(format!("{user}:{password}").as_bytes());
+        Self { header: format!("Basic {encoded_login}"), expires_at: None }
     }
 
     /// Creates a bearer authorization from an existing token.
@@ -68,18 +68,18 @@ impl Authorization {
         login: Option<&Login>,
     ) -> Result<Self> {
         let context = format!("{realm} for a token of {}", host.name);
-        let invalid =
+        let invalid_response_error =
             |reason: &str| Error::InvalidResponse { context: context.clone(), reason: reason.to_owned() };
-        let mut url = Url::parse(realm).map_err(|_| invalid("the registry gives no URL"))?;
+        let mut url = Url::parse(realm).map_err(|_| invalid_response_error("the registry gives no URL"))?;
         if login.is_some() && !host.is_secure_enough(&url) {
-            return Err(invalid("the password would be sent without TLS"));
+            return Err(invalid_response_error("the password would be sent without TLS"));
         }
         let service = service.map(|name| ("service", name));
         let request = if let Some(Login::Identity(token)) = login {
-            let joined = scopes.join(" ");
+            let scope_list = scopes.join(" ");
             let form =
                 [("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "bareplane")];
-            let form = form.into_iter().chain(service).chain([("scope", &*joined)]);
+            let form = form.into_iter().chain(service).chain([("scope", &*scope_list)]);
             let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
             let content_type = "application/x-www-form-urlencoded";
             Request::new("POST", url.as_str()).header("content-type", content_type).body(form)
@@ -94,22 +94,24 @@ impl Authorization {
                 _ => Request::get(url.as_str()),
             }
         };
-        let issued: TokenResponse = host.retry_budget().retry(|| {
+        let token_response: TokenResponse = host.retry_budget().retry(|| {
             let client = host.clients.acquire().map_err(with_context(&context))?;
             let response = client.send(&request, host.request_deadline()).map_err(with_context(&context))?;
             let body = BufferedResponse::read(response)
                 .and_then(BufferedResponse::error_for_status)
                 .map_err(with_context(&context))?
                 .body;
-            serde_json::from_slice(&body).map_err(|_| invalid("its answer is not a token"))
+            serde_json::from_slice(&body).map_err(|_| invalid_response_error("its answer is not a token"))
         })?;
-        let token = if issued.token.is_empty() { issued.access_token } else { issued.token };
+        let token =
+            if token_response.token.is_empty() { token_response.access_token } else { token_response.token };
         if token.is_empty() {
-            return Err(invalid("no token in its answer"));
+            return Err(invalid_response_error("no token in its answer"));
         }
         // The lifetime is capped at a day; the registry may reject a token earlier anyway.
-        let lifetime =
-            issued.expires_in.map_or(DEFAULT_LIFETIME, |seconds| Duration::from_secs(seconds.min(86_400)));
+        let lifetime = token_response
+            .expires_in
+            .map_or(DEFAULT_LIFETIME, |seconds| Duration::from_secs(seconds.min(86_400)));
         Ok(Self {
             expires_at: Some(Instant::now() + lifetime.saturating_sub(EXPIRY_MARGIN)),
             ..Self::bearer(&token)

@@ -9,12 +9,12 @@ use oci::{Descriptor, Digest, ImageSink, Index, Layout, Manifest, VerifyingReade
 use registry::login::{Login, Logins};
 use registry::{BlobOutcome, CopyTarget, Error, Repository};
 
-use super::mock_registry::{MockRegistry, MockRequest, Reply, State, respond};
+use super::mock_registry::{MockRegistry, MockRequest, RegistryState, Reply, respond};
 
 /// A blob size above the limit for a single-request upload.
 const LARGE_BLOB_BYTES: usize = 1_600_000;
 
-fn open(mock: &MockRegistry) -> Repository {
+fn open_repository(mock: &MockRegistry) -> Repository {
     mock.repository(mock.config()).unwrap()
 }
 
@@ -40,15 +40,15 @@ fn read_verified(repository: &Repository, blob: &Descriptor) -> Result<Vec<u8>, 
 /// Limits `fault` to its first `times` responses.
 fn first_times(
     times: usize,
-    fault: impl Fn(&mut MockRequest, &mut State) -> Option<Reply>,
-) -> impl Fn(&mut MockRequest, &mut State) -> Option<Reply> {
-    let count = AtomicUsize::new(0);
+    fault: impl Fn(&mut MockRequest, &mut RegistryState) -> Option<Reply>,
+) -> impl Fn(&mut MockRequest, &mut RegistryState) -> Option<Reply> {
+    let fault_count = AtomicUsize::new(0);
     move |request, state| {
-        if count.load(Ordering::SeqCst) == times {
+        if fault_count.load(Ordering::SeqCst) == times {
             return None;
         }
         let reply = fault(request, state);
-        count.fetch_add(usize::from(reply.is_some()), Ordering::SeqCst);
+        fault_count.fetch_add(usize::from(reply.is_some()), Ordering::SeqCst);
         reply
     }
 }
@@ -58,9 +58,9 @@ fn rejects_a_manifest_with_the_wrong_digest() {
     let mock = MockRegistry::new(|request, _| {
         request.path.contains("/manifests/").then(|| respond(200).with_body("{}"))
     });
-    let requested = Digest::sha256(b"{ }");
-    let error = open(&mock).manifest(requested.as_str()).unwrap_err();
-    assert!(matches!(error, Error::DigestMismatch { expected, .. } if expected == requested));
+    let requested_digest = Digest::sha256(b"{ }");
+    let error = open_repository(&mock).manifest(requested_digest.as_str()).unwrap_err();
+    assert!(matches!(error, Error::DigestMismatch { expected, .. } if expected == requested_digest));
     let wrong_header = MockRegistry::new(move |request, _| {
         request.path.contains("/manifests/").then(|| {
             respond(200)
@@ -68,7 +68,7 @@ fn rejects_a_manifest_with_the_wrong_digest() {
                 .with_body("{}")
         })
     });
-    assert_eq!(open(&wrong_header).manifest("1").unwrap_err().code(), "digest_mismatch");
+    assert_eq!(open_repository(&wrong_header).manifest("1").unwrap_err().code(), "digest_mismatch");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn resumes_an_interrupted_download() {
     let content = content();
     let blob = Descriptor::from_content(media_type::LAYER, &content);
     mock.state().blobs.insert(blob.digest.to_string(), content.clone());
-    assert_eq!(read_verified(&open(&mock), &blob).unwrap(), content);
+    assert_eq!(read_verified(&open_repository(&mock), &blob).unwrap(), content);
     assert_eq!(mock.request_count("GET /v2/team/app/blobs"), 3);
 }
 
@@ -101,9 +101,9 @@ fn skips_ahead_if_the_registry_ignores_ranges() {
     let content = content();
     let blob = Descriptor::from_content(media_type::LAYER, &content);
     mock.state().blobs.insert(blob.digest.to_string(), content.clone());
-    let mut rest = Vec::new();
-    open(&mock).blob(&blob, 1_000_000).unwrap().read_to_end(&mut rest).unwrap();
-    assert!(rest == content[1_000_000..]);
+    let mut remaining_content = Vec::new();
+    open_repository(&mock).blob(&blob, 1_000_000).unwrap().read_to_end(&mut remaining_content).unwrap();
+    assert!(remaining_content == content[1_000_000..]);
 }
 
 #[test]
@@ -113,7 +113,8 @@ fn gives_up_on_a_download_without_progress() {
         request.path.contains("sha256").then_some(Reply::Truncated { head, body: Vec::new() })
     });
     let error =
-        read_verified(&open(&mock), &Descriptor::from_content(media_type::LAYER, b"hello")).unwrap_err();
+        read_verified(&open_repository(&mock), &Descriptor::from_content(media_type::LAYER, b"hello"))
+            .unwrap_err();
     assert_eq!((error.code(), error.kind()), ("remote", FaultKind::Unavailable), "{error}");
     assert!(mock.request_count("GET /v2/team/app/blobs") <= 8);
 }
@@ -125,18 +126,20 @@ fn rejects_a_blob_with_the_wrong_size_or_content() {
         let head = "HTTP/1.1 200 .\r\ncontent-length: 1000000000000\r\n\r\n".to_owned();
         request.path.contains("sha256").then_some(Reply::Truncated { head, body: b"hello".to_vec() })
     });
-    assert!(read_verified(&open(&wrong_size), &blob).unwrap_err().to_string().contains("instead of 5"));
+    assert!(
+        read_verified(&open_repository(&wrong_size), &blob).unwrap_err().to_string().contains("instead of 5")
+    );
     let wrong_content = MockRegistry::new(|request, _| {
         request.path.contains("sha256").then(|| respond(200).with_body("HELLO"))
     });
-    assert_eq!(read_verified(&open(&wrong_content), &blob).unwrap_err().code(), "digest_mismatch");
+    assert_eq!(read_verified(&open_repository(&wrong_content), &blob).unwrap_err().code(), "digest_mismatch");
     // Without a length, the body could be endless.
-    let endless = MockRegistry::new(|request, _| {
+    let endless_registry = MockRegistry::new(|request, _| {
         let head = "HTTP/1.1 200 .\r\ntransfer-encoding: chunked\r\n\r\n".to_owned();
         let body = "5\r\nhello\r\n".repeat(1000).into_bytes();
         request.path.contains("sha256").then_some(Reply::Truncated { head, body })
     });
-    assert_eq!(read_verified(&open(&endless), &blob).unwrap(), b"hello");
+    assert_eq!(read_verified(&open_repository(&endless_registry), &blob).unwrap(), b"hello");
 }
 
 #[test]
@@ -153,10 +156,10 @@ fn does_not_send_credentials_to_a_redirect_target() {
         }
         Some(_) => None,
     });
-    let mut access = mock.config();
-    access.logins.add(&mock.name(), Login::Password { user: "ci".into(), password: "s3cret".into() });
+    let mut config = mock.config();
+    config.logins.add(&mock.name(), Login::Password { user: "ci".into(), password: "s3cret".into() });
     let blob = Descriptor::from_content(media_type::LAYER, b"hello");
-    assert_eq!(read_verified(&mock.repository(access).unwrap(), &blob).unwrap(), b"hello");
+    assert_eq!(read_verified(&mock.repository(config).unwrap(), &blob).unwrap(), b"hello");
 }
 
 #[test]
@@ -167,7 +170,7 @@ fn follows_a_manifest_redirect() {
     let mock = MockRegistry::new(move |request, _| {
         request.path.contains("/manifests/").then(|| respond(307).with_header("location", &location))
     });
-    let repository = open(&mock);
+    let repository = open_repository(&mock);
     assert_eq!(repository.digest("1").unwrap(), Some(Digest::sha256(b"{}")));
     assert_eq!(repository.manifest("1").unwrap().unwrap().1, b"{}");
 }
@@ -178,15 +181,16 @@ fn stops_a_redirect_loop() {
         (request.path.contains("sha256") || request.path.contains("/manifests/"))
             .then(|| respond(302).with_header("location", "?again"))
     });
-    assert!(open(&mock).digest("1").unwrap_err().to_string().contains("redirects too often"));
+    assert!(open_repository(&mock).digest("1").unwrap_err().to_string().contains("redirects too often"));
     let error =
-        read_verified(&open(&mock), &Descriptor::from_content(media_type::LAYER, b"hello")).unwrap_err();
+        read_verified(&open_repository(&mock), &Descriptor::from_content(media_type::LAYER, b"hello"))
+            .unwrap_err();
     assert!(error.to_string().contains("redirects too often"), "{error}");
 }
 
 /// Starts a registry that is its own token server and accepts the tokens for which `is_valid` returns true.
 fn with_tokens(is_valid: impl Fn(usize) -> bool + Send + Sync + 'static) -> MockRegistry {
-    let issued = AtomicUsize::new(0);
+    let issued_tokens = AtomicUsize::new(0);
     MockRegistry::new(move |request, state| {
         if request.path == "/token" {
             state.log.push(format!(
@@ -196,7 +200,7 @@ fn with_tokens(is_valid: impl Fn(usize) -> bool + Send + Sync + 'static) -> Mock
             ));
             return Some(
                 respond(200)
-                    .with_body(format!(r#"{{"token":"t{}"}}"#, issued.fetch_add(1, Ordering::SeqCst))),
+                    .with_body(format!(r#"{{"token":"t{}"}}"#, issued_tokens.fetch_add(1, Ordering::SeqCst))),
             );
         }
         let token =
@@ -213,13 +217,13 @@ fn with_tokens(is_valid: impl Fn(usize) -> bool + Send + Sync + 'static) -> Mock
 #[test]
 fn caches_a_token_and_renews_it_after_expiry() {
     // The first token is valid for four requests.
-    let used = AtomicUsize::new(0);
-    let mock = with_tokens(move |token| token > 0 || used.fetch_add(1, Ordering::SeqCst) < 4);
-    let mut access = mock.config();
-    access.logins =
+    let token_uses = AtomicUsize::new(0);
+    let mock = with_tokens(move |token| token > 0 || token_uses.fetch_add(1, Ordering::SeqCst) < 4);
+    let mut config = mock.config();
+    config.logins =
         Logins::parse(format!(r#"{{"auths":{{"{}":{{"auth":"Y2k6czNjcmV0"}}}}}}"#, mock.name()).as_bytes())
             .unwrap();
-    let repository = mock.repository(access).unwrap().with_mount_sources(["team/base".to_owned()]);
+    let repository = mock.repository(config).unwrap().with_mount_sources(["team/base".to_owned()]);
     for _ in 0..6 {
         assert!(repository.digest("1").unwrap().is_none());
     }
@@ -234,9 +238,9 @@ fn caches_credentials_after_a_repository_challenge() {
         let needs_auth = request.header("authorization").is_none() && request.path != "/v2/";
         needs_auth.then(|| respond(401).with_header("www-authenticate", "Basic realm=\"x\""))
     });
-    let mut access = mock.config();
-    access.logins.add(&mock.name(), Login::Password { user: "ci".into(), password: "s3cret".into() });
-    let repository = mock.repository(access).unwrap();
+    let mut config = mock.config();
+    config.logins.add(&mock.name(), Login::Password { user: "ci".into(), password: "s3cret".into() });
+    let repository = mock.repository(config).unwrap();
     for _ in 0..3 {
         assert!(repository.digest("1").unwrap().is_none());
     }
@@ -246,26 +250,26 @@ fn caches_credentials_after_a_repository_challenge() {
 #[test]
 fn gives_up_when_every_token_is_rejected() {
     let mock = with_tokens(|_| false);
-    let error = open(&mock).digest("1").unwrap_err();
+    let error = open_repository(&mock).digest("1").unwrap_err();
     assert_eq!((error.code(), error.kind()), ("denied", FaultKind::Invalid));
     assert!(mock.request_count("GET /token") <= 3, "{:?}", mock.state().log);
 }
 
 #[test]
 fn retries_a_busy_registry_after_the_requested_delay() {
-    let busy = || {
-        first_times(2, |request: &mut MockRequest, _: &mut State| {
+    let busy_fault = || {
+        first_times(2, |request: &mut MockRequest, _: &mut RegistryState| {
             request.path.contains("manifests").then(|| respond(429).with_header("retry-after", "0"))
         })
     };
-    let mock = MockRegistry::new(busy());
-    assert!(open(&mock).digest("1").unwrap().is_none());
+    let mock = MockRegistry::new(busy_fault());
+    assert!(open_repository(&mock).digest("1").unwrap().is_none());
     assert_eq!(mock.request_count("manifests"), 3);
     let mock = MockRegistry::new(|request, _| {
         request.path.contains("manifests").then(|| respond(503).with_header("retry-after", "3600"))
     });
     // An hour exceeds the deadline, so the client does not wait.
-    let error = open(&mock).digest("1").unwrap_err();
+    let error = open_repository(&mock).digest("1").unwrap_err();
     assert_eq!((error.kind(), mock.request_count("manifests")), (FaultKind::Unavailable, 1));
 }
 
@@ -277,7 +281,7 @@ fn resumes_an_interrupted_upload_at_the_reported_offset() {
         Some(Reply::Truncated { head: String::new(), body: Vec::new() })
     }));
     let content = content();
-    let (outcome, _) = push_content(&open(&mock), &content);
+    let (outcome, _) = push_content(&open_repository(&mock), &content);
     assert_eq!(outcome.unwrap(), BlobOutcome::Uploaded);
     assert_eq!((mock.request_count("POST"), mock.request_count("PATCH")), (1, 3));
     assert!(mock.state().blobs.values().next().unwrap() == &content);
@@ -300,22 +304,25 @@ fn resumes_an_upload_to_quay() {
         _ => None,
     });
     let content = content();
-    assert_eq!(push_content(&open(&mock), &content).0.unwrap(), BlobOutcome::Uploaded);
+    assert_eq!(push_content(&open_repository(&mock), &content).0.unwrap(), BlobOutcome::Uploaded);
     assert_eq!((mock.request_count("POST"), mock.request_count("PATCH")), (1, 2));
     assert!(mock.state().blobs.values().next().unwrap() == &content);
 }
 
 #[test]
 fn restarts_a_discarded_upload_a_bounded_number_of_times() {
-    let discard_upload = |request: &mut MockRequest, _: &mut State| match &*request.method {
+    let discard_upload = |request: &mut MockRequest, _: &mut RegistryState| match &*request.method {
         "PATCH" => Some(Reply::Truncated { head: String::new(), body: Vec::new() }),
         "GET" if request.path.contains("uploads") => Some(respond(404)),
         _ => None,
     };
     let mock = MockRegistry::new(first_times(2, discard_upload));
-    assert_eq!(push_content(&open(&mock), &content()).0.unwrap(), BlobOutcome::Uploaded);
+    assert_eq!(push_content(&open_repository(&mock), &content()).0.unwrap(), BlobOutcome::Uploaded);
     let mock = MockRegistry::new(discard_upload);
-    assert_eq!(push_content(&open(&mock), &content()).0.unwrap_err().kind(), FaultKind::Unavailable);
+    assert_eq!(
+        push_content(&open_repository(&mock), &content()).0.unwrap_err().kind(),
+        FaultKind::Unavailable
+    );
     assert!(mock.request_count("POST") <= 4);
 }
 
@@ -327,7 +334,7 @@ fn uses_smaller_chunks_after_a_413() {
     });
     // The whole blob is rejected first; then the chunk size starts at 64 MiB and is halved.
     let content: Vec<u8> = content().iter().copied().cycle().take(3 << 20).collect();
-    assert_eq!(push_content(&open(&mock), &content).0.unwrap(), BlobOutcome::Uploaded);
+    assert_eq!(push_content(&open_repository(&mock), &content).0.unwrap(), BlobOutcome::Uploaded);
 }
 
 #[test]
@@ -338,7 +345,7 @@ fn does_not_commit_an_upload_with_a_wrong_reported_range() {
             respond(202).with_header("location", "0").with_header("range", "0-99999999999")
         })
     });
-    assert!(push_content(&open(&mock), &content()).0.is_err());
+    assert!(push_content(&open_repository(&mock), &content()).0.is_err());
     assert!(mock.state().blobs.is_empty());
 }
 
@@ -349,7 +356,7 @@ fn verifies_a_blob_before_committing_it() {
         let blob =
             Descriptor { size: size as u64, ..Descriptor::from_content(media_type::LAYER, b"another") };
         let transferred = AtomicU64::new(0);
-        let outcome = open(&mock).push_blob(&blob, &|_| Ok(Box::new(io::repeat(7))), &transferred);
+        let outcome = open_repository(&mock).push_blob(&blob, &|_| Ok(Box::new(io::repeat(7))), &transferred);
         assert_eq!(outcome.unwrap_err().code(), "digest_mismatch");
         assert_eq!(mock.request_count("PUT"), 0);
     }
@@ -363,15 +370,15 @@ fn referrers_page(names: &[&str]) -> Vec<u8> {
 
 #[test]
 fn rejects_endless_and_incomplete_pagination() {
-    let list = |mock: &MockRegistry| open(mock).referrers(&Digest::sha256(b"image"));
+    let list_referrers = |mock: &MockRegistry| open_repository(mock).referrers(&Digest::sha256(b"image"));
     let mock = MockRegistry::new(|request, _| {
         let number = request.query.len();
         request.path.contains("referrers").then(|| {
-            let next = format!("<?{}>; rel=\"next\"", "x".repeat(number.min(20) + 1));
-            respond(200).with_header("link", next).with_body(referrers_page(&["a"]))
+            let next_link = format!("<?{}>; rel=\"next\"", "x".repeat(number.min(20) + 1));
+            respond(200).with_header("link", next_link).with_body(referrers_page(&["a"]))
         })
     });
-    assert!(list(&mock).is_err());
+    assert!(list_referrers(&mock).is_err());
     let mock = MockRegistry::new(|request, _| match (request.path.contains("referrers"), &*request.query) {
         (true, "") => Some(
             respond(200)
@@ -381,14 +388,14 @@ fn rejects_endless_and_incomplete_pagination() {
         (true, _) => Some(respond(200).with_body(r#"{"schemaVersion":2,"manifests":null}"#)),
         _ => None,
     });
-    assert_eq!(list(&mock).unwrap().len(), 2);
+    assert_eq!(list_referrers(&mock).unwrap().len(), 2);
     let mock = MockRegistry::new(|request, _| {
         let is_first_page = request.path.contains("referrers") && request.query.is_empty();
         is_first_page.then(|| {
             respond(200).with_header("link", "<?last=a>; rel=\"next\"").with_body(referrers_page(&["a"]))
         })
     });
-    assert!(list(&mock).is_err(), "an incomplete list is an error");
+    assert!(list_referrers(&mock).is_err(), "an incomplete list is an error");
 }
 
 /// Creates a layout with an image of one large layer, tagged `1`.
@@ -407,9 +414,9 @@ fn layout() -> (tempfile::TempDir, oci::ImageSource) {
     };
     layout.put(&manifest.config, &mut &*config).unwrap();
     layout.put(&manifest.layers[0], &mut &*layer).unwrap();
-    let bytes = to_json(&manifest).unwrap();
-    let root = Descriptor::from_content(media_type::MANIFEST, &bytes);
-    layout.put_manifest(&root, &bytes).unwrap();
+    let manifest_json = to_json(&manifest).unwrap();
+    let root = Descriptor::from_content(media_type::MANIFEST, &manifest_json);
+    layout.put_manifest(&root, &manifest_json).unwrap();
     layout.publish(&root, Some("1")).unwrap();
     let location = format!("oci:{}:1", directory.path().display()).parse::<oci::ImageLocation>().unwrap();
     (directory, location.open_source().unwrap())
@@ -421,8 +428,14 @@ fn pushes_an_image_once_with_its_tag_last() {
     let (_directory, source) = layout();
     let push = || {
         let transferred = Arc::new(AtomicU64::new(0));
-        let report =
-            registry::copy(&source, CopyTarget::Registry(&open(&mock)), Some("1"), 3, &transferred).unwrap();
+        let report = registry::copy(
+            &source,
+            CopyTarget::Registry(&open_repository(&mock)),
+            Some("1"),
+            3,
+            &transferred,
+        )
+        .unwrap();
         (report.uploaded, report.skipped, transferred.load(Ordering::Relaxed))
     };
     assert_eq!(push(), (2, 0, LARGE_BLOB_BYTES as u64 + 42));
@@ -443,8 +456,9 @@ fn detects_a_tag_with_another_digest_after_the_push() {
         })
     });
     let (_directory, source) = layout();
-    let pushed = registry::copy(&source, CopyTarget::Registry(&open(&mock)), Some("1"), 3, &Arc::default());
-    assert_eq!(pushed.unwrap_err().code(), "digest_mismatch");
+    let push_result =
+        registry::copy(&source, CopyTarget::Registry(&open_repository(&mock)), Some("1"), 3, &Arc::default());
+    assert_eq!(push_result.unwrap_err().code(), "digest_mismatch");
 }
 
 #[test]
@@ -453,7 +467,7 @@ fn uses_the_fallback_tag_without_the_referrers_api() {
     let mock = MockRegistry::new(first_times(1, |request, _| {
         request.path.contains("/referrers/").then(|| respond(400))
     }));
-    let repository = open(&mock);
+    let repository = open_repository(&mock);
     let image = Descriptor::from_content(media_type::MANIFEST, b"{}");
     let push = |name: &str, supersedes: Option<&Digest>| {
         let config = Descriptor::from_content(media_type::EMPTY, b"{}");
@@ -466,12 +480,12 @@ fn uses_the_fallback_tag_without_the_referrers_api() {
             subject: Some(image.clone()),
             annotations: [("name".to_owned(), name.to_owned())].into(),
         };
-        let bytes = to_json(&manifest).unwrap();
-        let manifest = Descriptor::from_content(media_type::MANIFEST, &bytes);
-        repository.push_manifest(&manifest, &bytes, manifest.digest.as_str(), supersedes).unwrap();
+        let manifest_json = to_json(&manifest).unwrap();
+        let manifest = Descriptor::from_content(media_type::MANIFEST, &manifest_json);
+        repository.push_manifest(&manifest, &manifest_json, manifest.digest.as_str(), supersedes).unwrap();
         manifest.digest
     };
-    let names = || {
+    let referrer_names = || {
         let referrers = repository.referrers(&image.digest).unwrap();
         assert!(
             referrers.iter().all(|referrer| referrer.artifact_type.as_deref() == Some("text/x-signature"))
@@ -481,9 +495,9 @@ fn uses_the_fallback_tag_without_the_referrers_api() {
     let first_digest = push("one", None);
     push("two", None);
     push("two", None);
-    assert_eq!(names(), ["one", "two"]);
+    assert_eq!(referrer_names(), ["one", "two"]);
     push("three", Some(&first_digest));
-    assert_eq!(names(), ["two", "three"]);
+    assert_eq!(referrer_names(), ["two", "three"]);
     let fallback_index = mock.state().manifests[&image.digest.as_str().replace(':', "-")].1.clone();
     assert_eq!(Index::parse(&fallback_index).unwrap().manifests.len(), 2);
 }
@@ -496,10 +510,10 @@ fn tag_page(request: &MockRequest) -> Option<Reply> {
         Some("2") => r#"{"tags":["2","10"]}"#,
         Some(_) => return Some(respond(200).with_body(r#"{"tags":null}"#)),
     };
-    let last = if page.contains("10") { "10" } else { "2" };
+    let last_tag = if page.contains("10") { "10" } else { "2" };
     Some(
         respond(200)
-            .with_header("link", format!("</v2/team/app/tags/list?last={last}>; rel=\"next\""))
+            .with_header("link", format!("</v2/team/app/tags/list?last={last_tag}>; rel=\"next\""))
             .with_body(page),
     )
 }
@@ -507,31 +521,36 @@ fn tag_page(request: &MockRequest) -> Option<Reply> {
 #[test]
 fn lists_each_tag_once_across_pages() {
     let mock = MockRegistry::new(|request, _| tag_page(request));
-    assert_eq!(open(&mock).tags().unwrap().unwrap(), ["1", "10", "2"]);
-    assert_eq!(open(&MockRegistry::new(|_, _| None)).tags().unwrap(), None, "there is no such repository");
+    assert_eq!(open_repository(&mock).tags().unwrap().unwrap(), ["1", "10", "2"]);
+    assert_eq!(
+        open_repository(&MockRegistry::new(|_, _| None)).tags().unwrap(),
+        None,
+        "there is no such repository"
+    );
 }
 
 #[test]
 fn falls_back_to_the_default_page_size() {
     let mock = MockRegistry::new(|request, _| {
-        let is_long = request.query.contains("n=1000");
-        if is_long {
+        let is_large_page = request.query.contains("n=1000");
+        if is_large_page {
             Some(respond(400).with_body(r#"{"errors":[{"code":"PAGINATION_NUMBER_INVALID"}]}"#))
         } else {
             tag_page(request)
         }
     });
-    assert_eq!(open(&mock).tags().unwrap().unwrap().len(), 3);
+    assert_eq!(open_repository(&mock).tags().unwrap().unwrap().len(), 3);
 }
 
 #[test]
 fn retries_a_throttled_tag_page() {
-    let busy = |request: &mut MockRequest, _: &mut State| {
+    let busy_fault = |request: &mut MockRequest, _: &mut RegistryState| {
         request.query.contains("last=2").then(|| respond(429).with_header("retry-after", "0"))
     };
-    let busy = first_times(3, busy);
-    let mock = MockRegistry::new(move |request, state| busy(request, state).or_else(|| tag_page(request)));
-    assert_eq!(open(&mock).tags().unwrap().unwrap().len(), 3);
+    let busy_fault = first_times(3, busy_fault);
+    let mock =
+        MockRegistry::new(move |request, state| busy_fault(request, state).or_else(|| tag_page(request)));
+    assert_eq!(open_repository(&mock).tags().unwrap().unwrap().len(), 3);
     // With a partial list, the caller could pick an outdated tag.
     let mock = MockRegistry::new(|request, _| {
         if request.query.contains("last=2") {
@@ -540,5 +559,5 @@ fn retries_a_throttled_tag_page() {
             tag_page(request)
         }
     });
-    assert_eq!(open(&mock).tags().unwrap_err().kind(), FaultKind::Unavailable);
+    assert_eq!(open_repository(&mock).tags().unwrap_err().kind(), FaultKind::Unavailable);
 }

@@ -58,27 +58,27 @@ struct HelperOutput {
 const NOT_FOUND_MESSAGE: &str = "credentials not found";
 
 /// Requests the credentials for `server` from a helper; `None` if it has none.
-pub(crate) fn get(name: &str, server: &str, timeout: Duration) -> Result<Option<Login>, Error> {
+pub(crate) fn get_credentials(name: &str, server: &str, timeout: Duration) -> Result<Option<Login>, Error> {
     let program = format!("docker-credential-{name}");
-    let failed = |reason: &str| Error::Failed { program: program.clone(), reason: reason.to_owned() };
+    let helper_error = |reason: &str| Error::Failed { program: program.clone(), reason: reason.to_owned() };
     // A name with a slash could select a program at any path.
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
-        return Err(failed("not a valid helper name"));
+        return Err(helper_error("not a valid helper name"));
     }
-    let limits =
+    let run_options =
         RunOptions { input: server.into(), max_output_bytes: 64 << 10, ..RunOptions::with_timeout(timeout) };
-    let output = process::run(Command::new(&program).arg("get"), &limits)?;
+    let output = process::run(Command::new(&program).arg("get"), &run_options)?;
     match output.exit {
         ProcessExit::Code(0) => {}
         ProcessExit::TimedOut => return Err(Error::TimedOut { program, after: timeout }),
         _ => {
             let message = String::from_utf8_lossy(&output.stdout);
             let message = message.lines().next().unwrap_or_default().trim();
-            return if message.contains(NOT_FOUND_MESSAGE) { Ok(None) } else { Err(failed(message)) };
+            return if message.contains(NOT_FOUND_MESSAGE) { Ok(None) } else { Err(helper_error(message)) };
         }
     }
     let HelperOutput { username, secret } =
-        serde_json::from_slice(&output.stdout).map_err(|_| failed("its output is not a login"))?;
+        serde_json::from_slice(&output.stdout).map_err(|_| helper_error("its output is not a login"))?;
     Ok(Some(match username.as_str() {
         "<token>" => Login::Identity(secret),
         _ => Login::Password { user: username, password: secret },

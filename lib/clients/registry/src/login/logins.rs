@@ -14,7 +14,7 @@ use super::{Error, helper};
 pub enum Login {
     /// A user name and password.
     Password {
-        /// The user name.
+        /// The user name of the registry account.
         user: String,
         /// The password, or a token that is used as one.
         password: String,
@@ -34,7 +34,7 @@ impl fmt::Debug for Login {
 /// The credentials for all registries, from explicit logins and Docker configuration files.
 #[derive(Clone, Debug, Default)]
 pub struct Logins {
-    explicit: Vec<(String, Login)>,
+    explicit_logins: Vec<(String, Login)>,
     /// The configuration files, searched in order until one has credentials.
     configs: Vec<Config>,
 }
@@ -84,20 +84,21 @@ impl Logins {
     /// # Errors
     /// Returns [`Error::Config`] if the file is invalid. The message does not quote its content.
     pub fn add_config(&mut self, config: &[u8]) -> Result<(), Error> {
-        let invalid =
+        let invalid_config_error =
             |line, column| Error::Config(format!("line {line} column {column}: not a Docker config.json"));
         // serde would accept a JSON array as a struct whose fields all have defaults.
         if !config.trim_ascii_start().starts_with(b"{") {
-            return Err(invalid(1, 1));
+            return Err(invalid_config_error(1, 1));
         }
-        let config = serde_json::from_slice(config).map_err(|error| invalid(error.line(), error.column()))?;
+        let config = serde_json::from_slice(config)
+            .map_err(|error| invalid_config_error(error.line(), error.column()))?;
         self.configs.push(config);
         Ok(())
     }
 
     /// Adds a login that takes precedence over the configuration files.
     pub fn add(&mut self, registry: &str, login: Login) {
-        self.explicit.push((normalize_registry(registry).to_owned(), login));
+        self.explicit_logins.push((normalize_registry(registry).to_owned(), login));
     }
 
     /// Looks up the credentials for a repository of a registry; `None` if there are none.
@@ -114,7 +115,7 @@ impl Logins {
         timeout: Duration,
     ) -> Result<Option<Login>, Error> {
         let registry = normalize_registry(registry);
-        if let Some((_, login)) = self.explicit.iter().find(|(name, _)| name == registry) {
+        if let Some((_, login)) = self.explicit_logins.iter().find(|(name, _)| name == registry) {
             return Ok(Some(login.clone()));
         }
         for config in &self.configs {
@@ -130,7 +131,7 @@ impl Config {
     fn lookup(&self, registry: &str, repository: &str, timeout: Duration) -> Result<Option<Login>, Error> {
         let registry_helper = self.cred_helpers.iter().find(|(name, _)| normalize_registry(name) == registry);
         if let Some((name, program)) = registry_helper {
-            return helper::get(program, name, timeout);
+            return helper::get_credentials(program, name, timeout);
         }
         if let Some(login) = self.lookup_in_auths(registry, repository)? {
             return Ok(Some(login));
@@ -139,24 +140,24 @@ impl Config {
             "" => Ok(None),
             // Docker Hub's credentials are stored under its v1 API address.
             program if registry == "docker.io" => {
-                helper::get(program, "https://index.docker.io/v1/", timeout)
+                helper::get_credentials(program, "https://index.docker.io/v1/", timeout)
             }
-            program => helper::get(program, registry, timeout),
+            program => helper::get_credentials(program, registry, timeout),
         }
     }
 
     fn lookup_in_auths(&self, registry: &str, repository: &str) -> Result<Option<Login>, Error> {
-        let mut name = format!("{registry}/{repository}");
+        let mut auth_key = format!("{registry}/{repository}");
         loop {
-            let entries = self.auths.iter().filter(|(key, _)| normalize_registry(key) == name);
+            let entries = self.auths.iter().filter(|(key, _)| normalize_registry(key) == auth_key);
             for (key, auth) in entries {
                 let login = auth.login(key)?;
                 if login.is_some() {
                     return Ok(login);
                 }
             }
-            match name.rfind('/') {
-                Some(slash) => name.truncate(slash),
+            match auth_key.rfind('/') {
+                Some(slash) => auth_key.truncate(slash),
                 None => return Ok(None),
             }
         }
@@ -167,19 +168,19 @@ impl Auth {
     /// Returns the entry's credentials; `None` if it is empty, as when a helper stores them. `key` names the
     /// entry in messages.
     fn login(&self, key: &str) -> Result<Option<Login>, Error> {
-        let password = |user: &str, password: &str| {
-            Some(Login::Password { user: user.to_owned(), password: password.to_owned() })
+        let password_login = |user: &str, password_login: &str| {
+            Some(Login::Password { user: user.to_owned(), password: password_login.to_owned() })
         };
         let decode = || {
             let pair = String::from_utf8(BASE64.decode(self.encoded.trim().as_bytes()).ok()?).ok()?;
             // Docker sometimes pads the value with zero bytes.
             let (user, secret) = pair.trim_end_matches('\0').split_once(':')?;
-            password(user, secret)
+            password_login(user, secret)
         };
         Ok(match self {
             Self { identitytoken: token, .. } if !token.is_empty() => Some(Login::Identity(token.clone())),
             Self { registrytoken: token, .. } if !token.is_empty() => Some(Login::Token(token.clone())),
-            Self { username, .. } if !username.is_empty() => password(username, &self.password),
+            Self { username, .. } if !username.is_empty() => password_login(username, &self.password),
             Self { encoded, .. } if encoded.is_empty() => None,
             _ => Some(decode().ok_or_else(|| Error::Config(format!("the auth of {key} is invalid")))?),
         })

@@ -24,7 +24,7 @@ pub use logins::{Login, Logins};
 /// The settings for connecting to registries.
 #[derive(Clone, Debug)]
 pub struct RegistryConfig {
-    /// The credentials.
+    /// The credentials for all registries.
     pub logins: Logins,
     /// The trusted certificate authorities as PEM; `None` uses the system's.
     pub ca_pem: Option<Vec<u8>>,

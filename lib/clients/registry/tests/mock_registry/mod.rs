@@ -13,7 +13,7 @@ use registry::{Permission, Registries, Repository};
 
 /// The registry's content and request log.
 #[derive(Default)]
-pub(crate) struct State {
+pub(crate) struct RegistryState {
     pub(crate) blobs: BTreeMap<String, Vec<u8>>,
     /// The media type and content of each manifest, by tag and by digest.
     pub(crate) manifests: BTreeMap<String, (String, Vec<u8>)>,
@@ -85,28 +85,28 @@ impl Reply {
 /// A running mock registry.
 pub(crate) struct MockRegistry {
     pub(crate) address: SocketAddr,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<RegistryState>>,
 }
 
 impl MockRegistry {
     /// Starts a registry. `fault` sees each request first and may override the response.
     pub(crate) fn new(
-        fault: impl Fn(&mut MockRequest, &mut State) -> Option<Reply> + Send + Sync + 'static,
+        fault: impl Fn(&mut MockRequest, &mut RegistryState) -> Option<Reply> + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let state = Arc::new(Mutex::new(State::default()));
-        let (shared, fault) = (Arc::clone(&state), Arc::new(fault));
+        let state = Arc::new(Mutex::new(RegistryState::default()));
+        let (shared_state, fault) = (Arc::clone(&state), Arc::new(fault));
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (state, fault) = (Arc::clone(&shared), Arc::clone(&fault));
+                let (state, fault) = (Arc::clone(&shared_state), Arc::clone(&fault));
                 thread::spawn(move || serve(stream, &state, &*fault));
             }
         });
         Self { address, state }
     }
 
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, RegistryState> {
         self.state.lock().unwrap()
     }
 
@@ -140,8 +140,8 @@ impl MockRegistry {
 
 fn serve(
     stream: TcpStream,
-    state: &Mutex<State>,
-    fault: &(dyn Fn(&mut MockRequest, &mut State) -> Option<Reply> + Send + Sync),
+    state: &Mutex<RegistryState>,
+    fault: &(dyn Fn(&mut MockRequest, &mut RegistryState) -> Option<Reply> + Send + Sync),
 ) {
     let mut writer = stream.try_clone().unwrap();
     let mut stream = BufReader::new(stream);
@@ -152,8 +152,9 @@ fn serve(
                 return;
             }
         }
-        let mut fields = head.split(' ');
-        let (method, target) = (fields.next().unwrap().to_owned(), fields.next().unwrap().to_owned());
+        let mut request_line_parts = head.split(' ');
+        let (method, target) =
+            (request_line_parts.next().unwrap().to_owned(), request_line_parts.next().unwrap().to_owned());
         let (path, query) = target.split_once('?').unwrap_or((&target, ""));
         let (path, query) = (path.to_owned(), query.to_owned());
         let mut request = MockRequest { method, path, query, head, unread_bytes: 0, stream };
@@ -171,14 +172,14 @@ fn serve(
                 return;
             }
             Reply::Complete { status, headers, body } => {
-                let mut text = format!("HTTP/1.1 {status} .\r\n");
+                let mut response_head = format!("HTTP/1.1 {status} .\r\n");
                 if !headers.iter().any(|(name, _)| *name == "content-length") {
-                    text += &format!("content-length: {}\r\n", body.len());
+                    response_head += &format!("content-length: {}\r\n", body.len());
                 }
-                headers.iter().for_each(|(name, value)| text += &format!("{name}: {value}\r\n"));
+                headers.iter().for_each(|(name, value)| response_head += &format!("{name}: {value}\r\n"));
                 let body = if is_head { &[] } else { &*body };
-                let sent = writer.write_all(&[text.as_bytes(), b"\r\n", body].concat());
-                if sent.is_err() {
+                let write_result = writer.write_all(&[response_head.as_bytes(), b"\r\n", body].concat());
+                if write_result.is_err() {
                     return;
                 }
                 if !all_read {
@@ -195,11 +196,11 @@ fn serve(
 }
 
 /// Responds as a correct registry would.
-fn handle_request(request: &mut MockRequest, state: &mut State) -> Reply {
-    let Some(rest) = request.path.strip_prefix("/v2/team/app/").map(str::to_owned) else {
+fn handle_request(request: &mut MockRequest, state: &mut RegistryState) -> Reply {
+    let Some(api_path) = request.path.strip_prefix("/v2/team/app/").map(str::to_owned) else {
         return respond(200);
     };
-    let (kind, name) = rest.split_once('/').unwrap_or((&rest, ""));
+    let (kind, name) = api_path.split_once('/').unwrap_or((&api_path, ""));
     match (&*request.method, kind, name) {
         ("GET" | "HEAD", "manifests", name) => match state.manifests.get(name) {
             Some((media_type, text)) => {
@@ -213,10 +214,10 @@ fn handle_request(request: &mut MockRequest, state: &mut State) -> Reply {
         },
         ("PUT", "manifests", name) => {
             let media_type = request.header("content-type").unwrap_or_default().to_owned();
-            let text = request.body(usize::MAX);
-            let digest = Digest::sha256(&text);
-            state.manifests.insert(digest.to_string(), (media_type.clone(), text.clone()));
-            state.manifests.insert(name.to_owned(), (media_type, text));
+            let manifest_bytes = request.body(usize::MAX);
+            let digest = Digest::sha256(&manifest_bytes);
+            state.manifests.insert(digest.to_string(), (media_type.clone(), manifest_bytes.clone()));
+            state.manifests.insert(name.to_owned(), (media_type, manifest_bytes));
             respond(201).with_header("docker-content-digest", digest.to_string())
         }
         ("POST", "blobs", "uploads/") => {
@@ -233,7 +234,7 @@ fn handle_request(request: &mut MockRequest, state: &mut State) -> Reply {
     }
 }
 
-fn handle_upload(method: &str, number: usize, request: &mut MockRequest, state: &mut State) -> Reply {
+fn handle_upload(method: &str, number: usize, request: &mut MockRequest, state: &mut RegistryState) -> Reply {
     match method {
         "GET" => upload_status(204, number, state),
         "PATCH" => {
@@ -263,11 +264,11 @@ fn handle_upload(method: &str, number: usize, request: &mut MockRequest, state: 
 }
 
 /// Builds a response with an upload's location and received range.
-fn upload_status(status: u16, number: usize, state: &State) -> Reply {
-    let last = state.uploads[number].len().saturating_sub(1);
+fn upload_status(status: u16, number: usize, state: &RegistryState) -> Reply {
+    let last_offset = state.uploads[number].len().saturating_sub(1);
     respond(status)
         .with_header("location", format!("/v2/team/app/blobs/uploads/{number}"))
-        .with_header("range", format!("0-{last}"))
+        .with_header("range", format!("0-{last_offset}"))
 }
 
 fn serve_blob(request: &MockRequest, stored: Option<&Vec<u8>>) -> Reply {
