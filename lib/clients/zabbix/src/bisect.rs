@@ -33,10 +33,10 @@ mod tests {
     proptest! {
         #[test]
         fn finds_exactly_the_rejected_values(values: Vec<bool>) {
-            let count = |batch: &[bool]| batch.iter().filter(|bad| **bad).count();
-            let found = find_rejected(&values, count(&values), |batch| Ok::<_, ()>(count(batch))).unwrap();
+            let count_rejected = |batch: &[bool]| batch.iter().filter(|bad| **bad).count();
+            let rejected_indexes = find_rejected(&values, count_rejected(&values), |batch| Ok::<_, ()>(count_rejected(batch))).unwrap();
             let expected: Vec<_> = (0..values.len()).filter(|index| values[*index]).collect();
-            prop_assert_eq!(found, expected);
+            prop_assert_eq!(rejected_indexes, expected);
         }
     }
 
@@ -44,10 +44,10 @@ mod tests {
     fn finds_one_in_a_thousand_within_ten_requests() {
         let values: Vec<_> = (0..1000).collect();
         let mut requests = 0;
-        let found = find_rejected(&values, 1, |batch| {
+        let rejected_indexes = find_rejected(&values, 1, |batch| {
             requests += 1;
             Ok::<_, ()>(usize::from(batch.contains(&777)))
         });
-        assert_eq!((found.unwrap(), requests <= 10), (vec![777], true));
+        assert_eq!((rejected_indexes.unwrap(), requests <= 10), (vec![777], true));
     }
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::{Error, Result};
 
-const MAGIC: &[u8; 4] = b"ZBXD";
+const ZABBIX_MAGIC: &[u8; 4] = b"ZBXD";
 /// The header flags: the Zabbix protocol, a compressed payload, and eight-byte lengths.
 const FLAG_PROTOCOL: u8 = 1;
 const FLAG_COMPRESSED: u8 = 2;
@@ -22,19 +22,19 @@ const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 /// # Errors
 /// Fails if the payload is longer than 4 GB.
 pub fn encode_frame(json: &[u8], compress: bool) -> io::Result<Vec<u8>> {
-    let length = |bytes: usize| u32::try_from(bytes).map_err(io::Error::other);
-    let mut frame = MAGIC.to_vec();
+    let frame_length = |bytes: usize| u32::try_from(bytes).map_err(io::Error::other);
+    let mut frame = ZABBIX_MAGIC.to_vec();
     if compress {
         let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(json)?;
-        let compressed = encoder.finish()?;
+        let compressed_json = encoder.finish()?;
         frame.push(FLAG_PROTOCOL | FLAG_COMPRESSED);
-        frame.extend(length(compressed.len())?.to_le_bytes());
-        frame.extend(length(json.len())?.to_le_bytes());
-        frame.extend(compressed);
+        frame.extend(frame_length(compressed_json.len())?.to_le_bytes());
+        frame.extend(frame_length(json.len())?.to_le_bytes());
+        frame.extend(compressed_json);
     } else {
         frame.push(FLAG_PROTOCOL);
-        frame.extend(length(json.len())?.to_le_bytes());
+        frame.extend(frame_length(json.len())?.to_le_bytes());
         frame.extend([0; 4]);
         frame.extend(json);
     }
@@ -46,16 +46,16 @@ pub fn encode_frame(json: &[u8], compress: bool) -> io::Result<Vec<u8>> {
 /// # Errors
 /// Fails if the connection breaks or the data is not a Zabbix frame.
 pub fn read_frame(stream: &mut impl Read) -> Result<Vec<u8>> {
-    let malformed = |message: &str| Error::MalformedResponse(message.to_owned());
+    let malformed_response_error = |message: &str| Error::MalformedResponse(message.to_owned());
     let mut header = [0; 13];
     stream.read_exact(&mut header)?;
     let flags = header[4];
-    if !header.starts_with(MAGIC) || flags & FLAG_PROTOCOL == 0 || flags & FLAG_LARGE != 0 {
-        return Err(malformed("not a Zabbix server"));
+    if !header.starts_with(ZABBIX_MAGIC) || flags & FLAG_PROTOCOL == 0 || flags & FLAG_LARGE != 0 {
+        return Err(malformed_response_error("not a Zabbix server"));
     }
     let length = u32::from_le_bytes([header[5], header[6], header[7], header[8]]).into();
     if length > MAX_RESPONSE_BYTES {
-        return Err(malformed("longer than 1 MiB"));
+        return Err(malformed_response_error("longer than 1 MiB"));
     }
     let mut body = Vec::new();
     let bytes_read = stream.take(length).read_to_end(&mut body)?;
@@ -66,9 +66,9 @@ pub fn read_frame(stream: &mut impl Read) -> Result<Vec<u8>> {
         return Ok(body);
     }
     let mut payload = Vec::new();
-    let inflated = ZlibDecoder::new(&*body).take(MAX_RESPONSE_BYTES + 1).read_to_end(&mut payload);
-    if inflated.is_err() || payload.len() as u64 > MAX_RESPONSE_BYTES {
-        return Err(malformed("it cannot be unpacked"));
+    let inflate_result = ZlibDecoder::new(&*body).take(MAX_RESPONSE_BYTES + 1).read_to_end(&mut payload);
+    if inflate_result.is_err() || payload.len() as u64 > MAX_RESPONSE_BYTES {
+        return Err(malformed_response_error("it cannot be unpacked"));
     }
     Ok(payload)
 }
@@ -101,11 +101,11 @@ impl Counts {
         if response != "success" {
             return Err(Error::Rejected(if info.is_empty() { response } else { info }));
         }
-        let count = |name: &str| -> Option<usize> {
+        let parse_count = |name: &str| -> Option<usize> {
             let part = info.split(';').find_map(|part| part.trim().strip_prefix(name))?;
             part.trim().parse().ok()
         };
-        match (count("processed:"), count("failed:")) {
+        match (parse_count("processed:"), parse_count("failed:")) {
             (Some(processed), Some(failed)) if processed + failed == sent => Ok(Self { processed, failed }),
             _ => Err(Error::MalformedResponse(format!("{sent} values were sent, but it answered `{info}`"))),
         }
@@ -130,9 +130,9 @@ mod tests {
 
     #[test]
     fn rejects_oversized_and_foreign_responses() {
-        let mut oversized = b"ZBXD\x01\xff\xff\xff\xff\0\0\0\0".to_vec();
-        oversized.resize(2 << 20, b' ');
-        assert!(matches!(read_frame(&mut &*oversized), Err(Error::MalformedResponse(_))));
+        let mut oversized_frame = b"ZBXD\x01\xff\xff\xff\xff\0\0\0\0".to_vec();
+        oversized_frame.resize(2 << 20, b' ');
+        assert!(matches!(read_frame(&mut &*oversized_frame), Err(Error::MalformedResponse(_))));
         assert!(matches!(
             read_frame(&mut &b"HTTP/1.1 400 Bad Request"[..]),
             Err(Error::MalformedResponse(_))
@@ -141,13 +141,13 @@ mod tests {
 
     #[test]
     fn counts_must_add_up_to_the_values_sent() {
-        let success =
+        let success_response =
             br#"{"response":"success","info":"processed: 2; failed: 1; total: 3; seconds spent: 0.1"}"#;
-        assert_eq!(Counts::parse(success, 3).unwrap(), Counts { processed: 2, failed: 1 });
-        assert!(Counts::parse(success, 4).is_err());
-        let failure = br#"{"response":"failed","info":"cannot parse"}"#;
+        assert_eq!(Counts::parse(success_response, 3).unwrap(), Counts { processed: 2, failed: 1 });
+        assert!(Counts::parse(success_response, 4).is_err());
+        let failure_response = br#"{"response":"failed","info":"cannot parse"}"#;
         assert!(
-            matches!(Counts::parse(failure, 1), Err(Error::Rejected(message)) if message == "cannot parse")
+            matches!(Counts::parse(failure_response, 1), Err(Error::Rejected(message)) if message == "cannot parse")
         );
     }
 }

@@ -30,8 +30,8 @@ impl FromStr for Template {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (mut segments, mut rest) = (Vec::new(), text);
-        while let Some((before, after)) = rest.split_once('{') {
+        let (mut segments, mut unparsed_text) = (Vec::new(), text);
+        while let Some((before, after)) = unparsed_text.split_once('{') {
             let (name, after) = after.split_once('}').ok_or_else(|| format!("`{text}` lacks a `}}`"))?;
             // Zabbix macros, `{$…}` and `{#…}`, are kept as literal text.
             let segment = if name.starts_with(['$', '#']) {
@@ -40,9 +40,9 @@ impl FromStr for Template {
                 Segment::Field(name.to_owned())
             };
             segments.extend([Segment::Text(before.to_owned()), segment]);
-            rest = after;
+            unparsed_text = after;
         }
-        segments.push(Segment::Text(rest.to_owned()));
+        segments.push(Segment::Text(unparsed_text.to_owned()));
         segments.retain(|segment| *segment != Segment::Text(String::new()));
         Ok(Self(segments))
     }
@@ -83,8 +83,9 @@ impl FromStr for KeyTemplate {
         let Some((name, rest)) = text.split_once('[') else {
             return Ok(Self { name: text.parse()?, parameters: Vec::new() });
         };
-        let inner = rest.strip_suffix(']').ok_or_else(|| format!("`{text}` lacks a `]` at its end"))?;
-        let parameters = inner.split(',').map(|parameter| {
+        let parameter_list =
+            rest.strip_suffix(']').ok_or_else(|| format!("`{text}` lacks a `]` at its end"))?;
+        let parameters = parameter_list.split(',').map(|parameter| {
             let in_quotes = parameter.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
             Ok((in_quotes.unwrap_or(parameter).parse()?, in_quotes.is_some()))
         });
@@ -99,21 +100,28 @@ impl KeyTemplate {
     /// # Errors
     /// Fails if the key name or a parameter cannot be represented.
     pub fn render(&self, field: impl Fn(&str) -> String) -> Result<String, String> {
-        let mut key = self.name.render(&field);
-        if key.is_empty() || !key.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) {
-            return Err(format!("`{key}` is not a valid key name: use letters, digits, `_`, `-` and `.`"));
+        let mut item_key = self.name.render(&field);
+        if item_key.is_empty() || !item_key.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) {
+            return Err(format!(
+                "`{item_key}` is not a valid key name: use letters, digits, `_`, `-` and `.`"
+            ));
         }
         for (index, (template, in_quotes)) in self.parameters.iter().enumerate() {
-            let text = template.render(&field);
-            key.push(if index == 0 { '[' } else { ',' });
-            key += &(if *in_quotes { quoted(&text) } else { quote_parameter(&text) }).ok_or_else(|| {
-                format!("`{text}` cannot be part of a key: it needs quotes and ends in a backslash")
+            let parameter_text = template.render(&field);
+            item_key.push(if index == 0 { '[' } else { ',' });
+            item_key += &(if *in_quotes {
+                quoted(&parameter_text)
+            } else {
+                quote_parameter(&parameter_text)
+            })
+            .ok_or_else(|| {
+                format!("`{parameter_text}` cannot be part of a key: it needs quotes and ends in a backslash")
             })?;
         }
         if !self.parameters.is_empty() {
-            key.push(']');
+            item_key.push(']');
         }
-        Ok(key)
+        Ok(item_key)
     }
 }
 
@@ -143,19 +151,19 @@ mod tests {
 
     #[test]
     fn keeps_zabbix_macros_as_text() {
-        let text: Template = "{$BMC}/{rack}".parse().unwrap();
-        assert_eq!(text.fields().collect::<Vec<_>>(), ["rack"]);
-        assert_eq!(text.render(|_| "r7".to_owned()), "{$BMC}/r7");
+        let template: Template = "{$BMC}/{rack}".parse().unwrap();
+        assert_eq!(template.fields().collect::<Vec<_>>(), ["rack"]);
+        assert_eq!(template.render(|_| "r7".to_owned()), "{$BMC}/r7");
     }
 
     #[test]
     fn quotes_a_parameter_after_substitution() {
-        let key: KeyTemplate = "a.{x}[p-{y},{z}]".parse().unwrap();
+        let key_template: KeyTemplate = "a.{x}[p-{y},{z}]".parse().unwrap();
         let field = |name: &str| if name == "y" { "1,2".to_owned() } else { name.to_owned() };
-        assert_eq!(key.render(field).unwrap(), "a.x[\"p-1,2\",z]");
-        assert!(key.render(|_| "ä".to_owned()).is_err(), "a key name must be ASCII");
-        let key: KeyTemplate = "a[\"{x}\",b]".parse().unwrap();
-        assert_eq!(key.render(field).unwrap(), "a[\"x\",b]", "quotes in the template are kept");
+        assert_eq!(key_template.render(field).unwrap(), "a.x[\"p-1,2\",z]");
+        assert!(key_template.render(|_| "ä".to_owned()).is_err(), "a key name must be ASCII");
+        let key_template: KeyTemplate = "a[\"{x}\",b]".parse().unwrap();
+        assert_eq!(key_template.render(field).unwrap(), "a[\"x\",b]", "quotes in the template are kept");
         assert!("a[{b]".parse::<KeyTemplate>().is_err() && "a[b".parse::<KeyTemplate>().is_err());
     }
 }

@@ -79,8 +79,8 @@ impl Sender {
 fn exchange(stream: &mut (impl Read + Write), frame: &[u8]) -> Result<Vec<u8>> {
     // A server may reject the request before reading all of it, so read its response even if the write
     // failed.
-    let written = stream.write_all(frame).and_then(|()| stream.flush());
-    match (frame::read_frame(stream), written) {
+    let write_result = stream.write_all(frame).and_then(|()| stream.flush());
+    match (frame::read_frame(stream), write_result) {
         (Err(Error::Network(_)), Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(error.into())
         }

@@ -19,9 +19,9 @@ use crate::{Error, Result};
 pub enum Tls {
     /// Authenticates with a pre-shared key.
     Psk {
-        /// The PSK identity.
+        /// The name under which the server looks up the pre-shared key.
         identity: String,
-        /// The key's bytes.
+        /// The secret bytes of the pre-shared key.
         key: Vec<u8>,
     },
     /// Authenticates with certificates, all in PEM format.
@@ -48,10 +48,12 @@ impl Tls {
     /// # Errors
     /// Fails if a certificate or the key cannot be used.
     pub(crate) fn connector(&self) -> Result<SslConnector> {
-        self.build().map(SslConnectorBuilder::build).map_err(|error| Error::Tls(error_reason(&error)))
+        self.connector_builder()
+            .map(SslConnectorBuilder::build)
+            .map_err(|error| Error::Tls(error_reason(&error)))
     }
 
-    fn build(&self) -> std::result::Result<SslConnectorBuilder, ErrorStack> {
+    fn connector_builder(&self) -> std::result::Result<SslConnectorBuilder, ErrorStack> {
         let mut builder = SslConnector::builder(SslMethod::tls_client())?;
         match self {
             Self::Psk { identity, key } => {
@@ -84,8 +86,8 @@ impl Tls {
                         builder.set_certificate(&leaf)?;
                     }
                     chain.try_for_each(|certificate| builder.add_extra_chain_cert(certificate))?;
-                    let key = PKey::private_key_from_pem(pem)?;
-                    builder.set_private_key(&key)?;
+                    let private_key = PKey::private_key_from_pem(pem)?;
+                    builder.set_private_key(&private_key)?;
                 }
             }
         }
@@ -100,15 +102,15 @@ pub(crate) fn handshake<S: Read + Write + fmt::Debug>(
     host: &str,
     stream: S,
 ) -> Result<openssl::ssl::SslStream<S>> {
-    let configured = connector.configure().map_err(|error| Error::Tls(error_reason(&error)))?;
-    let configured = configured.verify_hostname(!uses_psk).use_server_name_indication(!uses_psk);
-    configured.connect(host, stream).map_err(|error| match error {
+    let connect_config = connector.configure().map_err(|error| Error::Tls(error_reason(&error)))?;
+    let connect_config = connect_config.verify_hostname(!uses_psk).use_server_name_indication(!uses_psk);
+    connect_config.connect(host, stream).map_err(|error| match error {
         HandshakeError::SetupFailure(error) => Error::Tls(error_reason(&error)),
         HandshakeError::WouldBlock(_) => std::io::Error::from(std::io::ErrorKind::TimedOut).into(),
         HandshakeError::Failure(stream) => {
-            let verified = stream.ssl().verify_result();
-            if verified != X509VerifyResult::OK {
-                return Error::Tls(format!("certificate: {}", verified.error_string()));
+            let verify_result = stream.ssl().verify_result();
+            if verify_result != X509VerifyResult::OK {
+                return Error::Tls(format!("certificate: {}", verify_result.error_string()));
             }
             let error = stream.into_error();
             match error.ssl_error().map(error_reason) {

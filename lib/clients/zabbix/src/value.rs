@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub struct Value {
     /// The host's name in Zabbix.
     pub host: String,
-    /// The item's key.
+    /// The key that identifies the item on its host, such as `fan[rpm,1]`.
     pub key: String,
     /// The value, or an error message if `state` is 1.
     pub value: String,
