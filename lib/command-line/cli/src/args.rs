@@ -47,9 +47,9 @@ pub fn parse_url_option(text: &str) -> crate::Result<String> {
 /// A host and a port: `10.0.0.11:6443`, `[2001:db8::1]:6443`, `cp1.lan:6443`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HostPort {
-    /// A name or an address, without brackets.
+    /// A hostname or an IP address, without brackets.
     pub host: String,
-    /// The port, never 0.
+    /// The TCP or UDP port number, never 0.
     pub port: u16,
 }
 
@@ -57,15 +57,16 @@ impl FromStr for HostPort {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("`{text}` is not HOST:PORT, such as 10.0.0.11:6443 or [2001:db8::1]:6443");
-        let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
-        let unbracketed = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
-        if host.is_empty() || (unbracketed.is_none() && host.contains([':', '[', ']'])) {
-            return Err(invalid());
+        let invalid_message =
+            || format!("`{text}` is not HOST:PORT, such as 10.0.0.11:6443 or [2001:db8::1]:6443");
+        let (host, port) = text.rsplit_once(':').ok_or_else(invalid_message)?;
+        let unbracketed_host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
+        if host.is_empty() || (unbracketed_host.is_none() && host.contains([':', '[', ']'])) {
+            return Err(invalid_message());
         }
         match port.parse() {
-            Ok(port) if port > 0 => Ok(Self { host: unbracketed.unwrap_or(host).to_owned(), port }),
-            _ => Err(invalid()),
+            Ok(port) if port > 0 => Ok(Self { host: unbracketed_host.unwrap_or(host).to_owned(), port }),
+            _ => Err(invalid_message()),
         }
     }
 }
@@ -85,7 +86,7 @@ impl fmt::Display for HostPort {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Duration(StdDuration);
 
-/// Five thousand years.
+/// The cap on a duration argument: five thousand years.
 const MAX_DURATION: StdDuration = StdDuration::from_hours(24 * 365 * 5000);
 
 impl FromStr for Duration {
@@ -155,10 +156,10 @@ mod tests {
     #[test]
     fn huge_duration_can_be_added_to_the_current_time() {
         let parse = |text: &str| text.parse::<Duration>().unwrap();
-        for huge in ["9000y", "500000000000y"] {
-            assert!(std::time::Instant::now().checked_add(*parse(huge)).is_some());
-            let end = std::time::SystemTime::now() + *parse(huge);
-            assert!(crate::rfc3339(end).to_string().ends_with('Z'), "{huge}");
+        for huge_duration in ["9000y", "500000000000y"] {
+            assert!(std::time::Instant::now().checked_add(*parse(huge_duration)).is_some());
+            let end = std::time::SystemTime::now() + *parse(huge_duration);
+            assert!(crate::rfc3339(end).to_string().ends_with('Z'), "{huge_duration}");
         }
         assert_eq!(parse("1h 30m").to_string(), "1h 30m");
     }

@@ -23,8 +23,9 @@ impl BatchId {
     /// # Errors
     /// Fails if the variable does not hold a valid batch ID.
     pub fn current() -> Result<Option<Self>> {
-        let Ok(name) = std::env::var(BATCH_ID_VARIABLE) else { return Ok(None) };
-        name.parse()
+        let Ok(batch_id) = std::env::var(BATCH_ID_VARIABLE) else { return Ok(None) };
+        batch_id
+            .parse()
             .map(Some)
             .map_err(|reason: String| Error::invalid(format!("reading {BATCH_ID_VARIABLE}"), reason))
     }

@@ -26,7 +26,7 @@ struct StateHeader {
     sha256: String,
 }
 
-const VERSION: u32 = 1;
+const STATE_VERSION: u32 = 1;
 
 const MAX_STATE_BYTES: u64 = 8 << 30;
 
@@ -44,21 +44,21 @@ impl BatchState {
             PathBuf::from(next_path),
             files::Lock::acquire_sidecar(path).context("locked: locking a state")?,
         );
-        let (committed, pending) = (read_state(path)?, read_state(&next_path)?);
-        if let Some((saved_batch, _)) = pending
+        let (committed_state, pending_state) = (read_state(path)?, read_state(&next_path)?);
+        if let Some((saved_batch, _)) = pending_state
             .as_ref()
-            .or(committed.as_ref())
+            .or(committed_state.as_ref())
             .filter(|(saved_batch, _)| saved_batch.stream != batch.stream)
         {
             let reason = format!("{} belongs to other batches: {saved_batch}, not {batch}", path.display());
             return Err(Error::invalid(RESUME_CONTEXT, reason)
                 .hint("remove it and the file .next beside it to start over"));
         }
-        let is_acknowledged = pending.as_ref().is_some_and(|(saved_batch, _)| saved_batch != batch);
+        let is_acknowledged = pending_state.as_ref().is_some_and(|(saved_batch, _)| saved_batch != batch);
         if is_acknowledged {
             std::fs::rename(&next_path, path).context(RESUME_CONTEXT)?;
         }
-        let state = if is_acknowledged { pending } else { committed };
+        let state = if is_acknowledged { pending_state } else { committed_state };
         Ok((Self { next_path, batch: batch.clone(), _lock: lock }, state.map(|(_, state)| state)))
     }
 
@@ -68,8 +68,11 @@ impl BatchState {
     /// Fails if the file cannot be written.
     pub fn save(&self, state: &[u8]) -> Result<()> {
         let context = format!("writing {}", self.next_path.display());
-        let header =
-            StateHeader { version: VERSION, batch: self.batch.to_string(), sha256: files::sha256_hex(state) };
+        let header = StateHeader {
+            version: STATE_VERSION,
+            batch: self.batch.to_string(),
+            sha256: files::sha256_hex(state),
+        };
         let mut content = serde_json::to_vec(&header).invalid(&context)?;
         content.push(b'\n');
         content.extend_from_slice(state);
@@ -87,7 +90,7 @@ fn read_state(path: &Path) -> Result<Option<(BatchId, Vec<u8>)>> {
     let state = content.split_off(header_end);
     let not_a_state_file = |_| Error::invalid(&context, "not a state file for batches");
     let header: StateHeader = serde_json::from_slice(&content).map_err(not_a_state_file)?;
-    if header.version > VERSION {
+    if header.version > STATE_VERSION {
         return Err(Error::invalid(context, format!("version {} is not supported", header.version)));
     }
     if header.sha256 != files::sha256_hex(&state) {
@@ -115,12 +118,12 @@ mod tests {
             (2, Some("one"), Some("two, again")),
             (4, Some("two, again"), Some("four")),
         ] {
-            let (state, loaded) = BatchState::open(&path, &batch(number)).unwrap();
-            assert_eq!(loaded.as_deref(), before.map(str::as_bytes), "batch {number}");
+            let (state, loaded_state) = BatchState::open(&path, &batch(number)).unwrap();
+            assert_eq!(loaded_state.as_deref(), before.map(str::as_bytes), "batch {number}");
             after.into_iter().for_each(|after| state.save(after.as_bytes()).unwrap());
         }
-        let other = BatchId { stream: "t".to_owned(), number: 5 };
-        assert_eq!(BatchState::open(&path, &other).unwrap_err().status(), 2);
+        let other_stream_batch = BatchId { stream: "t".to_owned(), number: 5 };
+        assert_eq!(BatchState::open(&path, &other_stream_batch).unwrap_err().status(), 2);
         std::fs::write(&path, "{}").unwrap();
         assert_eq!(BatchState::open(&path, &batch(4)).unwrap_err().status(), 2);
     }

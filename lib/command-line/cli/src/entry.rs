@@ -17,13 +17,13 @@ pub struct Tool {
     pub name: &'static str,
     /// The one-line summary, from the crate's description.
     pub about: &'static str,
-    /// The release version.
+    /// The release version that `--version` prints.
     pub version: &'static str,
     /// The source text of `main.rs`, whose header provides the man page and examples.
     pub source: &'static str,
-    /// The JSON Schema of the input.
+    /// The JSON Schema of the command's input, printed by `--schema in`.
     pub input_schema: &'static str,
-    /// The JSON Schema of the output.
+    /// The JSON Schema of the command's output, printed by `--schema out`.
     pub output_schema: &'static str,
 }
 
@@ -63,15 +63,15 @@ fn parse_and_run<A: Parser>(
     run: impl FnOnce(&A, &mut Out) -> Result,
 ) -> Result<u8> {
     let mut command = build_command::<A>(tool, &argv);
-    if let Some(text) = schema_or_generated_text(tool, &mut command, &argv)? {
-        return print(&text);
+    if let Some(generated_text) = schema_or_generated_text(tool, &mut command, &argv)? {
+        return print_text(&generated_text);
     }
     let argv = restore_hyphens(&command, argv);
     let matches = match command.try_get_matches_from_mut(argv) {
         Ok(matches) => matches,
         Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
             // Programs that parse the help get one label, however many aliases an option has.
-            return print(
+            return print_text(
                 &error.render().to_string().replace("[alias: ", "[aliases: ").replace(NO_BREAK_SPACE, " "),
             );
         }
@@ -81,11 +81,11 @@ fn parse_and_run<A: Parser>(
     let args = A::from_arg_matches(&matches).map_err(|error| usage_error(tool, &error))?;
     let is_text = matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()));
     let mut out = Out::new(if is_text { Format::Text } else { Format::Json });
-    let result = run(&args, &mut out);
+    let run_result = run(&args, &mut out);
     // Flush first, so that records printed before a failure precede its message.
-    let flushed = out.flush();
-    let answer = result?;
-    flushed?;
+    let flush_result = out.flush();
+    let answer = run_result?;
+    flush_result?;
     Ok(answer.status())
 }
 
@@ -194,7 +194,7 @@ fn schema_or_generated_text(tool: &Tool, command: &mut Command, argv: &[OsString
     Ok(Some(String::from_utf8_lossy(&script).into_owned()))
 }
 
-fn print(text: &str) -> Result<u8> {
+fn print_text(text: &str) -> Result<u8> {
     let mut out = Out::new(Format::Json);
     out.write(text.as_bytes())?;
     out.flush()?;
@@ -205,20 +205,20 @@ fn print(text: &str) -> Result<u8> {
 /// usage error.
 fn scan_log_settings(argv: &[OsString]) -> LogSettings {
     let mut settings = LogSettings::default();
-    let mut previous = "";
+    let mut previous_arg = "";
     for arg in argv.iter().filter_map(|arg| arg.to_str()).take_while(|arg| *arg != "--") {
-        settings.is_json |= arg == "--log=json" || (previous == "--log" && arg == "json");
+        settings.is_json |= arg == "--log=json" || (previous_arg == "--log" && arg == "json");
         settings.is_verbose |= arg == "--verbose" || arg == "-v";
         settings.is_quiet |= arg == "--quiet" || arg == "-q";
-        previous = arg;
+        previous_arg = arg;
     }
     settings
 }
 
 /// Converts clap's multi-paragraph error into a one-line error with a hint.
 fn usage_error(tool: &Tool, error: &clap::Error) -> Error {
-    let text = redact_secret(error, &error.render().to_string());
-    let mut paragraphs = text.split("\n\n").map(|paragraph| {
+    let error_text = redact_secret(error, &error.render().to_string());
+    let mut paragraphs = error_text.split("\n\n").map(|paragraph| {
         paragraph.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
     });
     let message = paragraphs.next().unwrap_or_default();
@@ -249,10 +249,10 @@ fn simplify_message(message: &str) -> String {
     {
         return format!("unexpected argument '{name}' after a file");
     }
-    let simplified = MESSAGE_REPLACEMENTS.iter().find_map(|(original, replacement)| {
+    let simplified_message = MESSAGE_REPLACEMENTS.iter().find_map(|(original, replacement)| {
         Some(format!("{}{replacement}", message.strip_suffix(original)?))
     });
-    simplified.unwrap_or_else(|| message.to_owned())
+    simplified_message.unwrap_or_else(|| message.to_owned())
 }
 
 /// Removes the invalid value from an error text if it may be a secret that the user gave instead of a
@@ -262,7 +262,7 @@ fn redact_secret(error: &clap::Error, text: &str) -> String {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
     };
-    let (argument, value) =
+    let (argument, invalid_value) =
         (context_value(ContextKind::InvalidArg), context_value(ContextKind::InvalidValue));
     let secret_options = [
         "--password",
@@ -275,9 +275,10 @@ fn redact_secret(error: &clap::Error, text: &str) -> String {
         "--psk",
         "--shared-key",
     ];
-    let is_secret = secret_options.iter().any(|name| argument.starts_with(name)) || has_password(value);
-    if !value.is_empty() && is_secret {
-        return text.replacen(&format!(" '{value}'"), "", 1);
+    let is_secret =
+        secret_options.iter().any(|name| argument.starts_with(name)) || has_password(invalid_value);
+    if !invalid_value.is_empty() && is_secret {
+        return text.replacen(&format!(" '{invalid_value}'"), "", 1);
     }
     text.to_owned()
 }

@@ -128,9 +128,9 @@ fn format_chain(error: &dyn std::error::Error) -> String {
     let mut line = normalize_message(&error.to_string());
     let mut source = error.source();
     while let Some(cause) = source {
-        let text = normalize_message(&cause.to_string());
-        if !line.contains(&text) {
-            line = format!("{line}: {text}");
+        let cause_message = normalize_message(&cause.to_string());
+        if !line.contains(&cause_message) {
+            line = format!("{line}: {cause_message}");
         }
         source = cause.source();
     }
@@ -160,8 +160,8 @@ mod tests {
 
     #[test]
     fn message_has_context_and_reason_on_one_line() {
-        let refused = io::Error::from_raw_os_error(111);
-        let error = Err::<(), _>(refused).unavailable("asking 10.0.0.11:6443").unwrap_err();
+        let refused_error = io::Error::from_raw_os_error(111);
+        let error = Err::<(), _>(refused_error).unavailable("asking 10.0.0.11:6443").unwrap_err();
         assert_eq!(error.to_string(), "asking 10.0.0.11:6443: connection refused");
         assert_eq!(error.status(), 3);
     }
@@ -170,8 +170,8 @@ mod tests {
     fn context_takes_the_status_from_the_fault() {
         let no_space = io::Error::from_raw_os_error(28);
         assert_eq!(Err::<(), _>(no_space).context("writing f").unwrap_err().status(), 3);
-        let missing = io::Error::from_raw_os_error(2);
-        assert_eq!(Err::<(), _>(missing).context("reading f").unwrap_err().status(), 2);
+        let not_found_error = io::Error::from_raw_os_error(2);
+        assert_eq!(Err::<(), _>(not_found_error).context("reading f").unwrap_err().status(), 2);
     }
 
     #[test]

@@ -34,14 +34,18 @@ pub(crate) fn parse_blocks(source: &str) -> Vec<Block<'_>> {
             blocks
                 .push(Block::Verbatim(lines.by_ref().take_while(|line| !line.starts_with("```")).collect()));
         } else {
-            let item = line.strip_prefix("- ");
-            let mut text = vec![item.unwrap_or(line).trim()];
+            let list_item_text = line.strip_prefix("- ");
+            let mut block_lines = vec![list_item_text.unwrap_or(line).trim()];
             while let Some(continuation) =
                 lines.next_if(|line| !line.is_empty() && !line.starts_with("- ") && !line.starts_with("```"))
             {
-                text.push(continuation.trim());
+                block_lines.push(continuation.trim());
             }
-            blocks.push(if item.is_some() { Block::Item(text) } else { Block::Paragraph(text) });
+            blocks.push(if list_item_text.is_some() {
+                Block::Item(block_lines)
+            } else {
+                Block::Paragraph(block_lines)
+            });
         }
     }
     blocks
@@ -53,8 +57,9 @@ pub(crate) fn examples(source: &str) -> String {
         Block::Verbatim(lines) if lines.iter().any(|line| line.starts_with("$ ")) => Some(lines),
         _ => None,
     });
-    let indented = examples.map(|lines| lines.iter().map(|line| format!("  {line}\n")).collect::<String>());
-    indented.collect::<Vec<_>>().join("\n")
+    let indented_examples =
+        examples.map(|lines| lines.iter().map(|line| format!("  {line}\n")).collect::<String>());
+    indented_examples.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

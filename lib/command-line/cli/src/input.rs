@@ -20,9 +20,9 @@ use crate::{Context, Error, Result};
 /// An input argument: a file, or standard input for `-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Standard input.
+    /// The process's standard input, selected by `-`.
     Stdin,
-    /// A file.
+    /// The file at this path.
     File(PathBuf),
 }
 
@@ -42,8 +42,9 @@ impl Input {
     /// Fails if the input cannot be read, exceeds the limit, or is not text.
     pub fn read_text(&self, limit_bytes: u64) -> Result<String> {
         let context = format!("reading {self}");
-        let text = read_limited(InputReader::text(self.open().context(&context)?), limit_bytes, &context)?;
-        String::from_utf8(text)
+        let utf8_bytes =
+            read_limited(InputReader::text(self.open().context(&context)?), limit_bytes, &context)?;
+        String::from_utf8(utf8_bytes)
             .invalid(context)
             .map_err(|error| error.hint("iconv -f WINDOWS-1252 -t UTF-8 FILE"))
     }
@@ -69,13 +70,14 @@ impl Input {
         limit_bytes: u64,
         parse: impl Fn(&str) -> std::result::Result<T, Vec<P>>,
     ) -> Result<T> {
-        let text = self.read_text(limit_bytes)?;
-        let parsed = parse(&text).or_else(|problems| match typography::normalize_document(&text) {
-            Some(repaired) => parse(&repaired),
-            None => Err(problems),
-        });
-        parsed.map_err(|problems| match ForeignFormat::detect_text(&text) {
-            _ if text.starts_with("{\"record\":") => {
+        let document_text = self.read_text(limit_bytes)?;
+        let parse_result =
+            parse(&document_text).or_else(|problems| match typography::normalize_document(&document_text) {
+                Some(repaired) => parse(&repaired),
+                None => Err(problems),
+            });
+        parse_result.map_err(|problems| match ForeignFormat::detect_text(&document_text) {
+            _ if document_text.starts_with("{\"record\":") => {
                 Error::invalid(format!("reading {self}"), "these are records of a command, not a document")
                     .hint("check the order of the arguments")
             }
@@ -94,11 +96,11 @@ impl Input {
         limit_bytes: u64,
         parse: impl FnOnce(&[u8]) -> std::result::Result<T, E>,
     ) -> Result<T> {
-        let text = self.read_text(limit_bytes)?;
-        let parsed = parse(text.as_bytes()).context(format!("reading {self}"));
-        parsed.map_err(|error| match ForeignFormat::detect_text(&text) {
+        let json_text = self.read_text(limit_bytes)?;
+        let parse_result = parse(json_text.as_bytes()).context(format!("reading {self}"));
+        parse_result.map_err(|error| match ForeignFormat::detect_text(&json_text) {
             Some(format) => self.wrong_format_error(format),
-            None if text.trim().is_empty() => Error::invalid(format!("reading {self}"), "it is empty"),
+            None if json_text.trim().is_empty() => Error::invalid(format!("reading {self}"), "it is empty"),
             None => error,
         })
     }

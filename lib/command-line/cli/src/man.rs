@@ -16,10 +16,10 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
     let mut page = format!(
         ".TH {} 1 {RELEASE_DATE} \"bareplane {}\" \"Bareplane\"\n.SH NAME\n{} \\- {}\n.SH SYNOPSIS\n",
-        escape(&name.to_uppercase()),
+        escape_roff(&name.to_uppercase()),
         command.get_version().unwrap_or_default(),
-        escape(name),
-        escape(&about),
+        escape_roff(name),
+        escape_roff(&about),
     );
     let subcommands = collect_subcommands(name, command);
     if subcommands.is_empty() || !command.is_subcommand_required_set() {
@@ -39,16 +39,16 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
     write_options(&mut page, command, false);
     for (invocation, subcommand) in &subcommands {
         let about = subcommand.get_about().map(ToString::to_string).unwrap_or_default();
-        let _ = write!(page, ".TP\n\\fB{}\\fR\n{}\n", escape(invocation), render_sentence(&about));
+        let _ = write!(page, ".TP\n\\fB{}\\fR\n{}\n", escape_roff(invocation), render_sentence(&about));
     }
     let all_invocations: Vec<&str> = subcommands.iter().map(|(invocation, _)| invocation.as_str()).collect();
-    for (invocations, text) in group_options(&subcommands) {
+    for (invocations, options_roff) in group_options(&subcommands) {
         let invocations = if invocations == all_invocations && all_invocations.len() > 1 {
             "All of them".to_owned()
         } else {
             invocations.join(", ")
         };
-        let _ = write!(page, ".SS \"{}\"\n{text}", escape(&invocations));
+        let _ = write!(page, ".SS \"{}\"\n{options_roff}", escape_roff(&invocations));
     }
     page.push_str(".SS \"Common options\"\n");
     write_options(&mut page, command, true);
@@ -74,22 +74,22 @@ fn collect_subcommands<'a>(invocation: &str, command: &'a Command) -> Vec<(Strin
         .filter(|subcommand| subcommand.get_name() != "help" && !subcommand.is_hide_set())
     {
         let invocation = format!("{invocation} {}", subcommand.get_name());
-        let nested = collect_subcommands(&invocation, subcommand);
-        if nested.is_empty() || !subcommand.is_subcommand_required_set() {
+        let nested_subcommands = collect_subcommands(&invocation, subcommand);
+        if nested_subcommands.is_empty() || !subcommand.is_subcommand_required_set() {
             subcommands.push((invocation, subcommand));
         }
-        subcommands.extend(nested);
+        subcommands.extend(nested_subcommands);
     }
     subcommands
 }
 
 fn write_synopsis(page: &mut String, name: &str, command: &Command) {
-    let mut line = format!("\\fB{}\\fR", escape(name));
+    let mut line = format!("\\fB{}\\fR", escape_roff(name));
     if specific_args(command).any(|arg| !arg.is_positional()) {
         line.push_str(" [\\fIOPTIONS\\fR]");
     }
     for arg in specific_args(command).filter(|arg| arg.is_positional()) {
-        let operand = format!("\\fI{}\\fR", escape(&value_name(arg)));
+        let operand = format!("\\fI{}\\fR", escape_roff(&value_name(arg)));
         let ellipsis = if arg.get_num_args().is_some_and(|n| n.max_values() > 1) { "..." } else { "" };
         let is_required = arg.is_required_set();
         let operand = if arg.is_last_set() { format!("\\-\\- {operand}") } else { operand };
@@ -131,18 +131,18 @@ fn split_examples<'a>(description: &'a [Block<'a>]) -> (Vec<&'a Block<'a>>, Vec<
 fn group_options<'v>(subcommands: &'v [(String, &Command)]) -> Vec<(Vec<&'v str>, String)> {
     let mut options: Vec<(String, Vec<&str>)> = Vec::new();
     for (invocation, subcommand) in subcommands {
-        for text in specific_args(subcommand).map(render_option) {
-            match options.iter_mut().find(|(existing, _)| *existing == text) {
+        for option_roff in specific_args(subcommand).map(render_option) {
+            match options.iter_mut().find(|(existing, _)| *existing == option_roff) {
                 Some((_, invocations)) => invocations.push(invocation),
-                None => options.push((text, vec![invocation])),
+                None => options.push((option_roff, vec![invocation])),
             }
         }
     }
     let mut groups: Vec<(Vec<&str>, String)> = Vec::new();
-    for (text, invocations) in options {
+    for (option_roff, invocations) in options {
         match groups.iter_mut().find(|(existing, _)| *existing == invocations) {
-            Some((_, texts)) => texts.push_str(&text),
-            None => groups.push((invocations, text)),
+            Some((_, texts)) => texts.push_str(&option_roff),
+            None => groups.push((invocations, option_roff)),
         }
     }
     // The options that the most subcommands share come first.
@@ -151,37 +151,38 @@ fn group_options<'v>(subcommands: &'v [(String, &Command)]) -> Vec<(Vec<&'v str>
 }
 
 fn write_options(page: &mut String, command: &Command, want_common: bool) {
-    let selected = command.get_arguments().filter(|arg| !arg.is_hide_set() && is_common(arg) == want_common);
-    page.extend(selected.map(render_option));
+    let selected_args =
+        command.get_arguments().filter(|arg| !arg.is_hide_set() && is_common(arg) == want_common);
+    page.extend(selected_args.map(render_option));
 }
 
 /// Renders the entry of one option or operand: its syntax and its help.
 fn render_option(arg: &Arg) -> String {
     let mut names = Vec::new();
     if let Some(short) = arg.get_short() {
-        names.push(format!("\\fB\\-{}\\fR", escape(&short.to_string())));
+        names.push(format!("\\fB\\-{}\\fR", escape_roff(&short.to_string())));
     }
     if let Some(long) = arg.get_long() {
-        names.push(format!("\\fB\\-\\-{}\\fR", escape(long)));
+        names.push(format!("\\fB\\-\\-{}\\fR", escape_roff(long)));
     }
     let aliases = arg.get_visible_aliases().unwrap_or_default();
-    names.extend(aliases.iter().map(|name| format!("\\fB\\-\\-{}\\fR", escape(name))));
+    names.extend(aliases.iter().map(|name| format!("\\fB\\-\\-{}\\fR", escape_roff(name))));
     let takes_value = arg.get_action().takes_values();
-    let value = format!("\\fI{}\\fR", escape(&value_name(arg)));
-    let head = match (names.is_empty(), takes_value) {
-        (true, _) => value,
-        (false, true) => format!("{} {value}", names.join(", ")),
+    let value_placeholder = format!("\\fI{}\\fR", escape_roff(&value_name(arg)));
+    let option_syntax = match (names.is_empty(), takes_value) {
+        (true, _) => value_placeholder,
+        (false, true) => format!("{} {value_placeholder}", names.join(", ")),
         (false, false) => names.join(", "),
     };
     let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
-    let mut entry = format!(".TP\n{head}\n{}\n", render_sentence(&help));
+    let mut entry = format!(".TP\n{option_syntax}\n{}\n", render_sentence(&help));
     let defaults: Vec<_> = arg.get_default_values().iter().map(|v| v.to_string_lossy()).collect();
     if takes_value && !defaults.is_empty() && !arg.is_hide_default_value_set() {
         let _ = writeln!(entry, "{}", markdown_to_roff(&format!("Default: `{}`.", defaults.join(" "))));
     }
-    let possible: Vec<_> = arg.get_possible_values().iter().map(|v| v.get_name().to_owned()).collect();
-    if takes_value && !possible.is_empty() {
-        let _ = writeln!(entry, "{}", markdown_to_roff(&format!("One of: {}.", possible.join(", "))));
+    let possible_values: Vec<_> = arg.get_possible_values().iter().map(|v| v.get_name().to_owned()).collect();
+    if takes_value && !possible_values.is_empty() {
+        let _ = writeln!(entry, "{}", markdown_to_roff(&format!("One of: {}.", possible_values.join(", "))));
     }
     entry
 }
@@ -195,7 +196,7 @@ fn value_name(arg: &Arg) -> String {
 
 fn write_block(page: &mut String, block: &Block) {
     let _ = match block {
-        Block::Section(name) => writeln!(page, ".SH {}", escape(&name.replace('`', "").to_uppercase())),
+        Block::Section(name) => writeln!(page, ".SH {}", escape_roff(&name.replace('`', "").to_uppercase())),
         Block::Paragraph(lines) => {
             // mandoc objects to a paragraph macro right after a heading.
             let follows_heading = page.lines().last().is_some_and(|line| line.starts_with(".SH"));
@@ -206,7 +207,7 @@ fn write_block(page: &mut String, block: &Block) {
         Block::Verbatim(lines) => {
             let follows_heading = page.lines().last().is_some_and(|line| line.starts_with(".SH"));
             let lines =
-                lines.iter().map(|line| escape_line_start(&escape(line))).collect::<Vec<_>>().join("\n");
+                lines.iter().map(|line| escape_line_start(&escape_roff(line))).collect::<Vec<_>>().join("\n");
             let macros = if follows_heading { "" } else { ".PP\n" };
             writeln!(page, "{macros}.RS 4\n.nf\n{lines}\n.fi\n.RE")
         }
@@ -216,30 +217,30 @@ fn write_block(page: &mut String, block: &Block) {
 /// Converts Markdown text to roff: code spans and links become bold, and lines break after each sentence and
 /// before column 80, as is usual in man(7) sources.
 fn markdown_to_roff(markdown: &str) -> String {
-    let plain = markdown.replace("[`", "`").replace("`]", "`");
+    let unlinked_text = markdown.replace("[`", "`").replace("`]", "`");
     let mut lines = vec![String::new()];
     let mut is_bold = false;
-    for word in plain.split_whitespace() {
-        let mut rendered = String::new();
+    for word in unlinked_text.split_whitespace() {
+        let mut rendered_word = String::new();
         // Font changes do not span lines, so a word opens and closes its own.
         for (index, part) in word.split('`').enumerate() {
             is_bold ^= index > 0;
-            let part = escape(part);
+            let part = escape_roff(part);
             match (is_bold, part.is_empty()) {
                 (_, true) => {}
-                (true, false) => rendered.push_str(&format!("\\fB{part}\\fR")),
-                (false, false) => rendered.push_str(&part),
+                (true, false) => rendered_word.push_str(&format!("\\fB{part}\\fR")),
+                (false, false) => rendered_word.push_str(&part),
             }
         }
         let line = lines.last_mut().expect("there is always a line");
         let ends_sentence = line.ends_with(['.', '?', '!', ':']) && !line.ends_with("e.g.");
         if line.is_empty() {
-            line.push_str(&rendered);
-        } else if ends_sentence || line.len() + rendered.len() > 76 {
-            lines.push(rendered);
+            line.push_str(&rendered_word);
+        } else if ends_sentence || line.len() + rendered_word.len() > 76 {
+            lines.push(rendered_word);
         } else {
             line.push(' ');
-            line.push_str(&rendered);
+            line.push_str(&rendered_word);
         }
     }
     lines.iter().map(|line| escape_line_start(line)).collect::<Vec<_>>().join("\n")
@@ -247,11 +248,12 @@ fn markdown_to_roff(markdown: &str) -> String {
 
 /// Renders a help text as a sentence, adding a full stop if necessary.
 fn render_sentence(help: &str) -> String {
-    let end = if help.is_empty() || help.ends_with(['.', ':']) || help.ends_with(".)") { "" } else { "." };
-    markdown_to_roff(&format!("{help}{end}"))
+    let full_stop =
+        if help.is_empty() || help.ends_with(['.', ':']) || help.ends_with(".)") { "" } else { "." };
+    markdown_to_roff(&format!("{help}{full_stop}"))
 }
 
-fn escape(text: &str) -> String {
+fn escape_roff(text: &str) -> String {
     text.replace('\\', "\\e")
         .replace('-', "\\-")
         .replace('…', "...")

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::{Context, Result};
 
 /// Renamed metrics, as (name, former name). Both are written, since dashboards and alerts use the former.
-const ALIASES: &[(&str, &str)] = &[
+const METRIC_ALIASES: &[(&str, &str)] = &[
     ("bareplane_checks_total", "bareplane_looks_total"),
     ("bareplane_checks_failed_total", "bareplane_looks_no_total"),
     ("bareplane_checks_unanswered_total", "bareplane_looks_unanswered_total"),
@@ -38,9 +38,9 @@ pub struct MetricsArgs {
 /// A metric family: the samples that share one metric name.
 #[derive(Clone, Debug)]
 pub struct MetricFamily<'a> {
-    /// The metric name.
+    /// The Prometheus metric name, such as `bareplane_checks_total`.
     pub name: &'a str,
-    /// The `HELP` text.
+    /// The description of the metric, for its `# HELP` line.
     pub help: &'a str,
     /// The samples, each with its labels as pairs of name and value.
     pub values: Vec<(Vec<(&'a str, String)>, f64)>,
@@ -71,7 +71,7 @@ impl MetricsArgs {
         for MetricFamily { name, help, values } in families {
             let samples = || values.iter().map(|(labels, value)| (labels.iter().cloned(), *value));
             page.add_family(name, help, samples());
-            if let Some((_, alias)) = ALIASES.iter().find(|(renamed, _)| renamed == name) {
+            if let Some((_, alias)) = METRIC_ALIASES.iter().find(|(renamed, _)| renamed == name) {
                 page.add_family(alias, &format!("Alias of {name}."), samples());
             }
         }
@@ -89,7 +89,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("metrics");
         let metrics = MetricsArgs { file: Some(file.clone()) };
-        for (name, alias) in ALIASES {
+        for (name, alias) in METRIC_ALIASES {
             metrics.write(&[(name, "Help.", 7.0), ("other", "Other.", 1.0)]).unwrap();
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
             let expected = format!(

@@ -42,8 +42,8 @@ impl Out {
             let row = serde_json::to_value(record).map_err(io::Error::from);
             return match row {
                 Ok(row) => {
-                    let ready = formatter.push(row);
-                    self.write(ready.as_bytes())
+                    let rendered_text = formatter.push(row);
+                    self.write(rendered_text.as_bytes())
                 }
                 Err(error) => self.check_write(Err(error)),
             };
@@ -51,10 +51,10 @@ impl Out {
         if self.is_closed {
             return Ok(());
         }
-        let written = serde_json::to_writer(&mut self.sink, record)
+        let write_result = serde_json::to_writer(&mut self.sink, record)
             .map_err(io::Error::from)
             .and_then(|()| self.sink.write_all(b"\n"));
-        self.check_write(written)
+        self.check_write(write_result)
     }
 
     /// Whether records are printed as JSON rather than as human-readable text.
@@ -70,8 +70,8 @@ impl Out {
         if self.is_closed {
             return Ok(());
         }
-        let written = self.sink.write_all(bytes);
-        self.check_write(written)
+        let write_result = self.sink.write_all(bytes);
+        self.check_write(write_result)
     }
 
     /// Flushes all buffered output.
@@ -86,15 +86,12 @@ impl Out {
         if self.is_closed {
             return Ok(());
         }
-        let flushed = self.sink.flush();
-        self.check_write(flushed)
+        let flush_result = self.sink.flush();
+        self.check_write(flush_result)
     }
 
-    /// Prints findings, and returns no if any has the status fail or unknown. This is the only place that
-    /// derives an exit status from findings.
-    ///
-    /// # Errors
-    /// Fails if standard output cannot be written.
+    /// Prints findings, and returns [`Answer::No`] if any has the status `fail` or `unknown`. This is the
+    /// only place that derives an exit status from findings.
     pub fn emit_findings<F: Borrow<Finding>>(&mut self, findings: impl IntoIterator<Item = F>) -> Result {
         let mut all_passed = true;
         for finding in findings {
@@ -113,8 +110,8 @@ impl Out {
     pub fn wait_until_consumed(&mut self) -> Result<bool> {
         self.flush()?;
         if !self.is_closed {
-            let drained = self.sink.get_ref().wait_until_drained();
-            self.check_write(drained)?;
+            let drain_result = self.sink.get_ref().wait_until_drained();
+            self.check_write(drain_result)?;
         }
         Ok(!self.is_closed)
     }
@@ -124,8 +121,8 @@ impl Out {
         self.is_closed
     }
 
-    fn check_write(&mut self, written: io::Result<()>) -> Result<()> {
-        match written {
+    fn check_write(&mut self, write_result: io::Result<()>) -> Result<()> {
+        match write_result {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
                 self.is_closed = true;
                 Ok(())

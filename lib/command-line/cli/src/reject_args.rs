@@ -34,7 +34,8 @@ impl RejectArgs {
         self.max_reject.filter(|limit| rejected > *limit)
     }
 
-    /// Returns the answer of an otherwise successful run: no, with a warning, if too many rows were rejected.
+    /// Returns the result of an otherwise successful run: [`Answer::No`], with a warning, if too many rows
+    /// were rejected.
     pub fn answer(&self, rejected: u64) -> Answer {
         match self.exceeded_limit(rejected) {
             None => Answer::Yes,

@@ -20,7 +20,7 @@ pub struct RejectWriter {
     context: String,
     /// The current batch and the path of its marker file, until rows of an earlier attempt have been removed.
     batch: Option<(BatchId, PathBuf)>,
-    /// Set once a check has found no rows of an earlier attempt.
+    /// Set once the reject file is known to hold no rows of an earlier attempt at the current batch.
     is_clean: bool,
 }
 
@@ -75,9 +75,9 @@ impl RejectWriter {
         let (file, batch, context) = (self.file.get_ref(), batch.to_string(), &self.context);
         let length = file.metadata().context(context)?.len();
         let marker: Option<BatchMarker> = match files::read(marker_path, 4096) {
-            Ok(text) => {
-                Some(serde_json::from_slice(&text).invalid(format!("reading {}", marker_path.display()))?)
-            }
+            Ok(marker_json) => Some(
+                serde_json::from_slice(&marker_json).invalid(format!("reading {}", marker_path.display()))?,
+            ),
             Err(_) => None,
         };
         match marker {
@@ -95,9 +95,10 @@ impl RejectWriter {
                 return Ok(());
             }
             _ => {
-                let text = serde_json::to_vec(&BatchMarker { version: 1, batch, offset: length })
+                let marker_json = serde_json::to_vec(&BatchMarker { version: 1, batch, offset: length })
                     .invalid(context)?;
-                files::replace(marker_path, &text, &files::Attributes::mode(0o600)).context(context)?;
+                files::replace(marker_path, &marker_json, &files::Attributes::mode(0o600))
+                    .context(context)?;
             }
         }
         self.batch = None;
@@ -142,7 +143,7 @@ impl RejectWriter {
 mod tests {
     use super::*;
 
-    fn row() -> Reject {
+    fn rejected_row() -> Reject {
         Reject { error: "no number".to_owned(), ..Reject::new(7, b"{", 1) }
     }
 
@@ -150,16 +151,16 @@ mod tests {
     fn append_keeps_earlier_rows_and_create_truncates() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("rejects");
-        let lines = || std::fs::read_to_string(&path).unwrap().lines().count();
+        let line_count = || std::fs::read_to_string(&path).unwrap().lines().count();
         for (open, expected) in [
             (RejectWriter::append as fn(&Path) -> Result<RejectWriter>, 1),
             (RejectWriter::append, 2),
             (RejectWriter::create, 1),
         ] {
             let mut rejects = open(&path).unwrap();
-            rejects.write(&row()).unwrap();
+            rejects.write(&rejected_row()).unwrap();
             rejects.sync().unwrap();
-            assert_eq!(lines(), expected);
+            assert_eq!(line_count(), expected);
         }
     }
 
@@ -167,14 +168,14 @@ mod tests {
     fn redelivered_batch_replaces_only_its_own_rows() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("rejects");
-        let lines = || std::fs::read_to_string(&path).unwrap().lines().count();
+        let line_count = || std::fs::read_to_string(&path).unwrap().lines().count();
         // Each case: the batch number, the rows that it rejects, and the lines in the file afterwards.
         for (number, rows, expected) in [(1, 2, 2), (2, 3, 5), (2, 1, 3), (3, 0, 3), (4, 1, 4), (4, 0, 3)] {
             let batch = Some(BatchId { stream: "s".to_owned(), number });
             let mut rejects = RejectWriter::open(&path, OpenOptions::new().append(true), batch).unwrap();
-            (0..rows).for_each(|_| rejects.write(&row()).unwrap());
+            (0..rows).for_each(|_| rejects.write(&rejected_row()).unwrap());
             rejects.sync().unwrap();
-            assert_eq!(lines(), expected, "batch {number}");
+            assert_eq!(line_count(), expected, "batch {number}");
         }
         // A batch that was already done writes nothing, so the file stays as it is.
         drop(RejectWriter::open(
@@ -182,7 +183,7 @@ mod tests {
             OpenOptions::new().append(true),
             Some(BatchId { stream: "s".to_owned(), number: 2 }),
         ));
-        assert_eq!(lines(), 3);
+        assert_eq!(line_count(), 3);
     }
 
     #[test]

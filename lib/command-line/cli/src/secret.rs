@@ -15,7 +15,7 @@ const MAX_SECRET_BYTES: u64 = 64 << 10;
 /// Fails if the variable is not set, or the file cannot be read.
 pub fn read_secret(reference: &SecretRef) -> Result<String> {
     let context = format!("reading the secret {reference}");
-    let text = match reference {
+    let secret_text = match reference {
         SecretRef::Env(name) => std::env::var(name)
             .map_err(|_| Error::invalid(&context, "the variable is not set, or not text"))?,
         SecretRef::File(path) => {
@@ -23,5 +23,8 @@ pub fn read_secret(reference: &SecretRef) -> Result<String> {
             String::from_utf8(bytes).map_err(|_| Error::invalid(&context, "not text"))?
         }
     };
-    Ok(text.strip_suffix('\n').map_or(&*text, |text| text.strip_suffix('\r').unwrap_or(text)).to_owned())
+    Ok(secret_text
+        .strip_suffix('\n')
+        .map_or(&*secret_text, |secret_text| secret_text.strip_suffix('\r').unwrap_or(secret_text))
+        .to_owned())
 }

@@ -50,8 +50,8 @@ impl StateArgs {
     pub fn load<T: DeserializeOwned>(&self, version: u32) -> Result<Option<T>> {
         let Some(path) = self.file.as_deref().filter(|path| path.exists()) else { return Ok(None) };
         let context = format!("reading {}", path.display());
-        let text = files::read(path, MAX_STATE_BYTES).context(&context)?;
-        let header: VersionHeader = serde_json::from_slice(&text).invalid(&context)?;
+        let state_json = files::read(path, MAX_STATE_BYTES).context(&context)?;
+        let header: VersionHeader = serde_json::from_slice(&state_json).invalid(&context)?;
         if header.version > version {
             let reason = format!(
                 "written by a newer release (version {}; this one supports up to {version})",
@@ -60,7 +60,7 @@ impl StateArgs {
             return Err(Error::invalid(context, reason)
                 .hint("use the newer release, or remove the file to start over"));
         }
-        serde_json::from_slice(&text).map(Some).invalid(context)
+        serde_json::from_slice(&state_json).map(Some).invalid(context)
     }
 
     /// Saves the state once the reader has consumed all that was printed, and not if the reader exited
@@ -86,9 +86,9 @@ impl StateArgs {
     pub fn save<T: Serialize>(&self, version: u32, state: &T) -> Result<()> {
         let Some(path) = &self.file else { return Ok(()) };
         let context = format!("writing {}", path.display());
-        let mut text = serde_json::to_vec(&VersionedState { version, state }).invalid(&context)?;
-        text.push(b'\n');
-        files::replace(path, &text, &files::Attributes::mode(0o600)).context(context)
+        let mut state_json = serde_json::to_vec(&VersionedState { version, state }).invalid(&context)?;
+        state_json.push(b'\n');
+        files::replace(path, &state_json, &files::Attributes::mode(0o600)).context(context)
     }
 }
 

@@ -28,40 +28,42 @@ impl Table {
     /// Adds a record. Returns the rendered earlier rows if the record has other fields or the buffer is full.
     pub(crate) fn push(&mut self, record: Value) -> String {
         let Value::Object(fields) = record else { return format!("{record}\n") };
-        let visible = fields.iter().filter(|(name, _)| *name != "record");
+        let visible_fields = fields.iter().filter(|(name, _)| *name != "record");
         let (header, row): (Vec<_>, Vec<_>) =
-            visible.map(|(name, value)| (name.to_uppercase(), format_cell(value))).unzip();
-        let ready = if header == self.header && self.rows.len() < MAX_BUFFERED_ROWS {
+            visible_fields.map(|(name, value)| (name.to_uppercase(), format_cell(value))).unzip();
+        let rendered_rows = if header == self.header && self.rows.len() < MAX_BUFFERED_ROWS {
             String::new()
         } else {
             self.finish()
         };
         self.header = header;
         self.rows.push(row);
-        ready
+        rendered_rows
     }
 
     /// Renders the buffered rows. Omits empty columns, and prints a column with the same value in every row
     /// once, above the table.
     pub(crate) fn finish(&mut self) -> String {
         let rows = std::mem::take(&mut self.rows);
-        let Some(first) = rows.first() else { return String::new() };
-        let filled = (0..self.header.len()).filter(|&c| rows.iter().any(|row| row[c] != "-"));
-        let (constant, columns): (Vec<_>, Vec<_>) =
-            filled.partition(|&c| rows.len() > 2 && rows.iter().all(|row| row[c] == first[c]));
+        let Some(first_row) = rows.first() else { return String::new() };
+        let non_empty_columns = (0..self.header.len()).filter(|&c| rows.iter().any(|row| row[c] != "-"));
+        let (constant_columns, columns): (Vec<_>, Vec<_>) =
+            non_empty_columns.partition(|&c| rows.len() > 2 && rows.iter().all(|row| row[c] == first_row[c]));
         // If all rows are identical, print them as rows anyway.
-        let (constant, columns) = if columns.is_empty() { (columns, constant) } else { (constant, columns) };
-        let mut text = String::new();
-        if !constant.is_empty() {
-            let constant: Vec<_> =
-                constant.iter().map(|&c| format!("{} {}", self.header[c], first[c])).collect();
-            let _ = writeln!(text, "all: {}\n", constant.join(", "));
+        let (constant_columns, columns) =
+            if columns.is_empty() { (columns, constant_columns) } else { (constant_columns, columns) };
+        let mut table_text = String::new();
+        if !constant_columns.is_empty() {
+            let constant_columns: Vec<_> =
+                constant_columns.iter().map(|&c| format!("{} {}", self.header[c], first_row[c])).collect();
+            let _ = writeln!(table_text, "all: {}\n", constant_columns.join(", "));
         }
-        let widest = |c: usize| rows.iter().map(|row| row[c].width()).max().unwrap_or_default();
-        let widths: Vec<_> = columns.iter().map(|&c| (c, widest(c).max(self.header[c].width()))).collect();
+        let max_cell_width = |c: usize| rows.iter().map(|row| row[c].width()).max().unwrap_or_default();
+        let widths: Vec<_> =
+            columns.iter().map(|&c| (c, max_cell_width(c).max(self.header[c].width()))).collect();
         let line_width: usize = widths.iter().map(|(_, width)| width + 2).sum();
         if self.max_width.is_some_and(|max_width| line_width > max_width + 2) {
-            return text + &self.render_vertical(&rows, &columns);
+            return table_text + &self.render_vertical(&rows, &columns);
         }
         for row in std::iter::once(&self.header).chain(&rows) {
             let mut line = String::new();
@@ -69,56 +71,56 @@ impl Table {
                 let gap = width - row[column].width() + 2;
                 let _ = write!(line, "{}{:gap$}", row[column], "");
             }
-            let _ = writeln!(text, "{}", line.trim_end());
+            let _ = writeln!(table_text, "{}", line.trim_end());
         }
-        text
+        table_text
     }
 
     /// Renders rows that are too wide for the terminal with one field on each line.
     fn render_vertical(&self, rows: &[Vec<String>], columns: &[usize]) -> String {
         let label_width = columns.iter().map(|&c| self.header[c].width()).max().unwrap_or_default() + 2;
         let value_width = self.max_width.unwrap_or(usize::MAX).saturating_sub(label_width).max(20);
-        let block = |row: &Vec<String>| {
-            let mut text = String::new();
+        let render_row = |row: &Vec<String>| {
+            let mut row_text = String::new();
             for &column in columns.iter().filter(|&&c| row[c] != "-") {
-                let value = wrap(&row[column], value_width);
-                let mut lines = value.lines();
+                let wrapped_cell = wrap(&row[column], value_width);
+                let mut lines = wrapped_cell.lines();
                 let _ = writeln!(
-                    text,
+                    row_text,
                     "{:label_width$}{}",
                     self.header[column],
                     lines.next().unwrap_or_default()
                 );
                 for line in lines {
-                    let _ = writeln!(text, "{:label_width$}{line}", "");
+                    let _ = writeln!(row_text, "{:label_width$}{line}", "");
                 }
             }
-            text
+            row_text
         };
-        rows.iter().map(block).collect::<Vec<_>>().join("\n")
+        rows.iter().map(render_row).collect::<Vec<_>>().join("\n")
     }
 }
 
 /// Wraps text at spaces into lines of at most `columns` columns.
 pub(crate) fn wrap(text: &str, columns: usize) -> String {
-    let mut lines = String::new();
+    let mut wrapped_text = String::new();
     for line in text.lines() {
         let mut width = 0;
         for word in line.split(' ') {
             let word_width = word.width();
             if width > 0 && width + 1 + word_width > columns {
-                lines.push('\n');
+                wrapped_text.push('\n');
                 width = 0;
             } else if width > 0 {
-                lines.push(' ');
+                wrapped_text.push(' ');
                 width += 1;
             }
-            lines.push_str(word);
+            wrapped_text.push_str(word);
             width += word_width;
         }
-        lines.push('\n');
+        wrapped_text.push('\n');
     }
-    lines
+    wrapped_text
 }
 
 /// Indents every line by `spaces` spaces.
@@ -135,8 +137,8 @@ fn format_cell(value: &Value) -> String {
             list => list,
         },
         Value::Object(fields) => {
-            let non_null = fields.iter().filter(|(_, value)| !value.is_null());
-            match non_null
+            let non_null_fields = fields.iter().filter(|(_, value)| !value.is_null());
+            match non_null_fields
                 .map(|(name, value)| format!("{name}={}", format_cell(value)))
                 .collect::<Vec<_>>()
                 .join(" ")
@@ -159,12 +161,12 @@ mod tests {
         let mut table = Table::default();
         table.push(json!({"record":"r","name":"a","note":null,"n":10}));
         table.push(json!({"record":"r","name":"lo\u{1b}ng","note":null,"n":2}));
-        let text = table.finish();
-        let lines: Vec<_> = text.lines().collect();
+        let table_text = table.finish();
+        let lines: Vec<_> = table_text.lines().collect();
         assert_eq!(lines.len(), 3);
-        assert!(!text.contains("NOTE"));
+        assert!(!table_text.contains("NOTE"));
         assert_eq!(lines[1].find("10"), lines[2].find('2'));
-        assert!(lines[2].starts_with("long "), "{text:?}");
+        assert!(lines[2].starts_with("long "), "{table_text:?}");
     }
 
     #[test]

@@ -43,44 +43,44 @@ impl TextFormatter {
         match record["record"].as_str() {
             Some("finding") => {
                 if let Ok(finding) = serde_json::from_value(record.clone()) {
-                    let ready = if self.findings.len() < MAX_BUFFERED_FINDINGS {
+                    let rendered_text = if self.findings.len() < MAX_BUFFERED_FINDINGS {
                         self.table.finish()
                     } else {
                         self.finish()
                     };
                     self.findings.push(finding);
-                    return ready;
+                    return rendered_text;
                 }
             }
             Some("change") if record["diff"].is_string() => return self.finish() + &render_change(&record),
             Some("file") if record["content"].is_string() => return self.finish() + &render_file(&record),
             _ => {}
         }
-        let lists = take_object_lists(&mut record);
-        let flushed =
-            if self.findings.is_empty() && lists.is_empty() { String::new() } else { self.finish() };
-        let mut ready = flushed + &self.table.push(record);
-        if !lists.is_empty() {
-            ready += &self.finish();
+        let object_lists = take_object_lists(&mut record);
+        let flushed_text =
+            if self.findings.is_empty() && object_lists.is_empty() { String::new() } else { self.finish() };
+        let mut rendered_text = flushed_text + &self.table.push(record);
+        if !object_lists.is_empty() {
+            rendered_text += &self.finish();
         }
-        for (name, items) in lists {
+        for (name, items) in object_lists {
             let mut table = Table::with_max_width(Some(self.columns - 4));
-            let mut text: String = items.into_iter().map(|item| table.push(item)).collect();
-            text += &table.finish();
-            let _ = write!(ready, "  {}:\n{}", name.replace('_', " "), indent(&text, 4));
+            let mut table_text: String = items.into_iter().map(|item| table.push(item)).collect();
+            table_text += &table.finish();
+            let _ = write!(rendered_text, "  {}:\n{}", name.replace('_', " "), indent(&table_text, 4));
         }
-        ready
+        rendered_text
     }
 
     /// Renders all buffered records.
     pub(crate) fn finish(&mut self) -> String {
-        let mut text = self.table.finish();
+        let mut rendered_text = self.table.finish();
         let mut findings = std::mem::take(&mut self.findings);
-        findings.sort_by_key(|finding| (rank(finding.status), Reverse(finding.severity)));
+        findings.sort_by_key(|finding| (status_rank(finding.status), Reverse(finding.severity)));
         for finding in &findings {
-            text += &self.render_finding(finding);
+            rendered_text += &self.render_finding(finding);
         }
-        text
+        rendered_text
     }
 
     /// Renders a finding as one line, followed by details unless it passed or does not apply.
@@ -94,49 +94,54 @@ impl TextFormatter {
         let status = status_label(finding.status);
         let is_ok = matches!(finding.status, Status::Pass | Status::NotApplicable);
         let severity = if is_ok { String::new() } else { format!(", {}", finding.severity.as_str()) };
-        let mut text = format!(
+        let mut finding_text = format!(
             "{status}{severity}: {} ({})\n",
             strip_control_chars(&finding.check),
             strip_control_chars(&location)
         );
         if is_ok {
-            return text;
+            return finding_text;
         }
-        let found = finding.current.as_ref().map(|current| format!("found: {current}"));
-        let expected = finding.want.as_ref().map(|want| format!("wanted: {want}"));
-        let values: Vec<_> = found.into_iter().chain(expected).collect();
+        let found_label = finding.current.as_ref().map(|current| format!("found: {current}"));
+        let wanted_label = finding.want.as_ref().map(|want| format!("wanted: {want}"));
+        let values: Vec<_> = found_label.into_iter().chain(wanted_label).collect();
         let fix = finding.fix.as_ref().map(|fix| format!("fix: {fix}"));
         for part in [Some(values.join("; ")), Some(finding.why.clone()), fix].into_iter().flatten() {
             if !part.is_empty() {
-                text += &indent(&wrap(&strip_control_chars(&part), self.columns - 4), 4);
+                finding_text += &indent(&wrap(&strip_control_chars(&part), self.columns - 4), 4);
             }
         }
-        text
+        finding_text
     }
 }
 
 /// Renders a change as a heading and its indented diff.
 fn render_change(change: &Value) -> String {
-    let text = |field: &str| change[field].as_str().unwrap_or_default();
-    let location = [text("target"), text("path")].join(" ");
-    let mut rendered = format!("{}: {}\n", text("action"), strip_control_chars(location.trim()));
+    let field_text = |field: &str| change[field].as_str().unwrap_or_default();
+    let location = [field_text("target"), field_text("path")].join(" ");
+    let mut change_text = format!("{}: {}\n", field_text("action"), strip_control_chars(location.trim()));
     // Skip the diff's file labels: the heading already names the file.
-    for line in text("diff").lines().filter(|line| !line.starts_with("--- ") && !line.starts_with("+++ ")) {
-        let _ = writeln!(rendered, "    {}", strip_control_chars(line));
+    for line in
+        field_text("diff").lines().filter(|line| !line.starts_with("--- ") && !line.starts_with("+++ "))
+    {
+        let _ = writeln!(change_text, "    {}", strip_control_chars(line));
     }
-    rendered
+    change_text
 }
 
 /// Renders a file as a heading and its indented content.
 fn render_file(file: &Value) -> String {
-    let text = |field: &str| file[field].as_str().unwrap_or_default();
-    let location = [text("node"), text("path")].join(" ");
-    let mut rendered =
-        format!("{} (mode {})\n", strip_control_chars(location.trim()), strip_control_chars(text("mode")));
-    for line in text("content").lines() {
-        let _ = writeln!(rendered, "{}", format!("    {}", strip_control_chars(line)).trim_end());
+    let field_text = |field: &str| file[field].as_str().unwrap_or_default();
+    let location = [field_text("node"), field_text("path")].join(" ");
+    let mut file_text = format!(
+        "{} (mode {})\n",
+        strip_control_chars(location.trim()),
+        strip_control_chars(field_text("mode"))
+    );
+    for line in field_text("content").lines() {
+        let _ = writeln!(file_text, "{}", format!("    {}", strip_control_chars(line)).trim_end());
     }
-    rendered
+    file_text
 }
 
 /// Removes and returns the fields that are lists of objects, each of which becomes a separate table.
@@ -155,7 +160,7 @@ fn take_object_lists(record: &mut Value) -> Vec<(String, Vec<Value>)> {
 }
 
 /// Returns the sort key of a status; the most urgent comes first.
-fn rank(status: Status) -> u8 {
+fn status_rank(status: Status) -> u8 {
     match status {
         Status::Fail => 0,
         Status::Unknown => 1,
@@ -184,9 +189,9 @@ mod tests {
     fn render(records: impl IntoIterator<Item = Value>) -> String {
         let mut formatter =
             TextFormatter { table: Table::with_max_width(None), findings: Vec::new(), columns: 40 };
-        let mut text: String = records.into_iter().map(|record| formatter.push(record)).collect();
-        text += &formatter.finish();
-        text
+        let mut rendered_text: String = records.into_iter().map(|record| formatter.push(record)).collect();
+        rendered_text += &formatter.finish();
+        rendered_text
     }
 
     fn finding(check: &str, status: &str, severity: &str) -> Value {
@@ -199,8 +204,11 @@ mod tests {
         let findings =
             [finding("a", "pass", "high"), finding("b", "warn", "low"), finding("c", "fail", "high")];
         let expected = "fail, high: c (a.cfg:3)\n    found: x; wanted: y\n    because so much depends on it, as\n    you know\n";
-        let text = render(findings);
-        assert!(text.starts_with(expected) && text.ends_with("pass: a (a.cfg:3)\n"), "{text}");
+        let rendered_text = render(findings);
+        assert!(
+            rendered_text.starts_with(expected) && rendered_text.ends_with("pass: a (a.cfg:3)\n"),
+            "{rendered_text}"
+        );
     }
 
     #[test]

@@ -46,9 +46,10 @@ impl RunContext {
 struct CheckCounts {
     total: u32,
     errors: u32,
-    negative: u32,
-    /// The time of the last check that got an answer. It goes stale if the target is unreachable.
-    last_answered_at: Option<SystemTime>,
+    failures: u32,
+    /// The time of the last check that completed without an error. It goes stale if the target is
+    /// unreachable.
+    last_response_at: Option<SystemTime>,
 }
 
 impl WatchArgs {
@@ -66,11 +67,11 @@ impl WatchArgs {
         loop {
             let started_at = Instant::now();
             let ctx = RunContext { deadline: started_at + *self.timeout, stop: Arc::clone(&stop) };
-            let answer = check(&ctx, out);
-            counts.record(&answer);
+            let check_result = check(&ctx, out);
+            counts.record(&check_result);
             self.write_metrics(&counts)?;
-            let Some(every) = self.every else { return answer };
-            match answer {
+            let Some(every) = self.every else { return check_result };
+            match check_result {
                 _ if stop.is_requested() || out.is_closed() => return Ok(Answer::Yes),
                 Err(error) if error.kind() == FaultKind::Invalid => return Err(error),
                 Err(error) => crate::warn(error.to_string()),
@@ -84,27 +85,27 @@ impl WatchArgs {
     }
 
     fn write_metrics(&self, counts: &CheckCounts) -> Result<()> {
-        let answered_at = counts.last_answered_at.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let last_response_at = counts.last_response_at.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         self.metrics.write(&[
             ("bareplane_checks_total", "Checks made.", f64::from(counts.total)),
             ("bareplane_checks_unanswered_total", "Checks without an answer.", f64::from(counts.errors)),
-            ("bareplane_checks_failed_total", "Checks that failed.", f64::from(counts.negative)),
+            ("bareplane_checks_failed_total", "Checks that failed.", f64::from(counts.failures)),
             (
                 "bareplane_last_response_timestamp_seconds",
                 "Time of the last answered check.",
-                answered_at.unwrap_or_default().as_secs_f64(),
+                last_response_at.unwrap_or_default().as_secs_f64(),
             ),
         ])
     }
 }
 
 impl CheckCounts {
-    fn record(&mut self, answer: &std::result::Result<Answer, Error>) {
+    fn record(&mut self, check_result: &std::result::Result<Answer, Error>) {
         self.total += 1;
-        match answer {
+        match check_result {
             Ok(answer) => {
-                self.negative += u32::from(*answer == Answer::No);
-                self.last_answered_at = Some(SystemTime::now());
+                self.failures += u32::from(*answer == Answer::No);
+                self.last_response_at = Some(SystemTime::now());
             }
             Err(_) => self.errors += 1,
         }
@@ -113,9 +114,9 @@ impl CheckCounts {
 
 /// Returns the rest of the interval, shortened by up to 5 % of jitter so that many watchers do not send
 /// requests together. It is zero if the check took longer than the interval.
-fn time_until_next_check(every: StdDuration, took: StdDuration) -> StdDuration {
+fn time_until_next_check(every: StdDuration, elapsed: StdDuration) -> StdDuration {
     let interval = every.mul_f64(0.9) + process::backoff_delay(every / 10, every / 10, 1);
-    interval.saturating_sub(took)
+    interval.saturating_sub(elapsed)
 }
 
 #[cfg(test)]
@@ -126,10 +127,10 @@ mod tests {
     fn interval_includes_the_time_of_the_check() {
         let second = StdDuration::from_secs(1);
         for _ in 0..50 {
-            let rest = time_until_next_check(second, StdDuration::from_millis(300));
+            let wait_time = time_until_next_check(second, StdDuration::from_millis(300));
             assert!(
-                rest >= StdDuration::from_millis(650) && rest <= StdDuration::from_millis(700),
-                "{rest:?}"
+                wait_time >= StdDuration::from_millis(650) && wait_time <= StdDuration::from_millis(700),
+                "{wait_time:?}"
             );
         }
         assert_eq!(time_until_next_check(second, 2 * second), StdDuration::ZERO);
@@ -139,10 +140,10 @@ mod tests {
     fn only_an_answered_check_updates_the_timestamp() {
         let mut counts = CheckCounts::default();
         counts.record(&Err(Error::unavailable("asking", "refused")));
-        assert!(counts.last_answered_at.is_none());
+        assert!(counts.last_response_at.is_none());
         counts.record(&Ok(Answer::No));
         assert!(
-            counts.last_answered_at.is_some() && (counts.total, counts.errors, counts.negative) == (2, 1, 1)
+            counts.last_response_at.is_some() && (counts.total, counts.errors, counts.failures) == (2, 1, 1)
         );
     }
 }
