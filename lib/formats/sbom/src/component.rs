@@ -45,15 +45,15 @@ pub(crate) fn image_properties(bom: &Bom) -> Vec<Property> {
         let command = layer.created_by.as_ref().map(|command| format!(" {command}")).unwrap_or_default();
         Property::new(format!("{LAYER_PROPERTY}:{}", layer.index), format!("{}{command}", layer.diff_id))
     });
-    let files = |name, files: &[UnreadableFile]| -> Vec<Property> {
-        files
+    let file_properties = |name, file_properties: &[UnreadableFile]| -> Vec<Property> {
+        file_properties
             .iter()
             .map(|file| Property::new(name, serde_json::to_string(file).unwrap_or_default()))
             .collect()
     };
     layers
-        .chain(files(UNREAD_PROPERTY, &bom.list.unread))
-        .chain(files(HARMLESS_PROPERTY, &bom.list.harmless))
+        .chain(file_properties(UNREAD_PROPERTY, &bom.list.unread))
+        .chain(file_properties(HARMLESS_PROPERTY, &bom.list.harmless))
         .collect()
 }
 
@@ -62,12 +62,12 @@ pub(crate) fn image_properties(bom: &Bom) -> Vec<Property> {
 pub(crate) fn parse_image_properties(
     properties: &[Property],
 ) -> (Vec<PackageLayer>, Vec<UnreadableFile>, Vec<UnreadableFile>) {
-    let (mut layers, mut unread, mut harmless) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut layers, mut unread_files, mut harmless_files) = (Vec::new(), Vec::new(), Vec::new());
     for Property { name, value } in properties {
         if name == UNREAD_PROPERTY {
-            unread.extend(serde_json::from_str::<UnreadableFile>(value));
+            unread_files.extend(serde_json::from_str::<UnreadableFile>(value));
         } else if name == HARMLESS_PROPERTY {
-            harmless.extend(serde_json::from_str::<UnreadableFile>(value));
+            harmless_files.extend(serde_json::from_str::<UnreadableFile>(value));
         } else if let Some(index) = name.strip_prefix("bareplane:layer:").and_then(|index| index.parse().ok())
         {
             let (diff_id, command) =
@@ -78,12 +78,12 @@ pub(crate) fn parse_image_properties(
             layers.push(PackageLayer { index, diff_id: value.clone(), created_by: None });
         }
     }
-    (layers, unread, harmless)
+    (layers, unread_files, harmless_files)
 }
 
 /// A package as an SBOM declares it, in any format.
 pub(crate) struct DeclaredPackage<'a> {
-    /// The package URL.
+    /// The package URL (purl) as the SBOM spells it, not yet validated.
     pub(crate) purl: &'a str,
     /// The name that the document gives in addition to the URL, if any.
     pub(crate) name: String,
@@ -112,9 +112,9 @@ impl DeclaredPackage<'_> {
         let epoch = purl.qualifier("epoch").filter(|epoch| *epoch != "0" && !version.contains(':'));
         let version = epoch.map_or(version.clone(), |epoch| format!("{epoch}:{version}"));
         // URL normalization loses capitals and underscores, so prefer the declared name if it matches.
-        let normalized = Purl::new(kind, &self.name, "");
-        let is_same_name =
-            normalized.name == purl.name && (kind.is_distro() || normalized.namespace == purl.namespace);
+        let normalized_purl = Purl::new(kind, &self.name, "");
+        let is_same_name = normalized_purl.name == purl.name
+            && (kind.is_distro() || normalized_purl.namespace == purl.namespace);
         let name = if is_same_name { self.name.clone() } else { purl.full_name() };
         let mut package = Package::new(kind, &name, &version, &self.location);
         self.purl.clone_into(&mut package.purl);
@@ -167,22 +167,24 @@ impl DeclaredPackage<'_> {
     fn layer(&self) -> Option<PackageLayer> {
         let index = self.property(LAYER_PROPERTY).and_then(|index| index.parse::<u32>().ok());
         let diff_id = self.property("aquasecurity:trivy:LayerDiffID");
-        let matching = self
+        let matching_layer = self
             .layers
             .iter()
             .find(|layer| Some(layer.index) == index || Some(layer.diff_id.as_str()) == diff_id);
-        matching.cloned()
+        matching_layer.cloned()
     }
 
     /// Reassembles the source package's name and version from Trivy's separate properties.
     fn trivy_source(&self) -> Option<(String, String)> {
-        let part =
-            |name: &str| self.property(&format!("aquasecurity:trivy:{name}")).filter(|part| !part.is_empty());
-        let epoch = part("SrcEpoch").filter(|epoch| *epoch != "0").map(|epoch| format!("{epoch}:"));
-        let release = part("SrcRelease").map(|release| format!("-{release}"));
-        let version = part("SrcVersion")?;
+        let trivy_property = |name: &str| {
+            self.property(&format!("aquasecurity:trivy:{name}"))
+                .filter(|trivy_property| !trivy_property.is_empty())
+        };
+        let epoch = trivy_property("SrcEpoch").filter(|epoch| *epoch != "0").map(|epoch| format!("{epoch}:"));
+        let release = trivy_property("SrcRelease").map(|release| format!("-{release}"));
+        let version = trivy_property("SrcVersion")?;
         Some((
-            part("SrcName")?.to_owned(),
+            trivy_property("SrcName")?.to_owned(),
             format!("{}{version}{}", epoch.unwrap_or_default(), release.unwrap_or_default()),
         ))
     }
@@ -193,9 +195,9 @@ pub(crate) fn trivy_source_properties(package: &Package) -> Vec<Property> {
     let (Some(name), Some(version)) = (&package.source_name, &package.source_version) else {
         return Vec::new();
     };
-    let (epoch, rest) = version.split_once(':').unwrap_or(("", version));
-    let parts = if package.kind == PackageType::Apk { None } else { rest.rsplit_once('-') };
-    let (version, release) = parts.unwrap_or((rest, ""));
+    let (epoch, version_and_release) = version.split_once(':').unwrap_or(("", version));
+    let parts = if package.kind == PackageType::Apk { None } else { version_and_release.rsplit_once('-') };
+    let (version, release) = parts.unwrap_or((version_and_release, ""));
     [("SrcName", name.as_str()), ("SrcVersion", version), ("SrcRelease", release), ("SrcEpoch", epoch)]
         .into_iter()
         .filter(|(_, value)| !value.is_empty())
@@ -208,8 +210,8 @@ pub(crate) fn trivy_source_properties(package: &Package) -> Vec<Property> {
 fn parse_upstream(purl: &Purl, version: &str) -> Option<(String, String)> {
     let upstream = purl.qualifier("upstream")?;
     if let Some(source) = upstream.strip_suffix(".src.rpm") {
-        let (rest, release) = source.rsplit_once('-')?;
-        let (name, version) = rest.rsplit_once('-')?;
+        let (name_and_version, release) = source.rsplit_once('-')?;
+        let (name, version) = name_and_version.rsplit_once('-')?;
         return Some((name.to_owned(), format!("{version}-{release}")));
     }
     let (name, version) = upstream.split_once('@').unwrap_or((upstream, version));

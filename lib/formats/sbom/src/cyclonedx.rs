@@ -66,16 +66,16 @@ struct Occurrence {
 ///
 /// `created` is an RFC 3339 timestamp; with `None` the document has no timestamp.
 pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
-    let list = &bom.list;
+    let package_list = &bom.list;
     let target = Component {
-        kind: if list.digest.is_some() { "container" } else { "file" }.to_owned(),
+        kind: if package_list.digest.is_some() { "container" } else { "file" }.to_owned(),
         bom_ref: Some("target".to_owned()),
-        name: list.target.clone(),
-        version: list.digest.clone().unwrap_or_default(),
+        name: package_list.target.clone(),
+        version: package_list.digest.clone().unwrap_or_default(),
         properties: component::image_properties(bom),
         ..Component::default()
     };
-    let os = list.distro.as_deref().map(|distro| {
+    let os = package_list.distro.as_deref().map(|distro| {
         let (name, version) = release::split_release(distro);
         Component {
             kind: "operating-system".to_owned(),
@@ -152,17 +152,17 @@ pub(crate) fn read_xml(text: &str) -> Result<Bom, Error> {
         return Err(Error::Unsupported(format_name));
     }
     let root_child = |name| xml::children(root, name).next();
-    let mut input = InputDocument::default();
+    let mut input_document = InputDocument::default();
     if let Some(metadata) = root_child("metadata") {
-        input.metadata.component =
+        input_document.metadata.component =
             xml::children(metadata, "component").next().map(Component::from_xml).unwrap_or_default();
         let tools = xml::children(metadata, "tools").flat_map(|tools| tools.descendants());
         let names =
             tools.filter(|node| node.tag_name().name() == "name").map(|name| Value::String(xml::text(name)));
-        input.metadata.tools = Value::Array(names.collect());
+        input_document.metadata.tools = Value::Array(names.collect());
     }
-    input.components = root_child("components").map(components_from_xml).unwrap_or_default();
-    Ok(build_bom(input))
+    input_document.components = root_child("components").map(components_from_xml).unwrap_or_default();
+    Ok(build_bom(input_document))
 }
 
 fn components_from_xml(list: xml::Node) -> Vec<Component> {
@@ -172,29 +172,36 @@ fn components_from_xml(list: xml::Node) -> Vec<Component> {
 fn build_bom(input: InputDocument) -> Bom {
     let InputDocument { metadata, components } = input;
     let target = metadata.component;
-    let mut flattened = Vec::new();
-    flatten(components, &mut flattened);
-    flatten(target.components, &mut flattened);
-    let (layers, unread, harmless) = component::parse_image_properties(&target.properties);
-    let os = flattened.iter().find(|component| component.kind == "operating-system");
+    let mut all_components = Vec::new();
+    flatten(components, &mut all_components);
+    flatten(target.components, &mut all_components);
+    let (layers, unread_files, harmless_files) = component::parse_image_properties(&target.properties);
+    let os = all_components.iter().find(|component| component.kind == "operating-system");
     let distro = os.map(|os| release_id(&os.name, &os.version));
     let digest = Some(target.version).filter(|version| version.starts_with("sha"));
     let mut bom = Bom {
         packages: Vec::new(),
-        list: PackageList { target: target.name, digest, distro, unread, harmless, ..PackageList::default() },
+        list: PackageList {
+            target: target.name,
+            digest,
+            distro,
+            unread: unread_files,
+            harmless: harmless_files,
+            ..PackageList::default()
+        },
     };
-    for component in &flattened {
+    for component in &all_components {
         if component.purl.is_empty() {
             if component.is_package() {
-                let unread =
+                let unread_files =
                     UnreadableFile { location: component.full_name(), why: "not a package URL".to_owned() };
-                bom.list.unread.push(unread);
+                bom.list.unread.push(unread_files);
             }
             continue;
         }
         let locations = component.locations();
         for location in locations {
-            let declared = DeclaredPackage {
+            let declared_package = DeclaredPackage {
                 purl: &component.purl,
                 name: component.full_name(),
                 location: location.clone(),
@@ -203,9 +210,9 @@ fn build_bom(input: InputDocument) -> Bom {
                 distro: bom.list.distro.as_deref(),
                 layers: &layers,
             };
-            match declared.to_package() {
+            match declared_package.to_package() {
                 Ok(package) => bom.packages.push(package),
-                Err(_) if declared.is_github_action() => {}
+                Err(_) if declared_package.is_github_action() => {}
                 Err(reason) => {
                     bom.list.unread.push(UnreadableFile { location: component.full_name(), why: reason });
                 }
@@ -227,16 +234,16 @@ fn flatten(components: Vec<Component>, out: &mut Vec<Component>) {
 
 impl Component {
     fn from_xml(node: xml::Node) -> Self {
-        let text = |name| xml::children(node, name).next().map(xml::text).unwrap_or_default();
+        let child_text = |name| xml::children(node, name).next().map(xml::text).unwrap_or_default();
         let properties = xml::children(node, "properties").flat_map(|list| xml::children(list, "property"));
         let evidence_nodes = node.children().filter(|child| child.tag_name().name() == "evidence");
         let evidence_nodes = evidence_nodes.flat_map(|evidence| evidence.descendants());
         Self {
             kind: node.attribute("type").unwrap_or_default().to_owned(),
-            group: text("group"),
-            name: text("name"),
-            version: text("version"),
-            purl: text("purl"),
+            group: child_text("group"),
+            name: child_text("name"),
+            version: child_text("version"),
+            purl: child_text("purl"),
             properties: properties
                 .map(|property| Property {
                     name: property.attribute("name").unwrap_or_default().to_owned(),

@@ -7,8 +7,8 @@ use serde_json::Value;
 /// Strips all wrappers from a document: Sigstore bundles, DSSE envelopes, in-toto statements, and GitHub or
 /// `BuildKit` responses. A payload that is not JSON is returned as a string.
 pub fn unwrap_envelopes(mut document: Value) -> Value {
-    while let Some(inner) = unwrap_once(&document) {
-        document = inner;
+    while let Some(inner_document) = unwrap_once(&document) {
+        document = inner_document;
     }
     document
 }

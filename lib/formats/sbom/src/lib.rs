@@ -106,20 +106,20 @@ pub fn read(input: &[u8]) -> Result<Bom, Error> {
     if let Some(bom) = read_records(input)? {
         return Ok(bom);
     }
-    let text = str::from_utf8(input).unwrap_or_default();
-    if text.trim_start().starts_with('<') {
-        return cyclonedx::read_xml(text);
+    let sbom_text = str::from_utf8(input).unwrap_or_default();
+    if sbom_text.trim_start().starts_with('<') {
+        return cyclonedx::read_xml(sbom_text);
     }
-    if spdx::is_tag_value(text) {
-        return Ok(spdx::read_tag_value(text));
+    if spdx::is_tag_value(sbom_text) {
+        return Ok(spdx::read_tag_value(sbom_text));
     }
     match serde_json::from_slice(input) {
         Ok(Value::Array(_)) => read_json_sequence(input, Error::UnknownFormat),
         Ok(value) => read_document(value),
         Err(_) if input.trim_ascii().is_empty() => Err(Error::Empty),
         Err(error) if error.is_eof() => Err(error.into()),
-        Err(_) if !text.trim_start().starts_with(['{', '[']) => {
-            Err(ForeignFormat::detect_text(text).map_or(Error::UnknownFormat, Error::ForeignFormat))
+        Err(_) if !sbom_text.trim_start().starts_with(['{', '[']) => {
+            Err(ForeignFormat::detect_text(sbom_text).map_or(Error::UnknownFormat, Error::ForeignFormat))
         }
         Err(error) => read_json_sequence(input, error.into()),
     }
@@ -229,9 +229,9 @@ impl Bom {
 
 /// Serializes a document as indented JSON with a trailing newline.
 fn to_pretty_json(document: &impl serde::Serialize) -> Vec<u8> {
-    let mut text = serde_json::to_vec_pretty(document).unwrap_or_default();
-    text.push(b'\n');
-    text
+    let mut json_bytes = serde_json::to_vec_pretty(document).unwrap_or_default();
+    json_bytes.push(b'\n');
+    json_bytes
 }
 
 // Lets the tests in `tests/` refer to the crate by its name.

@@ -117,15 +117,15 @@ impl fmt::Display for Purl {
 /// Percent-decodes a string (`%41` becomes `A`). Returns `None` for a malformed escape or invalid UTF-8.
 pub fn percent_decode(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, after)) = rest.split_first() {
-        rest = after;
+    let mut remaining_bytes = text.as_bytes();
+    while let Some((&byte, following_bytes)) = remaining_bytes.split_first() {
+        remaining_bytes = following_bytes;
         if byte == b'%' {
             // `from_str_radix` would accept a leading `+`.
-            let digits = rest.get(..2).filter(|digits| digits[0] != b'+')?;
+            let digits = remaining_bytes.get(..2).filter(|digits| digits[0] != b'+')?;
             let digits = std::str::from_utf8(digits).ok()?;
             bytes.push(u8::from_str_radix(digits, 16).ok()?);
-            rest = &rest[2..];
+            remaining_bytes = &remaining_bytes[2..];
         } else {
             bytes.push(byte);
         }
@@ -143,13 +143,13 @@ impl FromStr for Purl {
 
 /// Parses a package URL from right to left, as the specification prescribes.
 fn parse_purl(text: &str) -> Option<Purl> {
-    let rest = text.strip_prefix("pkg:")?.trim_start_matches('/');
-    let (rest, subpath) = rest.rsplit_once('#').unwrap_or((rest, ""));
-    let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let unparsed_text = text.strip_prefix("pkg:")?.trim_start_matches('/');
+    let (unparsed_text, subpath) = unparsed_text.rsplit_once('#').unwrap_or((unparsed_text, ""));
+    let (unparsed_text, query) = unparsed_text.split_once('?').unwrap_or((unparsed_text, ""));
     // An `@` that is followed by a slash starts an npm scope, not a version.
-    let (path, version) = match rest.rsplit_once('@') {
+    let (path, version) = match unparsed_text.rsplit_once('@') {
         Some((path, version)) if !version.contains('/') && !path.ends_with('/') => (path, Some(version)),
-        _ => (rest, None),
+        _ => (unparsed_text, None),
     };
     let (kind, path) = path.trim_end_matches('/').split_once('/')?;
     let (namespace, name) = path.rsplit_once('/').unwrap_or(("", path));

@@ -61,15 +61,19 @@ pub(crate) fn matches_format(document: &Value) -> bool {
 pub(crate) fn read(document: Value) -> Result<Bom, Error> {
     let InputDocument { artifacts, source, distro } = serde_json::from_value(document)?;
     let image = if source.metadata.is_object() { &source.metadata } else { &source.target };
-    let text = |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
-    let layers = image["layers"].as_array().into_iter().flatten().filter_map(|layer| text(&layer["digest"]));
+    let non_empty_text =
+        |value: &Value| value.as_str().filter(|non_empty_text| !non_empty_text.is_empty()).map(str::to_owned);
+    let layers =
+        image["layers"].as_array().into_iter().flatten().filter_map(|layer| non_empty_text(&layer["digest"]));
     let layers: Vec<_> =
         (0..).zip(layers).map(|(index, diff_id)| PackageLayer { index, diff_id, created_by: None }).collect();
     let mut bom = Bom {
         packages: Vec::new(),
         list: PackageList {
-            target: text(&image["userInput"]).or_else(|| text(&source.target)).unwrap_or(source.name),
-            digest: text(&image["manifestDigest"]),
+            target: non_empty_text(&image["userInput"])
+                .or_else(|| non_empty_text(&source.target))
+                .unwrap_or(source.name),
+            digest: non_empty_text(&image["manifestDigest"]),
             distro: (!distro.id.is_empty()).then(|| release_id(&distro.id, &distro.version_id)),
             ..PackageList::default()
         },
@@ -78,7 +82,7 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
         let first_location = artifact.locations.first();
         let layer = first_location.map(|location| location.layer_id.clone()).unwrap_or_default();
         let property = |name: &str, value: String| Property { name: name.to_owned(), value };
-        let declared = DeclaredPackage {
+        let declared_package = DeclaredPackage {
             purl: &artifact.purl,
             name: artifact.name.clone(),
             location: first_location
@@ -92,9 +96,9 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
             distro: bom.list.distro.as_deref(),
             layers: &layers,
         };
-        match declared.to_package() {
+        match declared_package.to_package() {
             Ok(package) => bom.packages.push(package),
-            Err(_) if declared.is_github_action() => {}
+            Err(_) if declared_package.is_github_action() => {}
             Err(_) if artifact.purl.is_empty() => {
                 let location = format!("{} {}", artifact.name, artifact.version).trim_end().to_owned();
                 bom.list.unread.push(UnreadableFile { location, why: "not a package URL".to_owned() });

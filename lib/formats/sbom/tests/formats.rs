@@ -3,7 +3,7 @@
 use data_encoding::BASE64;
 use sbom::{Bom, read};
 
-const SPDX: &str = r#"{"spdxVersion":"SPDX-2.3","name":"till","packages":[
+const SPDX_DOCUMENT: &str = r#"{"spdxVersion":"SPDX-2.3","name":"till","packages":[
     {"SPDXID":"SPDXRef-till","name":"till","versionInfo":null},
     {"SPDXID":"SPDXRef-1","name":"jinja2","versionInfo":3.1,"filesAnalyzed":"false","externalRefs":[
       {"referenceCategory":"PACKAGE-MANAGER","referenceType":"purl","referenceLocator":"pkg:pypi/jinja2@3.1.2"}]}],
@@ -25,12 +25,13 @@ fn every_format_yields_the_same_package() {
     let envelope = format!(
         r#"{{"payloadType":"application/vnd.in-toto+json","signatures":[],"payload":"{}"}}"#,
         BASE64.encode(
-            format!(r#"{{"_type":"https://in-toto.io/Statement/v1","predicate":{SPDX}}}"#).as_bytes()
+            format!(r#"{{"_type":"https://in-toto.io/Statement/v1","predicate":{SPDX_DOCUMENT}}}"#)
+                .as_bytes()
         )
     );
     for document in [
-        SPDX,
-        &format!(r#"{{"sbom":{SPDX}}}"#),
+        SPDX_DOCUMENT,
+        &format!(r#"{{"sbom":{SPDX_DOCUMENT}}}"#),
         &envelope,
         &format!(
             r#"{{"mediaType":"application/vnd.dev.sigstore.bundle.v0.3+json","dsseEnvelope":{envelope}}}"#

@@ -55,7 +55,7 @@ fn bom() -> impl Strategy<Value = Bom> {
             let mut unread: Vec<_> =
                 unread.into_iter().map(|(location, why)| UnreadableFile { location, why }).collect();
             let harmless = unread.split_off(unread.len() / 2);
-            let list = PackageList {
+            let package_list = PackageList {
                 target: "app:1".into(),
                 digest: is_image.then(|| format!("sha256:{:064x}", 7)),
                 distro: Some("debian-12".into()),
@@ -63,7 +63,7 @@ fn bom() -> impl Strategy<Value = Bom> {
                 harmless,
                 ..PackageList::default()
             };
-            let mut bom = Bom { packages, list };
+            let mut bom = Bom { packages, list: package_list };
             bom.sort_and_count();
             bom
         },
@@ -84,9 +84,9 @@ proptest! {
     #[test]
     fn records_round_trip(bom in bom()) {
         let lines = bom.packages.iter().map(|package| serde_json::to_string(package).unwrap());
-        let end = serde_json::to_string(&bom.list).unwrap();
-        let text: Vec<_> = lines.chain([end]).collect();
-        prop_assert_eq!(read(text.join("\n").as_bytes()).unwrap(), bom);
+        let closing_record = serde_json::to_string(&bom.list).unwrap();
+        let record_lines: Vec<_> = lines.chain([closing_record]).collect();
+        prop_assert_eq!(read(record_lines.join("\n").as_bytes()).unwrap(), bom);
     }
 }
 
@@ -95,11 +95,11 @@ fn reports_a_stream_without_the_closing_record_as_truncated() {
     let package = serde_json::to_string(&Package::new(PackageType::Npm, "a", "1", "b")).unwrap();
     assert!(matches!(read(package.as_bytes()), Err(sbom::Error::Truncated)));
     // Truncation at any byte is retryable.
-    let list = format!("{package}\n{}", serde_json::to_string(&PackageList::default()).unwrap());
-    assert!(read(list.as_bytes()).is_ok());
-    for length in 1..list.len() {
+    let record_stream = format!("{package}\n{}", serde_json::to_string(&PackageList::default()).unwrap());
+    assert!(read(record_stream.as_bytes()).is_ok());
+    for length in 1..record_stream.len() {
         assert_eq!(
-            read(&list.as_bytes()[..length]).unwrap_err().kind(),
+            read(&record_stream.as_bytes()[..length]).unwrap_err().kind(),
             FaultKind::Unavailable,
             "{length} bytes"
         );
@@ -108,10 +108,10 @@ fn reports_a_stream_without_the_closing_record_as_truncated() {
 
 #[test]
 fn rejects_two_package_lists() {
-    let list = serde_json::to_string(&PackageList::default()).unwrap();
+    let list_record = serde_json::to_string(&PackageList::default()).unwrap();
     let package = serde_json::to_string(&Package::new(PackageType::Npm, "a", "1", "b")).unwrap();
-    for second in [&list, &package] {
-        let error = read(format!("{list}\n{second}\n").as_bytes()).unwrap_err();
+    for second in [&list_record, &package] {
+        let error = read(format!("{list_record}\n{second}\n").as_bytes()).unwrap_err();
         assert_eq!(error.to_string(), "line 2: a second list begins; pass one at a time");
     }
 }
@@ -213,8 +213,8 @@ fn reports_packages_without_a_url_as_unread() {
     let cyclonedx = r#"{"bomFormat":"CycloneDX","components":[{"type":"library","name":"zlib"},{"type":"library","name":"bash"},
         {"type":"application","name":"node-pkg"}]}"#;
     for document in [spdx, cyclonedx] {
-        let unread = read(document.as_bytes()).unwrap().list.unread;
-        assert_eq!(unread.iter().map(|file| &*file.location).collect::<Vec<_>>(), ["zlib", "bash"]);
+        let unread_files = read(document.as_bytes()).unwrap().list.unread;
+        assert_eq!(unread_files.iter().map(|file| &*file.location).collect::<Vec<_>>(), ["zlib", "bash"]);
     }
 }
 
@@ -223,11 +223,11 @@ fn output_is_deterministic() {
     let mut bom = Bom::default();
     bom.packages.push(Package::new(PackageType::Npm, "a", "1", "b"));
     assert_eq!(cyclonedx(&bom, None), cyclonedx(&bom.clone(), None));
-    let other = Bom { packages: vec![Package::new(PackageType::Npm, "a", "2", "b")], ..bom.clone() };
+    let other_bom = Bom { packages: vec![Package::new(PackageType::Npm, "a", "2", "b")], ..bom.clone() };
     let serial = |bom| {
         serde_json::from_slice::<serde_json::Value>(&cyclonedx(bom, None)).unwrap()["serialNumber"].clone()
     };
-    assert_ne!(serial(&bom), serial(&other));
+    assert_ne!(serial(&bom), serial(&other_bom));
 }
 
 #[test]

@@ -14,24 +14,26 @@ pub(crate) fn matches_format(document: &Value) -> bool {
 pub(super) fn read(document: &Value) -> InputDocument {
     // A document with a single element has no `@graph`.
     let elements = document["@graph"].as_array().map_or(std::slice::from_ref(document), Vec::as_slice);
-    let mut input = InputDocument::default();
+    let mut input_document = InputDocument::default();
     for element in elements {
         let ids = |name: &str| element[name].as_array().into_iter().flatten().filter_map(Value::as_str);
         match element["type"].as_str().unwrap_or_default() {
-            "software_Package" => input.packages.push(parse_package(element)),
+            "software_Package" => input_document.packages.push(parse_package(element)),
             "SpdxDocument" => {
-                input.name = string_field(element, "name");
-                input.document_describes.extend(ids("rootElement").map(str::to_owned));
+                input_document.name = string_field(element, "name");
+                input_document.document_describes.extend(ids("rootElement").map(str::to_owned));
             }
-            "software_Sbom" => input.document_describes.extend(ids("rootElement").map(str::to_owned)),
+            "software_Sbom" => {
+                input_document.document_describes.extend(ids("rootElement").map(str::to_owned));
+            }
             "Relationship" if element["relationshipType"] == "describes" => {
-                input.document_describes.extend(ids("to").map(str::to_owned));
+                input_document.document_describes.extend(ids("to").map(str::to_owned));
             }
-            "Tool" => input.creation_info.creators.push(string_field(element, "name")),
+            "Tool" => input_document.creation_info.creators.push(string_field(element, "name")),
             _ => {}
         }
     }
-    input
+    input_document
 }
 
 fn parse_package(element: &Value) -> Package {

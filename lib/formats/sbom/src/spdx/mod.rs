@@ -98,16 +98,16 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
         };
         properties.into_iter().map(to_annotation).collect()
     };
-    let list = &bom.list;
+    let package_list = &bom.list;
     let target = Package {
         id: "SPDXRef-Target".to_owned(),
-        name: list.target.clone(),
-        version_info: list.digest.clone().unwrap_or_default(),
-        primary_package_purpose: if list.digest.is_some() { "CONTAINER" } else { "FILE" }.to_owned(),
+        name: package_list.target.clone(),
+        version_info: package_list.digest.clone().unwrap_or_default(),
+        primary_package_purpose: if package_list.digest.is_some() { "CONTAINER" } else { "FILE" }.to_owned(),
         annotations: annotations(component::image_properties(bom)),
         ..base_package()
     };
-    let os = list.distro.as_deref().map(|distro| {
+    let os = package_list.distro.as_deref().map(|distro| {
         let (name, version) = release::split_release(distro);
         Package {
             id: "SPDXRef-Distro".to_owned(),
@@ -144,7 +144,7 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
         spdx_version: "SPDX-2.3",
         data_license: "CC0-1.0",
         id: "SPDXRef-DOCUMENT",
-        name: list.target.clone(),
+        name: package_list.target.clone(),
         document_namespace: format!("urn:uuid:{}", bom.uuid()),
         creation_info: serde_json::json!({"created": created, "creators": [tool]}),
         relationships: relationships.collect(),
@@ -197,63 +197,65 @@ pub(crate) fn read_graph(document: &Value) -> Bom {
 
 fn build_bom(input: InputDocument) -> Bom {
     let InputDocument { name, creation_info, packages, document_describes, relationships } = input;
-    let mut described = document_describes;
-    described.extend(
+    let mut described_ids = document_describes;
+    described_ids.extend(
         relationships
             .into_iter()
             .filter(|relationship| relationship.relationship_type == "DESCRIBES")
             .map(|relationship| relationship.related_spdx_element),
     );
-    described.dedup();
+    described_ids.dedup();
     // A document that describes several packages has no single subject.
-    let subject = match described.as_slice() {
+    let subject = match described_ids.as_slice() {
         [subject] => subject.as_str(),
         _ => "",
     };
     let is_target = |package: &&Package| package.is_target() || !subject.is_empty() && package.id == subject;
     let target = packages.iter().find(is_target);
-    let (layers, unread, harmless) =
+    let (layers, unread_files, harmless_files) =
         component::parse_image_properties(&target.map(Package::properties).unwrap_or_default());
     let os = packages.iter().find(|package| package.is_operating_system());
     let digest = target.map(|target| target.version_info.clone()).filter(|digest| digest.starts_with("sha"));
-    let mut list = PackageList {
+    let mut package_list = PackageList {
         target: target.map_or(name, |target| target.name.clone()),
         digest,
         distro: os.map(|os| release_id(&os.name, &os.version_info)),
-        unread,
-        harmless,
+        unread: unread_files,
+        harmless: harmless_files,
         ..PackageList::default()
     };
-    let mut converted = Vec::new();
+    let mut package_records = Vec::new();
     for package in &packages {
         let Some(url) = package.purl() else {
             // Trivy's application entries have no URL either; their packages are listed separately.
             if !package.is_operating_system() && !is_target(&package) && !package.is_unversioned_file() {
-                list.unread.push(UnreadableFile {
+                package_list.unread.push(UnreadableFile {
                     location: package.name_and_version(),
                     why: "not a package URL".to_owned(),
                 });
             }
             continue;
         };
-        let declared = DeclaredPackage {
+        let declared_package = DeclaredPackage {
             purl: &url,
             name: package.name.clone(),
             location: package.location(),
             source: package.source(),
             properties: &package.properties(),
-            distro: list.distro.as_deref(),
+            distro: package_list.distro.as_deref(),
             layers: &layers,
         };
-        match declared.to_package() {
-            Ok(package) => converted.push(package),
+        match declared_package.to_package() {
+            Ok(package) => package_records.push(package),
             // Other tools list the image or project itself as a package.
-            Err(_) if is_target(&package) || declared.is_github_action() => {}
-            Err(reason) => list.unread.push(UnreadableFile { location: package.name.clone(), why: reason }),
+            Err(_) if is_target(&package) || declared_package.is_github_action() => {}
+            Err(reason) => {
+                package_list.unread.push(UnreadableFile { location: package.name.clone(), why: reason });
+            }
         }
     }
-    component::fill_implicit_sources(&mut converted, &creation_info.creators.join(" "));
-    let mut bom = Bom { packages: converted, list };
+    component::fill_implicit_sources(&mut package_records, &creation_info.creators.join(" "));
+    let mut bom = Bom { packages: package_records, list: package_list };
     bom.sort_and_count();
     bom
 }
@@ -330,8 +332,8 @@ impl Package {
             .source_info
             .strip_prefix("acquired package info from ")
             .and_then(|info| info.split_once(": "));
-        let first = files.and_then(|(_, files)| files.split(", ").next());
-        first.unwrap_or_default().trim_start_matches('/').to_owned()
+        let first_file = files.and_then(|(_, files)| files.split(", ").next());
+        first_file.unwrap_or_default().trim_start_matches('/').to_owned()
     }
 
     fn source(&self) -> Option<(String, String)> {

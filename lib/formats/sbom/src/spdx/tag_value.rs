@@ -9,44 +9,45 @@ pub(crate) fn matches_format(text: &str) -> bool {
 }
 
 pub(super) fn read(text: &str) -> InputDocument {
-    let mut input = InputDocument::default();
+    let mut input_document = InputDocument::default();
     // An `SPDXID` tag belongs to a package only if it follows that package's `PackageName`.
     let mut in_package = false;
     let mut lines = text.lines();
     while let Some(line) = lines.next() {
         let Some((tag, value)) = line.split_once(':').filter(|_| !line.starts_with('#')) else { continue };
-        let mut value = value.trim().to_owned();
-        if let Some(multiline) = value.strip_prefix("<text>") {
-            let mut multiline = multiline.to_owned();
-            while !multiline.contains("</text>") {
+        let mut tag_value = value.trim().to_owned();
+        if let Some(multiline_text) = tag_value.strip_prefix("<text>") {
+            let mut multiline_text = multiline_text.to_owned();
+            while !multiline_text.contains("</text>") {
                 let Some(line) = lines.next() else { break };
-                multiline = format!("{multiline}\n{line}");
+                multiline_text = format!("{multiline_text}\n{line}");
             }
-            multiline.split("</text>").next().unwrap_or_default().clone_into(&mut value);
+            multiline_text.split("</text>").next().unwrap_or_default().clone_into(&mut tag_value);
         }
         match tag.trim() {
-            "DocumentName" => input.name = value,
-            "Creator" => input.creation_info.creators.push(value),
+            "DocumentName" => input_document.name = tag_value,
+            "Creator" => input_document.creation_info.creators.push(tag_value),
             "Relationship" => {
-                let mut fields = value.split_whitespace();
-                if let (Some(_), Some("DESCRIBES"), Some(id)) = (fields.next(), fields.next(), fields.next())
+                let mut relationship_parts = tag_value.split_whitespace();
+                if let (Some(_), Some("DESCRIBES"), Some(id)) =
+                    (relationship_parts.next(), relationship_parts.next(), relationship_parts.next())
                 {
-                    input.document_describes.push(id.to_owned());
+                    input_document.document_describes.push(id.to_owned());
                 }
             }
             "PackageName" => {
                 in_package = true;
-                input.packages.push(Package { name: value, ..Package::default() });
+                input_document.packages.push(Package { name: tag_value, ..Package::default() });
             }
             "FileName" | "SnippetSPDXID" | "LicenseID" => in_package = false,
             tag => {
-                if let Some(package) = input.packages.last_mut().filter(|_| in_package) {
-                    package.set_tag(tag, value);
+                if let Some(package) = input_document.packages.last_mut().filter(|_| in_package) {
+                    package.set_tag(tag, tag_value);
                 }
             }
         }
     }
-    input
+    input_document
 }
 
 impl Package {
@@ -59,9 +60,9 @@ impl Package {
             "PackageSourceInfo" => self.source_info = value,
             "PackageAttributionText" => self.attribution_texts.push(value),
             "ExternalRef" => {
-                let mut fields = value.split_whitespace().map(str::to_owned);
+                let mut reference_parts = value.split_whitespace().map(str::to_owned);
                 if let (Some(category), Some(kind), Some(locator)) =
-                    (fields.next(), fields.next(), fields.next())
+                    (reference_parts.next(), reference_parts.next(), reference_parts.next())
                 {
                     self.external_refs.push(ExternalRef {
                         reference_category: category,
