@@ -20,7 +20,7 @@ pub(crate) fn find_settings<'s>(stream: &'s Stream<'_>, root: &'s Node) -> Vec<S
         ("cni_network_config", SettingKind::AssignIpv6),
         ("net-conf.json", SettingKind::FlannelNetwork),
     ];
-    let found = keys.into_iter().filter_map(|(key, kind)| {
+    let settings = keys.into_iter().filter_map(|(key, kind)| {
         let node = root.get_path(&["data", key])?;
         let setting = Setting {
             install_method,
@@ -40,20 +40,21 @@ pub(crate) fn find_settings<'s>(stream: &'s Stream<'_>, root: &'s Node) -> Vec<S
             _ => Some(setting),
         }
     });
-    found.collect()
+    settings.collect()
 }
 
 /// Completes the setting for the pod network in flannel's `net-conf.json`.
 fn flannel_network<'s>(stream: &Stream, node: &'s Node, setting: Setting<'s>) -> Setting<'s> {
-    let missing = EditSite::NotEditable(node.line, "no \"Network\" in it");
-    let empty = Setting { family: Some(Family::V4), value: None, edit_site: missing, ..setting };
+    let missing_network_site = EditSite::NotEditable(node.line, "no \"Network\" in it");
+    let empty_setting =
+        Setting { family: Some(Family::V4), value: None, edit_site: missing_network_site, ..setting };
     match json_string_range(stream, node, "Network") {
-        None => empty,
+        None => empty_setting,
         Some(bytes) => Setting {
             value: Some(stream.text[bytes.clone()].to_owned()),
             line: Some(stream.line_at(bytes.start)),
             edit_site: EditSite::Bytes(bytes),
-            ..empty
+            ..empty_setting
         },
     }
 }
@@ -63,7 +64,7 @@ fn assign_ipv6_setting<'s>(stream: &Stream, node: &Node, setting: Setting<'s>) -
     let ipam_type = "\"calico-ipam\"";
     let insert_offset = node.range.start + stream.text[node.range.clone()].find(ipam_type)? + ipam_type.len();
     let value_range = json_string_range(stream, node, "assign_ipv6");
-    let value = value_range.clone().map_or("false", |bytes| &stream.text[bytes]).to_owned();
+    let assign_ipv6_value = value_range.clone().map_or("false", |bytes| &stream.text[bytes]).to_owned();
     let offset = value_range.as_ref().map_or(insert_offset, |bytes| bytes.start);
     let has_key = stream.text[node.range.clone()].contains("\"assign_ipv6\"");
     let edit_site = match value_range {
@@ -71,14 +72,14 @@ fn assign_ipv6_setting<'s>(stream: &Stream, node: &Node, setting: Setting<'s>) -
         // Calico accepts only a string, and an inserted duplicate key would lose to the later one.
         None if has_key => EditSite::NotEditable(node.line, "\"assign_ipv6\" is not a text in quotes"),
         None if is_verbatim(node) => {
-            let before = ", \"assign_ipv6\": \"";
-            EditSite::InsertAt(insert_offset, before.to_owned(), "\"".to_owned())
+            let key_prefix = ", \"assign_ipv6\": \"";
+            EditSite::InsertAt(insert_offset, key_prefix.to_owned(), "\"".to_owned())
         }
         None => EditSite::NotEditable(node.line, "the JSON is written with escapes"),
     };
     Some(Setting {
         family: Some(Family::V6),
-        value: Some(value),
+        value: Some(assign_ipv6_value),
         line: Some(stream.line_at(offset)),
         edit_site,
         ..setting
@@ -95,12 +96,13 @@ fn json_string_range(stream: &Stream, node: &Node, key: &str) -> Option<Range<us
     if !is_verbatim(node) {
         return None;
     }
-    let text = &stream.text[node.range.clone()];
-    let key = format!("\"{key}\"");
-    let key_end = text.find(&key)? + key.len();
-    let value = text[key_end..].trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?;
-    let start = text.len() - value.len();
-    let length = value.find(['"', '\\', '\n'])?;
-    value[length..].starts_with('"').then_some(())?;
+    let json_text = &stream.text[node.range.clone()];
+    let quoted_key = format!("\"{key}\"");
+    let key_end = json_text.find(&quoted_key)? + quoted_key.len();
+    let from_value_start =
+        json_text[key_end..].trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?;
+    let start = json_text.len() - from_value_start.len();
+    let length = from_value_start.find(['"', '\\', '\n'])?;
+    from_value_start[length..].starts_with('"').then_some(())?;
     Some(node.range.start + start..node.range.start + start + length)
 }

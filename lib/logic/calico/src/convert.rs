@@ -22,8 +22,9 @@ pub fn encap_name(encap: Encap) -> &'static str {
 /// # Errors
 /// Fails with a message that lists the valid names.
 pub fn parse_encap(name: &str) -> Result<Encap, String> {
-    let found = ENCAPS.iter().find(|(_, candidate, _)| *candidate == name).map(|(encap, ..)| *encap);
-    found.ok_or_else(|| format!("`{name}` is not one of: {}", ENCAPS.map(|(_, name, _)| name).join(", ")))
+    let matching_encap = ENCAPS.iter().find(|(_, candidate, _)| *candidate == name).map(|(encap, ..)| *encap);
+    matching_encap
+        .ok_or_else(|| format!("`{name}` is not one of: {}", ENCAPS.map(|(_, name, _)| name).join(", ")))
 }
 
 pub(crate) fn operator_encap_name(encap: Encap) -> &'static str {
@@ -102,13 +103,13 @@ pub fn parse_autodetect_method(method: &str) -> Result<String, String> {
 
 /// Formats an autodetection method as the YAML key and value inside `nodeAddressAutodetectionV4`.
 pub(crate) fn format_operator_autodetect(method: &str) -> String {
-    let quoted = yaml_edit::double_quote;
+    let quote = yaml_edit::double_quote;
     match method.split_once('=').unwrap_or((method, "")) {
         ("kubernetes-internal-ip", _) => "kubernetes: NodeInternalIP".into(),
-        ("can-reach", host) => format!("canReach: {}", quoted(host)),
-        ("interface", regex) => format!("interface: {}", quoted(regex)),
-        ("skip-interface", regex) => format!("skipInterface: {}", quoted(regex)),
-        ("cidr", list) => format!("cidrs: [{}]", list.split(',').map(quoted).collect::<Vec<_>>().join(", ")),
+        ("can-reach", host) => format!("canReach: {}", quote(host)),
+        ("interface", regex) => format!("interface: {}", quote(regex)),
+        ("skip-interface", regex) => format!("skipInterface: {}", quote(regex)),
+        ("cidr", list) => format!("cidrs: [{}]", list.split(',').map(quote).collect::<Vec<_>>().join(", ")),
         _ => "firstFound: true".into(),
     }
 }
@@ -116,13 +117,13 @@ pub(crate) fn format_operator_autodetect(method: &str) -> String {
 /// Converts a `nodeAddressAutodetectionV4` mapping with one key to the syntax of `IP_AUTODETECTION_METHOD`.
 pub(crate) fn parse_operator_autodetect(map: &yaml_edit::Node) -> Option<String> {
     let [(key, value)] = map.entries() else { return None };
-    let text = value.text();
+    let value_text = value.text();
     Some(match key.text()? {
-        "firstFound" if text == Some("true") => "first-found".into(),
-        "kubernetes" if text == Some("NodeInternalIP") => "kubernetes-internal-ip".into(),
-        "canReach" => format!("can-reach={}", text?),
-        "interface" => format!("interface={}", text?),
-        "skipInterface" => format!("skip-interface={}", text?),
+        "firstFound" if value_text == Some("true") => "first-found".into(),
+        "kubernetes" if value_text == Some("NodeInternalIP") => "kubernetes-internal-ip".into(),
+        "canReach" => format!("can-reach={}", value_text?),
+        "interface" => format!("interface={}", value_text?),
+        "skipInterface" => format!("skip-interface={}", value_text?),
         "cidrs" => {
             let cidrs: Option<Vec<_>> = value.items().iter().map(yaml_edit::Node::text).collect();
             format!("cidr={}", cidrs?.join(","))
@@ -147,11 +148,12 @@ mod tests {
             "cidr=10.0.0.0/24,fd00::/64",
         ] {
             assert_eq!(parse_autodetect_method(method).as_deref(), Ok(method));
-            let text = format_operator_autodetect(method);
+            let autodetect_yaml = format_operator_autodetect(method);
             assert_eq!(
-                parse_operator_autodetect(&Stream::parse(&text).unwrap().documents[0].root).as_deref(),
+                parse_operator_autodetect(&Stream::parse(&autodetect_yaml).unwrap().documents[0].root)
+                    .as_deref(),
                 Some(method),
-                "{text}"
+                "{autodetect_yaml}"
             );
         }
         for method in ["", "first", "interface=", "cidr=10.0.0.1/24", "cidr", "can-reach=\n"] {

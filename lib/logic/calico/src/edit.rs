@@ -23,7 +23,7 @@ pub struct DesiredSettings {
 }
 
 /// Calico's default autodetection method.
-const FIRST_FOUND: &str = "first-found";
+const DEFAULT_AUTODETECT_METHOD: &str = "first-found";
 
 impl DesiredSettings {
     /// Takes the desired values from a platform document.
@@ -76,7 +76,7 @@ impl DesiredSettings {
             }
             SettingKind::BlockSize => self.block_size.and_then(|size| unless_default("26", size.to_string())),
             SettingKind::Autodetect => {
-                self.autodetect.clone().and_then(|method| unless_default(FIRST_FOUND, method))
+                self.autodetect.clone().and_then(|method| unless_default(DEFAULT_AUTODETECT_METHOD, method))
             }
             SettingKind::NodeAddress => is_ipv6.then(|| "autodetect".to_owned()),
             SettingKind::Ipv6Support => Some("true".to_owned()),
@@ -92,10 +92,10 @@ impl DesiredSettings {
 /// Fails if the text is not valid YAML, contains no Calico objects, or has a value that must change but
 /// cannot be edited.
 pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Error> {
-    let mut text = text.to_owned();
+    let mut manifest_text = text.to_owned();
     // Inserted lines shift later positions, so each pass makes at most one insertion and then parses again.
     for _ in 0..32 {
-        let stream = Stream::parse(&text)?;
+        let stream = Stream::parse(&manifest_text)?;
         let settings = find_settings(&stream, desired.cidr(Family::V6).is_some())?;
         let mut edits = Edits::new(&stream);
         let mut has_inserted = false;
@@ -120,9 +120,9 @@ pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Er
             write_value(&mut edits, setting, &value)?;
         }
         if edits.is_empty() {
-            return Ok(text);
+            return Ok(manifest_text);
         }
-        text = edits.apply()?;
+        manifest_text = edits.apply()?;
     }
     Err(Error::NotConverged("the manifest".into()))
 }
@@ -136,23 +136,24 @@ fn has_alias(node: &Node, anchor: usize) -> bool {
 
 /// Whether a setting is active and already has the value, in any equivalent spelling.
 fn has_value(setting: &Setting, value: &str) -> bool {
-    let Some(current) = setting.value.as_deref().filter(|_| setting.state == SettingState::Active) else {
+    let Some(current_value) = setting.value.as_deref().filter(|_| setting.state == SettingState::Active)
+    else {
         return false;
     };
     match setting.kind {
         SettingKind::Ipip | SettingKind::Vxlan => {
-            convert::parse_encap_mode(current).is_some()
-                && convert::parse_encap_mode(current) == convert::parse_encap_mode(value)
+            convert::parse_encap_mode(current_value).is_some()
+                && convert::parse_encap_mode(current_value) == convert::parse_encap_mode(value)
         }
         SettingKind::Cidr | SettingKind::FlannelNetwork => {
-            current.parse::<Cidr>().is_ok_and(|cidr| cidr.to_string() == value)
+            current_value.parse::<Cidr>().is_ok_and(|cidr| cidr.to_string() == value)
         }
-        _ => current == value,
+        _ => current_value == value,
     }
 }
 
 fn write_value(edits: &mut Edits, setting: &Setting, value: &str) -> Result<(), Error> {
-    let yaml = match (setting.install_method, setting.kind) {
+    let value_yaml = match (setting.install_method, setting.kind) {
         (InstallMethod::Operator, SettingKind::Autodetect) => convert::format_operator_autodetect(value),
         (InstallMethod::Operator, _) if !value.contains(':') => value.to_owned(),
         _ => double_quote(value),
@@ -164,7 +165,7 @@ fn write_value(edits: &mut Edits, setting: &Setting, value: &str) -> Result<(), 
         }
         EditSite::Scalar(node) => edits.set_text(node, value)?,
         EditSite::Bytes(range) if setting.kind == SettingKind::Autodetect => {
-            edits.replace(range.clone(), yaml);
+            edits.replace(range.clone(), value_yaml);
         }
         EditSite::Bytes(range) => edits.replace(range.clone(), value.to_owned()),
         EditSite::InsertAt(offset, prefix, suffix) => {
@@ -174,9 +175,9 @@ fn write_value(edits: &mut Edits, setting: &Setting, value: &str) -> Result<(), 
             if let Some((line, text)) = name_line {
                 edits.replace_line(*line, text.clone());
             }
-            edits.replace_line(*line, format!("{prefix}{yaml}{suffix}"));
+            edits.replace_line(*line, format!("{prefix}{value_yaml}{suffix}"));
         }
-        EditSite::InsertAfterLine(line, lines) => edits.add_lines(*line, &format!("{lines}{yaml}")),
+        EditSite::InsertAfterLine(line, lines) => edits.add_lines(*line, &format!("{lines}{value_yaml}")),
         EditSite::NotEditable(line, reason) => {
             return Err(Error::NotEditable { field: setting.field.clone(), line: *line, reason });
         }
@@ -195,7 +196,7 @@ mod tests {
         };
     }
     const MANIFEST: &str = example!("calico.yaml");
-    const RESOURCES: &str = example!("custom-resources.yaml");
+    const OPERATOR_RESOURCES: &str = example!("custom-resources.yaml");
     const CANAL: &str = example!("canal.yaml");
     const COMMENTED_CIDR: &str =
         "            # - name: CALICO_IPV4POOL_CIDR\n            #   value: \"192.168.0.0/16\"\n";
@@ -218,15 +219,15 @@ mod tests {
     /// Returns the removed lines and the added lines.
     fn diff_lines(before: &str, after: &str) -> (Vec<String>, Vec<String>) {
         let difference = |text: &str, other_text: &str| {
-            let mut unmatched: Vec<_> = other_text.lines().collect();
-            let mut missing = Vec::new();
+            let mut unmatched_lines: Vec<_> = other_text.lines().collect();
+            let mut missing_lines = Vec::new();
             for line in text.lines() {
-                match unmatched.iter().position(|other| *other == line) {
-                    Some(index) => drop(unmatched.remove(index)),
-                    None => missing.push(line.trim_start().to_owned()),
+                match unmatched_lines.iter().position(|other| *other == line) {
+                    Some(index) => drop(unmatched_lines.remove(index)),
+                    None => missing_lines.push(line.trim_start().to_owned()),
                 }
             }
-            missing
+            missing_lines
         };
         (difference(before, after), difference(after, before))
     }
@@ -241,27 +242,27 @@ mod tests {
 
     #[test]
     fn completes_an_incomplete_variable() {
-        let value = "            #   value: \"192.168.0.0/16\"\n";
-        let name = "            # - name: CALICO_IPV4POOL_CIDR\n";
+        let value_line = "            #   value: \"192.168.0.0/16\"\n";
+        let name_line = "            # - name: CALICO_IPV4POOL_CIDR\n";
         for incomplete in [
             // Only the name is active: the value is commented out, missing, null or empty.
-            format!("{}{value}", name.replace("# ", "")),
-            name.replace("# ", ""),
-            format!("{}              value:\n", name.replace("# ", "")),
-            format!("{}              value: \"\"\n", name.replace("# ", "")),
+            format!("{}{value_line}", name_line.replace("# ", "")),
+            name_line.replace("# ", ""),
+            format!("{}              value:\n", name_line.replace("# ", "")),
+            format!("{}              value: \"\"\n", name_line.replace("# ", "")),
             // Only the value is active.
-            format!("{name}{}", value.replace("# ", "")),
+            format!("{name_line}{}", value_line.replace("# ", "")),
         ] {
-            let text = MANIFEST.replace(COMMENTED_CIDR, &incomplete);
-            let stream = Stream::parse(&text).unwrap();
-            let found = find_settings(&stream, false).unwrap();
+            let manifest_text = MANIFEST.replace(COMMENTED_CIDR, &incomplete);
+            let stream = Stream::parse(&manifest_text).unwrap();
+            let settings = find_settings(&stream, false).unwrap();
             assert_eq!(
-                found.iter().find(|s| s.kind == SettingKind::Cidr).unwrap().state,
+                settings.iter().find(|s| s.kind == SettingKind::Cidr).unwrap().state,
                 SettingState::Incomplete,
                 "{incomplete}"
             );
             assert_eq!(
-                edit_manifest(&text, &cidr_only()).unwrap(),
+                edit_manifest(&manifest_text, &cidr_only()).unwrap(),
                 MANIFEST.replace(COMMENTED_CIDR, ACTIVE_CIDR),
                 "{incomplete}"
             );
@@ -275,27 +276,32 @@ mod tests {
             "#            - name: CALICO_IPV4POOL_CIDR\n#              value: '192.168.0.0/16'\n",
             "            ## - name: x\n            # - name: \"CALICO_IPV4POOL_CIDR\"\n            #   value: 1.2.3.0/24\n",
         ] {
-            let edited = edit_manifest(&MANIFEST.replace(COMMENTED_CIDR, pair), &cidr_only()).unwrap();
-            assert!(edited.contains(ACTIVE_CIDR), "{pair}");
+            let edited_manifest =
+                edit_manifest(&MANIFEST.replace(COMMENTED_CIDR, pair), &cidr_only()).unwrap();
+            assert!(edited_manifest.contains(ACTIVE_CIDR), "{pair}");
         }
     }
 
     #[test]
     fn keeps_a_trailing_comment_after_the_value() {
-        let text = MANIFEST.replace("192.168.0.0/16\"", "192.168.0.0/16\"  # ours");
-        assert!(edit_manifest(&text, &cidr_only()).unwrap().contains("value: \"10.244.0.0/16\"  # ours\n"));
+        let manifest_text = MANIFEST.replace("192.168.0.0/16\"", "192.168.0.0/16\"  # ours");
+        assert!(
+            edit_manifest(&manifest_text, &cidr_only())
+                .unwrap()
+                .contains("value: \"10.244.0.0/16\"  # ours\n")
+        );
     }
 
     #[test]
     fn inserts_missing_variables_next_to_related_ones() {
-        let edited = edit_manifest(MANIFEST, &all_settings()).unwrap();
-        let (removed, added) = diff_lines(MANIFEST, &edited);
+        let edited_manifest = edit_manifest(MANIFEST, &all_settings()).unwrap();
+        let (removed_lines, added_lines) = diff_lines(MANIFEST, &edited_manifest);
         assert_eq!(
-            removed,
+            removed_lines,
             ["value: \"Always\"", "# - name: CALICO_IPV4POOL_CIDR", "#   value: \"192.168.0.0/16\""]
         );
         assert_eq!(
-            added,
+            added_lines,
             [
                 "- name: IP_AUTODETECTION_METHOD",
                 "value: \"kubernetes-internal-ip\"",
@@ -306,15 +312,18 @@ mod tests {
                 "value: \"24\""
             ]
         );
-        assert!(edited.contains("value: \"autodetect\"\n            - name: IP_AUTODETECTION_METHOD\n"));
+        assert!(
+            edited_manifest.contains("value: \"autodetect\"\n            - name: IP_AUTODETECTION_METHOD\n")
+        );
     }
 
     #[test]
     fn edits_the_operator_pool_in_place() {
-        let (removed, added) = diff_lines(RESOURCES, &edit_manifest(RESOURCES, &all_settings()).unwrap());
-        assert_eq!(removed, ["blockSize: 26", "cidr: 192.168.0.0/16", "encapsulation: IPIP"]);
+        let (removed_lines, added_lines) =
+            diff_lines(OPERATOR_RESOURCES, &edit_manifest(OPERATOR_RESOURCES, &all_settings()).unwrap());
+        assert_eq!(removed_lines, ["blockSize: 26", "cidr: 192.168.0.0/16", "encapsulation: IPIP"]);
         assert_eq!(
-            added,
+            added_lines,
             [
                 "nodeAddressAutodetectionV4:",
                 "kubernetes: NodeInternalIP",
@@ -327,25 +336,27 @@ mod tests {
 
     #[test]
     fn adds_a_pool_to_an_installation_without_one() {
-        let spec = RESOURCES.find("  # How pods").unwrap();
-        let text = format!("{}  variant: Calico\n", &RESOURCES[..spec]);
-        let edited = edit_manifest(&text, &all_settings()).unwrap();
+        let spec_end = OPERATOR_RESOURCES.find("  # How pods").unwrap();
+        let manifest_text = format!("{}  variant: Calico\n", &OPERATOR_RESOURCES[..spec_end]);
+        let edited_manifest = edit_manifest(&manifest_text, &all_settings()).unwrap();
         let expected = "spec:\n  calicoNetwork:\n    nodeAddressAutodetectionV4:\n      kubernetes: NodeInternalIP\n    ipPools:\n    - cidr: 10.244.0.0/16\n      blockSize: 24\n      encapsulation: VXLANCrossSubnet\n  variant: Calico\n";
         assert_eq!(
-            edited
+            edited_manifest
                 .replace("      - cidr", "    - cidr")
                 .replace("        b", "      b")
                 .replace("        e", "      e"),
-            format!("{}{}", &text[..text.find("spec:").unwrap()], expected)
+            format!("{}{}", &manifest_text[..manifest_text.find("spec:").unwrap()], expected)
         );
     }
 
     #[test]
     fn updates_the_flannel_network_for_canal() {
-        let desired = DesiredSettings { cidrs: vec!["10.10.0.0/16".parse().unwrap()], ..all_settings() };
-        let (removed, added) = diff_lines(CANAL, &edit_manifest(CANAL, &desired).unwrap());
+        let desired_settings =
+            DesiredSettings { cidrs: vec!["10.10.0.0/16".parse().unwrap()], ..all_settings() };
+        let (removed_lines, added_lines) =
+            diff_lines(CANAL, &edit_manifest(CANAL, &desired_settings).unwrap());
         assert_eq!(
-            removed,
+            removed_lines,
             [
                 "\"Network\": \"10.244.0.0/16\",",
                 "# - name: CALICO_IPV4POOL_CIDR",
@@ -353,7 +364,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            added,
+            added_lines,
             ["\"Network\": \"10.10.0.0/16\",", "- name: CALICO_IPV4POOL_CIDR", "value: \"10.10.0.0/16\""]
         );
     }
@@ -362,20 +373,20 @@ mod tests {
     fn adds_the_ipv6_settings_for_dual_stack() {
         let cidrs = vec!["10.244.0.0/16".parse().unwrap(), "fd44::/48".parse().unwrap()];
         let dual_stack = DesiredSettings { cidrs, ..all_settings() };
-        let (_, added) = diff_lines(
+        let (_, added_lines) = diff_lines(
             &edit_manifest(MANIFEST, &all_settings()).unwrap(),
             &edit_manifest(MANIFEST, &dual_stack).unwrap(),
         );
-        assert!(added.iter().any(|line| line.contains("\"assign_ipv6\": \"true\"")), "{added:?}");
+        assert!(added_lines.iter().any(|line| line.contains("\"assign_ipv6\": \"true\"")), "{added_lines:?}");
         for line in [
             "- name: IP6",
             "- name: CALICO_IPV6POOL_CIDR",
             "value: \"fd44::/48\"",
             "- name: IP6_AUTODETECTION_METHOD",
         ] {
-            assert!(added.iter().any(|other| other == line), "{line} in {added:?}");
+            assert!(added_lines.iter().any(|other| other == line), "{line} in {added_lines:?}");
         }
-        let resources = edit_manifest(RESOURCES, &dual_stack).unwrap();
+        let resources = edit_manifest(OPERATOR_RESOURCES, &dual_stack).unwrap();
         assert!(
             resources.contains("      nodeSelector: all()\n    - cidr: \"fd44::/48\"\n      encapsulation: VXLANCrossSubnet\n\n"),
             "{resources}"
@@ -385,34 +396,42 @@ mod tests {
     #[test]
     fn rejects_an_assign_ipv6_that_is_not_a_string() {
         let ipam_type = "\"type\": \"calico-ipam\"";
-        let text = MANIFEST.replace(ipam_type, &format!("{ipam_type}, \"assign_ipv6\": false"));
+        let manifest_text = MANIFEST.replace(ipam_type, &format!("{ipam_type}, \"assign_ipv6\": false"));
         let cidrs = vec!["10.244.0.0/16".parse().unwrap(), "fd44::/48".parse().unwrap()];
-        let result = edit_manifest(&text, &DesiredSettings { cidrs, ..DesiredSettings::default() });
-        assert!(matches!(result, Err(Error::NotEditable { .. })), "{result:?}");
+        let edit_result =
+            edit_manifest(&manifest_text, &DesiredSettings { cidrs, ..DesiredSettings::default() });
+        assert!(matches!(edit_result, Err(Error::NotEditable { .. })), "{edit_result:?}");
     }
 
     #[test]
     fn rejects_value_from_and_flow_style_pools() {
-        let text = MANIFEST.replace(
+        let manifest_text = MANIFEST.replace(
             COMMENTED_CIDR,
             "            - name: CALICO_IPV4POOL_CIDR\n              valueFrom: {fieldRef: {fieldPath: x}}\n",
         );
-        assert!(matches!(edit_manifest(&text, &cidr_only()), Err(Error::NotEditable { .. })));
+        assert!(matches!(edit_manifest(&manifest_text, &cidr_only()), Err(Error::NotEditable { .. })));
         for pools in ["ipPools: []", "ipPools: [{cidr: 1.0.0.0/8}, {cidr: 2.0.0.0/8}]"] {
-            let text = format!(
+            let manifest_text = format!(
                 "apiVersion: operator.tigera.io/v1\nkind: Installation\nspec:\n  calicoNetwork:\n    {pools}\n"
             );
-            assert!(matches!(edit_manifest(&text, &cidr_only()), Err(Error::NotEditable { .. })), "{pools}");
+            assert!(
+                matches!(edit_manifest(&manifest_text, &cidr_only()), Err(Error::NotEditable { .. })),
+                "{pools}"
+            );
         }
         assert_eq!(edit_manifest("kind: DaemonSet\n", &cidr_only()), Err(Error::NotCalico));
     }
 
     #[test]
     fn rejects_a_value_shared_through_an_alias() {
-        let anchored = MANIFEST.replace("value: \"Always\"", "value: &mode \"Always\"");
-        assert!(edit_manifest(&anchored, &all_settings()).is_ok());
-        let shared = anchored.replace(COMMENTED_CIDR, "            - {name: OTHER, value: *mode}\n");
-        assert!(matches!(edit_manifest(&shared, &all_settings()), Err(Error::NotEditable { .. })));
+        let manifest_with_anchor = MANIFEST.replace("value: \"Always\"", "value: &mode \"Always\"");
+        assert!(edit_manifest(&manifest_with_anchor, &all_settings()).is_ok());
+        let manifest_with_alias =
+            manifest_with_anchor.replace(COMMENTED_CIDR, "            - {name: OTHER, value: *mode}\n");
+        assert!(matches!(
+            edit_manifest(&manifest_with_alias, &all_settings()),
+            Err(Error::NotEditable { .. })
+        ));
     }
 
     /// Generates one of the three example manifests with lines commented, uncommented, duplicated or removed,
@@ -422,7 +441,7 @@ mod tests {
         (0_usize..3, prop::collection::vec(change, 0..3), any::<bool>(), any::<bool>()).prop_map(
             |(example, changes, crlf, omit_final_newline)| {
                 let mut lines: Vec<_> =
-                    [MANIFEST, RESOURCES, CANAL][example].lines().map(str::to_owned).collect();
+                    [MANIFEST, OPERATOR_RESOURCES, CANAL][example].lines().map(str::to_owned).collect();
                 for (index, mutation) in changes {
                     let position = index.index(lines.len());
                     match mutation {
@@ -434,8 +453,12 @@ mod tests {
                         _ => lines[position].push_str(" # é"),
                     }
                 }
-                let text = lines.join(if crlf { "\r\n" } else { "\n" });
-                if omit_final_newline { text } else { text + if crlf { "\r\n" } else { "\n" } }
+                let manifest_text = lines.join(if crlf { "\r\n" } else { "\n" });
+                if omit_final_newline {
+                    manifest_text
+                } else {
+                    manifest_text + if crlf { "\r\n" } else { "\n" }
+                }
             },
         )
     }

@@ -19,15 +19,15 @@ pub struct PoolEncapsulation<'a, 's> {
 
 /// Returns the encapsulation of every pool.
 pub fn pool_encapsulations<'a, 's>(settings: &'a [Setting<'s>]) -> Vec<PoolEncapsulation<'a, 's>> {
-    let mut found = Vec::new();
+    let mut encapsulations = Vec::new();
     for setting in settings {
-        let value = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
+        let active_value = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
         match (setting.kind, setting.family) {
-            (SettingKind::Encap, _) => found.push(PoolEncapsulation {
+            (SettingKind::Encap, _) => encapsulations.push(PoolEncapsulation {
                 setting,
                 // IP-in-IP is the operator's default.
-                encap: value.map_or(Some(Encap::Ipip), convert::parse_operator_encap),
-                raw_value: value.unwrap_or("nothing").to_owned(),
+                encap: active_value.map_or(Some(Encap::Ipip), convert::parse_operator_encap),
+                raw_value: active_value.unwrap_or("nothing").to_owned(),
             }),
             (SettingKind::Vxlan, family)
                 if !(family == Some(Family::V6) && setting.state == SettingState::Absent) =>
@@ -36,33 +36,34 @@ pub fn pool_encapsulations<'a, 's>(settings: &'a [Setting<'s>]) -> Vec<PoolEncap
                     (other.kind, other.family) == (SettingKind::Ipip, family)
                         && other.object == setting.object
                 });
-                found.push(from_mode_variables(ipip, setting));
+                encapsulations.push(from_mode_variables(ipip, setting));
             }
             _ => {}
         }
     }
-    found
+    encapsulations
 }
 
 fn from_mode_variables<'a, 's>(
     ipip: Option<&'a Setting<'s>>,
     vxlan: &'a Setting<'s>,
 ) -> PoolEncapsulation<'a, 's> {
-    let value = |setting: &Setting| match &setting.value {
-        Some(value) if setting.state == SettingState::Active => value.clone(),
+    let active_value = |setting: &Setting| match &setting.value {
+        Some(active_value) if setting.state == SettingState::Active => active_value.clone(),
         _ => String::new(),
     };
     let mode = |setting: Option<&Setting>| {
-        setting.map_or(Some(EncapMode::Never), |s| convert::parse_encap_mode(&value(s)))
+        setting.map_or(Some(EncapMode::Never), |s| convert::parse_encap_mode(&active_value(s)))
     };
     let (ipip_mode, vxlan_mode) = (mode(ipip), mode(Some(vxlan)));
-    let deciding = ipip.filter(|_| ipip_mode != Some(EncapMode::Never)).unwrap_or(vxlan);
-    let configured = ipip.into_iter().chain([vxlan]).filter(|setting| !value(setting).is_empty());
+    let deciding_setting = ipip.filter(|_| ipip_mode != Some(EncapMode::Never)).unwrap_or(vxlan);
+    let configured_settings =
+        ipip.into_iter().chain([vxlan]).filter(|setting| !active_value(setting).is_empty());
     PoolEncapsulation {
-        setting: deciding,
+        setting: deciding_setting,
         encap: ipip_mode.zip(vxlan_mode).and_then(|(ipip, vxlan)| convert::encap_from_modes(ipip, vxlan)),
-        raw_value: configured
-            .map(|setting| format!("{}={}", setting.field, value(setting)))
+        raw_value: configured_settings
+            .map(|setting| format!("{}={}", setting.field, active_value(setting)))
             .collect::<Vec<_>>()
             .join(", "),
     }

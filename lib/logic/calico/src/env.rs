@@ -10,7 +10,7 @@ use crate::setting::{
 
 /// Each variable's name, setting kind and address family, and the variables after which to insert it, in
 /// order of preference.
-const VARIABLES: [(&str, SettingKind, Family, &[&str]); 12] = [
+const CALICO_ENV_VARIABLES: [(&str, SettingKind, Family, &[&str]); 12] = [
     (
         "CALICO_IPV4POOL_CIDR",
         SettingKind::Cidr,
@@ -50,16 +50,16 @@ pub(crate) fn find_settings<'s>(
     let find_container = |name: &str| {
         containers.iter().find(|container| container.get("name").and_then(Node::text) == Some(name))
     };
-    let Some(list) = find_container("calico-node").and_then(|container| container.get("env")) else {
+    let Some(env_node) = find_container("calico-node").and_then(|container| container.get("env")) else {
         return Vec::new();
     };
-    if root.get("kind").and_then(Node::text) != Some("DaemonSet") || list.items().is_empty() {
+    if root.get("kind").and_then(Node::text) != Some("DaemonSet") || env_node.items().is_empty() {
         return Vec::new();
     }
     let install_method =
         if find_container("kube-flannel").is_some() { InstallMethod::Canal } else { InstallMethod::Manifest };
-    let env = EnvList { stream, list };
-    let settings = VARIABLES.into_iter().filter_map(|(variable, kind, family, predecessors)| {
+    let env = EnvList { stream, list_node: env_node };
+    let settings = CALICO_ENV_VARIABLES.into_iter().filter_map(|(variable, kind, family, predecessors)| {
         let env_var = env.find(variable).or_else(|| {
             let should_include = family == Family::V4 || include_ipv6;
             should_include.then(|| env.describe_absent(variable, predecessors))
@@ -83,7 +83,7 @@ pub(crate) fn find_settings<'s>(
 /// The `env` list of a container.
 struct EnvList<'s, 't> {
     stream: &'s Stream<'t>,
-    list: &'s Node,
+    list_node: &'s Node,
 }
 
 /// The state and location of an environment variable.
@@ -99,8 +99,8 @@ struct EnvVar<'s> {
 impl<'s> EnvList<'s, '_> {
     /// Returns the list items with this name, last first, because the last one takes effect.
     fn items_named(&self, variable: &str) -> impl Iterator<Item = &'s Node> {
-        let items = self.list.items().iter().rev();
-        items.filter(move |item| item.get("name").and_then(Node::text) == Some(variable))
+        let env_items = self.list_node.items().iter().rev();
+        env_items.filter(move |item| item.get("name").and_then(Node::text) == Some(variable))
     }
 
     fn find(&self, variable: &str) -> Option<EnvVar<'s>> {
@@ -127,8 +127,8 @@ impl<'s> EnvList<'s, '_> {
         };
         match (item.entry("value"), item.get("valueFrom")) {
             (Some((_, value)), _) if value.text().is_some() && !value.is_null() => {
-                let site = EditSite::Scalar(value);
-                EnvVar { line: Some(value.line), ..active_var(value.text().map(str::to_owned), site) }
+                let edit_site = EditSite::Scalar(value);
+                EnvVar { line: Some(value.line), ..active_var(value.text().map(str::to_owned), edit_site) }
             }
             (_, Some(_)) => active_var(
                 None,
@@ -138,11 +138,11 @@ impl<'s> EnvList<'s, '_> {
                 EnvVar { state: SettingState::Incomplete, ..active_var(None, EditSite::Scalar(value)) }
             }
             (None, None) => {
-                let next = end_line + 1;
-                let site = match self.stream.comment(next).and_then(parse_value_line) {
+                let next_line = end_line + 1;
+                let edit_site = match self.stream.comment(next_line).and_then(parse_value_line) {
                     Some((_, tail)) => {
                         let prefix = format!("{}value: ", indent_at(self.stream, item.range.start));
-                        EditSite::ReplaceLines(None, (next, prefix, tail))
+                        EditSite::ReplaceLines(None, (next_line, prefix, tail))
                     }
                     None if is_block_style(self.stream, item) => EditSite::InsertAfterLine(
                         end_line,
@@ -150,8 +150,9 @@ impl<'s> EnvList<'s, '_> {
                     ),
                     None => EditSite::NotEditable(item.line, "the variable is written in brackets"),
                 };
-                let end_line = if matches!(site, EditSite::ReplaceLines(..)) { next } else { end_line };
-                EnvVar { state: SettingState::Incomplete, end_line, ..active_var(None, site) }
+                let end_line =
+                    if matches!(edit_site, EditSite::ReplaceLines(..)) { next_line } else { end_line };
+                EnvVar { state: SettingState::Incomplete, end_line, ..active_var(None, edit_site) }
             }
         }
         .treat_empty_cidr_as_incomplete(variable)
@@ -172,7 +173,7 @@ impl<'s> EnvList<'s, '_> {
             let Some((value, tail)) = next_value else { continue };
             let indent = self.item_indent();
             let name_line = format!("{indent}- name: {variable}{}", name.1);
-            let site = EditSite::ReplaceLines(
+            let edit_site = EditSite::ReplaceLines(
                 Some((line, name_line)),
                 (line + 1, format!("{indent}  value: "), tail),
             );
@@ -181,7 +182,7 @@ impl<'s> EnvList<'s, '_> {
                 state,
                 line: Some(line),
                 end_line: line + 1,
-                edit_site: site,
+                edit_site,
             });
         }
         None
@@ -189,36 +190,50 @@ impl<'s> EnvList<'s, '_> {
 
     /// Describes a missing variable, with the position at which to insert it.
     fn describe_absent(&self, variable: &str, predecessors: &[&str]) -> EnvVar<'s> {
-        let items = self.list.items();
-        let list_end = || items.last().map_or(self.list.line, |item| self.end_line(item));
-        let after = predecessors
+        let env_items = self.list_node.items();
+        let list_end = || env_items.last().map_or(self.list_node.line, |item| self.end_line(item));
+        let insert_after_line = predecessors
             .iter()
             .find_map(|other| self.find(other))
             .map_or_else(list_end, |env_var| env_var.end_line);
-        let site = if is_block_style(self.stream, self.list) {
+        let edit_site = if is_block_style(self.stream, self.list_node) {
             let indent = self.item_indent();
-            EditSite::InsertAfterLine(after, format!("{indent}- name: {variable}\n{indent}  value: "))
+            EditSite::InsertAfterLine(
+                insert_after_line,
+                format!("{indent}- name: {variable}\n{indent}  value: "),
+            )
         } else {
-            EditSite::NotEditable(self.list.line, "the environment is written in brackets")
+            EditSite::NotEditable(self.list_node.line, "the environment is written in brackets")
         };
-        EnvVar { value: None, state: SettingState::Absent, line: None, end_line: after, edit_site: site }
+        EnvVar {
+            value: None,
+            state: SettingState::Absent,
+            line: None,
+            end_line: insert_after_line,
+            edit_site,
+        }
     }
 
     /// Returns the line numbers of the list, including the comments directly before and after it.
     fn lines(&self) -> impl Iterator<Item = u32> {
         let stream = self.stream;
         let is_comment = move |line: &u32| stream.comment(*line).is_some();
-        let first = (1..self.list.line).rev().take_while(is_comment).last().unwrap_or(self.list.line);
-        let last = stream.line_at(self.list.range.end.saturating_sub(1));
-        (first..=last).chain((last + 1..=stream.line_count()).take_while(is_comment))
+        let first_line =
+            (1..self.list_node.line).rev().take_while(is_comment).last().unwrap_or(self.list_node.line);
+        let last_line = stream.line_at(self.list_node.range.end.saturating_sub(1));
+        (first_line..=last_line).chain((last_line + 1..=stream.line_count()).take_while(is_comment))
     }
 
     /// Returns the indentation before the dash of a list item.
     fn item_indent(&self) -> String {
-        let item = self.list.items().first().map_or(self.list.range.start, |item| item.range.start);
-        let line = self.stream.line_range(self.stream.line_at(item));
-        let text = &self.stream.text[line];
-        text[..text.len() - text.trim_start().len()].to_owned()
+        let item_offset = self
+            .list_node
+            .items()
+            .first()
+            .map_or(self.list_node.range.start, |item_offset| item_offset.range.start);
+        let line = self.stream.line_range(self.stream.line_at(item_offset));
+        let line_text = &self.stream.text[line];
+        line_text[..line_text.len() - line_text.trim_start().len()].to_owned()
     }
 
     fn end_line(&self, item: &Node) -> u32 {

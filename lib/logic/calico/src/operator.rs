@@ -14,14 +14,14 @@ pub(crate) fn find_settings<'s>(
     root: &'s Node,
     include_ipv6: bool,
 ) -> Vec<Setting<'s>> {
-    let text = |key| root.get(key).and_then(Node::text).unwrap_or_default();
-    if text("kind") != "Installation" || !text("apiVersion").starts_with("operator.tigera.io/") {
+    let root_field = |key| root.get(key).and_then(Node::text).unwrap_or_default();
+    if root_field("kind") != "Installation" || !root_field("apiVersion").starts_with("operator.tigera.io/") {
         return Vec::new();
     }
     let installation = Installation { stream, root };
     let spec = root.entry("spec");
     let Some((key, network)) = spec.and_then(|(_, spec)| spec.entry("calicoNetwork")) else {
-        let site = match spec {
+        let edit_site = match spec {
             Some((key, spec)) if is_block_style(stream, spec) => {
                 let indent = indent_at(stream, spec.range.start);
                 EditSite::InsertAfterLine(
@@ -35,12 +35,12 @@ pub(crate) fn find_settings<'s>(
             SettingKind::Cidr,
             Family::V4,
             "spec.calicoNetwork.ipPools",
-            site,
+            edit_site,
         )];
     };
-    let calico_network = CalicoNetwork { installation, key, network };
-    let mut found = calico_network.family_settings(Family::V4);
-    found.extend(
+    let calico_network = CalicoNetwork { installation, key_node: key, network };
+    let mut settings = calico_network.family_settings(Family::V4);
+    settings.extend(
         calico_network
             .family_settings(Family::V6)
             .into_iter()
@@ -48,20 +48,20 @@ pub(crate) fn find_settings<'s>(
     );
     for family in [Family::V4, Family::V6] {
         let autodetection = calico_network.autodetection_setting(family);
-        found.extend(
+        settings.extend(
             (family == Family::V4 || include_ipv6 || autodetection.state == SettingState::Active)
                 .then_some(autodetection),
         );
     }
     for (key, kind) in [("mtu", SettingKind::Mtu), ("bgp", SettingKind::Backend)] {
         let field = format!("spec.calicoNetwork.{key}");
-        found.extend(
+        settings.extend(
             network
                 .get(key)
                 .map(|node| calico_network.installation.present_setting(kind, None, &field, node)),
         );
     }
-    found
+    settings
 }
 
 /// An `Installation` object, which creates the settings that belong to it.
@@ -112,7 +112,7 @@ impl<'s> Installation<'s, '_> {
 /// The key and value nodes of `spec.calicoNetwork`.
 struct CalicoNetwork<'s, 't> {
     installation: Installation<'s, 't>,
-    key: &'s Node,
+    key_node: &'s Node,
     network: &'s Node,
 }
 
@@ -125,53 +125,55 @@ impl<'s> CalicoNetwork<'s, '_> {
     fn new_key_site(&self, lines: impl FnOnce(&str) -> String) -> EditSite<'s> {
         if is_block_style(self.stream(), self.network) {
             EditSite::InsertAfterLine(
-                self.key.line,
+                self.key_node.line,
                 lines(&indent_at(self.stream(), self.network.range.start)),
             )
         } else {
-            EditSite::NotEditable(self.key.line, "calicoNetwork is written in brackets, or empty")
+            EditSite::NotEditable(self.key_node.line, "calicoNetwork is written in brackets, or empty")
         }
     }
 
     /// Returns the settings of every pool of an address family, or one absent setting if there is no such
     /// pool.
     fn family_settings(&self, family: Family) -> Vec<Setting<'s>> {
-        let list = self.network.get("ipPools");
-        let pools = list.map_or(&[][..], Node::items);
+        let pools_node = self.network.get("ipPools");
+        let pools = pools_node.map_or(&[][..], Node::items);
         let is_in_family = |pool: &&Node| {
             let cidr = pool.get("cidr").and_then(Node::text).unwrap_or_default();
             cidr.contains(':') == (family == Family::V6)
         };
-        let has_several = pools.iter().filter(is_in_family).count() > 1;
-        let mut found: Vec<_> = pools
+        let has_several_pools = pools.iter().filter(is_in_family).count() > 1;
+        let mut settings: Vec<_> = pools
             .iter()
             .enumerate()
             .filter(|(_, pool)| is_in_family(pool))
             .flat_map(|(n, pool)| self.pool_settings(family, n, pool))
             .collect();
-        for setting in found.iter_mut().filter(|_| has_several) {
-            let line = setting.line.unwrap_or(self.key.line);
+        for setting in settings.iter_mut().filter(|_| has_several_pools) {
+            let line = setting.line.unwrap_or(self.key_node.line);
             setting.edit_site = EditSite::NotEditable(line, "more than one pool of this family");
         }
-        if found.is_empty() {
-            let site = match list {
+        if settings.is_empty() {
+            let edit_site = match pools_node {
                 None => self.new_key_site(|indent| format!("{indent}ipPools:\n{indent}- cidr: ")),
-                Some(list) if is_block_style(self.stream(), list) && !pools.is_empty() => {
-                    let end = self.stream().line_at(list.range.end.saturating_sub(1));
-                    let first = self.stream().line_text(list.line);
-                    let indent = &first[..first.len() - first.trim_start().len()];
+                Some(pools_node) if is_block_style(self.stream(), pools_node) && !pools.is_empty() => {
+                    let end = self.stream().line_at(pools_node.range.end.saturating_sub(1));
+                    let first_line = self.stream().line_text(pools_node.line);
+                    let indent = &first_line[..first_line.len() - first_line.trim_start().len()];
                     EditSite::InsertAfterLine(end, format!("{indent}- cidr: "))
                 }
-                Some(list) => EditSite::NotEditable(list.line, "the pools are written in brackets"),
+                Some(pools_node) => {
+                    EditSite::NotEditable(pools_node.line, "the pools are written in brackets")
+                }
             };
-            found.push(self.installation.absent_setting(
+            settings.push(self.installation.absent_setting(
                 SettingKind::Cidr,
                 family,
                 "spec.calicoNetwork.ipPools",
-                site,
+                edit_site,
             ));
         }
-        found
+        settings
     }
 
     fn pool_settings(&self, family: Family, index: usize, pool: &'s Node) -> Vec<Setting<'s>> {
@@ -206,16 +208,17 @@ impl<'s> CalicoNetwork<'s, '_> {
     }
 
     fn autodetection_setting(&self, family: Family) -> Setting<'s> {
-        let key =
+        let autodetection_key =
             if family == Family::V4 { "nodeAddressAutodetectionV4" } else { "nodeAddressAutodetectionV6" };
-        let field = format!("spec.calicoNetwork.{key}");
-        match self.network.get(key) {
+        let field = format!("spec.calicoNetwork.{autodetection_key}");
+        match self.network.get(autodetection_key) {
             None => {
-                let site = self.new_key_site(|indent| format!("{indent}{key}:\n{indent}  "));
-                self.installation.absent_setting(SettingKind::Autodetect, family, &field, site)
+                let edit_site =
+                    self.new_key_site(|indent| format!("{indent}{autodetection_key}:\n{indent}  "));
+                self.installation.absent_setting(SettingKind::Autodetect, family, &field, edit_site)
             }
             Some(map) => {
-                let site = match map.entries() {
+                let edit_site = match map.entries() {
                     [(method, value)] => {
                         EditSite::Bytes(method.range.start..value.range.end.max(method.range.end))
                     }
@@ -226,7 +229,7 @@ impl<'s> CalicoNetwork<'s, '_> {
                 Setting {
                     value: convert::parse_operator_autodetect(map),
                     state: SettingState::Active,
-                    edit_site: site,
+                    edit_site,
                     ..setting
                 }
             }

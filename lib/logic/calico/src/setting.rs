@@ -39,7 +39,7 @@ pub enum SettingKind {
     NodeAddress,
     /// Whether Calico handles IPv6.
     Ipv6Support,
-    /// The MTU.
+    /// The MTU of pod interfaces: `veth_mtu` in the `ConfigMap`, or `mtu` in the operator's `Installation`.
     Mtu,
     /// The routing backend: `bird`, `vxlan` or `none`. With the operator, whether BGP is `Enabled` or
     /// `Disabled`.
@@ -109,24 +109,27 @@ pub(crate) enum EditSite<'s> {
 /// Fails if the manifest contains no Calico objects.
 pub fn find_settings<'s>(stream: &'s Stream<'_>, include_ipv6: bool) -> Result<Vec<Setting<'s>>, Error> {
     let roots = || stream.documents.iter().map(|document| &document.root);
-    let mut found = Vec::new();
+    let mut settings = Vec::new();
     for root in roots() {
-        found.extend(env::find_settings(stream, root, include_ipv6));
-        found.extend(operator::find_settings(stream, root, include_ipv6));
+        settings.extend(env::find_settings(stream, root, include_ipv6));
+        settings.extend(operator::find_settings(stream, root, include_ipv6));
     }
-    if found.is_empty() {
+    if settings.is_empty() {
         return Err(Error::NotCalico);
     }
-    roots().for_each(|root| found.extend(config_map::find_settings(stream, root)));
-    Ok(found)
+    roots().for_each(|root| settings.extend(config_map::find_settings(stream, root)));
+    Ok(settings)
 }
 
 /// Returns an object's kind, namespace and name, such as `DaemonSet kube-system/calico-node`.
 pub(crate) fn describe_object(root: &Node) -> String {
-    let text = |path: &[&str]| root.get_path(path).and_then(Node::text);
+    let text_at_path = |path: &[&str]| root.get_path(path).and_then(Node::text);
     let namespace =
-        text(&["metadata", "namespace"]).map(|namespace| format!("{namespace}/")).unwrap_or_default();
-    let (kind, name) = (text(&["kind"]).unwrap_or_default(), text(&["metadata", "name"]).unwrap_or_default());
+        text_at_path(&["metadata", "namespace"]).map(|namespace| format!("{namespace}/")).unwrap_or_default();
+    let (kind, name) = (
+        text_at_path(&["kind"]).unwrap_or_default(),
+        text_at_path(&["metadata", "name"]).unwrap_or_default(),
+    );
     format!("{kind} {namespace}{name}")
 }
 
