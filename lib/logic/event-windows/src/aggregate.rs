@@ -12,11 +12,11 @@ use crate::quantile::QuantileSketch;
 pub enum Aggregate {
     /// The number of events that have a value.
     Count,
-    /// The exact sum.
+    /// The exact decimal sum of the events' values.
     Sum,
-    /// The minimum.
+    /// The smallest of the events' values.
     Min,
-    /// The maximum.
+    /// The largest of the events' values.
     Max,
     /// The mean, rounded to 12 decimal places.
     Average,
@@ -92,7 +92,7 @@ pub enum Input<'a> {
     Nothing,
     /// An event without a particular value, for counting.
     Present,
-    /// A number.
+    /// A numeric value, for the aggregates that need one, such as sums and quantiles.
     Number(Decimal),
     /// A value as JSON text.
     Json(&'a str),
@@ -179,41 +179,43 @@ impl Accumulator {
 
     /// Returns the result as JSON, or `null` if there were no values.
     pub(crate) fn to_json(&self) -> String {
-        let mut text = String::new();
+        let mut result_json = String::new();
         let write_result = match self {
-            Self::Count(count) => Some(write!(text, "{count}")),
-            Self::Sum(sum, count) => (*count > 0).then(|| write!(text, "{sum}")),
-            Self::Min(number) | Self::Max(number) => number.map(|number| write!(text, "{number}")),
-            Self::Average(sum, count) => sum.mean(*count).map(|mean| write!(text, "{mean}")),
-            Self::First(value) | Self::Last(value) => value.as_ref().map(|(_, json)| text.write_str(json)),
-            Self::Distinct(distinct) => Some(write!(text, "{}", distinct.count())),
+            Self::Count(count) => Some(write!(result_json, "{count}")),
+            Self::Sum(sum, count) => (*count > 0).then(|| write!(result_json, "{sum}")),
+            Self::Min(number) | Self::Max(number) => number.map(|number| write!(result_json, "{number}")),
+            Self::Average(sum, count) => sum.mean(*count).map(|mean| write!(result_json, "{mean}")),
+            Self::First(value) | Self::Last(value) => {
+                value.as_ref().map(|(_, json)| result_json.write_str(json))
+            }
+            Self::Distinct(distinct) => Some(write!(result_json, "{}", distinct.count())),
             // Nine significant digits are more than enough for an estimate within 1%.
             Self::Quantile(per_mille, quantiles) => quantiles
                 .quantile(*per_mille)
-                .map(|value| write!(text, "{}", format!("{value:.8e}").parse().unwrap_or(value))),
+                .map(|value| write!(result_json, "{}", format!("{value:.8e}").parse().unwrap_or(value))),
         };
-        if write_result.is_some_and(|written| written.is_ok()) { text } else { "null".to_owned() }
+        if write_result.is_some_and(|written| written.is_ok()) { result_json } else { "null".to_owned() }
     }
 
     pub(crate) fn save(&self, writer: &mut Writer) {
         let write_decimal = |writer: &mut Writer, number: Decimal| {
-            number.to_parts().iter().for_each(|part| writer.i128(*part));
+            number.to_parts().iter().for_each(|part| writer.write_i128(*part));
         };
         match self {
-            Self::Count(count) => writer.u64(*count),
+            Self::Count(count) => writer.write_u64(*count),
             Self::Sum(sum, count) | Self::Average(sum, count) => {
                 write_decimal(writer, *sum);
-                writer.u64(*count);
+                writer.write_u64(*count);
             }
             Self::Min(number) | Self::Max(number) => {
-                writer.u8(u8::from(number.is_some()));
+                writer.write_u8(u8::from(number.is_some()));
                 number.iter().for_each(|number| write_decimal(writer, *number));
             }
             Self::First(value) | Self::Last(value) => {
-                writer.u8(u8::from(value.is_some()));
+                writer.write_u8(u8::from(value.is_some()));
                 if let Some((time, json)) = value {
-                    writer.i64(*time);
-                    writer.bytes(json.as_bytes());
+                    writer.write_i64(*time);
+                    writer.write_bytes(json.as_bytes());
                 }
             }
             Self::Distinct(distinct) => distinct.save(writer),
@@ -222,21 +224,22 @@ impl Accumulator {
     }
 
     pub(crate) fn restore(aggregate: Aggregate, reader: &mut Reader) -> Result<Self, DecodeError> {
-        let read_decimal =
-            |reader: &mut Reader| Ok::<_, DecodeError>(Decimal::from_parts([reader.i128()?, reader.i128()?]));
+        let read_decimal = |reader: &mut Reader| {
+            Ok::<_, DecodeError>(Decimal::from_parts([reader.read_i128()?, reader.read_i128()?]))
+        };
         let read_number =
-            |reader: &mut Reader| if reader.flag()? { read_decimal(reader).map(Some) } else { Ok(None) };
+            |reader: &mut Reader| if reader.read_bool()? { read_decimal(reader).map(Some) } else { Ok(None) };
         let read_value = |reader: &mut Reader| {
-            if reader.flag()? {
-                Ok(Some((reader.i64()?, reader.text()?.into())))
+            if reader.read_bool()? {
+                Ok(Some((reader.read_i64()?, reader.read_str()?.into())))
             } else {
                 Ok::<_, DecodeError>(None)
             }
         };
         Ok(match aggregate {
-            Aggregate::Count => Self::Count(reader.u64()?),
-            Aggregate::Sum => Self::Sum(read_decimal(reader)?, reader.u64()?),
-            Aggregate::Average => Self::Average(read_decimal(reader)?, reader.u64()?),
+            Aggregate::Count => Self::Count(reader.read_u64()?),
+            Aggregate::Sum => Self::Sum(read_decimal(reader)?, reader.read_u64()?),
+            Aggregate::Average => Self::Average(read_decimal(reader)?, reader.read_u64()?),
             Aggregate::Min => Self::Min(read_number(reader)?),
             Aggregate::Max => Self::Max(read_number(reader)?),
             Aggregate::First => Self::First(read_value(reader)?),

@@ -60,9 +60,9 @@ impl CalendarWindows {
 
     /// Returns the start of a day, which is after 00:00 if daylight saving time skips midnight.
     fn start_of_day(&self, day: i64) -> i64 {
-        let mut text = String::new();
-        values::time::write_rfc3339(day.saturating_mul(MICROS_PER_DAY), &mut text);
-        let date = text.split('T').next().and_then(|date| date.parse::<Date>().ok());
+        let mut utc_midnight = String::new();
+        values::time::write_rfc3339(day.saturating_mul(MICROS_PER_DAY), &mut utc_midnight);
+        let date = utc_midnight.split('T').next().and_then(|date| date.parse::<Date>().ok());
         let local_start = date.and_then(|date| self.zone.to_timestamp(date.at(0, 0, 0, 0)).ok());
         // Days outside the calendar's range fall back to UTC.
         local_start.map_or(day.saturating_mul(MICROS_PER_DAY), Timestamp::as_microsecond)
@@ -77,9 +77,9 @@ mod tests {
         let days = CalendarWindows::new(length_days, anchor_day, zone.parse().unwrap());
         let (start, end) = days.window_containing(values::time::parse_micros(time).unwrap());
         [start, end].map(|time_us| {
-            let mut text = String::new();
-            values::time::write_rfc3339(time_us, &mut text);
-            text
+            let mut timestamp = String::new();
+            values::time::write_rfc3339(time_us, &mut timestamp);
+            timestamp
         })
     }
 

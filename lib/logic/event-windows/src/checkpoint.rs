@@ -1,11 +1,11 @@
-//! The checkpoint envelope: magic bytes, a format version and a SHA-256 checksum.
+//! The header that frames a stored checkpoint: magic bytes, a format version and a SHA-256 checksum.
 
 use fault::{Fault, FaultKind};
 use sha2::{Digest, Sha256};
 
-const MAGIC: &[u8; 12] = b"bareplane-cp";
+const CHECKPOINT_MAGIC: &[u8; 12] = b"bareplane-cp";
 const VERSION: u8 = 1;
-const HEADER_BYTES: usize = MAGIC.len() + 1 + 32;
+const HEADER_BYTES: usize = CHECKPOINT_MAGIC.len() + 1 + 32;
 
 /// An error from opening a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,11 +33,11 @@ impl Fault for CheckpointError {
 
 /// Prefixes `payload` with the checkpoint header, whose checksum detects corruption.
 pub fn seal_checkpoint(payload: &[u8]) -> Vec<u8> {
-    let mut sealed = MAGIC.to_vec();
-    sealed.push(VERSION);
-    sealed.extend_from_slice(&Sha256::digest(payload));
-    sealed.extend_from_slice(payload);
-    sealed
+    let mut checkpoint = CHECKPOINT_MAGIC.to_vec();
+    checkpoint.push(VERSION);
+    checkpoint.extend_from_slice(&Sha256::digest(payload));
+    checkpoint.extend_from_slice(payload);
+    checkpoint
 }
 
 /// Verifies a checkpoint and returns its payload.
@@ -46,9 +46,9 @@ pub fn seal_checkpoint(payload: &[u8]) -> Vec<u8> {
 /// Fails if the header is missing, the version is unsupported or the checksum does not match.
 pub fn open_checkpoint(sealed: &[u8]) -> Result<&[u8], CheckpointError> {
     let (header, payload) = sealed.split_at_checked(HEADER_BYTES).ok_or(CheckpointError::NotACheckpoint)?;
-    let (magic, header) = header.split_at(MAGIC.len());
+    let (magic, header) = header.split_at(CHECKPOINT_MAGIC.len());
     match header {
-        _ if magic != MAGIC => Err(CheckpointError::NotACheckpoint),
+        _ if magic != CHECKPOINT_MAGIC => Err(CheckpointError::NotACheckpoint),
         [VERSION, checksum @ ..] if *checksum == Sha256::digest(payload)[..] => Ok(payload),
         [VERSION, ..] => Err(CheckpointError::ChecksumMismatch),
         [version, ..] => Err(CheckpointError::UnsupportedVersion(*version)),
@@ -62,21 +62,21 @@ mod tests {
 
     #[test]
     fn round_trips_and_detects_corruption_and_truncation() {
-        let sealed = seal_checkpoint(b"state");
-        assert_eq!(open_checkpoint(&sealed), Ok(&b"state"[..]));
-        for i in 0..sealed.len() {
-            let mut changed = sealed.clone();
-            changed[i] ^= 4;
-            assert!(open_checkpoint(&changed).is_err(), "byte {i}");
-            assert!(open_checkpoint(&sealed[..i]).is_err(), "cut at {i}");
+        let checkpoint = seal_checkpoint(b"state");
+        assert_eq!(open_checkpoint(&checkpoint), Ok(&b"state"[..]));
+        for i in 0..checkpoint.len() {
+            let mut corrupt_checkpoint = checkpoint.clone();
+            corrupt_checkpoint[i] ^= 4;
+            assert!(open_checkpoint(&corrupt_checkpoint).is_err(), "byte {i}");
+            assert!(open_checkpoint(&checkpoint[..i]).is_err(), "cut at {i}");
         }
         assert_eq!(open_checkpoint(b"short"), Err(CheckpointError::NotACheckpoint));
     }
 
     #[test]
     fn reports_a_newer_version() {
-        let mut sealed = seal_checkpoint(b"state");
-        sealed[MAGIC.len()] = 2;
-        assert_eq!(open_checkpoint(&sealed), Err(CheckpointError::UnsupportedVersion(2)));
+        let mut checkpoint = seal_checkpoint(b"state");
+        checkpoint[CHECKPOINT_MAGIC.len()] = 2;
+        assert_eq!(open_checkpoint(&checkpoint), Err(CheckpointError::UnsupportedVersion(2)));
     }
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 /// The maximum number of digits on each side of the decimal point.
 const MAX_DIGITS: usize = 24;
-const ONE: i128 = 10_i128.pow(24);
+const FRACTION_SCALE: i128 = 10_i128.pow(24);
 
 /// A decimal, or a sum of decimals, exact to 24 digits before and after the point.
 ///
@@ -45,33 +45,33 @@ impl Decimal {
         let sum = self.normalized();
         let count = i128::from(count);
         let integer = sum.integer.checked_div(count)?;
-        let fraction = (sum.integer % count).checked_mul(ONE)?.checked_add(sum.fraction)? / count;
-        let step = ONE / 10_i128.pow(12);
-        let fraction = (fraction + fraction.signum() * step / 2) / step * step;
+        let fraction = (sum.integer % count).checked_mul(FRACTION_SCALE)?.checked_add(sum.fraction)? / count;
+        let rounding_step = FRACTION_SCALE / 10_i128.pow(12);
+        let fraction = (fraction + fraction.signum() * rounding_step / 2) / rounding_step * rounding_step;
         Some(Self { integer, fraction }.normalized())
     }
 
     /// Multiplies by `factor` and truncates the product to an integer. Returns `None` on overflow.
     pub fn mul_truncated(self, factor: i128) -> Option<i128> {
         let Self { integer, fraction } = self.normalized();
-        integer.checked_mul(factor)?.checked_add(fraction.checked_mul(factor)? / ONE)
+        integer.checked_mul(factor)?.checked_add(fraction.checked_mul(factor)? / FRACTION_SCALE)
     }
 
     /// Converts to an `f64`, which may lose precision.
     #[expect(clippy::cast_precision_loss, reason = "the result is an approximation")]
     pub fn to_f64(self) -> f64 {
-        self.integer as f64 + self.fraction as f64 / ONE as f64
+        self.integer as f64 + self.fraction as f64 / FRACTION_SCALE as f64
     }
 
     /// Returns the same number with a fraction that is below one and has the sign of the integer part.
     #[must_use]
     pub(crate) fn normalized(self) -> Self {
         let (mut integer, mut fraction) =
-            (self.integer.saturating_add(self.fraction / ONE), self.fraction % ONE);
+            (self.integer.saturating_add(self.fraction / FRACTION_SCALE), self.fraction % FRACTION_SCALE);
         if integer > 0 && fraction < 0 {
-            (integer, fraction) = (integer - 1, fraction + ONE);
+            (integer, fraction) = (integer - 1, fraction + FRACTION_SCALE);
         } else if integer < 0 && fraction > 0 {
-            (integer, fraction) = (integer + 1, fraction - ONE);
+            (integer, fraction) = (integer + 1, fraction - FRACTION_SCALE);
         }
         Self { integer, fraction }
     }
@@ -99,18 +99,19 @@ impl Decimal {
         }
         let length = |text: &str| i64::try_from(text.len()).unwrap_or(i64::MAX);
         // The number of significant digits before the point. If negative, that many zeros follow the point.
-        let point =
+        let point_position =
             (length(integer) - i64::try_from(leading_zeros).unwrap_or(i64::MAX)).saturating_add(exponent);
         let max_digits = i64::try_from(MAX_DIGITS).unwrap_or_default();
-        if point > max_digits || length(digits).saturating_sub(point) > max_digits {
+        if point_position > max_digits || length(digits).saturating_sub(point_position) > max_digits {
             return Err(ParseDecimalError::TooManyDigits);
         }
         let digit = |index: i64| {
             let digit = usize::try_from(index).ok().and_then(|index| digits.as_bytes().get(index));
             i128::from(digit.map_or(0, |digit| digit - b'0'))
         };
-        let integer = (0..point).fold(0, |value, index| value * 10 + digit(index));
-        let fraction = (point..point + max_digits).fold(0, |value, index| value * 10 + digit(index));
+        let integer = (0..point_position).fold(0, |value, index| value * 10 + digit(index));
+        let fraction =
+            (point_position..point_position + max_digits).fold(0, |value, index| value * 10 + digit(index));
         Ok(if is_negative {
             Self { integer: -integer, fraction: -fraction }
         } else {
@@ -124,20 +125,20 @@ impl FromStr for Decimal {
     type Err = ParseDecimalError;
 
     fn from_str(text: &str) -> Result<Self, ParseDecimalError> {
-        let (is_negative, rest) = match text.strip_prefix('-') {
-            Some(rest) => (true, rest),
+        let (is_negative, unsigned_text) = match text.strip_prefix('-') {
+            Some(unsigned_text) => (true, unsigned_text),
             None => (false, text),
         };
-        if let Some(short) = parse_short(rest.as_bytes()) {
+        if let Some(short_decimal) = parse_short(unsigned_text.as_bytes()) {
             return Ok(if is_negative {
-                Self { integer: -short.integer, fraction: -short.fraction }
+                Self { integer: -short_decimal.integer, fraction: -short_decimal.fraction }
             } else {
-                short
+                short_decimal
             });
         }
-        let (digits, exponent) = match rest.split_once(['e', 'E']) {
+        let (digits, exponent) = match unsigned_text.split_once(['e', 'E']) {
             Some((digits, exponent)) => (digits, Some(exponent)),
-            None => (rest, None),
+            None => (unsigned_text, None),
         };
         let (integer, fraction) = match digits.split_once('.') {
             Some((integer, fraction)) => (integer, Some(fraction)),
@@ -161,7 +162,7 @@ impl FromStr for Decimal {
 #[inline]
 fn parse_short(digits: &[u8]) -> Option<Decimal> {
     const FRACTION_SCALES: [i128; 19] = {
-        let mut scales = [ONE; 19];
+        let mut scales = [FRACTION_SCALE; 19];
         let mut i = 1;
         while i < 19 {
             scales[i] = scales[i - 1] / 10;
@@ -288,11 +289,11 @@ mod tests {
                 let cents = cents.unsigned_abs();
                 format!("{sign}{}.{:02}", cents / 100, cents % 100).parse::<Decimal>().unwrap()
             };
-            let forward = cents.iter().map(decimal).fold(Decimal::default(), Decimal::saturating_add);
-            let backward = cents.iter().rev().map(decimal).fold(Decimal::default(), Decimal::saturating_add);
+            let forward_sum = cents.iter().map(decimal).fold(Decimal::default(), Decimal::saturating_add);
+            let backward_sum = cents.iter().rev().map(decimal).fold(Decimal::default(), Decimal::saturating_add);
             let total: i128 = cents.iter().map(|cents| i128::from(*cents)).sum();
-            prop_assert_eq!(forward.normalized(), backward.normalized());
-            prop_assert_eq!(forward.to_string(), format!("{total}e-2").parse::<Decimal>().unwrap().to_string());
+            prop_assert_eq!(forward_sum.normalized(), backward_sum.normalized());
+            prop_assert_eq!(forward_sum.to_string(), format!("{total}e-2").parse::<Decimal>().unwrap().to_string());
         }
 
         #[test]

@@ -52,11 +52,11 @@ impl Deduplicator {
     /// Serializes the state, for [`Deduplicator::restore`].
     pub fn save(&self) -> Vec<u8> {
         let mut writer = Writer::default();
-        writer.i64(self.within_us);
-        writer.length(self.count());
+        writer.write_i64(self.within_us);
+        writer.write_length(self.count());
         for (identity, time) in self.buckets.values().flatten() {
-            writer.bytes(identity);
-            writer.i64(*time);
+            writer.write_bytes(identity);
+            writer.write_i64(*time);
         }
         writer.0
     }
@@ -68,11 +68,11 @@ impl Deduplicator {
     pub fn restore(within_us: i64, saved: &[u8]) -> Result<Self, RestoreError> {
         let mut reader = Reader(saved);
         let mut deduplicator = Self::new(within_us);
-        if reader.i64()? != deduplicator.within_us {
+        if reader.read_i64()? != deduplicator.within_us {
             return Err(RestoreError::PlanMismatch);
         }
-        for _ in 0..reader.u64()? {
-            let (identity, time) = (reader.bytes()?.into(), reader.i64()?);
+        for _ in 0..reader.read_u64()? {
+            let (identity, time) = (reader.read_bytes()?.into(), reader.read_i64()?);
             deduplicator
                 .buckets
                 .entry(time.div_euclid(deduplicator.within_us))

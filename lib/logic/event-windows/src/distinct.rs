@@ -7,7 +7,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 /// The most hashes stored exactly; beyond this, registers are cheaper.
 const MAX_EXACT_HASHES: usize = 256;
 const REGISTER_BITS: u32 = 12;
-const REGISTERS: usize = 1 << REGISTER_BITS;
+const REGISTER_COUNT: usize = 1 << REGISTER_BITS;
 
 /// A set of values, stored as exact hashes or as 4096 `HyperLogLog` registers (1.6% standard error).
 #[derive(Clone, Debug)]
@@ -50,14 +50,15 @@ impl DistinctCounter {
             Self::Exact(hashes) => return hashes.len() as u64,
             Self::Sketch(registers) => registers,
         };
-        let size = REGISTERS as f64;
-        let sum: f64 = registers.iter().map(|rank| 0.5_f64.powi(i32::from(*rank))).sum();
-        let raw = 0.7213 / (1.0 + 1.079 / size) * size * size / sum;
+        let register_count = REGISTER_COUNT as f64;
+        let harmonic_sum: f64 = registers.iter().map(|rank| 0.5_f64.powi(i32::from(*rank))).sum();
+        let raw_estimate =
+            0.7213 / (1.0 + 1.079 / register_count) * register_count * register_count / harmonic_sum;
         let empty_registers: u32 = registers.iter().map(|rank| u32::from(*rank == 0)).sum();
-        let estimate = if raw <= 2.5 * size && empty_registers > 0 {
-            size * (size / f64::from(empty_registers)).ln()
+        let estimate = if raw_estimate <= 2.5 * register_count && empty_registers > 0 {
+            register_count * (register_count / f64::from(empty_registers)).ln()
         } else {
-            raw
+            raw_estimate
         };
         estimate.round() as u64
     }
@@ -77,7 +78,7 @@ impl DistinctCounter {
     /// Returns the registers, first converting an exact set to a sketch.
     fn ensure_registers(&mut self) -> &mut [u8] {
         if let Self::Exact(hashes) = self {
-            let mut registers = vec![0; REGISTERS].into_boxed_slice();
+            let mut registers = vec![0; REGISTER_COUNT].into_boxed_slice();
             hashes.iter().for_each(|hash| update_register(&mut registers, *hash));
             *self = Self::Sketch(registers);
         }
@@ -90,27 +91,27 @@ impl DistinctCounter {
     pub(crate) fn save(&self, writer: &mut Writer) {
         match self {
             Self::Exact(hashes) => {
-                writer.length(hashes.len());
-                hashes.iter().for_each(|hash| writer.u64(*hash));
+                writer.write_length(hashes.len());
+                hashes.iter().for_each(|hash| writer.write_u64(*hash));
             }
             Self::Sketch(registers) => {
-                writer.length(usize::MAX);
-                writer.bytes(registers);
+                writer.write_length(usize::MAX);
+                writer.write_bytes(registers);
             }
         }
     }
 
     pub(crate) fn restore(reader: &mut Reader) -> Result<Self, DecodeError> {
-        match reader.u64()? {
+        match reader.read_u64()? {
             u64::MAX => {
-                let registers = reader.bytes()?;
-                if registers.len() != REGISTERS || registers.iter().any(|rank| *rank > 64) {
+                let registers = reader.read_bytes()?;
+                if registers.len() != REGISTER_COUNT || registers.iter().any(|rank| *rank > 64) {
                     return Err(DecodeError);
                 }
                 Ok(Self::Sketch(registers.into()))
             }
             count if count <= MAX_EXACT_HASHES as u64 => {
-                (0..count).map(|_| reader.u64()).collect::<Result<_, _>>().map(Self::Exact)
+                (0..count).map(|_| reader.read_u64()).collect::<Result<_, _>>().map(Self::Exact)
             }
             _ => Err(DecodeError),
         }
@@ -159,10 +160,10 @@ mod tests {
     fn merging_counts_the_union() {
         for (left, right) in [(0..100, 50..150), (0..1000, 10..20), (10..20, 0..1000), (0..5000, 2000..9000)]
         {
-            let mut merged = counter_with(left.clone());
-            merged.merge(&counter_with(right.clone()));
+            let mut merged_counter = counter_with(left.clone());
+            merged_counter.merge(&counter_with(right.clone()));
             assert_eq!(
-                merged.count(),
+                merged_counter.count(),
                 counter_with(left.start.min(right.start)..left.end.max(right.end)).count()
             );
         }

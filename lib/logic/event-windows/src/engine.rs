@@ -340,7 +340,7 @@ impl Engine {
     /// Returns whether the window of a partial aggregate is closed.
     pub fn is_closed(&self, partial: &[u8]) -> bool {
         let mut reader = Reader(partial);
-        let (_, end) = (reader.i64(), reader.i64());
+        let (_, end) = (reader.read_i64(), reader.read_i64());
         end.is_ok_and(|end| end.saturating_add(self.plan.lateness_us) <= self.watermark_us)
     }
 
@@ -355,7 +355,7 @@ impl Engine {
         sink: &mut impl FnMut(&Row),
     ) -> Result<EventOutcome, RestoreError> {
         let mut reader = Reader(partial);
-        let (start_us, end_us, key) = (reader.i64()?, reader.i64()?, reader.bytes()?);
+        let (start_us, end_us, key) = (reader.read_i64()?, reader.read_i64()?, reader.read_bytes()?);
         let accumulators = restore_accumulators(&self.plan, &mut reader)?;
         if !reader.0.is_empty() || start_us >= end_us {
             return Err(RestoreError::Corrupt);
@@ -407,23 +407,23 @@ impl Engine {
     pub fn save(&self) -> Vec<u8> {
         let mut writer = Writer::default();
         self.plan.save(&mut writer);
-        writer.i64(self.watermark_us);
-        writer.length(self.partitions.len());
+        writer.write_i64(self.watermark_us);
+        writer.write_length(self.partitions.len());
         for partition in &self.partitions {
-            writer.i64(partition.latest_us);
-            writer.u8(u8::from(partition.is_idle));
+            writer.write_i64(partition.latest_us);
+            writer.write_u8(u8::from(partition.is_idle));
         }
         match &self.store {
             WindowStore::Sessions(sessions) => sessions.save(&mut writer),
             WindowStore::Panes(panes) => {
-                writer.length(panes.len());
+                writer.write_length(panes.len());
                 for (start, pane) in panes {
-                    writer.i64(*start);
-                    writer.u8(u8::from(pane.has_fired));
-                    writer.length(pane.groups.len());
+                    writer.write_i64(*start);
+                    writer.write_u8(u8::from(pane.has_fired));
+                    writer.write_length(pane.groups.len());
                     for (key, group) in &pane.groups {
-                        writer.bytes(key);
-                        writer.u64(group.emitted_rows);
+                        writer.write_bytes(key);
+                        writer.write_u64(group.emitted_rows);
                         group.accumulators.iter().for_each(|state| state.save(&mut writer));
                     }
                 }
@@ -440,22 +440,24 @@ impl Engine {
         let mut reader = Reader(saved);
         let mut fingerprint = Writer::default();
         plan.save(&mut fingerprint);
-        if reader.bytes()? != &fingerprint.0[8..] {
+        if reader.read_bytes()? != &fingerprint.0[8..] {
             return Err(RestoreError::PlanMismatch);
         }
         let mut engine = Self::new(plan).map_err(|_| RestoreError::Corrupt)?;
-        engine.watermark_us = reader.i64()?;
-        for _ in 0..reader.u64()? {
-            engine.partitions.push(PartitionProgress { latest_us: reader.i64()?, is_idle: reader.flag()? });
+        engine.watermark_us = reader.read_i64()?;
+        for _ in 0..reader.read_u64()? {
+            engine
+                .partitions
+                .push(PartitionProgress { latest_us: reader.read_i64()?, is_idle: reader.read_bool()? });
         }
         match &mut engine.store {
             WindowStore::Sessions(sessions) => sessions.restore(&engine.plan, &mut reader)?,
             WindowStore::Panes(panes) => {
-                for _ in 0..reader.u64()? {
-                    let (start, has_fired) = (reader.i64()?, reader.flag()?);
+                for _ in 0..reader.read_u64()? {
+                    let (start, has_fired) = (reader.read_i64()?, reader.read_bool()?);
                     let mut pane = Pane { has_fired, ..Pane::default() };
-                    for _ in 0..reader.u64()? {
-                        let (key, emitted_rows) = (reader.bytes()?, reader.u64()?);
+                    for _ in 0..reader.read_u64()? {
+                        let (key, emitted_rows) = (reader.read_bytes()?, reader.read_u64()?);
                         let accumulators = restore_accumulators(&engine.plan, &mut reader)?;
                         engine.memory_bytes += group_bytes(&engine.plan, key);
                         pane.groups.insert(key.into(), Group { accumulators, emitted_rows });
@@ -520,12 +522,13 @@ impl Engine {
         if self.is_pre_aggregator {
             return;
         }
-        let active = self.partitions.iter().filter(|partition| !partition.is_idle);
-        let slowest = active.map(|partition| partition.latest_us).min();
+        let active_partitions = self.partitions.iter().filter(|partition| !partition.is_idle);
+        let slowest_time_us = active_partitions.map(|partition| partition.latest_us).min();
         // If all partitions are idle, the watermark follows the most advanced one.
-        let most_advanced = || self.partitions.iter().map(|partition| partition.latest_us).max();
-        let Some(slowest) = slowest.or_else(most_advanced) else { return };
-        self.watermark_us = self.watermark_us.max(slowest.saturating_sub(self.plan.watermark_delay_us));
+        let latest_time_us = || self.partitions.iter().map(|partition| partition.latest_us).max();
+        let Some(slowest_time_us) = slowest_time_us.or_else(latest_time_us) else { return };
+        self.watermark_us =
+            self.watermark_us.max(slowest_time_us.saturating_sub(self.plan.watermark_delay_us));
         if self.watermark_us >= self.next_fire_us {
             self.fire(sink);
         }
@@ -561,8 +564,8 @@ impl Engine {
                     let Some(groups) = pane.map(|pane| pane.groups.len()).filter(|groups| *groups > 0) else {
                         continue;
                     };
-                    let remaining: usize = panes.values().map(|pane| pane.groups.len()).sum();
-                    self.memory_bytes = self.memory_bytes / (groups + remaining) * remaining;
+                    let remaining_groups: usize = panes.values().map(|pane| pane.groups.len()).sum();
+                    self.memory_bytes = self.memory_bytes / (groups + remaining_groups) * remaining_groups;
                 }
             }
         }
@@ -625,9 +628,9 @@ fn group_bytes(plan: &Plan, key: &[u8]) -> usize {
 /// Encodes a partial aggregate: window start, window end, key and accumulators.
 fn encode_partial(start_us: i64, end_us: i64, key: &[u8], accumulators: &[Accumulator]) -> Vec<u8> {
     let mut writer = Writer::default();
-    writer.i64(start_us);
-    writer.i64(end_us);
-    writer.bytes(key);
+    writer.write_i64(start_us);
+    writer.write_i64(end_us);
+    writer.write_bytes(key);
     accumulators.iter().for_each(|state| state.save(&mut writer));
     writer.0
 }
@@ -638,9 +641,9 @@ fn encode_partial(start_us: i64, end_us: i64, key: &[u8], accumulators: &[Accumu
 /// Fails if the bytes are not a partial aggregate.
 pub fn partial_start_and_key(partial: &[u8]) -> Result<(i64, &[u8]), RestoreError> {
     let mut reader = Reader(partial);
-    let start_us = reader.i64()?;
-    reader.i64()?;
-    Ok((start_us, reader.bytes()?))
+    let start_us = reader.read_i64()?;
+    reader.read_i64()?;
+    Ok((start_us, reader.read_bytes()?))
 }
 
 /// Merges the partial aggregates of one window and key, given in the order they were drained, and passes the
@@ -653,17 +656,17 @@ pub fn merge_partials(
     partials: &[impl AsRef<[u8]>],
     sink: &mut impl FnMut(&Row),
 ) -> Result<(), RestoreError> {
-    let mut merged: Option<(Row, Box<[Accumulator]>)> = None;
+    let mut merged_row: Option<(Row, Box<[Accumulator]>)> = None;
     for partial in partials {
         let mut reader = Reader(partial.as_ref());
-        let (start_us, end_us, key) = (reader.i64()?, reader.i64()?, reader.bytes()?);
+        let (start_us, end_us, key) = (reader.read_i64()?, reader.read_i64()?, reader.read_bytes()?);
         let accumulators = restore_accumulators(plan, &mut reader)?;
-        match &mut merged {
+        match &mut merged_row {
             Some((_, current)) => merge_accumulators(current, accumulators),
-            None => merged = Some((Row::new_final(start_us, end_us, key, &[]), accumulators)),
+            None => merged_row = Some((Row::new_final(start_us, end_us, key, &[]), accumulators)),
         }
     }
-    if let Some((row, accumulators)) = &merged {
+    if let Some((row, accumulators)) = &merged_row {
         sink(&Row::new_final(row.start_us, row.end_us, row.key, accumulators));
     }
     Ok(())

@@ -54,22 +54,25 @@ impl IntervalJoin {
         row: &[u8],
         sink: &mut impl FnMut(i64, &[u8], &[u8]),
     ) {
-        let (own, other) = match side {
+        let (own_buffer, opposite_buffer) = match side {
             Side::Left => (&mut self.left, &self.right),
             Side::Right => (&mut self.right, &self.left),
         };
         let (earliest, latest) =
             (time_us.saturating_sub(self.within_us), time_us.saturating_add(self.within_us));
-        for (&(time, _), matched) in
-            other.rows.get(key).into_iter().flat_map(|rows| rows.range((earliest, 0)..=(latest, u64::MAX)))
+        for (&(time, _), matched_row) in opposite_buffer
+            .rows
+            .get(key)
+            .into_iter()
+            .flat_map(|rows| rows.range((earliest, 0)..=(latest, u64::MAX)))
         {
-            let later = time.max(time_us);
+            let pair_time_us = time.max(time_us);
             match side {
-                Side::Left => sink(later, row, matched),
-                Side::Right => sink(later, matched, row),
+                Side::Left => sink(pair_time_us, row, matched_row),
+                Side::Right => sink(pair_time_us, matched_row, row),
             }
         }
-        own.insert(time_us, key, row);
+        own_buffer.insert(time_us, key, row);
     }
 
     /// Evicts the rows of `side` that cannot match any row of the other side at or after `time_us`.
@@ -84,13 +87,15 @@ impl IntervalJoin {
     /// Serializes the buffered rows, for [`IntervalJoin::restore`].
     pub fn save(&self) -> Vec<u8> {
         let mut writer = Writer::default();
-        writer.i64(self.within_us);
+        writer.write_i64(self.within_us);
         for buffer in [&self.left, &self.right] {
-            writer.length(buffer.keys_by_time.len());
+            writer.write_length(buffer.keys_by_time.len());
             for (position, key) in &buffer.keys_by_time {
-                writer.i64(position.0);
-                writer.bytes(key);
-                writer.bytes(buffer.rows.get(key).and_then(|rows| rows.get(position)).map_or(&[], |row| row));
+                writer.write_i64(position.0);
+                writer.write_bytes(key);
+                writer.write_bytes(
+                    buffer.rows.get(key).and_then(|rows| rows.get(position)).map_or(&[], |row| row),
+                );
             }
         }
         writer.0
@@ -103,12 +108,12 @@ impl IntervalJoin {
     pub fn restore(within_us: i64, saved: &[u8]) -> Result<Self, RestoreError> {
         let mut reader = Reader(saved);
         let mut join = Self::new(within_us);
-        if reader.i64()? != join.within_us {
+        if reader.read_i64()? != join.within_us {
             return Err(RestoreError::PlanMismatch);
         }
         for buffer in [&mut join.left, &mut join.right] {
-            for _ in 0..reader.u64()? {
-                let (time, key, row) = (reader.i64()?, reader.bytes()?, reader.bytes()?);
+            for _ in 0..reader.read_u64()? {
+                let (time, key, row) = (reader.read_i64()?, reader.read_bytes()?, reader.read_bytes()?);
                 buffer.insert(time, key, row);
             }
         }
@@ -125,8 +130,10 @@ impl SideBuffer {
     }
 
     fn evict_before(&mut self, time_us: i64) {
-        while let Some(first) = self.keys_by_time.first_entry().filter(|first| first.key().0 < time_us) {
-            let (position, key) = first.remove_entry();
+        while let Some(oldest_entry) =
+            self.keys_by_time.first_entry().filter(|oldest_entry| oldest_entry.key().0 < time_us)
+        {
+            let (position, key) = oldest_entry.remove_entry();
             if let Some(rows) = self.rows.get_mut(&key) {
                 rows.remove(&position);
                 if rows.is_empty() {

@@ -44,7 +44,7 @@ pub enum Windows {
         count: u8,
         /// A day on which a window starts, counted from 1970-01-01 (a Thursday).
         anchor_day: u8,
-        /// The time zone.
+        /// The time zone whose midnights bound the windows.
         zone: Zone,
     },
     /// A window for each key, which stays open while the key's events follow each other closely.
@@ -147,7 +147,7 @@ impl Plan {
     }
 
     pub(crate) fn save(&self, writer: &mut Writer) {
-        writer.bytes(self.to_string().as_bytes());
+        writer.write_bytes(self.to_string().as_bytes());
     }
 }
 
@@ -198,7 +198,7 @@ mod tests {
             plan.to_string(),
             "Plan { windows: Tumbling { size_us: 60000000 }, bound_us: 60000000, lateness_us: 0, emit: Final, aggregates: [Count, Sum, Quantile(990), First] }"
         );
-        let hopping = Plan {
+        let hopping_plan = Plan {
             windows: Windows::Hopping { size_us: 600_000_000, hop_us: 300_000_000 },
             lateness_us: 300_000_000,
             emit: Emit::Both,
@@ -212,12 +212,12 @@ mod tests {
             ..plan.clone()
         };
         assert_eq!(
-            hopping.to_string(),
+            hopping_plan.to_string(),
             "Plan { windows: Hopping { size_us: 600000000, every_us: 300000000 }, bound_us: 60000000, lateness_us: 300000000, emit: Both, aggregates: [Min, Max, Average, Last, Distinct] }"
         );
         let windows = Windows::Session { gap_us: 900_000_000 };
-        let session = Plan { windows, emit: Emit::Updates, aggregates: Vec::new(), ..plan };
-        assert!(session.to_string().starts_with("Plan { windows: Session { gap_us: 900000000 }, "));
-        assert!(session.to_string().ends_with(", emit: Updates, aggregates: [] }"));
+        let session_plan = Plan { windows, emit: Emit::Updates, aggregates: Vec::new(), ..plan };
+        assert!(session_plan.to_string().starts_with("Plan { windows: Session { gap_us: 900000000 }, "));
+        assert!(session_plan.to_string().ends_with(", emit: Updates, aggregates: [] }"));
     }
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use crate::Decimal;
 use crate::codec::{DecodeError, Reader, Writer};
 
-/// The ratio between consecutive bins. The relative error is `(GROWTH - 1) / (GROWTH + 1)`.
-const GROWTH: f64 = 1.02;
+/// The ratio between consecutive bins. The relative error is `(BIN_GROWTH - 1) / (BIN_GROWTH + 1)`.
+const BIN_GROWTH: f64 = 1.02;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct QuantileSketch {
@@ -33,38 +33,38 @@ impl QuantileSketch {
     /// Returns the smallest value that `per_mille` thousandths of all values do not exceed, like SQL's
     /// `percentile_disc`, or `None` if the sketch is empty.
     pub(crate) fn quantile(&self, per_mille: u16) -> Option<f64> {
-        let total = self.bins.values().fold(0_u64, |sum, count| sum.saturating_add(*count));
-        total.checked_sub(1)?;
-        let rank = (u128::from(total) * u128::from(per_mille)).div_ceil(1000).max(1);
-        let mut cumulative = 0_u128;
+        let total_count = self.bins.values().fold(0_u64, |sum, count| sum.saturating_add(*count));
+        total_count.checked_sub(1)?;
+        let rank = (u128::from(total_count) * u128::from(per_mille)).div_ceil(1000).max(1);
+        let mut cumulative_count = 0_u128;
         let bin = self.bins.iter().find(|(_, count)| {
-            cumulative += u128::from(**count);
-            cumulative >= rank
+            cumulative_count += u128::from(**count);
+            cumulative_count >= rank
         });
         bin.map(|(&(sign, index), _)| {
             let index = i32::from(sign) * i32::from(index);
-            f64::from(sign) * 2.0 * GROWTH.powi(index) / (GROWTH + 1.0)
+            f64::from(sign) * 2.0 * BIN_GROWTH.powi(index) / (BIN_GROWTH + 1.0)
         })
     }
 
     pub(crate) fn save(&self, writer: &mut Writer) {
-        writer.length(self.bins.len());
+        writer.write_length(self.bins.len());
         for (&(sign, index), count) in &self.bins {
-            writer.i64(i64::from(sign));
-            writer.i64(i64::from(index));
-            writer.u64(*count);
+            writer.write_i64(i64::from(sign));
+            writer.write_i64(i64::from(index));
+            writer.write_u64(*count);
         }
     }
 
     pub(crate) fn restore(reader: &mut Reader) -> Result<Self, DecodeError> {
         let mut bins = BTreeMap::new();
-        for _ in 0..reader.u64()? {
-            let sign = i8::try_from(reader.i64()?).map_err(|_| DecodeError)?;
-            let index = i16::try_from(reader.i64()?).map_err(|_| DecodeError)?;
+        for _ in 0..reader.read_u64()? {
+            let sign = i8::try_from(reader.read_i64()?).map_err(|_| DecodeError)?;
+            let index = i16::try_from(reader.read_i64()?).map_err(|_| DecodeError)?;
             if !(-1..=1).contains(&sign) {
                 return Err(DecodeError);
             }
-            bins.insert((sign, index), reader.u64()?);
+            bins.insert((sign, index), reader.read_u64()?);
         }
         Ok(Self { bins })
     }
@@ -79,7 +79,7 @@ fn bin(value: f64) -> (i8, i16) {
     if value == 0.0 {
         return (0, 0);
     }
-    let index = (value.abs().ln() / GROWTH.ln()).ceil() as i16;
+    let index = (value.abs().ln() / BIN_GROWTH.ln()).ceil() as i16;
     if value < 0.0 { (-1, -index) } else { (1, index) }
 }
 
@@ -99,15 +99,15 @@ mod tests {
                 cents.iter().for_each(|cents| sketch.add(decimal(cents)));
                 sketch
             };
-            let combined = sketch_from(&cents);
+            let full_sketch = sketch_from(&cents);
             let (left, right) = cents.split_at(cut.min(cents.len()));
-            let mut merged = sketch_from(left);
-            merged.merge(&sketch_from(right));
-            prop_assert_eq!(&merged, &combined);
+            let mut merged_sketch = sketch_from(left);
+            merged_sketch.merge(&sketch_from(right));
+            prop_assert_eq!(&merged_sketch, &full_sketch);
             cents.sort_unstable();
-            let exact = f64::from(cents[(cents.len() * usize::from(per_mille)).div_ceil(1000).max(1) - 1]) / 100.0;
-            let estimate = combined.quantile(per_mille).unwrap();
-            prop_assert!((estimate - exact).abs() <= exact.abs() * 0.01 + 1e-12, "{} for {}", estimate, exact);
+            let exact_quantile = f64::from(cents[(cents.len() * usize::from(per_mille)).div_ceil(1000).max(1) - 1]) / 100.0;
+            let estimate = full_sketch.quantile(per_mille).unwrap();
+            prop_assert!((estimate - exact_quantile).abs() <= exact_quantile.abs() * 0.01 + 1e-12, "{} for {}", estimate, exact_quantile);
         }
     }
 }

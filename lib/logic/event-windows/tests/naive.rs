@@ -35,7 +35,7 @@ fn decimal(cents: i64) -> String {
     format!("{cents}e-2").parse::<Decimal>().expect("a decimal").to_string()
 }
 
-fn push(engine: &mut Engine, event: &Event, emitted: &mut Vec<EmittedRow>) -> EventOutcome {
+fn push_event(engine: &mut Engine, event: &Event, emitted: &mut Vec<EmittedRow>) -> EventOutcome {
     let json = event.cents.map(|cents| cents.to_string());
     let json = json.as_deref().map_or(Input::Nothing, Input::Json);
     let number = event
@@ -59,47 +59,49 @@ fn copy_row(row: &event_windows::Row) -> EmittedRow {
 
 /// Computes the expected aggregate values for events given in arrival order.
 fn expected_values(events: &[&Event]) -> Vec<String> {
-    let mut sorted: Vec<_> = events.iter().filter(|event| event.cents.is_some()).collect();
-    sorted.sort_by_key(|event| event.time);
-    let cents: Vec<i64> = sorted.iter().filter_map(|event| event.cents).map(i64::from).collect();
+    let mut sorted_events: Vec<_> = events.iter().filter(|event| event.cents.is_some()).collect();
+    sorted_events.sort_by_key(|event| event.time);
+    let cents: Vec<i64> = sorted_events.iter().filter_map(|event| event.cents).map(i64::from).collect();
     let null = || "null".to_owned();
-    let sum: i64 = cents.iter().sum();
+    let total_cents: i64 = cents.iter().sum();
     let count = i64::try_from(cents.len()).expect("few");
     let mean = |count: i64| {
-        let scaled = i128::from(sum) * 10_i128.pow(10);
-        let half = i128::from(count.max(1)) * i128::from(sum.signum());
-        let rounded = (scaled * 2 + half) / (i128::from(count) * 2);
-        format!("{rounded}e-12").parse::<Decimal>().expect("a decimal").to_string()
+        let scaled_sum = i128::from(total_cents) * 10_i128.pow(10);
+        let half = i128::from(count.max(1)) * i128::from(total_cents.signum());
+        let rounded_mean = (scaled_sum * 2 + half) / (i128::from(count) * 2);
+        format!("{rounded_mean}e-12").parse::<Decimal>().expect("a decimal").to_string()
     };
-    let mut distinct = cents.clone();
-    distinct.sort_unstable();
-    distinct.dedup();
+    let mut distinct_cents = cents.clone();
+    distinct_cents.sort_unstable();
+    distinct_cents.dedup();
     vec![
         events.len().to_string(),
         count.to_string(),
-        if count > 0 { decimal(sum) } else { null() },
+        if count > 0 { decimal(total_cents) } else { null() },
         cents.iter().min().map_or_else(null, |cents| decimal(*cents)),
         cents.iter().max().map_or_else(null, |cents| decimal(*cents)),
         if count > 0 { mean(count) } else { null() },
         cents.first().map_or_else(null, ToString::to_string),
         cents.last().map_or_else(null, ToString::to_string),
-        distinct.len().to_string(),
+        distinct_cents.len().to_string(),
     ]
 }
 
 /// Returns two watermarks for each event: the one that decides its lateness (the later of its partition's and
 /// the engine's), and the engine's.
 fn watermarks(plan: &Plan, events: &[Event]) -> Vec<(i64, i64)> {
-    let mut latest: BTreeMap<usize, i64> = BTreeMap::new();
+    let mut latest_by_partition: BTreeMap<usize, i64> = BTreeMap::new();
     let mut watermark = i64::MIN;
     let mut per_event = Vec::new();
     for event in events {
-        let slot = latest.entry(event.partition).or_insert(i64::MIN);
-        per_event.push((watermark.max(slot.saturating_sub(plan.watermark_delay_us)), watermark));
-        *slot = (*slot).max(event.time);
-        let partitions = 0..=*latest.keys().max().expect("one");
-        let slowest = partitions.map(|partition| latest.get(&partition).copied().unwrap_or(i64::MIN)).min();
-        watermark = watermark.max(slowest.unwrap_or(i64::MIN).saturating_sub(plan.watermark_delay_us));
+        let partition_latest = latest_by_partition.entry(event.partition).or_insert(i64::MIN);
+        per_event.push((watermark.max(partition_latest.saturating_sub(plan.watermark_delay_us)), watermark));
+        *partition_latest = (*partition_latest).max(event.time);
+        let partitions = 0..=*latest_by_partition.keys().max().expect("one");
+        let slowest_time = partitions
+            .map(|partition| latest_by_partition.get(&partition).copied().unwrap_or(i64::MIN))
+            .min();
+        watermark = watermark.max(slowest_time.unwrap_or(i64::MIN).saturating_sub(plan.watermark_delay_us));
     }
     per_event
 }
@@ -111,32 +113,36 @@ fn naive_panes(
     hop: i64,
 ) -> (BTreeMap<(i64, String), Vec<String>>, u64) {
     let mut groups: BTreeMap<(i64, String), Vec<&Event>> = BTreeMap::new();
-    let mut late = 0;
+    let mut late_count = 0;
     for (event, (effective_watermark, _)) in events.iter().zip(watermarks(plan, events)) {
         let starts =
             (-2000..2000).map(|n| n * hop).filter(|start| *start <= event.time && event.time < start + size);
-        let open: Vec<_> =
+        let open_starts: Vec<_> =
             starts.filter(|start| start + size + plan.lateness_us > effective_watermark).collect();
-        late += u64::from(open.is_empty());
-        for start in open {
+        late_count += u64::from(open_starts.is_empty());
+        for start in open_starts {
             groups.entry((start, event.key.clone())).or_default().push(event);
         }
     }
-    (groups.into_iter().map(|(group_key, events)| (group_key, expected_values(&events))).collect(), late)
+    (
+        groups.into_iter().map(|(group_key, events)| (group_key, expected_values(&events))).collect(),
+        late_count,
+    )
 }
 
-/// Start, end, key and values.
+/// A session window that the model expects: its start, end, key and aggregate values.
 type Session = (i64, i64, String, Vec<String>);
 
 /// Returns the expected sessions and the number of late events.
 fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64) {
-    let (mut open, mut closed, mut late): (Vec<&Event>, Vec<_>, u64) = (Vec::new(), Vec::new(), 0);
-    let split_into_sessions = |open: &[&Event]| {
+    let (mut open_events, mut closed_sessions, mut late_count): (Vec<&Event>, Vec<_>, u64) =
+        (Vec::new(), Vec::new(), 0);
+    let split_into_sessions = |open_events: &[&Event]| {
         let mut sessions: Vec<(i64, i64, String, Vec<usize>)> = Vec::new();
-        let mut order: Vec<usize> = (0..open.len()).collect();
-        order.sort_by_key(|index| (open[*index].key.clone(), open[*index].time));
+        let mut order: Vec<usize> = (0..open_events.len()).collect();
+        order.sort_by_key(|index| (open_events[*index].key.clone(), open_events[*index].time));
         for index in order {
-            let event = open[index];
+            let event = open_events[index];
             match sessions.last_mut() {
                 Some((_, end, key, members)) if *key == event.key && event.time < *end => {
                     *end = event.time + gap;
@@ -147,31 +153,31 @@ fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64
         }
         sessions
     };
-    let mut close = |open: &mut Vec<&Event>, watermark: i64| {
+    let mut close = |open_events: &mut Vec<&Event>, watermark: i64| {
         let mut closed_members = Vec::new();
-        for (start, end, key, mut members) in split_into_sessions(open) {
+        for (start, end, key, mut members) in split_into_sessions(open_events) {
             if end.saturating_add(plan.lateness_us) <= watermark {
                 members.sort_unstable();
-                let session_events: Vec<_> = members.iter().map(|index| open[*index]).collect();
-                closed.push((start, end, key, expected_values(&session_events)));
+                let session_events: Vec<_> = members.iter().map(|index| open_events[*index]).collect();
+                closed_sessions.push((start, end, key, expected_values(&session_events)));
                 closed_members.extend(members);
             }
         }
         closed_members.sort_unstable();
         closed_members.iter().rev().for_each(|index| {
-            open.remove(*index);
+            open_events.remove(*index);
         });
     };
     for (event, (effective_watermark, watermark)) in events.iter().zip(watermarks(plan, events)) {
-        close(&mut open, watermark);
+        close(&mut open_events, watermark);
         if event.time + plan.lateness_us >= effective_watermark {
-            open.push(event);
+            open_events.push(event);
         } else {
-            late += 1;
+            late_count += 1;
         }
     }
-    close(&mut open, i64::MAX);
-    (closed, late)
+    close(&mut open_events, i64::MAX);
+    (closed_sessions, late_count)
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
@@ -203,16 +209,16 @@ fn run(plan: &Plan, events: &[Event], restore_at: usize) -> (Vec<EmittedRow>, u6
 }
 
 fn run_with(mut engine: Engine, plan: &Plan, events: &[Event], restore_at: usize) -> (Vec<EmittedRow>, u64) {
-    let (mut emitted, mut late) = (Vec::new(), 0);
+    let (mut emitted_rows, mut late_count) = (Vec::new(), 0);
     for (index, event) in events.iter().enumerate() {
         if index == restore_at {
             engine = Engine::restore(plan.clone(), &engine.save()).expect("the saved state is valid");
         }
-        late += u64::from(push(&mut engine, event, &mut emitted) == EventOutcome::Late);
+        late_count += u64::from(push_event(&mut engine, event, &mut emitted_rows) == EventOutcome::Late);
     }
-    engine.finish(&mut |row| emitted.push(copy_row(row)));
+    engine.finish(&mut |row| emitted_rows.push(copy_row(row)));
     engine.drain_partials(&mut |_, _| panic!("a window is open"));
-    (emitted, late)
+    (emitted_rows, late_count)
 }
 
 /// Moves each partial aggregate to the merger of its key, then reports the progress of the pre-aggregator's
@@ -250,23 +256,23 @@ proptest! {
         let emit = [Emit::Final, Emit::Updates, Emit::Both][emit];
         let windows = if hops == 1 { Windows::Tumbling { size_us: size } } else { Windows::Hopping { size_us: size, hop_us: hop } };
         let plan = plan(windows, delay, lateness, emit);
-        let (emitted, late) = run(&plan, &events, restore_at);
+        let (emitted_rows, late_count) = run(&plan, &events, restore_at);
         let (expected, expected_late) = naive_panes(&plan, &events, size, hop);
-        prop_assert_eq!(late, expected_late);
+        prop_assert_eq!(late_count, expected_late);
         // The last row of each window and key matches the model, and revisions are consecutive.
-        let mut last: BTreeMap<(i64, String), Vec<String>> = BTreeMap::new();
-        let mut rows: BTreeMap<(i64, String), u64> = BTreeMap::new();
-        for (start, end, key, revision, is_final, values) in &emitted {
+        let mut last_values: BTreeMap<(i64, String), Vec<String>> = BTreeMap::new();
+        let mut row_counts: BTreeMap<(i64, String), u64> = BTreeMap::new();
+        for (start, end, key, revision, is_final, values) in &emitted_rows {
             prop_assert_eq!(end - start, size);
-            let count = rows.entry((*start, key.clone())).or_default();
+            let count = row_counts.entry((*start, key.clone())).or_default();
             prop_assert_eq!(*revision, *count);
             *count += 1;
             prop_assert!(*is_final == (emit == Emit::Final || lateness == 0) || emit == Emit::Both);
-            last.insert((*start, key.clone()), values.clone());
+            last_values.insert((*start, key.clone()), values.clone());
         }
-        prop_assert_eq!(last, expected);
+        prop_assert_eq!(last_values, expected);
         if emit == Emit::Final {
-            prop_assert!(rows.values().all(|count| *count == 1));
+            prop_assert!(row_counts.values().all(|count| *count == 1));
         }
     }
 
@@ -275,13 +281,13 @@ proptest! {
         events in events(), gap in 1_i64..20, delay in 0_i64..40, lateness in 0_i64..30, restore_at in 0_usize..60,
     ) {
         let plan = plan(Windows::Session { gap_us: gap }, delay, lateness, Emit::Final);
-        let (emitted, late) = run(&plan, &events, restore_at);
+        let (emitted_rows, late_count) = run(&plan, &events, restore_at);
         let (mut expected, expected_late) = naive_sessions(&plan, &events, gap);
-        let mut emitted: Vec<_> = emitted.into_iter().map(|(start, end, key, _, _, values)| (start, end, key, values)).collect();
-        emitted.sort();
+        let mut emitted_rows: Vec<_> = emitted_rows.into_iter().map(|(start, end, key, _, _, values)| (start, end, key, values)).collect();
+        emitted_rows.sort();
         expected.sort();
-        prop_assert_eq!(late, expected_late);
-        prop_assert_eq!(emitted, expected);
+        prop_assert_eq!(late_count, expected_late);
+        prop_assert_eq!(emitted_rows, expected);
     }
 
     #[test]
@@ -305,20 +311,20 @@ proptest! {
         let mut pre_aggregators = [0, 1].map(|_| Engine::pre_aggregator(plan.clone()).expect("a plan"));
         let mut mergers = [0, 1].map(|_| Engine::new(plan.clone()).expect("a plan"));
         mergers.iter_mut().for_each(|merger| merger.register_partition(partitions - 1));
-        let (mut emitted, mut late) = (Vec::new(), 0);
+        let (mut emitted_rows, mut late_count) = (Vec::new(), 0);
         for (event, should_drain) in events.iter().zip(drains.into_iter().chain(std::iter::repeat(false))) {
             let pre_aggregator = &mut pre_aggregators[if is_split { event.partition } else { 0 }];
-            late += u64::from(push(pre_aggregator, event, &mut emitted) == EventOutcome::Late);
+            late_count += u64::from(push_event(pre_aggregator, event, &mut emitted_rows) == EventOutcome::Late);
             if should_drain {
-                transfer_partials(pre_aggregator, &mut mergers, &mut emitted);
+                transfer_partials(pre_aggregator, &mut mergers, &mut emitted_rows);
             }
         }
-        pre_aggregators.iter_mut().for_each(|pre_aggregator| transfer_partials(pre_aggregator, &mut mergers, &mut emitted));
-        mergers.iter_mut().for_each(|merger| merger.finish(&mut |row| emitted.push(copy_row(row))));
-        emitted.sort();
+        pre_aggregators.iter_mut().for_each(|pre_aggregator| transfer_partials(pre_aggregator, &mut mergers, &mut emitted_rows));
+        mergers.iter_mut().for_each(|merger| merger.finish(&mut |row| emitted_rows.push(copy_row(row))));
+        emitted_rows.sort();
         expected.sort();
-        prop_assert_eq!(late, expected_late);
-        prop_assert_eq!(emitted, expected);
+        prop_assert_eq!(late_count, expected_late);
+        prop_assert_eq!(emitted_rows, expected);
     }
 
     #[test]
@@ -326,25 +332,25 @@ proptest! {
         times in prop::collection::vec((0_i64..100, 0_u8..3), 0..60), within in 1_i64..30, restore_at in 0_usize..60,
     ) {
         let mut deduplicator = Deduplicator::new(within);
-        let mut accepted: Vec<(i64, u8)> = Vec::new();
-        let mut newest = i64::MIN;
+        let mut accepted_events: Vec<(i64, u8)> = Vec::new();
+        let mut newest_time = i64::MIN;
         for (index, (time, identity)) in times.into_iter().enumerate() {
             if index == restore_at {
                 deduplicator = Deduplicator::restore(within, &deduplicator.save()).expect("the saved state is valid");
             }
             // Events more than 40 behind the newest are late and never reach the deduplicator.
-            newest = newest.max(time);
-            let oldest = newest - 40;
-            if time < oldest {
+            newest_time = newest_time.max(time);
+            let oldest_time = newest_time - 40;
+            if time < oldest_time {
                 continue;
             }
-            deduplicator.evict_before(oldest);
-            let expected = !accepted.iter().any(|(other_time, other_identity)| *other_identity == identity && other_time.abs_diff(time) < within.unsigned_abs());
+            deduplicator.evict_before(oldest_time);
+            let expected = !accepted_events.iter().any(|(other_time, other_identity)| *other_identity == identity && other_time.abs_diff(time) < within.unsigned_abs());
             prop_assert_eq!(deduplicator.insert(&[identity], time), expected);
             if expected {
-                accepted.push((time, identity));
+                accepted_events.push((time, identity));
             }
-            prop_assert!(deduplicator.count() <= accepted.iter().filter(|(time, _)| *time >= oldest - 3 * within).count());
+            prop_assert!(deduplicator.count() <= accepted_events.iter().filter(|(time, _)| *time >= oldest_time - 3 * within).count());
         }
     }
 
@@ -353,32 +359,32 @@ proptest! {
         rows in prop::collection::vec((any::<bool>(), 0_i64..100, 0_u8..3), 0..60), within in 0_i64..20, restore_at in 0_usize..60,
     ) {
         let mut join = IntervalJoin::new(within);
-        let (mut emitted, mut expected, mut buffered) = (Vec::new(), Vec::new(), Vec::new());
-        let mut newest = [i64::MIN; 2];
+        let (mut emitted_pairs, mut expected, mut buffered_rows) = (Vec::new(), Vec::new(), Vec::new());
+        let mut newest_times = [i64::MIN; 2];
         for (number, (is_left, time, key)) in (0_u8..).zip(rows) {
             if usize::from(number) == restore_at {
                 join = IntervalJoin::restore(within, &join.save()).expect("the saved state is valid");
             }
             let side_index = usize::from(is_left);
             // Rows more than 30 behind the newest of their side are late and never reach the join.
-            newest[side_index] = newest[side_index].max(time);
-            if time < newest[side_index] - 30 {
+            newest_times[side_index] = newest_times[side_index].max(time);
+            if time < newest_times[side_index] - 30 {
                 continue;
             }
             let (side, other) = if is_left { (Side::Left, Side::Right) } else { (Side::Right, Side::Left) };
-            join.push(side, time, &[key], &[number], &mut |time, left_row, right_row| emitted.push((time, left_row[0], right_row[0])));
-            join.evict_before(other, newest[side_index] - 30);
-            for (other_is_left, other_time, other_key, other_number) in &buffered {
+            join.push(side, time, &[key], &[number], &mut |time, left_row, right_row| emitted_pairs.push((time, left_row[0], right_row[0])));
+            join.evict_before(other, newest_times[side_index] - 30);
+            for (other_is_left, other_time, other_key, other_number) in &buffered_rows {
                 if *other_is_left != is_left && *other_key == key && i64::abs(time - other_time) <= within {
                     let (left_row, right_row) = if is_left { (number, *other_number) } else { (*other_number, number) };
                     expected.push((time.max(*other_time), left_row, right_row));
                 }
             }
-            buffered.push((is_left, time, key, number));
+            buffered_rows.push((is_left, time, key, number));
         }
-        emitted.sort_unstable();
+        emitted_pairs.sort_unstable();
         expected.sort_unstable();
-        prop_assert_eq!(emitted, expected);
+        prop_assert_eq!(emitted_pairs, expected);
     }
 
     #[test]
@@ -394,18 +400,18 @@ proptest! {
         let plan = plan(Windows::Tumbling { size_us: 9 }, 10, 6, Emit::Both);
         let mut engine = Engine::new(plan.clone()).expect("a plan");
         for event in &events {
-            push(&mut engine, event, &mut Vec::new());
+            push_event(&mut engine, event, &mut Vec::new());
         }
-        let mut saved = engine.save();
-        let position = position.index(saved.len());
-        saved[position] = byte;
-        if let Ok(mut engine) = Engine::restore(plan.clone(), &saved) {
+        let mut saved_state = engine.save();
+        let position = position.index(saved_state.len());
+        saved_state[position] = byte;
+        if let Ok(mut engine) = Engine::restore(plan.clone(), &saved_state) {
             for event in &events {
-            push(&mut engine, event, &mut Vec::new());
+            push_event(&mut engine, event, &mut Vec::new());
         }
             engine.finish(&mut |row| drop(row.values()));
         }
-        prop_assert!(Engine::restore(plan, &saved[..position]).is_err());
+        prop_assert!(Engine::restore(plan, &saved_state[..position]).is_err());
     }
 }
 
@@ -413,15 +419,15 @@ proptest! {
 fn an_idle_partition_does_not_hold_back_the_watermark() {
     let plan = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
     let mut engine = Engine::new(plan).expect("a plan");
-    let mut emitted = Vec::new();
+    let mut emitted_rows = Vec::new();
     let event = |partition, time| Event { partition, time, key: "k".to_owned(), cents: None };
-    push(&mut engine, &event(1, 1), &mut emitted);
-    push(&mut engine, &event(1, 25), &mut emitted);
-    assert!(emitted.is_empty(), "partition 0 has had no event yet");
-    engine.mark_idle(0, &mut |row| emitted.push(copy_row(row)));
-    assert_eq!(emitted.len(), 1);
+    push_event(&mut engine, &event(1, 1), &mut emitted_rows);
+    push_event(&mut engine, &event(1, 25), &mut emitted_rows);
+    assert!(emitted_rows.is_empty(), "partition 0 has had no event yet");
+    engine.mark_idle(0, &mut |row| emitted_rows.push(copy_row(row)));
+    assert_eq!(emitted_rows.len(), 1);
     // An old event from the idle partition is late, and does not move the watermark back.
-    assert_eq!(push(&mut engine, &event(0, 3), &mut emitted), EventOutcome::Late);
+    assert_eq!(push_event(&mut engine, &event(0, 3), &mut emitted_rows), EventOutcome::Late);
     assert_eq!(engine.watermark_us(), Some(25));
 }
 
@@ -431,23 +437,30 @@ fn windows_close_when_all_partitions_go_idle_in_any_order() {
         let plan = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
         let mut engine = Engine::new(plan).expect("a plan");
         engine.register_partition(1);
-        let mut emitted = Vec::new();
+        let mut emitted_rows = Vec::new();
         for time in [1, 25] {
-            push(&mut engine, &Event { partition: 0, time, key: "k".to_owned(), cents: None }, &mut emitted);
+            push_event(
+                &mut engine,
+                &Event { partition: 0, time, key: "k".to_owned(), cents: None },
+                &mut emitted_rows,
+            );
         }
         for partition in order {
-            engine.mark_idle(partition, &mut |row| emitted.push(copy_row(row)));
+            engine.mark_idle(partition, &mut |row| emitted_rows.push(copy_row(row)));
         }
-        assert_eq!(emitted.len(), 1, "{order:?}");
+        assert_eq!(emitted_rows.len(), 1, "{order:?}");
     }
 }
 
 #[test]
 fn rejects_state_saved_with_another_plan() {
-    let original = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
-    let saved = Engine::new(original).expect("a plan").save();
-    let other = plan(Windows::Tumbling { size_us: 20 }, 0, 0, Emit::Final);
-    assert_eq!(Engine::restore(other, &saved).err(), Some(event_windows::RestoreError::PlanMismatch));
+    let original_plan = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
+    let saved_state = Engine::new(original_plan).expect("a plan").save();
+    let other_plan = plan(Windows::Tumbling { size_us: 20 }, 0, 0, Emit::Final);
+    assert_eq!(
+        Engine::restore(other_plan, &saved_state).err(),
+        Some(event_windows::RestoreError::PlanMismatch)
+    );
 }
 
 #[test]
