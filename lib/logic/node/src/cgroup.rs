@@ -57,8 +57,8 @@ pub(crate) fn version(machine: &Machine) -> Option<u8> {
         return Some(if stats.filesystem_type() == CGROUP2_SUPER_MAGIC { 2 } else { 1 });
     }
     for path in ["/etc/default/grub", "/etc/kernel/cmdline", "/etc/default/grub.d/50-cloudimg-settings.cfg"] {
-        let text = machine.read_text(path).ok().flatten().unwrap_or_default();
-        let lines = || text.lines().filter(|line| !line.trim_start().starts_with('#'));
+        let boot_config = machine.read_text(path).ok().flatten().unwrap_or_default();
+        let lines = || boot_config.lines().filter(|line| !line.trim_start().starts_with('#'));
         let has_value = |value: &str| {
             lines().any(|line| line.contains(&format!("systemd.unified_cgroup_hierarchy={value}")))
         };

@@ -41,8 +41,8 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
         check_synchronized(machine, report);
         return;
     }
-    let installed = machine.unit_path(TIMESYNCD).filter(|_| !machine.is_masked(TIMESYNCD));
-    let Some(unit) = installed else {
+    let timesyncd_unit = machine.unit_path(TIMESYNCD).filter(|_| !machine.is_masked(TIMESYNCD));
+    let Some(unit) = timesyncd_unit else {
         if !machine.is_running() && machine.unit_path("sysinit.target").is_none() {
             let message = "no service synchronizes the clock, but this tree has no systemd";
             report.unknown("time", message).want("chrony, systemd-timesyncd or another");

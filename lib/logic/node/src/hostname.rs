@@ -14,8 +14,8 @@ pub(crate) fn check(
     requirements: &Requirements,
     report: &mut InspectionReport,
 ) -> Result<()> {
-    let registered = registered_name(machine);
-    let name = registered.as_ref().unwrap_or(&requirements.host.name);
+    let registered_node_name = registered_name(machine);
+    let name = registered_node_name.as_ref().unwrap_or(&requirements.host.name);
     if !matches_hostname(name, &requirements.host.name) {
         report
             .fail("hostname", "the node has joined under another name, and would lose access to the cluster")
@@ -25,32 +25,34 @@ pub(crate) fn check(
             .fix("correct --host or the platform document; to rename a node, reset it and join it again");
         return check_machine_ids(machine, report);
     }
-    let text = machine.read_text(HOSTNAME_PATH)?.unwrap_or_default();
-    let configured = (1..).zip(text.lines()).find(|(_, line)| {
+    let hostname_text = machine.read_text(HOSTNAME_PATH)?.unwrap_or_default();
+    let configured_hostname = (1..).zip(hostname_text.lines()).find(|(_, line)| {
         let line = line.trim();
         !line.is_empty() && !line.starts_with('#')
     });
-    let running = machine.read_live("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
-    match configured {
+    let live_hostname = machine.read_live("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
+    match configured_hostname {
         Some((line, current)) if matches_hostname(current.trim(), name) => {
             report
                 .pass("hostname", "matches the platform")
                 .file(HOSTNAME_PATH)
                 .line(line)
                 .current(current.trim());
-            if let Some(live_name) = running.filter(|live_name| live_name != current.trim()) {
+            if let Some(live_name) = live_hostname.filter(|live_name| live_name != current.trim()) {
                 set_live_hostname(live_name, current.trim(), report);
             }
         }
-        configured => {
+        configured_hostname => {
             let finding = report
                 .fail_fixable("hostname", "the kubelet registers the node by it")
                 .file(HOSTNAME_PATH)
                 .want(name);
-            finding.line = configured.map(|(line, _)| line);
-            finding.current = configured.map(|(_, current)| current.trim().to_owned());
-            report.desired_entries.push(machine.with_content(HOSTNAME_PATH, replace_hostname(&text, name)));
-            if let Some(live_name) = running.filter(|live_name| live_name != name) {
+            finding.line = configured_hostname.map(|(line, _)| line);
+            finding.current = configured_hostname.map(|(_, current)| current.trim().to_owned());
+            report
+                .desired_entries
+                .push(machine.with_content(HOSTNAME_PATH, replace_hostname(&hostname_text, name)));
+            if let Some(live_name) = live_hostname.filter(|live_name| live_name != name) {
                 set_live_hostname(live_name, name, report);
             }
         }

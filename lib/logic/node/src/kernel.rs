@@ -109,9 +109,9 @@ impl LiveSettings for Kernel {
 
 /// Reloads or stops ufw, according to its configuration.
 fn reload_ufw(machine: &Machine) -> Result<(), SettingError> {
-    let text =
+    let ufw_conf =
         machine.read_text("/etc/ufw/ufw.conf").map_err(|error| setting_error(&error))?.unwrap_or_default();
-    let is_disabled = text.lines().any(|line| line.trim() == "ENABLED=no");
+    let is_disabled = ufw_conf.lines().any(|line| line.trim() == "ENABLED=no");
     let action = if is_disabled { "force-stop" } else { "force-reload" };
     // ufw loads its rules one by one, so an interrupted reload could block all connections.
     let limits = RunOptions { must_finish: true, ..RunOptions::with_timeout(COMMAND_TIMEOUT) };
@@ -121,9 +121,9 @@ fn reload_ufw(machine: &Machine) -> Result<(), SettingError> {
 /// Returns whether the first page of a file ends with the swap signature, for any common page size.
 fn is_swap_area(path: &str) -> bool {
     let mut header = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(65536).read_to_end(&mut header));
+    let read_result = File::open(path).and_then(|file| file.take(65536).read_to_end(&mut header));
     let has_signature = |size: &usize| header.get(..*size).is_some_and(|page| page.ends_with(b"SWAPSPACE2"));
-    read.is_ok() && [4096, 8192, 16384, 65536].iter().any(has_signature)
+    read_result.is_ok() && [4096, 8192, 16384, 65536].iter().any(has_signature)
 }
 
 fn swapon(path: &str, priority: &str) -> Result<(), SettingError> {
@@ -139,8 +139,12 @@ fn swapon(path: &str, priority: &str) -> Result<(), SettingError> {
 /// Loads a module. modprobe can fail for a built-in module, so a failure is ignored if the module is active
 /// afterwards.
 fn load_module(module: &str) -> Result<(), SettingError> {
-    let result = run(Command::new("modprobe").args(["-q", module]), COMMAND_TIMEOUT);
-    if modules::is_active(&Machine::running(), module) || result.is_ok() { Ok(()) } else { result }
+    let modprobe_result = run(Command::new("modprobe").args(["-q", module]), COMMAND_TIMEOUT);
+    if modules::is_active(&Machine::running(), module) || modprobe_result.is_ok() {
+        Ok(())
+    } else {
+        modprobe_result
+    }
 }
 
 fn run(command: &mut Command, timeout: Duration) -> Result<(), SettingError> {

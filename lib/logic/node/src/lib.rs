@@ -16,8 +16,8 @@
 //! # std::fs::create_dir(dir.path().join("etc")).unwrap();
 //! # std::fs::write(dir.path().join("etc/fstab"), "/swap.img\tnone\tswap\tsw\t0\t0\n").unwrap();
 //! let machine = Machine::tree(dir.path());
-//! let want = Requirements { platform: &platform, host: platform.host("w1").unwrap(), options: Options::default() };
-//! let report = node::check(Area::Swap, &machine, &want).unwrap();
+//! let requirements = Requirements { platform: &platform, host: platform.host("w1").unwrap(), options: Options::default() };
+//! let report = node::check(Area::Swap, &machine, &requirements).unwrap();
 //! assert!(report.findings.iter().any(|entry| entry.finding.check == "swap-fstab"));
 //! ```
 
@@ -35,9 +35,9 @@ mod sysctl;
 
 pub use kernel::Kernel;
 pub use machine::Machine;
-pub use modules::MODULES;
+pub use modules::REQUIRED_MODULES;
 pub use packages::{Upgrade, missing_commands, missing_packages};
-pub use sysctl::{PARAMETERS, Parameter};
+pub use sysctl::{Parameter, REQUIRED_SYSCTLS};
 
 use fault::{Fault, FaultKind};
 use file_transaction::{DesiredEntry, InspectionReport};
@@ -51,9 +51,9 @@ pub const TOOL: &str = "node-prep";
 pub enum Area {
     /// All sources of swap.
     Swap,
-    /// Kernel modules.
+    /// The kernel modules that container runtimes, kube-proxy and Calico need.
     Modules,
-    /// Kernel parameters.
+    /// The sysctl parameters that Kubernetes needs, such as IP forwarding.
     Sysctl,
     /// The ports that the host's roles need.
     Firewall,
@@ -61,9 +61,9 @@ pub enum Area {
     Hostname,
     /// `SELinux` and `AppArmor`.
     Selinux,
-    /// Control groups.
+    /// The cgroup version and driver that the kubelet will use.
     Cgroup,
-    /// Time synchronization.
+    /// Whether a service such as chrony synchronizes the clock.
     Time,
     /// Programs that the kubelet and kubeadm run.
     Packages,

@@ -69,11 +69,11 @@ impl Machine {
 
     /// Reads the os-release file.
     pub fn os_release(&self) -> Result<OsRelease> {
-        let text = match self.read_text("/etc/os-release")? {
-            Some(text) => text,
+        let os_release_text = match self.read_text("/etc/os-release")? {
+            Some(os_release_text) => os_release_text,
             None => self.read_text("/usr/lib/os-release")?.unwrap_or_default(),
         };
-        Ok(OsRelease::parse(&text))
+        Ok(OsRelease::parse(&os_release_text))
     }
 
     /// Resolves a path within the machine's root, following links; `None` if the links form a loop.
@@ -83,12 +83,12 @@ impl Machine {
 
     /// Reads a file; `None` if the path is missing or is not a regular file.
     pub fn read_bytes(&self, path: &str) -> Result<Option<Vec<u8>>> {
-        let resolved = files::resolve_in_root(&self.root, Path::new(path))?;
-        match fs::metadata(&resolved) {
-            Ok(metadata) if metadata.is_file() => Ok(Some(files::read(&resolved, MAX_FILE_BYTES)?)),
+        let resolved_path = files::resolve_in_root(&self.root, Path::new(path))?;
+        match fs::metadata(&resolved_path) {
+            Ok(metadata) if metadata.is_file() => Ok(Some(files::read(&resolved_path, MAX_FILE_BYTES)?)),
             Ok(_) => Ok(None),
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
-            Err(source) => Err(files::Error::Io { path: resolved, source }.into()),
+            Err(source) => Err(files::Error::Io { path: resolved_path, source }.into()),
         }
     }
 
@@ -106,17 +106,23 @@ impl Machine {
     /// contains only a path also counts, because links are stored that way where they are unsupported, such
     /// as in a Windows archive.
     pub fn read_link(&self, path: &str) -> Option<PathBuf> {
-        let resolved = files::resolve_in_root_no_follow(&self.root, Path::new(path)).ok()?;
+        let resolved_path = files::resolve_in_root_no_follow(&self.root, Path::new(path)).ok()?;
         let read_flattened_link = || {
-            let text = files::read(&resolved, 4096).ok().and_then(|text| String::from_utf8(text).ok())?;
-            let is_path = text.starts_with(['/', '.']) && !text.contains(['\n', '\0']) && text.contains('/');
-            is_path.then(|| text.into())
+            let link_target = files::read(&resolved_path, 4096)
+                .ok()
+                .and_then(|link_target| String::from_utf8(link_target).ok())?;
+            let is_path = link_target.starts_with(['/', '.'])
+                && !link_target.contains(['\n', '\0'])
+                && link_target.contains('/');
+            is_path.then(|| link_target.into())
         };
-        fs::read_link(&resolved).ok().or_else(|| if self.is_running() { None } else { read_flattened_link() })
+        fs::read_link(&resolved_path)
+            .ok()
+            .or_else(|| if self.is_running() { None } else { read_flattened_link() })
     }
 
     /// Returns the sorted names in a directory; empty if the directory is missing.
-    pub fn list(&self, directory: &str) -> Vec<String> {
+    pub fn list_directory(&self, directory: &str) -> Vec<String> {
         let entries = self.resolve(directory).and_then(|resolved| fs::read_dir(resolved).ok());
         let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
         let mut names: Vec<String> = names.filter_map(|name| name.into_string().ok()).collect();
@@ -126,7 +132,7 @@ impl Machine {
 
     /// Returns the sorted names in a directory that have the given extension.
     pub fn list_with_extension(&self, directory: &str, extension: &str) -> Vec<String> {
-        let mut names = self.list(directory);
+        let mut names = self.list_directory(directory);
         names.retain(|name| Path::new(name).extension().is_some_and(|actual| actual == extension));
         names
     }
@@ -138,12 +144,14 @@ impl Machine {
 
     /// Returns whether a unit is enabled and not masked.
     pub(crate) fn is_enabled(&self, unit: &str) -> bool {
-        let mut wants = self
+        let mut dependency_dirs = self
             .list_with_extension(ADMIN_UNIT_DIR, "wants")
             .into_iter()
             .chain(self.list_with_extension(ADMIN_UNIT_DIR, "requires"));
         !self.is_masked(unit)
-            && wants.any(|wants| self.read_link(&format!("{ADMIN_UNIT_DIR}/{wants}/{unit}")).is_some())
+            && dependency_dirs.any(|dependency_dirs| {
+                self.read_link(&format!("{ADMIN_UNIT_DIR}/{dependency_dirs}/{unit}")).is_some()
+            })
     }
 
     /// Returns whether a unit is masked.

@@ -17,7 +17,7 @@ const MODULES_LOAD_FILE: &str = "/etc/modules-load.d/bareplane-node.conf";
 const BR_NETFILTER: &str = "br_netfilter";
 
 /// The modules that every node needs, each with the reason.
-pub const MODULES: [(&str, &str); 3] = [
+pub const REQUIRED_MODULES: [(&str, &str); 3] = [
     ("overlay", "containers use overlay file systems"),
     ("br_netfilter", "the firewall rules of services must apply to bridged pod traffic"),
     ("nf_conntrack", "kube-proxy keeps track of connections"),
@@ -62,16 +62,17 @@ pub(crate) fn check(
         }
         check_module(machine, name, reason, report)?;
     }
-    let text: String = modules.iter().map(|(name, _)| format!("{name}\n")).collect();
-    let text = format!("# By node-prep: what Kubernetes and Calico need of the kernel.\n{text}");
-    let current = machine.read_text(MODULES_LOAD_FILE)?;
-    if current.as_deref() == Some(&text) {
+    let modules_conf: String = modules.iter().map(|(name, _)| format!("{name}\n")).collect();
+    let modules_conf =
+        format!("# By node-prep: what Kubernetes and Calico need of the kernel.\n{modules_conf}");
+    let current_conf = machine.read_text(MODULES_LOAD_FILE)?;
+    if current_conf.as_deref() == Some(&modules_conf) {
         report.pass("modules-file", "they are loaded at every boot").file(MODULES_LOAD_FILE);
-    } else if current.is_some() {
+    } else if current_conf.is_some() {
         report
             .fail_fixable("modules-file", "the file does not list the modules that the platform needs")
             .file(MODULES_LOAD_FILE);
-        report.desired_entries.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
+        report.desired_entries.push(DesiredEntry::file(MODULES_LOAD_FILE, modules_conf, 0o644));
     } else {
         // Only br_netfilter must be listed. The others are loaded on demand: by containerd's unit, by
         // iptables rules, or with the interface that needs them.
@@ -83,7 +84,7 @@ pub(crate) fn check(
             report.fail_fixable("modules-file", message)
         }
         .file(MODULES_LOAD_FILE);
-        report.desired_entries.push(DesiredEntry::file(MODULES_LOAD_FILE, text, 0o644));
+        report.desired_entries.push(DesiredEntry::file(MODULES_LOAD_FILE, modules_conf, 0o644));
     }
     Ok(())
 }
@@ -94,8 +95,8 @@ fn modules_loaded_at_boot(machine: &Machine) -> Result<BTreeSet<String>> {
     for directory in ["/etc", "/run", "/usr/lib", "/lib"] {
         let directory = format!("{directory}/modules-load.d");
         for name in machine.list_with_extension(&directory, "conf") {
-            let text = machine.read_text(&format!("{directory}/{name}"))?.unwrap_or_default();
-            let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';']));
+            let modules_conf = machine.read_text(&format!("{directory}/{name}"))?.unwrap_or_default();
+            let lines = modules_conf.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';']));
             names.extend(lines.map(|line| line.replace('-', "_")));
         }
     }
@@ -104,7 +105,7 @@ fn modules_loaded_at_boot(machine: &Machine) -> Result<BTreeSet<String>> {
 
 /// Returns the modules that this host needs, each with the reason.
 fn required_modules(requirements: &Requirements) -> Vec<(&'static str, &'static str)> {
-    let mut modules = MODULES.to_vec();
+    let mut modules = REQUIRED_MODULES.to_vec();
     if let Some(cni) = &requirements.platform.cluster.cni {
         match cni.encap {
             Encap::None => {}
@@ -172,25 +173,25 @@ fn module_state(machine: &Machine, name: &str) -> Result<(ModuleState, String)> 
         };
         return Ok((state, kernel));
     }
-    let mut worst = (ModuleState::NoKernel, String::new());
-    for kernel in machine.list("/lib/modules") {
+    let mut worst_state = (ModuleState::NoKernel, String::new());
+    for kernel in machine.list_directory("/lib/modules") {
         let state = installed_state(machine, &kernel, name)?;
-        if worst.0 == ModuleState::NoKernel || state == ModuleState::Missing {
-            worst = (state, kernel);
+        if worst_state.0 == ModuleState::NoKernel || state == ModuleState::Missing {
+            worst_state = (state, kernel);
         }
     }
-    Ok(worst)
+    Ok(worst_state)
 }
 
 /// Looks up a module in the index files under /lib/modules.
 fn installed_state(machine: &Machine, kernel: &str, name: &str) -> Result<ModuleState> {
     let is_listed_in = |index: &str| -> Result<bool> {
-        let text = machine.read_text(&format!("/lib/modules/{kernel}/{index}"))?.unwrap_or_default();
+        let index_text = machine.read_text(&format!("/lib/modules/{kernel}/{index}"))?.unwrap_or_default();
         let is_module_file = |path: &str| {
             let stem = path.trim_end_matches(':').rsplit('/').next().unwrap_or_default();
             stem.split_once(".ko").is_some_and(|(stem, _)| stem.replace('-', "_") == name)
         };
-        Ok(text.lines().filter_map(|line| line.split_whitespace().next()).any(is_module_file))
+        Ok(index_text.lines().filter_map(|line| line.split_whitespace().next()).any(is_module_file))
     };
     Ok(if is_listed_in("modules.builtin")? {
         ModuleState::BuiltIn
@@ -229,10 +230,10 @@ fn blacklisted_modules(machine: &Machine) -> Result<Vec<(String, u32, String)>> 
                 continue;
             }
             seen_files.push(name);
-            let text = machine.read_text(&path)?.unwrap_or_default();
-            for (number, line) in (1..).zip(text.lines()) {
-                let fields: Vec<_> = line.split_whitespace().collect();
-                let module = match fields[..] {
+            let modprobe_conf = machine.read_text(&path)?.unwrap_or_default();
+            for (number, line) in (1..).zip(modprobe_conf.lines()) {
+                let tokens: Vec<_> = line.split_whitespace().collect();
+                let module = match tokens[..] {
                     ["blacklist", module] => module,
                     ["install", module, program]
                         if program.ends_with("/true") || program.ends_with("/false") =>

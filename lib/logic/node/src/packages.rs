@@ -66,11 +66,11 @@ fn missing_programs<'a>(
     machine: &'a Machine,
     requirements: &'a Requirements,
 ) -> impl Iterator<Item = RequiredProgram> + 'a {
-    let node = NODE_PROGRAMS.into_iter().filter(|_| requirements.is_node());
-    let balancer = BALANCER_PROGRAMS.into_iter().filter(|_| requirements.host.has_role(Role::Lb));
+    let node_programs = NODE_PROGRAMS.into_iter().filter(|_| requirements.is_node());
+    let balancer_programs = BALANCER_PROGRAMS.into_iter().filter(|_| requirements.host.has_role(Role::Lb));
     let is_installed =
         |command: &str| SEARCH_PATH.iter().any(|directory| machine.exists(&format!("{directory}/{command}")));
-    node.chain(balancer).filter(move |(command, ..)| !is_installed(command))
+    node_programs.chain(balancer_programs).filter(move |(command, ..)| !is_installed(command))
 }
 
 fn package_name(program: &RequiredProgram, family: Family) -> Option<&'static str> {
@@ -119,15 +119,18 @@ fn check_pending_reboot(machine: &Machine, family: Family, report: &mut Inspecti
             .fix("drain the node, then reboot it");
         return Ok(());
     }
-    let newest =
-        machine.list("/lib/modules").into_iter().max_by(|a, b| release_numbers(a).cmp(&release_numbers(b)));
-    if let (Family::RedHat, Some(running), Some(newest)) = (family, machine.kernel_release(), newest)
-        && release_numbers(&newest) > release_numbers(&running)
+    let newest_kernel = machine
+        .list_directory("/lib/modules")
+        .into_iter()
+        .max_by(|a, b| release_numbers(a).cmp(&release_numbers(b)));
+    if let (Family::RedHat, Some(running_kernel), Some(newest_kernel)) =
+        (family, machine.kernel_release(), newest_kernel)
+        && release_numbers(&newest_kernel) > release_numbers(&running_kernel)
     {
         report
             .warn("reboot-required", "a newer kernel is installed than the running one")
-            .current(running)
-            .want(newest)
+            .current(running_kernel)
+            .want(newest_kernel)
             .fix("drain the node, then reboot it");
     }
     Ok(())

@@ -23,14 +23,14 @@ fn check_selinux(
     requirements: &Requirements,
     report: &mut InspectionReport,
 ) -> Result<()> {
-    let text = machine.read_text(SELINUX_CONFIG)?.unwrap_or_default();
-    let configured = (1..).zip(text.lines()).filter_map(|(number, line)| {
+    let selinux_config = machine.read_text(SELINUX_CONFIG)?.unwrap_or_default();
+    let configured_mode = (1..).zip(selinux_config.lines()).filter_map(|(number, line)| {
         Some((number, line.trim().strip_prefix("SELINUX=")?.trim().to_lowercase()))
     });
-    let configured = configured.last();
-    let running = machine.read_live(SELINUX_ENFORCE);
-    let is_enforcing = running.as_deref().map(str::trim) == Some("1");
-    let Some((line, mode)) = configured else {
+    let configured_mode = configured_mode.last();
+    let live_enforce_value = machine.read_live(SELINUX_ENFORCE);
+    let is_enforcing = live_enforce_value.as_deref().map(str::trim) == Some("1");
+    let Some((line, mode)) = configured_mode else {
         if is_enforcing {
             report.warn("selinux", "it is enforced, although not configured").file(SELINUX_ENFORCE);
         } else {
@@ -45,7 +45,7 @@ fn check_selinux(
             .line(line)
             .current(mode)
             .want("permissive");
-        report.desired_entries.push(machine.with_content(SELINUX_CONFIG, set_permissive(&text)));
+        report.desired_entries.push(machine.with_content(SELINUX_CONFIG, set_permissive(&selinux_config)));
         if is_enforcing {
             report.desired_entries.push(DesiredEntry::setting(SELINUX_ENFORCE, Some("0")));
         }
@@ -89,10 +89,10 @@ fn set_permissive(text: &str) -> String {
 }
 
 fn check_apparmor(machine: &Machine, report: &mut InspectionReport) {
-    let enabled = machine.read_live("/sys/module/apparmor/parameters/enabled");
+    let apparmor_enabled = machine.read_live("/sys/module/apparmor/parameters/enabled");
     let has_parser =
         ["/sbin/apparmor_parser", "/usr/sbin/apparmor_parser"].iter().any(|path| machine.exists(path));
-    match enabled.as_deref().map(str::trim) {
+    match apparmor_enabled.as_deref().map(str::trim) {
         Some("Y") if !has_parser => {
             report
                 .fail("apparmor", "the kernel has it, but without its parser containerd starts no containers")
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn set_permissive_changes_only_the_mode() {
-        let text = "# SELINUX= can be\r\nSELINUX=enforcing\r\nSELINUXTYPE=targeted\r\n";
-        assert_eq!(set_permissive(text), text.replace("=enforcing", "=permissive"));
+        let selinux_config = "# SELINUX= can be\r\nSELINUX=enforcing\r\nSELINUXTYPE=targeted\r\n";
+        assert_eq!(set_permissive(selinux_config), selinux_config.replace("=enforcing", "=permissive"));
     }
 }

@@ -72,11 +72,15 @@ fn report_disabled_swap(
     is_swap_needed: bool,
     report: &mut InspectionReport,
 ) -> Result<()> {
-    const CHECK: &str = "swap-disabled";
-    const MESSAGE: &str = "node-prep turned this swap off, which the platform no longer asks for";
+    const SWAP_DISABLED_CHECK: &str = "swap-disabled";
+    const SWAP_DISABLED_MESSAGE: &str =
+        "node-prep turned this swap off, which the platform no longer asks for";
     let mut paths = vec!["/etc/fstab".to_owned(), CLOUD_INIT_OVERRIDE.to_owned(), ZRAM_CONFIG.to_owned()];
     paths.extend(
-        machine.list(&format!("{ZRAM_CONFIG}.d")).iter().map(|name| format!("{ZRAM_CONFIG}.d/{name}")),
+        machine
+            .list_directory(&format!("{ZRAM_CONFIG}.d"))
+            .iter()
+            .map(|name| format!("{ZRAM_CONFIG}.d/{name}")),
     );
     paths.extend(
         machine
@@ -95,11 +99,12 @@ fn report_disabled_swap(
                 continue;
             };
             is_disabled = true;
-            report.fail(CHECK, MESSAGE).file(&path).line(line).fix(fix);
+            report.fail(SWAP_DISABLED_CHECK, SWAP_DISABLED_MESSAGE).file(&path).line(line).fix(fix);
         }
     }
     if (is_disabled || is_swap_needed) && machine.is_masked(SWAP_TARGET) {
-        let finding = report.fail(CHECK, "no swap is activated at boot while swap.target is masked");
+        let finding =
+            report.fail(SWAP_DISABLED_CHECK, "no swap is activated at boot while swap.target is masked");
         finding.file(format!("{ADMIN_UNIT_DIR}/{SWAP_TARGET}"));
         finding.fix("`systemctl unmask swap.target`, once the kubelet has failSwapOn: false");
     }
@@ -120,21 +125,21 @@ fn check_limited_swap(machine: &Machine, report: &mut InspectionReport) {
 }
 
 fn check_fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
-    const PATH: &str = "/etc/fstab";
-    let Some(bytes) = machine.read_bytes(PATH)? else { return Ok(()) };
-    let mut table = Fstab::new(bytes);
-    let swaps: Vec<Entry> = table.entries().filter(Entry::is_swap).collect();
+    const FSTAB_PATH: &str = "/etc/fstab";
+    let Some(fstab_bytes) = machine.read_bytes(FSTAB_PATH)? else { return Ok(()) };
+    let mut fstab = Fstab::new(fstab_bytes);
+    let swaps: Vec<Entry> = fstab.entries().filter(Entry::is_swap).collect();
     for entry in &swaps {
         let source = String::from_utf8_lossy(&entry.source).into_owned();
         report
             .fail_fixable("swap-fstab", "it comes back at every boot")
-            .file(PATH)
+            .file(FSTAB_PATH)
             .line(entry.line)
             .current(source);
     }
     if !swaps.is_empty() {
-        table.comment_out(&swaps, DISABLED_LINE_PREFIX);
-        report.desired_entries.push(machine.with_content(PATH, table.as_bytes()));
+        fstab.comment_out(&swaps, DISABLED_LINE_PREFIX);
+        report.desired_entries.push(machine.with_content(FSTAB_PATH, fstab.as_bytes()));
     }
     Ok(())
 }
@@ -171,20 +176,23 @@ fn check_units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
 /// Disables zram swap. zram-generator reads the first configuration file that it finds, and every drop-in
 /// (zram-generator.conf(5)).
 fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
-    const NAME: &str = "zram-generator.conf";
+    const ZRAM_CONFIG_NAME: &str = "zram-generator.conf";
     const CONFIG_DIRS: [&str; 4] =
         ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd"];
     let mut files = Vec::new();
     files.extend(
-        CONFIG_DIRS.iter().map(|config_dir| format!("{config_dir}/{NAME}")).find(|path| machine.exists(path)),
+        CONFIG_DIRS
+            .iter()
+            .map(|config_dir| format!("{config_dir}/{ZRAM_CONFIG_NAME}"))
+            .find(|path| machine.exists(path)),
     );
     for config_dir in CONFIG_DIRS {
-        let directory = format!("{config_dir}/{NAME}.d");
-        files.extend(machine.list(&directory).iter().map(|name| format!("{directory}/{name}")));
+        let directory = format!("{config_dir}/{ZRAM_CONFIG_NAME}.d");
+        files.extend(machine.list_directory(&directory).iter().map(|name| format!("{directory}/{name}")));
     }
     for path in files {
-        let text = machine.read_text(&path)?.unwrap_or_default();
-        let (lines, disabled) = comment_out_zram_swap(&text);
+        let zram_config = machine.read_text(&path)?.unwrap_or_default();
+        let (lines, disabled_config) = comment_out_zram_swap(&zram_config);
         for line in &lines {
             report
                 .fail_fixable("swap-zram", "zram-generator creates compressed swap at boot")
@@ -195,7 +203,7 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             continue;
         }
         if path.starts_with("/etc/") {
-            report.desired_entries.push(machine.with_content(&path, disabled));
+            report.desired_entries.push(machine.with_content(&path, disabled_config));
         } else {
             let name = path.find("/systemd/").map_or("", |start| &path[start..]);
             let override_text =
@@ -211,10 +219,10 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
 fn comment_out_zram_swap(text: &str) -> (Vec<u32>, String) {
     let mut sections: Vec<(u32, bool, Vec<&str>)> = vec![(1, false, Vec::new())];
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
-        let trimmed = line.trim();
-        if trimmed.starts_with("[zram") {
+        let trimmed_line = line.trim();
+        if trimmed_line.starts_with("[zram") {
             sections.push((number, true, Vec::new()));
-        } else if let Some((key, value)) = trimmed.split_once('=')
+        } else if let Some((key, value)) = trimmed_line.split_once('=')
             && let Some((_, is_swap, _)) = sections.last_mut()
         {
             let (key, value) = (key.trim(), value.trim());
@@ -225,14 +233,15 @@ fn comment_out_zram_swap(text: &str) -> (Vec<u32>, String) {
         }
     }
     let line_numbers = sections.iter().filter(|(_, is_swap, _)| *is_swap).map(|(line, ..)| *line).collect();
-    let edited = sections.iter().flat_map(|(_, is_swap, lines)| {
+    let edited_lines = sections.iter().flat_map(|(_, is_swap, lines)| {
         lines.iter().map(move |line| {
-            let trimmed = line.trim();
-            let should_disable = *is_swap && !trimmed.is_empty() && !trimmed.starts_with(['#', ';']);
+            let trimmed_line = line.trim();
+            let should_disable =
+                *is_swap && !trimmed_line.is_empty() && !trimmed_line.starts_with(['#', ';']);
             if should_disable { format!("{DISABLED_LINE_PREFIX}{line}") } else { (*line).to_owned() }
         })
     });
-    (line_numbers, edited.collect())
+    (line_numbers, edited_lines.collect())
 }
 
 fn check_services(machine: &Machine, report: &mut InspectionReport) {
@@ -252,7 +261,7 @@ fn check_services(machine: &Machine, report: &mut InspectionReport) {
 /// Disables cloud-init's swap file, which it creates at an instance's first boot if its configuration has a
 /// `swap` section. A size of 0 creates none.
 fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
-    const DIRECTORY: &str = "/etc/cloud/cloud.cfg.d";
+    const CLOUD_CONFIG_DIR: &str = "/etc/cloud/cloud.cfg.d";
     const NO_SWAP_CONFIG: &str = "# By node-prep: no swap on Kubernetes nodes.\nswap: {size: 0}\n";
     let swap_section_line = |text: Option<String>| -> Option<u32> {
         let text = text.unwrap_or_default();
@@ -260,7 +269,10 @@ fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<
     };
     let mut files = vec!["/etc/cloud/cloud.cfg".to_owned()];
     files.extend(
-        machine.list_with_extension(DIRECTORY, "cfg").iter().map(|name| format!("{DIRECTORY}/{name}")),
+        machine
+            .list_with_extension(CLOUD_CONFIG_DIR, "cfg")
+            .iter()
+            .map(|name| format!("{CLOUD_CONFIG_DIR}/{name}")),
     );
     let is_overridden = machine.read_text(CLOUD_INIT_OVERRIDE)?.as_deref() == Some(NO_SWAP_CONFIG);
     for path in files.iter().filter(|path| *path != CLOUD_INIT_OVERRIDE) {
@@ -336,16 +348,19 @@ pub(crate) fn parse_proc_swaps(text: &str) -> Vec<(String, String)> {
 
 /// Decodes the `\ooo` escapes that the kernel uses for whitespace and backslashes in a path.
 fn unescape_octal(path: &str) -> String {
-    let mut bytes = Vec::new();
-    let mut rest = path.as_bytes();
-    while let [first, tail @ ..] = rest {
-        let octal = rest.get(1..4).filter(|_| *first == b'\\').and_then(|digits| str::from_utf8(digits).ok());
+    let mut path_bytes = Vec::new();
+    let mut remaining_bytes = path.as_bytes();
+    while let [first, tail @ ..] = remaining_bytes {
+        let octal = remaining_bytes
+            .get(1..4)
+            .filter(|_| *first == b'\\')
+            .and_then(|digits| str::from_utf8(digits).ok());
         match octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
-            Some(byte) => (bytes.push(byte), rest = &rest[4..]),
-            None => (bytes.push(*first), rest = tail),
+            Some(byte) => (path_bytes.push(byte), remaining_bytes = &remaining_bytes[4..]),
+            None => (path_bytes.push(*first), remaining_bytes = tail),
         };
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy(&path_bytes).into_owned()
 }
 
 #[cfg(test)]
@@ -354,21 +369,25 @@ mod tests {
 
     #[test]
     fn parses_proc_swaps_with_escapes() {
-        let text = "Filename\tType\tSize\tUsed\tPriority\n/dev/sda2 partition 1 0 -2\n/a\\040b file 1 0 5\n";
-        assert_eq!(parse_proc_swaps(text), [("/dev/sda2".into(), "-2".into()), ("/a b".into(), "5".into())]);
+        let proc_swaps =
+            "Filename\tType\tSize\tUsed\tPriority\n/dev/sda2 partition 1 0 -2\n/a\\040b file 1 0 5\n";
+        assert_eq!(
+            parse_proc_swaps(proc_swaps),
+            [("/dev/sda2".into(), "-2".into()), ("/a b".into(), "5".into())]
+        );
         assert!(parse_proc_swaps("").is_empty());
     }
 
     #[test]
     fn comments_out_only_zram_sections_that_create_swap() {
-        let text =
+        let zram_config =
             "# top\n[zram0]\nzram-size = ram / 2\n\n[zram1]\nmount-point = /tmp\n[zram2]\nfs-type = swap\n";
-        let (lines, disabled) = comment_out_zram_swap(text);
+        let (lines, disabled_config) = comment_out_zram_swap(zram_config);
         assert_eq!(lines, [2, 7]);
-        let remaining: Vec<_> =
-            disabled.lines().filter(|line| !line.starts_with(DISABLED_LINE_PREFIX)).collect();
-        assert_eq!(remaining, ["# top", "", "[zram1]", "mount-point = /tmp"]);
-        assert_eq!(disabled.replace(DISABLED_LINE_PREFIX, ""), text);
-        assert_eq!(comment_out_zram_swap(&disabled).0, [0; 0]);
+        let remaining_lines: Vec<_> =
+            disabled_config.lines().filter(|line| !line.starts_with(DISABLED_LINE_PREFIX)).collect();
+        assert_eq!(remaining_lines, ["# top", "", "[zram1]", "mount-point = /tmp"]);
+        assert_eq!(disabled_config.replace(DISABLED_LINE_PREFIX, ""), zram_config);
+        assert_eq!(comment_out_zram_swap(&disabled_config).0, [0; 0]);
     }
 }

@@ -22,20 +22,20 @@ const IPV6_FORWARDING: &str = "net/ipv6/conf/all/forwarding";
 /// A kernel parameter that Kubernetes needs on this host.
 struct Tunable {
     key: String,
-    value: u64,
+    desired_value: u64,
     /// The value to write if no file has a larger one.
-    default: u64,
-    /// The lowest acceptable value; `None` if only `value` is acceptable.
-    min: Option<u64>,
+    default_value: u64,
+    /// The lowest acceptable value; `None` if only `desired_value` is acceptable.
+    min_value: Option<u64>,
     reason: &'static str,
 }
 
 impl Tunable {
     fn accepts(&self, value: &str) -> bool {
         let value = value.trim();
-        match self.min {
+        match self.min_value {
             Some(min) => value.parse::<u64>().is_ok_and(|value| value >= min),
-            None => value == self.value.to_string(),
+            None => value == self.desired_value.to_string(),
         }
     }
 
@@ -65,7 +65,7 @@ impl Tunable {
 pub struct Parameter {
     /// The parameter's path below `/proc/sys`.
     pub key: &'static str,
-    /// The value to set.
+    /// The value that node-prep writes to the sysctl parameter.
     pub value: u64,
     /// The lowest acceptable value; `None` if only `value` is acceptable.
     pub min: Option<u64>,
@@ -79,40 +79,43 @@ const KUBELET_DEFAULTS_REASON: &str =
 const INOTIFY_REASON: &str = "the kubelet watches every container log and ConfigMap";
 
 /// The kernel parameters that every node needs.
-pub const PARAMETERS: [Parameter; 11] = [
-    exactly("net/ipv4/ip_forward", 1, FORWARDING_REASON),
-    exactly("net/bridge/bridge-nf-call-iptables", 1, BRIDGE_REASON),
-    exactly("net/bridge/bridge-nf-call-ip6tables", 1, BRIDGE_REASON),
-    exactly("vm/overcommit_memory", 1, KUBELET_DEFAULTS_REASON),
-    exactly("vm/panic_on_oom", 0, KUBELET_DEFAULTS_REASON),
-    exactly("kernel/panic", 10, KUBELET_DEFAULTS_REASON),
-    exactly("kernel/panic_on_oops", 1, KUBELET_DEFAULTS_REASON),
-    exactly("kernel/keys/root_maxkeys", 1_000_000, KUBELET_DEFAULTS_REASON),
-    exactly("kernel/keys/root_maxbytes", 25_000_000, KUBELET_DEFAULTS_REASON),
+pub const REQUIRED_SYSCTLS: [Parameter; 11] = [
+    exact_parameter("net/ipv4/ip_forward", 1, FORWARDING_REASON),
+    exact_parameter("net/bridge/bridge-nf-call-iptables", 1, BRIDGE_REASON),
+    exact_parameter("net/bridge/bridge-nf-call-ip6tables", 1, BRIDGE_REASON),
+    exact_parameter("vm/overcommit_memory", 1, KUBELET_DEFAULTS_REASON),
+    exact_parameter("vm/panic_on_oom", 0, KUBELET_DEFAULTS_REASON),
+    exact_parameter("kernel/panic", 10, KUBELET_DEFAULTS_REASON),
+    exact_parameter("kernel/panic_on_oops", 1, KUBELET_DEFAULTS_REASON),
+    exact_parameter("kernel/keys/root_maxkeys", 1_000_000, KUBELET_DEFAULTS_REASON),
+    exact_parameter("kernel/keys/root_maxbytes", 25_000_000, KUBELET_DEFAULTS_REASON),
     // 1048576 is the highest default that the kernel chooses (inotify_user_setup), so writing it never lowers
     // the limit.
-    Parameter { min: Some(524_288), ..exactly("fs/inotify/max_user_watches", 1_048_576, INOTIFY_REASON) },
-    Parameter { min: Some(8192), ..exactly("fs/inotify/max_user_instances", 8192, INOTIFY_REASON) },
+    Parameter {
+        min: Some(524_288),
+        ..exact_parameter("fs/inotify/max_user_watches", 1_048_576, INOTIFY_REASON)
+    },
+    Parameter { min: Some(8192), ..exact_parameter("fs/inotify/max_user_instances", 8192, INOTIFY_REASON) },
 ];
 
 const FORWARDING_REASON: &str = "pods are reached through this host";
 
-const fn exactly(key: &'static str, value: u64, reason: &'static str) -> Parameter {
+const fn exact_parameter(key: &'static str, value: u64, reason: &'static str) -> Parameter {
     Parameter { key, value, min: None, reason }
 }
 
 fn required_tunables(requirements: &Requirements) -> Vec<Tunable> {
     let tunable = |Parameter { key, value, min, reason }| Tunable {
         key: String::from(key),
-        value,
-        default: value,
-        min,
+        desired_value: value,
+        default_value: value,
+        min_value: min,
         reason,
     };
-    let mut tunables: Vec<_> = PARAMETERS.map(tunable).into();
+    let mut tunables: Vec<_> = REQUIRED_SYSCTLS.map(tunable).into();
     let network = &requirements.platform.network;
     if network.pod_cidr6.is_some() || network.node_cidrs.iter().any(|cidr| cidr.family() == Family::V6) {
-        tunables.insert(1, tunable(exactly(IPV6_FORWARDING, 1, FORWARDING_REASON)));
+        tunables.insert(1, tunable(exact_parameter(IPV6_FORWARDING, 1, FORWARDING_REASON)));
     }
     tunables
 }
@@ -124,22 +127,22 @@ fn accept_ra_tunables(files: &SysctlFiles, machine: &Machine, requirements: &Req
         let name = key.strip_prefix("net/ipv6/conf/")?.strip_suffix("/accept_ra")?;
         (!name.contains(['/', '*', '?'])).then(|| name.to_owned())
     };
-    let assigned = files
+    let configured_interfaces = files
         .assignments
         .iter()
         .chain(&files.sysctl_conf)
         .filter_map(|assignment| interface(&assignment.key));
-    let names: BTreeSet<_> = assigned.chain(requirements.host.interface.clone()).collect();
-    let unmanaged = files.with_managed_file("");
+    let names: BTreeSet<_> = configured_interfaces.chain(requirements.host.interface.clone()).collect();
+    let without_managed_file = files.with_managed_file("");
     let keys = names.into_iter().map(|name| format!("net/ipv6/conf/{name}/accept_ra"));
     let needs_override = |key: &String| {
-        let mut values = unmanaged
+        let mut effective_values = without_managed_file
             .effective_assignments(key)
             .into_iter()
             .filter_map(|(_, winner)| winner?.value)
             .peekable();
-        if values.peek().is_some() {
-            return values.any(|value| value == "1");
+        if effective_values.peek().is_some() {
+            return effective_values.any(|value| value == "1");
         }
         let is_managed = files
             .assignments
@@ -148,7 +151,9 @@ fn accept_ra_tunables(files: &SysctlFiles, machine: &Machine, requirements: &Req
         is_managed || machine.read_live(&format!("/proc/sys/{key}")).is_some_and(|live| live.trim() == "1")
     };
     let reason = "a forwarding host only accepts a default route from router advertisements with 2";
-    keys.filter(needs_override).map(|key| Tunable { key, value: 2, default: 2, min: None, reason }).collect()
+    keys.filter(needs_override)
+        .map(|key| Tunable { key, desired_value: 2, default_value: 2, min_value: None, reason })
+        .collect()
 }
 
 pub(crate) fn check(
@@ -162,27 +167,29 @@ pub(crate) fn check(
         crate::remove_unneeded_file(machine, MANAGED_FILE, "sysctl-file", report);
         return Ok(());
     }
-    let files = SysctlFiles::read(machine)?;
-    let mut required = required_tunables(requirements);
-    if required.iter().any(|tunable| tunable.key == IPV6_FORWARDING) {
-        required.extend(accept_ra_tunables(&files, machine, requirements));
+    let sysctl_files = SysctlFiles::read(machine)?;
+    let mut tunables_to_check = required_tunables(requirements);
+    if tunables_to_check.iter().any(|tunable| tunable.key == IPV6_FORWARDING) {
+        tunables_to_check.extend(accept_ra_tunables(&sysctl_files, machine, requirements));
     }
-    for tunable in required.iter_mut().filter(|tunable| tunable.min.is_some()) {
-        tunable.value = tunable.value.max(files.largest_value(&tunable.key));
+    for tunable in tunables_to_check.iter_mut().filter(|tunable| tunable.min_value.is_some()) {
+        tunable.desired_value = tunable.desired_value.max(sysctl_files.largest_value(&tunable.key));
     }
-    let mut text = "# By node-prep for Kubernetes. A later file would win.\n".to_owned();
-    let tunables: Vec<_> =
-        required.into_iter().map(|tunable| (files.should_manage(&tunable, machine), tunable)).collect();
+    let mut managed_text = "# By node-prep for Kubernetes. A later file would win.\n".to_owned();
+    let tunables: Vec<_> = tunables_to_check
+        .into_iter()
+        .map(|tunable| (sysctl_files.should_manage(&tunable, machine), tunable))
+        .collect();
     for (_, tunable) in tunables.iter().filter(|(is_managed, _)| *is_managed) {
-        text += &format!("{} = {}\n", tunable.key.replace('/', "."), tunable.value);
+        managed_text += &format!("{} = {}\n", tunable.key.replace('/', "."), tunable.desired_value);
     }
-    let planned = files.with_managed_file(&text);
+    let planned_files = sysctl_files.with_managed_file(&managed_text);
     for (is_managed, tunable) in &tunables {
-        check_persistent_value(tunable, *is_managed, &files, &planned, report);
+        check_persistent_value(tunable, *is_managed, &sysctl_files, &planned_files, report);
         check_live_value(tunable, machine, report)?;
     }
-    report_obsolete_lines(&files, &planned, report);
-    report.desired_entries.insert(0, DesiredEntry::file(MANAGED_FILE, text, 0o644));
+    report_obsolete_lines(&sysctl_files, &planned_files, report);
+    report.desired_entries.insert(0, DesiredEntry::file(MANAGED_FILE, managed_text, 0o644));
     Ok(())
 }
 
@@ -193,9 +200,14 @@ fn report_obsolete_lines(files: &SysctlFiles, planned: &SysctlFiles, report: &mu
             .managed_assignments()
             .any(|assignment| (&assignment.key, &assignment.value) == (&line.key, &line.value));
         if !is_needed {
-            let current = format!("{} = {}", line.key.replace('/', "."), line.value.as_deref().unwrap_or(""));
+            let current_setting =
+                format!("{} = {}", line.key.replace('/', "."), line.value.as_deref().unwrap_or(""));
             let message = "node-prep's file has a setting that the platform does not need";
-            report.fail_fixable("sysctl-file", message).file(MANAGED_FILE).line(line.line).current(current);
+            report
+                .fail_fixable("sysctl-file", message)
+                .file(MANAGED_FILE)
+                .line(line.line)
+                .current(current_setting);
         }
     }
 }
@@ -211,21 +223,21 @@ struct SysctlFiles {
 
 impl SysctlFiles {
     fn read(machine: &Machine) -> Result<Self> {
-        let present = DIRECTORIES.iter().enumerate().flat_map(|(number, directory)| {
-            machine.list(directory).into_iter().map(move |name| (number, name))
+        let existing_files = DIRECTORIES.iter().enumerate().flat_map(|(number, directory)| {
+            machine.list_directory(directory).into_iter().map(move |name| (number, name))
         });
-        let mut names: Vec<_> = present.collect();
+        let mut names: Vec<_> = existing_files.collect();
         // Include the managed file in the order even if it does not exist yet.
         names.push((0, MANAGED_FILE_NAME.to_owned()));
         let mut assignments = Vec::new();
         for path in sysctl::load_order(names) {
-            let text = machine.read_text(&path)?.unwrap_or_default();
-            let mut parsed = sysctl::parse(&path, &text);
-            if path == MANAGED_FILE && parsed.is_empty() {
+            let file_text = machine.read_text(&path)?.unwrap_or_default();
+            let mut file_assignments = sysctl::parse(&path, &file_text);
+            if path == MANAGED_FILE && file_assignments.is_empty() {
                 // This placeholder sets nothing; it only records the file's position.
-                parsed = vec![Assignment { file: path, line: 0, key: String::new(), value: None }];
+                file_assignments = vec![Assignment { file: path, line: 0, key: String::new(), value: None }];
             }
-            assignments.extend(parsed);
+            assignments.extend(file_assignments);
         }
         let parse_file = |path: &str| -> Result<Vec<Assignment>> {
             Ok(sysctl::parse(path, &machine.read_text(path)?.unwrap_or_default()))
@@ -264,27 +276,30 @@ impl SysctlFiles {
     /// is applied.
     fn effective_assignments(&self, key: &str) -> [(&'static str, Option<Assignment>); 3] {
         let procps: Vec<_> = self.assignments.iter().chain(&self.sysctl_conf).cloned().collect();
-        let boot = sysctl::effective_assignment(&self.assignments, key, Loader::Systemd).cloned();
+        let at_boot = sysctl::effective_assignment(&self.assignments, key, Loader::Systemd).cloned();
         let ufw = sysctl::effective_assignment(&self.ufw, key, Loader::Procps).cloned();
         let by_procps = sysctl::effective_assignment(&procps, key, Loader::Procps).cloned();
-        let by_ufw = ufw.or_else(|| boot.clone());
-        [("at boot", boot), ("at every `sysctl --system`", by_procps), ("whenever ufw starts", by_ufw)]
+        let by_ufw = ufw.or_else(|| at_boot.clone());
+        [("at boot", at_boot), ("at every `sysctl --system`", by_procps), ("whenever ufw starts", by_ufw)]
     }
 
     /// Returns whether the managed file must set a parameter. That is always so for an exact value. A minimum
     /// is left alone if other files, or the kernel's default, already satisfy it.
     fn should_manage(&self, tunable: &Tunable, machine: &Machine) -> bool {
-        if tunable.min.is_none() {
+        if tunable.min_value.is_none() {
             return true;
         }
-        let unmanaged = self.with_managed_file("");
-        let by_others =
-            unmanaged.effective_assignments(&tunable.key).into_iter().filter_map(|(_, winner)| winner);
-        let mut values = by_others.filter_map(|winner| winner.value).peekable();
-        if values.peek().is_some() {
+        let without_managed_file = self.with_managed_file("");
+        let other_assignments = without_managed_file
+            .effective_assignments(&tunable.key)
+            .into_iter()
+            .filter_map(|(_, winner)| winner);
+        let mut effective_values = other_assignments.filter_map(|winner| winner.value).peekable();
+        if effective_values.peek().is_some() {
             // Keep a value that an administrator raised in node-prep's file.
-            let is_raised = tunable.value > unmanaged.largest_value(&tunable.key).max(tunable.default);
-            return is_raised || !values.all(|value| tunable.accepts(&value));
+            let is_raised = tunable.desired_value
+                > without_managed_file.largest_value(&tunable.key).max(tunable.default_value);
+            return is_raised || !effective_values.all(|value| tunable.accepts(&value));
         }
         let is_managed = self
             .assignments
@@ -305,7 +320,7 @@ fn check_persistent_value(
     report: &mut InspectionReport,
 ) {
     let name = tunable.key.replace('/', ".");
-    let expected = || tunable.min.unwrap_or(tunable.value).to_string();
+    let expected_value = || tunable.min_value.unwrap_or(tunable.desired_value).to_string();
     let is_acceptable = |winner: &Option<Assignment>| match winner
         .as_ref()
         .and_then(|assignment| assignment.value.as_ref())
@@ -327,7 +342,7 @@ fn check_persistent_value(
             .file(&winner.file)
             .line(winner.line)
             .current(describe(&winner))
-            .want(expected())
+            .want(expected_value())
             .fix("remove the line")
             .reference("sysctl.d(5)");
         return;
@@ -350,7 +365,7 @@ fn check_persistent_value(
             } else {
                 tunable.report_mismatch("sysctl-file", report)
             };
-            finding.want(format!("{name} = {}", expected())).reference(reference_url(tunable));
+            finding.want(format!("{name} = {}", expected_value())).reference(reference_url(tunable));
             finding.current = winner.as_ref().and_then(|assignment| assignment.value.clone());
             finding.file = winner.as_ref().map(|assignment| assignment.file.clone());
             finding.line = winner.map(|assignment| assignment.line);
@@ -372,7 +387,7 @@ fn check_live_value(tunable: &Tunable, machine: &Machine, report: &mut Inspectio
         return Ok(());
     }
     let path = tunable.path();
-    let expected = tunable.value.to_string();
+    let expected_value = tunable.desired_value.to_string();
     match machine.read_live(&path) {
         Some(value) if tunable.accepts(&value) => {
             report.pass("sysctl", tunable.reason).file(&path).current(value.trim());
@@ -382,22 +397,26 @@ fn check_live_value(tunable: &Tunable, machine: &Machine, report: &mut Inspectio
                 .warn("sysctl", format!("{}; it must be set on the container's host", tunable.reason))
                 .file(&path)
                 .current(value.trim())
-                .want(expected)
+                .want(expected_value)
                 .fix("set it there");
         }
         Some(value) => {
-            tunable.report_mismatch("sysctl", report).file(&path).current(value.trim()).want(&*expected);
-            report.desired_entries.push(DesiredEntry::setting(path, Some(&expected)));
+            tunable
+                .report_mismatch("sysctl", report)
+                .file(&path)
+                .current(value.trim())
+                .want(&*expected_value);
+            report.desired_entries.push(DesiredEntry::setting(path, Some(&expected_value)));
         }
         None if tunable.key.starts_with("net/bridge/") && modules::is_available(machine, "br_netfilter")? => {
-            report.fail_fixable("sysctl", tunable.reason).file(&path).want(&*expected);
-            report.desired_entries.push(DesiredEntry::setting(path, Some(&expected)));
+            report.fail_fixable("sysctl", tunable.reason).file(&path).want(&*expected_value);
+            report.desired_entries.push(DesiredEntry::setting(path, Some(&expected_value)));
         }
         None => {
             report
                 .fail("sysctl", format!("{}, but the kernel does not have it", tunable.reason))
                 .file(&path)
-                .want(expected);
+                .want(expected_value);
         }
     }
     Ok(())
@@ -411,7 +430,7 @@ mod tests {
     use crate::Options;
     use records::Status;
 
-    const EXAMPLE: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
+    const EXAMPLE_PLATFORM: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 
     /// Runs the check, and returns the settings that it would fix and the files that would override them.
     fn run_check(files: &[(&str, &str)], document: &str) -> (Vec<String>, Vec<String>) {
@@ -429,8 +448,8 @@ mod tests {
         };
         let mut report = InspectionReport::new("t", "w1");
         check(&Machine::tree(tree.path()), &requirements, &mut report).unwrap();
-        let failed = report.findings.iter().filter(|entry| entry.finding.status == Status::Fail);
-        let (fixable, unfixable): (Vec<_>, Vec<_>) = failed.partition(|entry| entry.is_fixable);
+        let failed_findings = report.findings.iter().filter(|entry| entry.finding.status == Status::Fail);
+        let (fixable, unfixable): (Vec<_>, Vec<_>) = failed_findings.partition(|entry| entry.is_fixable);
         (
             fixable.iter().filter_map(|entry| entry.finding.want.clone()).collect(),
             unfixable.iter().filter_map(|entry| entry.finding.file.clone()).collect(),
@@ -439,30 +458,34 @@ mod tests {
 
     #[test]
     fn reports_a_later_override_under_any_alias_of_the_parameter() {
-        let off = "net.ipv4.conf.all.forwarding = 0\n";
-        assert_eq!(run_check(&[("etc/sysctl.conf", off)], EXAMPLE).1, ["/etc/sysctl.conf"]);
+        let forwarding_off = "net.ipv4.conf.all.forwarding = 0\n";
+        assert_eq!(
+            run_check(&[("etc/sysctl.conf", forwarding_off)], EXAMPLE_PLATFORM).1,
+            ["/etc/sysctl.conf"]
+        );
         let ufw = [
             ("etc/ufw/ufw.conf", "ENABLED=yes\n"),
             ("etc/default/ufw", "IPT_SYSCTL=/etc/ufw/sysctl.conf\n"),
             ("etc/ufw/sysctl.conf", "net/ipv4/ip_forward=0\n"),
         ];
-        assert_eq!(run_check(&ufw, EXAMPLE).1, ["/etc/ufw/sysctl.conf"]);
-        assert!(run_check(&ufw[1..], EXAMPLE).1.is_empty(), "ufw is off");
+        assert_eq!(run_check(&ufw, EXAMPLE_PLATFORM).1, ["/etc/ufw/sysctl.conf"]);
+        assert!(run_check(&ufw[1..], EXAMPLE_PLATFORM).1.is_empty(), "ufw is off");
     }
 
     #[test]
     fn keeps_router_advertisements_enabled_on_a_forwarding_host() {
-        let dual = EXAMPLE.replace("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]");
+        let dual_stack_platform = EXAMPLE_PLATFORM
+            .replace("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]");
         let file = |value: &str| format!("net.ipv6.conf.ens3.accept_ra = {value}\n");
         let sets_accept_ra = |value: &str, document: &str| {
             let (settings, _) = run_check(&[("etc/sysctl.d/9.conf", &file(value))], document);
             settings.iter().any(|setting| setting == "net.ipv6.conf.ens3.accept_ra = 2")
         };
         assert!(
-            sets_accept_ra("1", &dual)
-                && !sets_accept_ra("2", &dual)
-                && !sets_accept_ra("0", &dual)
-                && !sets_accept_ra("1", EXAMPLE)
+            sets_accept_ra("1", &dual_stack_platform)
+                && !sets_accept_ra("2", &dual_stack_platform)
+                && !sets_accept_ra("0", &dual_stack_platform)
+                && !sets_accept_ra("1", EXAMPLE_PLATFORM)
         );
     }
 }

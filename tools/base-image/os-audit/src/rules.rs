@@ -515,7 +515,7 @@ pub(crate) fn node_prep_rules() -> Vec<Rule> {
         required_paths: Vec::new(),
         check,
     };
-    let parameters = node::PARAMETERS.iter().map(|parameter| {
+    let parameters = node::REQUIRED_SYSCTLS.iter().map(|parameter| {
         let value = parameter.value.to_string();
         let expected = match parameter.min {
             Some(minimum) => Expected {
@@ -529,7 +529,7 @@ pub(crate) fn node_prep_rules() -> Vec<Rule> {
         let id = format!("node-{}", key.replace(['.', '_'], "-"));
         rule(id, parameter.reason, Check::Sysctl { key, value: expected })
     });
-    let modules = node::MODULES.iter().map(|(name, rationale)| {
+    let modules = node::REQUIRED_MODULES.iter().map(|(name, rationale)| {
         let check = Check::Module { name: (*name).to_owned(), is_required: true };
         rule(format!("node-module-{}", name.replace('_', "-")), rationale, check)
     });

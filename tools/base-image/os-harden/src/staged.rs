@@ -191,7 +191,7 @@ impl Files for StagedSystem {
 
     fn list_directory(&self, directory: &str) -> Vec<String> {
         let prefix = format!("{}/", self.canonical(directory).trim_end_matches('/'));
-        let mut names = BTreeSet::from_iter(self.machine.list(directory));
+        let mut names = BTreeSet::from_iter(self.machine.list_directory(directory));
         for (path, content) in &self.contents {
             if let Some(name) = path.strip_prefix(&prefix).filter(|name| !name.contains('/')) {
                 if content.is_some() {

@@ -28,7 +28,8 @@ type LocatedSource = (usize, Source);
 
 impl SourceFiles {
     pub(crate) fn load(machine: &Machine) -> node::Result<Self> {
-        let drop_ins = machine.list(SOURCES_DIR).into_iter().map(|name| format!("{SOURCES_DIR}/{name}"));
+        let drop_ins =
+            machine.list_directory(SOURCES_DIR).into_iter().map(|name| format!("{SOURCES_DIR}/{name}"));
         let mut files = Vec::new();
         for path in [SOURCES_LIST.to_owned()].into_iter().chain(drop_ins) {
             if let (Some(format), Some(text)) = (Format::from_file_name(&path), machine.read_text(&path)?) {

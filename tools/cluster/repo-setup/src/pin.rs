@@ -43,7 +43,7 @@ pub(crate) fn hold(
     // apt ignores files with any other extension.
     let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "pref");
     let drop_ins = machine
-        .list(PREFERENCES_DIR)
+        .list_directory(PREFERENCES_DIR)
         .into_iter()
         .filter(is_read)
         .map(|name| format!("{PREFERENCES_DIR}/{name}"));

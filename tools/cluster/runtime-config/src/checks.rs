@@ -638,7 +638,7 @@ fn expand_import(machine: &Machine, pattern: &str) -> node::Result<Vec<(String, 
     let is_match = |name: &str| {
         name.len() >= prefix.len() + suffix.len() && name.starts_with(prefix) && name.ends_with(suffix)
     };
-    let files = machine.list(directory).into_iter().filter(|name| is_match(name));
+    let files = machine.list_directory(directory).into_iter().filter(|name| is_match(name));
     files
         .map(|name| format!("{directory}/{name}"))
         .map(|file| Ok((file.clone(), machine.read_text(&file)?)))

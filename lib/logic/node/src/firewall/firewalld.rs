@@ -29,20 +29,26 @@ pub(super) fn check(
 ) -> Result<()> {
     let elements: Vec<String> = rules.iter().flat_map(rule_elements).collect();
     let zones = inbound_zones(machine, requirements, report)?;
-    let mut desired: ElementsByZone = zones.iter().map(|zone| (zone.clone(), elements.clone())).collect();
+    let mut desired_elements: ElementsByZone =
+        zones.iter().map(|zone| (zone.clone(), elements.clone())).collect();
     // The trusted zone accepts traffic from pods, and forwards it to other pods.
     let sources = pod_cidrs.iter().map(|cidr| format!("<source address=\"{cidr}\"/>"));
-    desired.entry("trusted".to_owned()).or_default().extend(sources);
-    let mut managed = read_managed_elements(machine)?;
-    for zone in managed.keys() {
-        desired.entry(zone.clone()).or_default();
+    desired_elements.entry("trusted".to_owned()).or_default().extend(sources);
+    let mut managed_elements = read_managed_elements(machine)?;
+    for zone in managed_elements.keys() {
+        desired_elements.entry(zone.clone()).or_default();
     }
     let mut is_up_to_date = true;
-    for (zone, elements) in &desired {
-        is_up_to_date &=
-            reconcile_zone(machine, zone, elements, managed.entry(zone.clone()).or_default(), report)?;
+    for (zone, elements) in &desired_elements {
+        is_up_to_date &= reconcile_zone(
+            machine,
+            zone,
+            elements,
+            managed_elements.entry(zone.clone()).or_default(),
+            report,
+        )?;
     }
-    let lines = managed
+    let lines = managed_elements
         .iter()
         .flat_map(|(zone, elements)| elements.iter().map(move |element| format!("{zone} {element}\n")));
     let lines: String = lines.collect();
@@ -69,13 +75,13 @@ fn zone_file(zone: &str) -> String {
 }
 
 fn read_managed_elements(machine: &Machine) -> Result<ElementsByZone> {
-    let mut managed = ElementsByZone::new();
-    let text = machine.read_text(MANAGED_ELEMENTS_PATH)?.unwrap_or_default();
-    let lines = text.lines().filter_map(|line| line.split_once(' '));
+    let mut managed_elements = ElementsByZone::new();
+    let state_text = machine.read_text(MANAGED_ELEMENTS_PATH)?.unwrap_or_default();
+    let lines = state_text.lines().filter_map(|line| line.split_once(' '));
     for (zone, element) in lines.filter(|(_, element)| element.starts_with('<')) {
-        managed.entry(zone.to_owned()).or_default().push(element.to_owned());
+        managed_elements.entry(zone.to_owned()).or_default().push(element.to_owned());
     }
-    Ok(managed)
+    Ok(managed_elements)
 }
 
 /// Returns the zones that handle this host's inbound traffic: the zone of its interface, and those with a
@@ -86,8 +92,8 @@ fn inbound_zones(
     report: &mut InspectionReport,
 ) -> Result<Vec<String>> {
     let mut zones = Vec::new();
-    for (name, text) in read_zone_files(machine)? {
-        let zone_xml = strip_rich_rules(&strip_whitespace(&text));
+    for (name, zone_text) in read_zone_files(machine)? {
+        let zone_xml = strip_rich_rules(&strip_whitespace(&zone_text));
         let sources = zone_xml.split("<source").skip(1).filter_map(|source| source.split('>').next());
         let matches_nodes = |source: &str| {
             let address = source.split("address=\"").nth(1).and_then(|rest| rest.split('"').next());
@@ -118,10 +124,10 @@ fn inbound_zones(
 /// Reads the administrator's zone files, as pairs of zone name and XML.
 fn read_zone_files(machine: &Machine) -> Result<Vec<(String, String)>> {
     let mut zones = Vec::new();
-    for file in machine.list("/etc/firewalld/zones") {
+    for file in machine.list_directory("/etc/firewalld/zones") {
         if let Some(name) = file.strip_suffix(".xml") {
-            let text = machine.read_text(&format!("/etc/firewalld/zones/{file}"))?.unwrap_or_default();
-            zones.push((name.to_owned(), text));
+            let zone_xml = machine.read_text(&format!("/etc/firewalld/zones/{file}"))?.unwrap_or_default();
+            zones.push((name.to_owned(), zone_xml));
         }
     }
     Ok(zones)
@@ -141,40 +147,40 @@ fn interface_zone(machine: &Machine, requirements: &Requirements) -> Result<Stri
             return Ok(name);
         }
     }
-    let text = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
-    let zone = text.lines().filter_map(|line| line.trim().strip_prefix("DefaultZone=")).next_back();
+    let firewalld_conf = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
+    let zone = firewalld_conf.lines().filter_map(|line| line.trim().strip_prefix("DefaultZone=")).next_back();
     Ok(zone.map_or("public", str::trim).to_owned())
 }
 
 /// Returns the zone that NetworkManager assigns to an interface, from its connection profiles or the older
 /// ifcfg files of the RHEL family.
 fn network_manager_zone(machine: &Machine, interface: &str) -> Result<Option<String>> {
-    const DIRECTORIES: [&str; 3] = [
+    const CONNECTION_DIRECTORIES: [&str; 3] = [
         "/etc/NetworkManager/system-connections",
         "/run/NetworkManager/system-connections",
         "/usr/lib/NetworkManager/system-connections",
     ];
-    let value = |text: &str, name: &str| {
+    let setting_value = |text: &str, name: &str| {
         let lines = text.lines().filter_map(|line| line.trim().split_once('='));
         let mut values = lines
             .filter(|(key, _)| key.trim() == name)
             .map(|(_, raw)| raw.trim().trim_matches('"').to_owned());
         values.next().filter(|text| !text.is_empty())
     };
-    for directory in DIRECTORIES {
-        for file in machine.list(directory) {
-            let text = machine.read_text(&format!("{directory}/{file}"))?.unwrap_or_default();
-            let names = ["interface-name", "id"].iter().find_map(|name| value(&text, name));
+    for directory in CONNECTION_DIRECTORIES {
+        for file in machine.list_directory(directory) {
+            let profile_text = machine.read_text(&format!("{directory}/{file}"))?.unwrap_or_default();
+            let names = ["interface-name", "id"].iter().find_map(|name| setting_value(&profile_text, name));
             if names.as_deref() == Some(interface)
-                && let Some(zone) = value(&text, "zone")
+                && let Some(zone) = setting_value(&profile_text, "zone")
             {
                 return Ok(Some(zone));
             }
         }
     }
-    let text =
+    let ifcfg_text =
         machine.read_text(&format!("/etc/sysconfig/network-scripts/ifcfg-{interface}"))?.unwrap_or_default();
-    Ok(value(&text, "ZONE"))
+    Ok(setting_value(&ifcfg_text, "ZONE"))
 }
 
 /// Adds the missing elements to a zone, and removes those that node-prep added earlier and no longer needs.
@@ -187,42 +193,42 @@ fn reconcile_zone(
     report: &mut InspectionReport,
 ) -> Result<bool> {
     let path = zone_file(zone);
-    let current = match machine.read_text(&path)? {
+    let current_xml = match machine.read_text(&path)? {
         Some(text) => text,
         None => machine
             .read_text(&format!("/usr/lib/firewalld/zones/{zone}.xml"))?
             .unwrap_or_else(|| EMPTY_ZONE.to_owned()),
     };
-    let mut text = current.clone();
+    let mut edited_xml = current_xml.clone();
     for element in managed.iter().filter(|element| !elements.contains(element)) {
-        if let Some(range) = find_element(&text, element) {
-            let start = text[..range.start].trim_end().len();
-            text.replace_range(start..range.end, "");
+        if let Some(range) = find_element(&edited_xml, element) {
+            let start = edited_xml[..range.start].trim_end().len();
+            edited_xml.replace_range(start..range.end, "");
         }
     }
     managed.retain(|element| elements.contains(element));
     for element in elements {
-        if has_element(&text, element) {
+        if has_element(&edited_xml, element) {
             continue;
         }
-        let Some(end) = text.rfind("</zone>") else {
+        let Some(end) = edited_xml.rfind("</zone>") else {
             report.fail("firewall", "the zone's file does not end with </zone>").file(&path);
             return Ok(false);
         };
-        text.insert_str(end, &format!("  {element}\n"));
+        edited_xml.insert_str(end, &format!("  {element}\n"));
         if !managed.contains(element) {
             managed.push(element.clone());
         }
     }
-    if text == current {
+    if edited_xml == current_xml {
         return Ok(true);
     }
-    let desired = if machine.exists(&path) {
-        machine.with_content(&path, text)
+    let desired_file = if machine.exists(&path) {
+        machine.with_content(&path, edited_xml)
     } else {
-        DesiredEntry::file(&path, text, 0o600)
+        DesiredEntry::file(&path, edited_xml, 0o600)
     };
-    report.desired_entries.push(desired);
+    report.desired_entries.push(desired_file);
     Ok(false)
 }
 
@@ -233,9 +239,9 @@ fn has_element(zone: &str, element: &str) -> bool {
 /// Returns the byte range of an element, ignoring whitespace. Skips matches inside a rich rule, which apply
 /// only to that rule, and inside comments.
 fn find_element(zone: &str, element: &str) -> Option<Range<usize>> {
-    let visible = zone.char_indices().filter(|(_, character)| !character.is_whitespace());
+    let non_whitespace_chars = zone.char_indices().filter(|(_, character)| !character.is_whitespace());
     let offsets: Vec<usize> =
-        visible.flat_map(|(offset, character)| offset..offset + character.len_utf8()).collect();
+        non_whitespace_chars.flat_map(|(offset, character)| offset..offset + character.len_utf8()).collect();
     let (zone, element) = (strip_whitespace(zone), strip_whitespace(element));
     let is_inside =
         |offset: usize, open: &str, close: &str| zone[..offset].rfind(open) > zone[..offset].rfind(close);
@@ -247,11 +253,12 @@ fn find_element(zone: &str, element: &str) -> Option<Range<usize>> {
 
 /// Removes the rich rules from a zone whose whitespace has been stripped.
 fn strip_rich_rules(zone: &str) -> String {
-    let remaining = zone.split("<rule").enumerate().map(|(number, part)| match part.split_once("</rule>") {
-        Some((_, after_rule)) if number > 0 => after_rule,
-        _ => part,
-    });
-    remaining.collect()
+    let remaining_parts =
+        zone.split("<rule").enumerate().map(|(number, part)| match part.split_once("</rule>") {
+            Some((_, after_rule)) if number > 0 => after_rule,
+            _ => part,
+        });
+    remaining_parts.collect()
 }
 
 /// Removes all whitespace from XML, because firewalld reformats its files on every `firewall-cmd
@@ -285,7 +292,7 @@ mod tests {
     use super::*;
     use crate::Options;
 
-    const EXAMPLE: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
+    const EXAMPLE_PLATFORM: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
 
     /// Returns the inbound zones of w1 in a tree with these files.
     fn zones(files: &[(&str, &str)]) -> Vec<String> {
@@ -295,8 +302,8 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let text = EXAMPLE.replace("{name: w1,", "{name: w1, interface: ens3,");
-        let platform = platform::parse(&text).unwrap();
+        let platform_yaml = EXAMPLE_PLATFORM.replace("{name: w1,", "{name: w1, interface: ens3,");
+        let platform = platform::parse(&platform_yaml).unwrap();
         let requirements = Requirements {
             platform: &platform,
             host: platform.host("w1").unwrap(),

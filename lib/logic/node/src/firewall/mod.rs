@@ -43,14 +43,14 @@ pub(crate) fn check(
         ActiveFirewall::Ufw => ufw::check(machine, &rules, &pod_cidrs, report),
         ActiveFirewall::Nftables(ruleset) => nft::check(machine, &ruleset, &rules, &pod_cidrs, report),
         ActiveFirewall::Iptables(unit) => {
-            let needed: Vec<_> = rules.iter().map(describe_rule).collect();
+            let needed_ports: Vec<_> = rules.iter().map(describe_rule).collect();
             report
                 .unknown(
                     "firewall",
                     "rules saved by iptables-save are loaded at boot, and node-prep does not edit them",
                 )
                 .current(unit)
-                .want(needed.join(", "))
+                .want(needed_ports.join(", "))
                 .fix("open these ports by hand, or disable the service");
             Ok(())
         }
@@ -147,7 +147,7 @@ fn report_open_ports(
     file: &str,
     rules: &[ports::Rule],
 ) {
-    let list = rules.iter().map(describe_rule).collect::<Vec<_>>().join(", ");
+    let port_list = rules.iter().map(describe_rule).collect::<Vec<_>>().join(", ");
     let message = "the host's roles need these ports open";
     let finding = if is_up_to_date {
         report.pass("firewall", message)
@@ -157,6 +157,6 @@ fn report_open_ports(
     finding
         .file(file)
         .current(firewall)
-        .want(list)
+        .want(port_list)
         .reference("https://kubernetes.io/docs/reference/networking/ports-and-protocols/");
 }

@@ -25,24 +25,25 @@ const NFT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The ruleset that nftables.service loads.
 pub(crate) struct Ruleset {
     main_path: String,
-    text: String,
+    main_text: String,
     script: Script,
 }
 
 impl Ruleset {
     pub(super) fn read(machine: &Machine) -> Result<Option<Self>> {
         for main_path in MAIN_CONFIG_PATHS {
-            let Some(text) = machine.read_text(main_path)? else { continue };
-            let mut texts = vec![text.clone()];
-            for pattern in Script::parse([text.as_str()]).includes.iter().filter(|path| *path != MANAGED_FILE)
+            let Some(main_text) = machine.read_text(main_path)? else { continue };
+            let mut file_texts = vec![main_text.clone()];
+            for pattern in
+                Script::parse([main_text.as_str()]).includes.iter().filter(|path| *path != MANAGED_FILE)
             {
                 for path in expand_include(machine, pattern) {
-                    texts.extend(machine.read_text(&path)?);
+                    file_texts.extend(machine.read_text(&path)?);
                 }
             }
             // Parse the main file first, because its `flush ruleset` precedes the includes.
-            let script = Script::parse(texts.iter().map(String::as_str));
-            return Ok(Some(Self { main_path: main_path.to_owned(), text, script }));
+            let script = Script::parse(file_texts.iter().map(String::as_str));
+            return Ok(Some(Self { main_path: main_path.to_owned(), main_text, script }));
         }
         Ok(None)
     }
@@ -74,7 +75,7 @@ fn expand_include(machine: &Machine, pattern: &str) -> Vec<String> {
     match name.split_once('*') {
         None => vec![format!("{directory}/{name}")],
         Some((start, end)) => {
-            let names = machine.list(directory).into_iter();
+            let names = machine.list_directory(directory).into_iter();
             let names = names.filter(|name| {
                 name.len() >= start.len() + end.len() && name.starts_with(start) && name.ends_with(end)
             });
@@ -90,9 +91,9 @@ pub(super) fn check(
     pod_cidrs: &[Cidr],
     report: &mut InspectionReport,
 ) -> Result<()> {
-    let (text, version) = render_managed_file(ruleset, rules, pod_cidrs);
+    let (managed_text, version) = render_managed_file(ruleset, rules, pod_cidrs);
     let is_included = ruleset.includes_managed_file();
-    let is_written = is_included && machine.read_text(MANAGED_FILE)?.as_deref() == Some(&text);
+    let is_written = is_included && machine.read_text(MANAGED_FILE)?.as_deref() == Some(&managed_text);
     let (mut is_loaded, mut settings) = (true, Vec::new());
     for table in managed_tables(ruleset).iter().filter(|_| machine.is_running()) {
         // A table that is not loaded filters nothing, and the next boot loads it with the managed rules.
@@ -106,8 +107,9 @@ pub(super) fn check(
         settings.push(DesiredEntry::setting(format!("nft {table}"), Some(&state)));
     }
     if !is_written && machine.is_running() {
-        let full_script = if is_included { ruleset.text.clone() } else { with_include(&ruleset.text) };
-        let full_script = full_script.replace("include \"/etc/bareplane/node.nft\"", &text);
+        let full_script =
+            if is_included { ruleset.main_text.clone() } else { with_include(&ruleset.main_text) };
+        let full_script = full_script.replace("include \"/etc/bareplane/node.nft\"", &managed_text);
         if let Some(reason) = validation_error(&full_script)? {
             report.fail("firewall", format!("nft would not load it: {reason}")).file(&ruleset.main_path);
             return Ok(());
@@ -115,9 +117,11 @@ pub(super) fn check(
     }
     super::report_open_ports(report, is_written && is_loaded, "nftables", MANAGED_FILE, rules);
     // Write the managed file before the include line, so that a boot in between still loads the old rules.
-    report.desired_entries.push(DesiredEntry::file(MANAGED_FILE, text, 0o644));
+    report.desired_entries.push(DesiredEntry::file(MANAGED_FILE, managed_text, 0o644));
     if !is_included {
-        report.desired_entries.push(machine.with_content(&ruleset.main_path, with_include(&ruleset.text)));
+        report
+            .desired_entries
+            .push(machine.with_content(&ruleset.main_path, with_include(&ruleset.main_text)));
     }
     report.desired_entries.extend(settings);
     Ok(())
@@ -131,10 +135,10 @@ fn with_include(text: &str) -> String {
 /// Renders the managed file, and returns it with the version hash of its rules.
 fn render_managed_file(ruleset: &Ruleset, rules: &[Rule], pod_cidrs: &[Cidr]) -> (String, String) {
     let mut body = String::new();
-    let mut declared: Vec<(&str, &str, &str)> = Vec::new();
+    let mut declared_chains: Vec<(&str, &str, &str)> = Vec::new();
     for (family, table, _, hook) in ruleset.blocking_chains() {
-        if !declared.contains(&(family, table, hook)) {
-            declared.push((family, table, hook));
+        if !declared_chains.contains(&(family, table, hook)) {
+            declared_chains.push((family, table, hook));
             let lines: String = match hook {
                 "input" => rules.iter().flat_map(|rule| accept_rules(rule, family)).collect(),
                 _ => pod_cidrs.iter().filter_map(|cidr| forward_rules(cidr, family)).collect(),
@@ -171,9 +175,9 @@ fn accept_rules(rule: &Rule, family: &str) -> Vec<String> {
     let ip_versions = ip_versions.filter(|(name, _)| family == "inet" || family == *name);
     ip_versions
         .filter_map(|(name, ip_version)| {
-            let list =
+            let source_list =
                 rule.sources(ip_version)?.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            Some(line(&format!("{name} saddr {{ {list} }} ")))
+            Some(line(&format!("{name} saddr {{ {source_list} }} ")))
         })
         .collect()
 }
@@ -241,8 +245,11 @@ fn parse_jumps(listing: &str) -> Vec<Jump> {
         if let Some(name) = line.strip_prefix("chain ") {
             name.split(' ').next().unwrap_or_default().clone_into(&mut chain);
         }
-        let Some((_, rest)) = line.split_once(&format!("comment \"{JUMP_COMMENT_PREFIX}")) else { continue };
-        if let Some((version, handle)) = rest.split_once("\" # handle ") {
+        let Some((_, after_comment_prefix)) = line.split_once(&format!("comment \"{JUMP_COMMENT_PREFIX}"))
+        else {
+            continue;
+        };
+        if let Some((version, handle)) = after_comment_prefix.split_once("\" # handle ") {
             let (handle, version) = (handle.trim().to_owned(), version.to_owned());
             jumps.push(Jump { chain: chain.clone(), handle, version });
         }
@@ -282,11 +289,11 @@ pub(crate) fn write_setting(machine: &Machine, table: &str, value: Option<&str>)
 
 /// Extracts the lines for one table from the managed file.
 fn table_section(text: &str, table: &str) -> String {
-    let (block, insert) = (format!("table {table} {{"), format!("insert rule {table} "));
+    let (table_header, insert_prefix) = (format!("table {table} {{"), format!("insert rule {table} "));
     let mut is_in_block = false;
     let lines = text.lines().filter(|line| {
-        is_in_block |= *line == block;
-        let is_relevant = is_in_block || line.starts_with(&insert);
+        is_in_block |= *line == table_header;
+        let is_relevant = is_in_block || line.starts_with(&insert_prefix);
         is_in_block &= *line != "}";
         is_relevant
     });
@@ -308,15 +315,15 @@ mod tests {
     #[test]
     fn extracts_the_rules_of_a_single_table() {
         let chains = "\tchain input { type filter hook input priority 0; policy drop; }\n";
-        let main = format!("table inet filter {{\n{chains}}}\ntable ip filter2 {{\n{chains}}}\n");
-        let script = Script::parse([main.as_str()]);
-        let ruleset = Ruleset { main_path: MAIN_CONFIG_PATHS[0].to_owned(), text: main, script };
+        let main_config = format!("table inet filter {{\n{chains}}}\ntable ip filter2 {{\n{chains}}}\n");
+        let script = Script::parse([main_config.as_str()]);
+        let ruleset = Ruleset { main_path: MAIN_CONFIG_PATHS[0].to_owned(), main_text: main_config, script };
         let ssh =
             Rule { name: "ssh", protocol: Protocol::Tcp, ports: Some((22, 22)), source_cidrs: Vec::new() };
-        let (text, version) = render_managed_file(&ruleset, &[ssh], &[]);
+        let (managed_text, version) = render_managed_file(&ruleset, &[ssh], &[]);
         assert_eq!(managed_tables(&ruleset), ["inet filter", "ip filter2"]);
         assert_eq!(
-            table_section(&text, "ip filter2"),
+            table_section(&managed_text, "ip filter2"),
             format!(
                 "table ip filter2 {{\n\tchain bareplane_input {{\n\t\ttcp dport 22 accept comment \"ssh\"\n\t}}\n}}\n\
                  insert rule ip filter2 input jump bareplane_input comment \"bareplane {version}\"\n"
@@ -326,12 +333,12 @@ mod tests {
 
     #[test]
     fn filters_sources_by_the_family_of_the_table() {
-        let from = vec!["10.0.0.0/8".parse().unwrap(), "fd00::/8".parse().unwrap()];
+        let sources = vec!["10.0.0.0/8".parse().unwrap(), "fd00::/8".parse().unwrap()];
         let rule = Rule {
             name: "kubelet",
             protocol: Protocol::Tcp,
             ports: Some((10250, 10250)),
-            source_cidrs: from,
+            source_cidrs: sources,
         };
         assert_eq!(accept_rules(&rule, "inet").len(), 2);
         assert_eq!(

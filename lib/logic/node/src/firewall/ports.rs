@@ -62,9 +62,9 @@ pub(crate) fn pod_cidrs(platform: &Platform) -> Vec<Cidr> {
 pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
     let Requirements { platform, host, .. } = requirements;
     let any_source = Vec::new;
-    let nodes = || platform.network.node_cidrs.clone();
+    let node_cidrs = || platform.network.node_cidrs.clone();
     // Some pods connect to nodes directly, with their own address unless it is masqueraded.
-    let cluster = || [nodes(), pod_cidrs(platform)].concat();
+    let cluster_cidrs = || [node_cidrs(), pod_cidrs(platform)].concat();
     let single_port = |name, proto, port, from| Rule {
         name,
         protocol: proto,
@@ -74,25 +74,25 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
     let mut rules = vec![single_port("ssh", Protocol::Tcp, host.ssh.port, any_source())];
     if host.has_role(Role::ControlPlane) {
         let has_balancers = platform.balancers().next().is_some();
-        let from = if has_balancers { cluster() } else { any_source() };
-        rules.push(single_port("API server", Protocol::Tcp, platform.network.api_port, from));
-        rules.push(single_port("controller manager", Protocol::Tcp, 10257, cluster()));
-        rules.push(single_port("scheduler", Protocol::Tcp, 10259, cluster()));
+        let sources = if has_balancers { cluster_cidrs() } else { any_source() };
+        rules.push(single_port("API server", Protocol::Tcp, platform.network.api_port, sources));
+        rules.push(single_port("controller manager", Protocol::Tcp, 10257, cluster_cidrs()));
+        rules.push(single_port("scheduler", Protocol::Tcp, 10259, cluster_cidrs()));
     }
     if host.has_role(Role::Etcd) {
         let is_etcd_client_or_peer =
             |host: &&Host| host.has_role(Role::Etcd) || host.has_role(Role::ControlPlane);
-        let from = host_cidrs(platform.hosts.iter().filter(is_etcd_client_or_peer));
+        let sources = host_cidrs(platform.hosts.iter().filter(is_etcd_client_or_peer));
         rules.push(Rule {
             name: "etcd",
             protocol: Protocol::Tcp,
             ports: Some((2379, 2380)),
-            source_cidrs: from,
+            source_cidrs: sources,
         });
     }
     if requirements.is_node() {
-        rules.push(single_port("kubelet", Protocol::Tcp, 10250, cluster()));
-        rules.push(single_port("kube-proxy", Protocol::Tcp, 10256, cluster()));
+        rules.push(single_port("kubelet", Protocol::Tcp, 10250, cluster_cidrs()));
+        rules.push(single_port("kube-proxy", Protocol::Tcp, 10256, cluster_cidrs()));
         let ports = Some((30000, 32767));
         rules.push(Rule { name: "NodePort", protocol: Protocol::Tcp, ports, source_cidrs: any_source() });
         rules.push(Rule { name: "NodePort", protocol: Protocol::Udp, ports, source_cidrs: any_source() });
@@ -118,9 +118,13 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
 
 fn calico_rules(platform: &Platform) -> Vec<Rule> {
     let Some(cni) = &platform.cluster.cni else { return Vec::new() };
-    let nodes = || platform.network.node_cidrs.clone();
-    let single_port =
-        |name, proto, port| Rule { name, protocol: proto, ports: Some((port, port)), source_cidrs: nodes() };
+    let node_cidrs = || platform.network.node_cidrs.clone();
+    let single_port = |name, proto, port| Rule {
+        name,
+        protocol: proto,
+        ports: Some((port, port)),
+        source_cidrs: node_cidrs(),
+    };
     // Calico's manifest starts BIRD with every encapsulation, and a node is ready only when its BGP sessions
     // are established.
     let mut rules =
@@ -129,7 +133,12 @@ fn calico_rules(platform: &Platform) -> Vec<Rule> {
         Encap::None => {}
         Encap::Ipip | Encap::IpipCrossSubnet => {
             let proto = Protocol::Other(4, "ipencap");
-            rules.push(Rule { name: "Calico IPIP", protocol: proto, ports: None, source_cidrs: nodes() });
+            rules.push(Rule {
+                name: "Calico IPIP",
+                protocol: proto,
+                ports: None,
+                source_cidrs: node_cidrs(),
+            });
         }
         Encap::Vxlan | Encap::VxlanCrossSubnet => {
             rules.push(single_port("Calico VXLAN", Protocol::Udp, 4789));
@@ -137,7 +146,12 @@ fn calico_rules(platform: &Platform) -> Vec<Rule> {
     }
     if cni.wireguard {
         let ports = Some((51820, 51821));
-        rules.push(Rule { name: "Calico WireGuard", protocol: Protocol::Udp, ports, source_cidrs: nodes() });
+        rules.push(Rule {
+            name: "Calico WireGuard",
+            protocol: Protocol::Udp,
+            ports,
+            source_cidrs: node_cidrs(),
+        });
     }
     rules
 }
@@ -156,7 +170,7 @@ mod tests {
     use super::*;
     use crate::Options;
 
-    const EXAMPLE: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
+    const EXAMPLE_PLATFORM: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
 
     /// A rule's name, ports and number of sources.
     type RuleSummary = (&'static str, Option<(u16, u16)>, usize);
@@ -178,21 +192,25 @@ mod tests {
     fn balancer_allows_the_api_from_any_source_and_vrrp_from_its_peer() {
         let expected =
             [("ssh", Some((22, 22)), 0), ("balanced API", Some((6443, 6443)), 0), ("VRRP", None, 1)];
-        assert_eq!(rules_for("lb1", EXAMPLE), expected);
+        assert_eq!(rules_for("lb1", EXAMPLE_PLATFORM), expected);
     }
 
     #[test]
     fn allows_etcd_only_from_its_members() {
-        let rules = rules_for("cp1", EXAMPLE);
+        let rules = rules_for("cp1", EXAMPLE_PLATFORM);
         assert!(rules.contains(&("etcd", Some((2379, 2380)), 3)), "{rules:?}");
-        assert!(!rules_for("w1", EXAMPLE).iter().any(|(name, ..)| *name == "etcd" || *name == "API server"));
+        assert!(
+            !rules_for("w1", EXAMPLE_PLATFORM)
+                .iter()
+                .any(|(name, ..)| *name == "etcd" || *name == "API server")
+        );
     }
 
     #[test]
     fn calico_ports_depend_on_the_encapsulation() {
         let calico = |encap: &str| {
-            let text = EXAMPLE.replace("vxlan-cross-subnet", encap);
-            rules_for("w1", &text)
+            let platform_yaml = EXAMPLE_PLATFORM.replace("vxlan-cross-subnet", encap);
+            rules_for("w1", &platform_yaml)
                 .into_iter()
                 .filter_map(|(name, ..)| name.strip_prefix("Calico "))
                 .collect::<Vec<_>>()

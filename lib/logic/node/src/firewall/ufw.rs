@@ -16,9 +16,11 @@ const BLOCK_END: &str = "# node-prep: end\n";
 
 /// Returns whether ufw is enabled in its configuration.
 pub(super) fn is_enabled(machine: &Machine) -> Result<bool> {
-    let text = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
-    let enabled = text.lines().filter_map(|line| line.trim().strip_prefix("ENABLED=")).next_back();
-    Ok(enabled.is_some_and(|enabled| enabled.trim_matches(['"', '\'', ' ']).eq_ignore_ascii_case("yes")))
+    let ufw_conf = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
+    let enabled_value = ufw_conf.lines().filter_map(|line| line.trim().strip_prefix("ENABLED=")).next_back();
+    Ok(enabled_value.is_some_and(|enabled_value| {
+        enabled_value.trim_matches(['"', '\'', ' ']).eq_ignore_ascii_case("yes")
+    }))
 }
 
 /// Returns the sysctl file that ufw applies whenever it starts; `None` if ufw is disabled or has none.
@@ -26,16 +28,16 @@ pub(crate) fn sysctl_file(machine: &Machine) -> Result<Option<String>> {
     if !is_enabled(machine)? {
         return Ok(None);
     }
-    let text = machine.read_text("/etc/default/ufw")?.unwrap_or_default();
-    let file = text.lines().filter_map(|line| line.trim().strip_prefix("IPT_SYSCTL=")).next_back();
+    let ufw_defaults = machine.read_text("/etc/default/ufw")?.unwrap_or_default();
+    let file = ufw_defaults.lines().filter_map(|line| line.trim().strip_prefix("IPT_SYSCTL=")).next_back();
     let file = file.map(|file| file.trim_matches(['"', '\'', ' ']).to_owned());
     Ok(file.filter(|file| file.starts_with('/')))
 }
 
 /// Returns ufw's configuration file, edited to disable ufw.
 pub(super) fn disabled_config(machine: &Machine) -> Result<Option<DesiredEntry>> {
-    let Some(text) = machine.read_text(CONFIG_PATH)? else { return Ok(None) };
-    let lines = text
+    let Some(ufw_conf) = machine.read_text(CONFIG_PATH)? else { return Ok(None) };
+    let lines = ufw_conf
         .split_inclusive('\n')
         .map(|line| if line.trim_start().starts_with("ENABLED=") { "ENABLED=no\n" } else { line });
     Ok(Some(machine.with_content(CONFIG_PATH, lines.collect::<String>())))
@@ -52,20 +54,21 @@ pub(super) fn check(
         ("/etc/ufw/before.rules", "ufw-before", Family::V4),
         ("/etc/ufw/before6.rules", "ufw6-before", Family::V6),
     ] {
-        let Some(text) = machine.read_text(file)? else { continue };
-        let Some(edited) = with_block(&text, &render_block(rules, pod_cidrs, chain, family)) else {
+        let Some(rules_text) = machine.read_text(file)? else { continue };
+        let Some(edited_rules) = with_block(&rules_text, &render_block(rules, pod_cidrs, chain, family))
+        else {
             report.fail("firewall", format!("{file} has no *filter table that ends with COMMIT"));
             return Ok(());
         };
-        is_up_to_date &= edited == text;
-        report.desired_entries.push(machine.with_content(file, edited));
+        is_up_to_date &= edited_rules == rules_text;
+        report.desired_entries.push(machine.with_content(file, edited_rules));
     }
     super::report_open_ports(report, is_up_to_date, "ufw", "/etc/ufw/before.rules", rules);
     Ok(())
 }
 
 fn render_block(rules: &[Rule], pod_cidrs: &[Cidr], chain: &str, family: Family) -> String {
-    let mut text = BLOCK_START.to_owned();
+    let mut block_text = BLOCK_START.to_owned();
     for rule in rules {
         let Some(sources) = rule.sources(family) else { continue };
         let port = rule.port_range(":").map(|range| format!(" --dport {range}")).unwrap_or_default();
@@ -74,7 +77,7 @@ fn render_block(rules: &[Rule], pod_cidrs: &[Cidr], chain: &str, family: Family)
             proto => proto.name().to_owned(),
         };
         let mut push_rule = |from: String| {
-            text += &format!("-A {chain}-input{from} -p {proto}{port} -j ACCEPT\n");
+            block_text += &format!("-A {chain}-input{from} -p {proto}{port} -j ACCEPT\n");
         };
         if rule.source_cidrs.is_empty() {
             push_rule(String::new());
@@ -82,9 +85,10 @@ fn render_block(rules: &[Rule], pod_cidrs: &[Cidr], chain: &str, family: Family)
         sources.iter().for_each(|source| push_rule(format!(" -s {source}")));
     }
     for cidr in pod_cidrs.iter().filter(|cidr| cidr.family() == family) {
-        text += &format!("-A {chain}-forward -s {cidr} -j ACCEPT\n-A {chain}-forward -d {cidr} -j ACCEPT\n");
+        block_text +=
+            &format!("-A {chain}-forward -s {cidr} -j ACCEPT\n-A {chain}-forward -d {cidr} -j ACCEPT\n");
     }
-    text + BLOCK_END
+    block_text + BLOCK_END
 }
 
 /// Inserts the managed block before the filter table's COMMIT, replacing an existing block. Returns `None` if
@@ -117,14 +121,16 @@ mod tests {
 
     #[test]
     fn inserts_and_replaces_the_block_before_the_filter_commit() {
-        let text = "*nat\nCOMMIT\n*filter\n:ufw-before-input - [0:0]\nCOMMIT\n";
-        let once = with_block(text, &format!("{BLOCK_START}a\n{BLOCK_END}")).unwrap();
+        let rules_text = "*nat\nCOMMIT\n*filter\n:ufw-before-input - [0:0]\nCOMMIT\n";
+        let edited_rules = with_block(rules_text, &format!("{BLOCK_START}a\n{BLOCK_END}")).unwrap();
         assert_eq!(
-            once,
+            edited_rules,
             format!("*nat\nCOMMIT\n*filter\n:ufw-before-input - [0:0]\n{BLOCK_START}a\n{BLOCK_END}COMMIT\n")
         );
-        assert_eq!(with_block(&once, &format!("{BLOCK_START}a\n{BLOCK_END}")).unwrap(), once);
-        assert!(with_block(&once, &format!("{BLOCK_START}b\n{BLOCK_END}")).unwrap().contains("\nb\n"));
+        assert_eq!(with_block(&edited_rules, &format!("{BLOCK_START}a\n{BLOCK_END}")).unwrap(), edited_rules);
+        assert!(
+            with_block(&edited_rules, &format!("{BLOCK_START}b\n{BLOCK_END}")).unwrap().contains("\nb\n")
+        );
         assert_eq!(with_block("*nat\nCOMMIT\n", "x"), None);
     }
 }
