@@ -65,29 +65,29 @@ impl AccountArgs {
     }
 
     fn options(&self, api: Api) -> Result<Options> {
-        const CONTEXT: &str = "looking for credentials";
+        const ERROR_CONTEXT: &str = "looking for credentials";
         let trust = self.aws.trust()?;
-        let finder = CredentialChain { env: &non_empty_env, trust: trust.clone() };
+        let credential_chain = CredentialChain { env: &non_empty_env, trust: trust.clone() };
         let credentials = match &self.aws.credentials_file {
             Some(path) => read_credentials_file(
                 path,
                 &non_empty_env("AWS_PROFILE").unwrap_or_else(|| "default".to_owned()),
             )?,
-            None => finder.credentials().context(CONTEXT)?.ok_or_else(|| {
-                Error::invalid(CONTEXT, "none found").hint(
+            None => credential_chain.credentials().context(ERROR_CONTEXT)?.ok_or_else(|| {
+                Error::invalid(ERROR_CONTEXT, "none found").hint(
                     "AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or a role for this machine",
                 )
             })?,
         };
         let region = match &self.aws.region {
             Some(region) => Some(region.clone()),
-            None => finder.region().context("looking for the region")?,
+            None => credential_chain.region().context("looking for the region")?,
         };
         let region = region.ok_or_else(|| {
             Error::invalid("looking for the region", "no region given").hint("--region NAME, or AWS_REGION")
         })?;
-        let (endpoint, attempt) = (self.endpoint(api), self.aws.request_timeout.into());
-        Ok(Options { endpoint, trust, request_timeout: attempt, ..Options::new(credentials, &region) })
+        let (endpoint, request_timeout) = (self.endpoint(api), self.aws.request_timeout.into());
+        Ok(Options { endpoint, trust, request_timeout, ..Options::new(credentials, &region) })
     }
 }
 
@@ -115,10 +115,9 @@ impl ServiceClient {
         if endpoint.is_none() && self.custom_endpoint().is_some() {
             return None;
         }
-        let attempt = self.options.request_timeout.min(STS_TIMEOUT);
+        let request_timeout = self.options.request_timeout.min(STS_TIMEOUT);
         let sts =
-            Service::new(aws::STS, Options { endpoint, request_timeout: attempt, ..self.options.clone() })
-                .ok()?;
+            Service::new(aws::STS, Options { endpoint, request_timeout, ..self.options.clone() }).ok()?;
         for attempt_number in 1..=self.account.aws.tries {
             match sts.call("GetCallerIdentity", &Value::Null) {
                 Ok(identity) => return identity["Account"].as_str().map(str::to_owned),
@@ -174,8 +173,8 @@ impl ServiceClient {
                 items.extend(page_items);
             }
             match page[response_token].take() {
-                Value::String(next) if !next.is_empty() && body[request_token] != *next => {
-                    body[request_token] = next.into();
+                Value::String(next_token) if !next_token.is_empty() && body[request_token] != *next_token => {
+                    body[request_token] = next_token.into();
                 }
                 _ => return Ok(items),
             }

@@ -55,7 +55,7 @@ pub struct AwsArgs {
 pub struct AwsConnection {
     /// The credentials that sign requests.
     pub credentials: Credentials,
-    /// The AWS region.
+    /// The AWS region that requests are signed for, such as `us-east-1`.
     pub region: String,
     /// The URL of a custom endpoint; `None` for the default endpoint of AWS.
     pub endpoint: Option<String>,
@@ -133,7 +133,7 @@ fn non_empty_env(name: &str) -> Option<String> {
 
 fn read_credentials_file(path: &Path, profile: &str) -> Result<Credentials> {
     let context = format!("reading {}", path.display());
-    let text = files::read(path, MAX_CREDENTIALS_BYTES).context(&context)?;
-    Credentials::parse(&String::from_utf8_lossy(&text), profile)
+    let credentials_bytes = files::read(path, MAX_CREDENTIALS_BYTES).context(&context)?;
+    Credentials::parse(&String::from_utf8_lossy(&credentials_bytes), profile)
         .ok_or_else(|| Error::invalid(context, format!("no key and secret of [{profile}] in it")))
 }
