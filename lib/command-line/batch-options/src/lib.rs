@@ -60,8 +60,8 @@ impl IntoArgs {
             max_batch_age: self.roll_age.into(),
             batch_id_variable: cli::BATCH_ID_VARIABLE,
         };
-        let source = serde_json::to_value(source).invalid(context)?;
-        Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).context(context)
+        let source_state = serde_json::to_value(source).invalid(context)?;
+        Spool::open(state, lock, source_state, settings, Arc::clone(stop)).map(Some).context(context)
     }
 }
 
@@ -76,12 +76,12 @@ pub fn finish(spool: Spool, state: &impl Serialize, stop: &StopSignal, is_endles
         spool.finish(state).context("handing over")?;
     // The last failure decides the exit status; a retryable one takes precedence.
     failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
-    let last = failures.pop();
+    let last_failure = failures.pop();
     for CommandFailure { command, error } in failures {
         cli::warn(format!("handing over to {command}: {error}"));
     }
     let pending_note = format!("{} for the next run", describe_pending(pending_batches, pending_rows));
-    let error = match last {
+    let error = match last_failure {
         None if pending_batches == 0 => return Ok(()),
         None if is_endless && !stop.is_timed_out() => {
             cli::warn(pending_note);
