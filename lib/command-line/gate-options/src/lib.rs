@@ -53,33 +53,33 @@ impl JunitArgs {
     /// report cannot be written.
     pub fn report(&self, gate: &str, evaluate: impl FnOnce(&mut Vec<TestCase>) -> Result) -> Result {
         let mut cases = Vec::new();
-        let answer = evaluate(&mut cases);
-        let Some(file) = &self.file else { return answer };
+        let gate_result = evaluate(&mut cases);
+        let Some(file) = &self.file else { return gate_result };
         if !cases.iter().any(|case| case.class == gate && case.name == VERDICT_CASE_NAME) {
-            cases.insert(0, verdict_case(gate, &answer));
+            cases.insert(0, verdict_case(gate, &gate_result));
         }
-        if matches!(answer, Ok(Answer::Yes)) {
+        if matches!(gate_result, Ok(Answer::Yes)) {
             cases.iter_mut().for_each(skip_if_failed);
         }
-        let text = junit::write(gate, &cases);
+        let junit_xml = junit::write(gate, &cases);
         let attributes = files::Attributes::mode(0o644);
-        let written =
-            files::replace(file, text.as_bytes(), &attributes).context(format!("writing {}", file.display()));
-        match (answer, written) {
+        let write_result = files::replace(file, junit_xml.as_bytes(), &attributes)
+            .context(format!("writing {}", file.display()));
+        match (gate_result, write_result) {
             (Ok(Answer::Yes), Err(error)) => Err(error),
             // The gate's own failure takes precedence over the write error.
-            (answer, Err(error)) => {
+            (gate_result, Err(error)) => {
                 cli::warn(error.to_string());
-                answer
+                gate_result
             }
-            (answer, Ok(())) => answer,
+            (gate_result, Ok(())) => gate_result,
         }
     }
 }
 
 /// Converts the gate's result into its verdict case.
-fn verdict_case(gate: &str, answer: &Result) -> TestCase {
-    let outcome = match answer {
+fn verdict_case(gate: &str, gate_result: &Result) -> TestCase {
+    let outcome = match gate_result {
         Ok(Answer::Yes) => Outcome::Passed(String::new()),
         Ok(_) => Outcome::Failed(Cause::new("refused", format!("{gate} failed"), "")),
         Err(error) => {
@@ -118,13 +118,19 @@ mod tests {
 
     #[test]
     fn report_fails_exactly_when_the_exit_status_does() {
-        let (status, text) = run_gate(Ok(Answer::Yes));
-        assert!(status == 0 && text.contains(r#"tests="2" failures="0" errors="0" skipped="1""#), "{text}");
-        let (status, text) = run_gate(Ok(Answer::No));
-        assert!(status == 1 && text.contains(r#"tests="2" failures="2" errors="0" skipped="0""#), "{text}");
-        let (status, text) = run_gate(Err(Error::unavailable("asking", "no answer").hint("wait")));
-        assert!(status == 3 && text.contains(r#"failures="1" errors="1""#), "{text}");
-        assert!(text.contains("asking: no answer\nhint: wait"), "{text}");
+        let (status, junit_xml) = run_gate(Ok(Answer::Yes));
+        assert!(
+            status == 0 && junit_xml.contains(r#"tests="2" failures="0" errors="0" skipped="1""#),
+            "{junit_xml}"
+        );
+        let (status, junit_xml) = run_gate(Ok(Answer::No));
+        assert!(
+            status == 1 && junit_xml.contains(r#"tests="2" failures="2" errors="0" skipped="0""#),
+            "{junit_xml}"
+        );
+        let (status, junit_xml) = run_gate(Err(Error::unavailable("asking", "no answer").hint("wait")));
+        assert!(status == 3 && junit_xml.contains(r#"failures="1" errors="1""#), "{junit_xml}");
+        assert!(junit_xml.contains("asking: no answer\nhint: wait"), "{junit_xml}");
     }
 
     #[test]
@@ -135,11 +141,14 @@ mod tests {
             cases.extend(failed_verdict("a-gate", &["no tests".to_owned(), "old".to_owned()]));
             Ok(Answer::No)
         });
-        let text = std::fs::read_to_string(file.path()).unwrap();
-        assert!(answer.unwrap() == Answer::No && text.contains(">no tests\nold</failure>"), "{text}");
+        let junit_xml = std::fs::read_to_string(file.path()).unwrap();
         assert!(
-            text.contains(r#"tests="1" failures="1""#) && failed_verdict("a-gate", &[]).is_none(),
-            "{text}"
+            answer.unwrap() == Answer::No && junit_xml.contains(">no tests\nold</failure>"),
+            "{junit_xml}"
+        );
+        assert!(
+            junit_xml.contains(r#"tests="1" failures="1""#) && failed_verdict("a-gate", &[]).is_none(),
+            "{junit_xml}"
         );
     }
 

@@ -24,7 +24,7 @@ pub struct ParsedReport<T> {
     pub name: String,
     /// The path of the file; `None` for standard input.
     pub file: Option<PathBuf>,
-    /// The parsed content.
+    /// The content of the report, as the gate's parser returned it.
     pub report: T,
 }
 
@@ -34,7 +34,7 @@ pub struct UnreadReports {
     /// The files that have another format or could not be read.
     pub files: Vec<String>,
     /// The names and patterns that matched no report.
-    pub unmatched: Vec<String>,
+    pub unmatched_patterns: Vec<String>,
     errors: Vec<Error>,
 }
 
@@ -51,60 +51,60 @@ impl ReportArgs {
         is_other_format: impl Fn(&E) -> bool,
         mut on_report: impl FnMut(ParsedReport<T>),
     ) -> Result<UnreadReports> {
-        let mut unread = UnreadReports::default();
+        let mut unread_reports = UnreadReports::default();
         let mut matched_patterns = BTreeSet::new();
-        let mut skipped = Vec::new();
-        for (path, pattern_indexes) in self.find(extensions)? {
+        let mut skip_reasons = Vec::new();
+        for (path, pattern_indexes) in self.find_report_files(extensions)? {
             let file = Some(path).filter(|path| path != Path::new("-"));
             let input = file.clone().map_or(Input::Stdin, Input::File);
             let name = input.to_string();
             let context = format!("reading {name}");
-            let parsed = match input.read_text(MAX_REPORT_BYTES) {
+            let parse_result = match input.read_text(MAX_REPORT_BYTES) {
                 Ok(text) if text.trim().is_empty() => Err(Error::invalid(&context, "it is empty")),
                 Ok(text) => match parse(&text) {
                     Err(error) if is_other_format(&error) => {
-                        skipped.push(format!("{name}: {error}"));
-                        unread.files.push(name);
+                        skip_reasons.push(format!("{name}: {error}"));
+                        unread_reports.files.push(name);
                         continue;
                     }
-                    parsed => parsed.context(&context),
+                    parse_result => parse_result.context(&context),
                 },
                 Err(error) => Err(error),
             };
             matched_patterns.extend(pattern_indexes);
-            match parsed {
+            match parse_result {
                 Ok(report) => on_report(ParsedReport { name, file, report }),
                 Err(error) => {
-                    unread.files.push(name);
-                    unread.errors.push(error);
+                    unread_reports.files.push(name);
+                    unread_reports.errors.push(error);
                 }
             }
         }
-        match &skipped[..] {
+        match &skip_reasons[..] {
             [] => {}
             [only] => cli::warn(format!("skipping {only}")),
             [first, others @ ..] => cli::warn(format!("skipping {first} and {} more", others.len())),
         }
-        let unmatched =
+        let unmatched_patterns =
             self.patterns.iter().enumerate().filter(|(index, _)| !matched_patterns.contains(index));
-        unread.unmatched.extend(unmatched.map(|(_, pattern)| pattern.clone()));
-        Ok(unread)
+        unread_reports.unmatched_patterns.extend(unmatched_patterns.map(|(_, pattern)| pattern.clone()));
+        Ok(unread_reports)
     }
 
     /// Returns the matching files, each with the indexes of the patterns that match it.
-    fn find(&self, extensions: &[&str]) -> Result<BTreeMap<PathBuf, BTreeSet<usize>>> {
-        let mut found = BTreeMap::<_, BTreeSet<_>>::new();
+    fn find_report_files(&self, extensions: &[&str]) -> Result<BTreeMap<PathBuf, BTreeSet<usize>>> {
+        let mut matched_files = BTreeMap::<_, BTreeSet<_>>::new();
         for (index, pattern) in self.patterns.iter().enumerate() {
             // An existing path is taken literally, even if it contains glob characters.
-            let is_name = pattern == "-" || Path::new(pattern).exists();
-            for file in if is_name { vec![pattern.into()] } else { expand_glob(pattern)? } {
+            let is_literal_path = pattern == "-" || Path::new(pattern).exists();
+            for file in if is_literal_path { vec![pattern.into()] } else { expand_glob(pattern)? } {
                 let files = if file.is_dir() { files_below(&file, extensions)? } else { vec![file] };
                 files.into_iter().for_each(|file| {
-                    found.entry(file).or_default().insert(index);
+                    matched_files.entry(file).or_default().insert(index);
                 });
             }
         }
-        Ok(found)
+        Ok(matched_files)
     }
 }
 
@@ -129,9 +129,9 @@ impl UnreadReports {
     /// # Errors
     /// Returns the error of the last unreadable report if there is no verdict.
     pub fn answer(mut self, verdict: Option<bool>) -> Result {
-        let last = if verdict.is_none() { self.errors.pop() } else { None };
+        let last_error = if verdict.is_none() { self.errors.pop() } else { None };
         self.errors.iter().for_each(|error| cli::warn(error.to_string()));
-        last.map_or_else(|| Ok(Answer::from(verdict == Some(true))), Err)
+        last_error.map_or_else(|| Ok(Answer::from(verdict == Some(true))), Err)
     }
 }
 
@@ -170,8 +170,8 @@ mod tests {
             let reports = ReportArgs { patterns: patterns.iter().map(|pattern| path(pattern)).collect() };
             let name =
                 |file: &Path| file.strip_prefix(directory.path()).unwrap().to_string_lossy().into_owned();
-            let found = reports.find(&["xml"]).unwrap();
-            found
+            let matched_files = reports.find_report_files(&["xml"]).unwrap();
+            matched_files
                 .iter()
                 .map(|(file, pattern_indexes)| format!("{} {pattern_indexes:?}", name(file)))
                 .collect::<Vec<_>>()
@@ -190,16 +190,17 @@ mod tests {
         write("c.xml", "<pmd/>");
         let patterns = vec![directory.path().to_string_lossy().into_owned(), "no/*.xml".to_owned()];
         let is_other_format = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
-        let read = || {
+        let read_reports = || {
             let mut count = 0;
             let reports = ReportArgs { patterns: patterns.clone() };
             let unread = reports.read(&["xml"], junit::parse, is_other_format, |_| count += 1).unwrap();
-            assert_eq!((count, unread.files.len(), &unread.unmatched[..]), (1, 2, &patterns[1..]));
+            assert_eq!((count, unread.files.len(), &unread.unmatched_patterns[..]), (1, 2, &patterns[1..]));
             unread
         };
-        let (undecided, failed) = (read().verdict(&[]), read().verdict(&["bad".to_owned()]));
-        assert_eq!((undecided, failed), (None, Some(false)));
-        assert_eq!(read().answer(undecided).unwrap_err().status(), 2);
-        assert_eq!(read().answer(failed).unwrap(), Answer::No);
+        let (undecided_verdict, failing_verdict) =
+            (read_reports().verdict(&[]), read_reports().verdict(&["bad".to_owned()]));
+        assert_eq!((undecided_verdict, failing_verdict), (None, Some(false)));
+        assert_eq!(read_reports().answer(undecided_verdict).unwrap_err().status(), 2);
+        assert_eq!(read_reports().answer(failing_verdict).unwrap(), Answer::No);
     }
 }

@@ -274,5 +274,5 @@ fn check_file(
 /// Returns a finding for each path or pattern that matches no policy.
 fn unmatched(unread: &UnreadReports) -> impl Iterator<Item = Finding> {
     let rule = records::Rule::new("iam-lint", "missing", Severity::Unknown, "");
-    unread.unmatched.iter().map(move |name| rule.unknown(name, "it matches no policy"))
+    unread.unmatched_patterns.iter().map(move |name| rule.unknown(name, "it matches no policy"))
 }

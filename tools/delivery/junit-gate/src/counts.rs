@@ -92,8 +92,9 @@ impl Tally {
             reasons.push(format!("{skipped} of {tests} skipped, --max-skipped-pct is {max_pct}"));
         }
         if limits.min_tests > 0 {
-            reasons
-                .extend(unread.unmatched.iter().map(|pattern| format!("{pattern} matches no test report")));
+            reasons.extend(
+                unread.unmatched_patterns.iter().map(|pattern| format!("{pattern} matches no test report")),
+            );
         }
         // The missing tests may be in the reports that could not be read.
         if tests < limits.min_tests && unread.is_complete() {

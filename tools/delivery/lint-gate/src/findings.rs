@@ -146,7 +146,9 @@ impl Collector {
                 .why
                 .push(format!("{} {new}findings of {level_name} or worse, --max is {max}", counts.counted));
         }
-        counts.why.extend(unread.unmatched.iter().map(|pattern| format!("{pattern} matches no report")));
+        counts
+            .why
+            .extend(unread.unmatched_patterns.iter().map(|pattern| format!("{pattern} matches no report")));
         counts.pass = unread.verdict(&counts.why);
         counts.unread.clone_from(&unread.files);
         let key = |entry: &LintFinding| (entry.finding.file.clone(), entry.finding.line);
