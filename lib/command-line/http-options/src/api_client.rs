@@ -159,11 +159,11 @@ impl ApiClient {
 
 /// Adds a hint to the common authentication and certificate errors.
 fn with_hint(error: Error) -> Error {
-    let text = error.to_string();
-    if text.contains("answered 401") {
+    let error_message = error.to_string();
+    if error_message.contains("answered 401") {
         return error.hint("log in with --user and --password, or with --token");
     }
-    if text.contains("certificate") && text.contains("UnknownIssuer") {
+    if error_message.contains("certificate") && error_message.contains("UnknownIssuer") {
         return error.hint("give its CA certificate with --ca-file");
     }
     error

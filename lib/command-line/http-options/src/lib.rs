@@ -211,11 +211,11 @@ impl TransportArgs {
             None => self.login()?.map(|(user, password)| Token::Login { user, password }),
         };
         let headers = self.headers.iter().map(|header| {
-            let value = match &header.value {
+            let header_value = match &header.value {
                 HeaderValue::Text(text) => text.clone(),
                 HeaderValue::Secret(reference) => read_secret(reference)?,
             };
-            Ok(http_client::Header { name: header.name.clone(), value })
+            Ok(http_client::Header { name: header.name.clone(), value: header_value })
         });
         Ok(Options {
             trust,
