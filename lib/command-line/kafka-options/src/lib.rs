@@ -40,10 +40,10 @@ impl BrokerArgs {
     /// # Errors
     /// Fails if no broker is given, or a setting is invalid.
     pub fn connection(&self, document: Option<&Kafka>) -> Result<Connection> {
-        let from_args: Vec<_> = self.first.iter().map(ToString::to_string).collect();
+        let option_brokers: Vec<_> = self.first.iter().map(ToString::to_string).collect();
         let brokers = match document {
-            Some(document) if from_args.is_empty() => &document.brokers,
-            _ => &from_args,
+            Some(document) if option_brokers.is_empty() => &document.brokers,
+            _ => &option_brokers,
         };
         if brokers.is_empty() {
             let error = cli::Error::invalid("reading arguments", "no broker given");
@@ -54,16 +54,16 @@ impl BrokerArgs {
         for (name, value) in document.iter().flat_map(|document| &document.config) {
             connection = connection.set(name, value).context(format!("reading kafka.config.{name}"))?;
         }
-        for text in &self.config {
+        for setting in &self.config {
             let context = "reading --kafka-config";
             let (name, value) =
-                text.split_once('=').ok_or_else(|| cli::Error::invalid(context, "not NAME=VALUE"))?;
+                setting.split_once('=').ok_or_else(|| cli::Error::invalid(context, "not NAME=VALUE"))?;
             connection = connection.set(name, value).context(context)?;
         }
         match self.security.as_ref().or_else(|| document.and_then(|document| document.security.as_ref())) {
             Some(reference) => {
-                let text = read_secret(reference)?;
-                connection.secrets(&text).context(format!("reading the settings of {reference}"))
+                let secret_settings = read_secret(reference)?;
+                connection.secrets(&secret_settings).context(format!("reading the settings of {reference}"))
             }
             None => Ok(connection),
         }
