@@ -44,8 +44,9 @@ impl ClusterArgs {
 /// Builds the in-cluster configuration from the pod's environment and service account.
 fn in_cluster_config() -> Result<Config> {
     let context = "looking for the API server";
-    let variable = |name: &str| env::var(name).ok().filter(|text| !text.is_empty());
-    let (Some(host), Some(port)) = (variable("KUBERNETES_SERVICE_HOST"), variable("KUBERNETES_SERVICE_PORT"))
+    let non_empty_env = |name: &str| env::var(name).ok().filter(|text| !text.is_empty());
+    let (Some(host), Some(port)) =
+        (non_empty_env("KUBERNETES_SERVICE_HOST"), non_empty_env("KUBERNETES_SERVICE_PORT"))
     else {
         return Err(Error::invalid(context, "not in a pod").hint("give its address with --kubeconfig"));
     };
