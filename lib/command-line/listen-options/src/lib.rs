@@ -35,7 +35,7 @@ impl ServerTlsArgs {
     pub fn config(&self) -> Result<Option<Arc<ServerConfig>>> {
         let (Some(certificate), Some(key)) = (&self.certificate, &self.key) else { return Ok(None) };
         let context = format!("reading {}", certificate.display());
-        let chain = read_certificates(certificate)?;
+        let certificate_chain = read_certificates(certificate)?;
         let key_context = format!("reading {}", key.display());
         let key = files::read(key, MAX_PEM_BYTES).context(&key_context)?;
         let key =
@@ -53,7 +53,7 @@ impl ServerTlsArgs {
                 builder.with_client_cert_verifier(verifier.invalid(format!("reading {}", path.display()))?)
             }
         };
-        builder.with_single_cert(chain, key).invalid(context).map(|config| Some(Arc::new(config)))
+        builder.with_single_cert(certificate_chain, key).invalid(context).map(|config| Some(Arc::new(config)))
     }
 }
 
@@ -78,11 +78,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| Some(directory.path().join(name));
         for name in ["a", "b"] {
-            let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-            std::fs::write(directory.path().join(name), generated.cert.pem()).unwrap();
+            let certified_key = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+            std::fs::write(directory.path().join(name), certified_key.cert.pem()).unwrap();
             std::fs::write(
                 directory.path().join(format!("{name}.key")),
-                generated.signing_key.serialize_pem(),
+                certified_key.signing_key.serialize_pem(),
             )
             .unwrap();
         }
