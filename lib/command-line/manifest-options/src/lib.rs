@@ -44,13 +44,15 @@ impl ManifestArgs {
     /// As [`ManifestArgs::read`]; also fails if a file is not UTF-8.
     pub fn read_to_edit(&self) -> Result<Vec<ManifestFile>> {
         self.read_with(|file| {
-            let text = String::from_utf8(file.read(MAX_FILE_BYTES)?).invalid(format!("reading {file}"));
-            text.map_err(|error| error.hint("only UTF-8 is edited in place: iconv -f UTF-16 -t UTF-8 FILE"))
+            let manifest_text =
+                String::from_utf8(file.read(MAX_FILE_BYTES)?).invalid(format!("reading {file}"));
+            manifest_text
+                .map_err(|error| error.hint("only UTF-8 is edited in place: iconv -f UTF-16 -t UTF-8 FILE"))
         })
     }
 
     fn read_with(&self, read: impl Fn(&Input) -> Result<String>) -> Result<Vec<ManifestFile>> {
-        let mut loaded: Vec<ManifestFile> = Vec::new();
+        let mut manifest_files: Vec<ManifestFile> = Vec::new();
         for input in &self.files {
             let inputs = match input {
                 Input::File(path) if path.is_dir() => manifests_below(path)?,
@@ -59,39 +61,39 @@ impl ManifestArgs {
             for input in inputs {
                 let name = input.to_string();
                 // A file that is named twice is edited once.
-                if loaded.iter().all(|existing| existing.name != name) {
+                if manifest_files.iter().all(|existing| existing.name != name) {
                     let content = read(&input)?;
                     let file = if let Input::File(path) = input { Some(path) } else { None };
-                    loaded.push(ManifestFile { name, file, content });
+                    manifest_files.push(ManifestFile { name, file, content });
                 }
             }
         }
-        Ok(loaded)
+        Ok(manifest_files)
     }
 }
 
 /// Lists the YAML and JSON files below a directory, sorted by path.
 fn manifests_below(directory: &Path) -> Result<Vec<Input>> {
     let context = format!("reading {}", directory.display());
-    let (mut found, mut pending) = (Vec::new(), vec![directory.to_owned()]);
-    while let Some(directory) = pending.pop() {
+    let (mut manifest_paths, mut pending_dirs) = (Vec::new(), vec![directory.to_owned()]);
+    while let Some(directory) = pending_dirs.pop() {
         for entry in fs::read_dir(&directory).context(&context)? {
             let entry = entry.context(&context)?;
             let path = entry.path();
             let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
             // Do not follow symbolic links to directories: they may form a loop.
             if entry.file_type().context(&context)?.is_dir() {
-                pending.push(path);
+                pending_dirs.push(path);
             } else if ["yaml", "yml", "json"].contains(&extension) && path.is_file() {
-                found.push(path);
+                manifest_paths.push(path);
             }
         }
     }
-    if found.is_empty() {
+    if manifest_paths.is_empty() {
         return Err(Error::invalid(context, "no *.yaml, *.yml or *.json in it"));
     }
-    found.sort();
-    Ok(found.into_iter().map(Input::File).collect())
+    manifest_paths.sort();
+    Ok(manifest_paths.into_iter().map(Input::File).collect())
 }
 
 impl ManifestFile {
@@ -125,7 +127,7 @@ impl ManifestFile {
     /// Returns an edit that replaces the body and keeps any byte order mark; `None` if the body is unchanged.
     pub fn edit(&self, body: &str) -> Option<FileEdit<'_>> {
         let bom = &self.content[..self.content.len() - self.body().len()];
-        (body != self.body()).then(|| FileEdit { original: self, after: format!("{bom}{body}") })
+        (body != self.body()).then(|| FileEdit { original: self, new_content: format!("{bom}{body}") })
     }
 }
 
@@ -133,7 +135,7 @@ impl ManifestFile {
 #[derive(Debug)]
 pub struct FileEdit<'t> {
     original: &'t ManifestFile,
-    after: String,
+    new_content: String,
 }
 
 /// Prints the changes that apply would make; the answer is no if there are any.
@@ -179,7 +181,11 @@ pub fn warn_finding(finding: &Finding) {
 
 impl FileEdit<'_> {
     fn emit_change(&self, out: &mut Out) -> Result<()> {
-        out.emit(&file_transaction::text_change(&self.original.name, &self.original.content, &self.after))
+        out.emit(&file_transaction::text_change(
+            &self.original.name,
+            &self.original.content,
+            &self.new_content,
+        ))
     }
 
     fn write(&self) -> Result<()> {
@@ -193,7 +199,7 @@ impl FileEdit<'_> {
             return Err(Error::unavailable(context, "another program has changed it since it was read"));
         }
         let attributes = files::Attributes::from_path(&path).context(&context)?;
-        files::replace(&path, self.after.as_bytes(), &attributes).context(context)
+        files::replace(&path, self.new_content.as_bytes(), &attributes).context(context)
     }
 }
 
@@ -211,10 +217,10 @@ mod tests {
         }
         let files =
             ManifestArgs { files: vec![Input::File(path("a.yaml")), Input::File(directory.path().into())] };
-        let loaded = files.read_to_edit().unwrap();
-        assert_eq!(loaded.len(), 2);
-        assert!(loaded[0].edit("a: 1\n").is_none());
-        apply(&[loaded[0].edit("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json)).unwrap();
+        let manifest_files = files.read_to_edit().unwrap();
+        assert_eq!(manifest_files.len(), 2);
+        assert!(manifest_files[0].edit("a: 1\n").is_none());
+        apply(&[manifest_files[0].edit("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json)).unwrap();
         assert_eq!(fs::read_to_string(path("a.yaml")).unwrap(), "\u{feff}a: 2\n");
     }
 
@@ -222,10 +228,12 @@ mod tests {
     fn does_not_overwrite_a_file_that_changed_after_reading() {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(file.path(), "a: 1\n").unwrap();
-        let loaded = ManifestArgs { files: vec![Input::File(file.path().into())] }.read_to_edit().unwrap();
+        let manifest_files =
+            ManifestArgs { files: vec![Input::File(file.path().into())] }.read_to_edit().unwrap();
         fs::write(file.path(), "a: 1\nb: 1\n").unwrap();
-        let applied = apply(&[loaded[0].edit("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json));
-        assert_eq!(applied.unwrap_err().status(), 3);
+        let apply_result =
+            apply(&[manifest_files[0].edit("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json));
+        assert_eq!(apply_result.unwrap_err().status(), 3);
         assert_eq!(fs::read_to_string(file.path()).unwrap(), "a: 1\nb: 1\n");
     }
 }
