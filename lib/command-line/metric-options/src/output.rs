@@ -32,7 +32,7 @@ enum OutputFormat {
 }
 
 /// The samples of each metric name, as labels and value.
-type Families<'a> = BTreeMap<&'a str, Vec<(Vec<(&'a str, &'a str)>, f64)>>;
+type SamplesByMetric<'a> = BTreeMap<&'a str, Vec<(Vec<(&'a str, &'a str)>, f64)>>;
 
 impl MetricOutputArgs {
     /// Whether the output is a Prometheus or `OpenMetrics` page, which can hold only metrics.
@@ -69,7 +69,7 @@ impl MetricOutputArgs {
         scrapes: &[Scrape],
         out: &mut Out,
     ) -> Result<()> {
-        let mut families = Families::new();
+        let mut families = SamplesByMetric::new();
         for metric in metrics {
             let Some(value) = metric.value else { continue };
             let labels = metric.labels.iter().map(|(label, value)| (label.as_str(), value.as_str()));
@@ -78,8 +78,8 @@ impl MetricOutputArgs {
         }
         let mut page = MetricsPage::new(format);
         for (name, series) in families {
-            let entry = help.iter().find(|(metric_name, _)| *metric_name == name);
-            let help_text = entry.map_or("What the machine itself measures.", |(_, text)| text);
+            let help_entry = help.iter().find(|(metric_name, _)| *metric_name == name);
+            let help_text = help_entry.map_or("What the machine itself measures.", |(_, text)| text);
             page.add_family(&format!("bareplane_{name}"), help_text, series);
         }
         let samples = |value: fn(&Scrape) -> f64| {
@@ -88,16 +88,20 @@ impl MetricOutputArgs {
                 .iter()
                 .map(move |scrape| ([("target", &scrape.target), ("source", &scrape.source)], value(scrape)))
         };
-        let complete = samples(|scrape| f64::from(u8::from(scrape.complete)));
-        page.add_family("bareplane_scrape_complete", "1 if everything was read, else 0.", complete);
+        let completeness_samples = samples(|scrape| f64::from(u8::from(scrape.complete)));
+        page.add_family(
+            "bareplane_scrape_complete",
+            "1 if everything was read, else 0.",
+            completeness_samples,
+        );
         #[expect(clippy::cast_precision_loss, reason = "no scrape lasts 2^53 milliseconds")]
         let durations = samples(|scrape| scrape.elapsed_ms as f64 / 1000.0);
         page.add_family("bareplane_scrape_seconds", "How long the reading took.", durations);
-        let text = page.finish();
+        let page_text = page.finish();
         match &self.out {
-            Some(file) => files::replace(file, text.as_bytes(), &files::Attributes::mode(0o644))
+            Some(file) => files::replace(file, page_text.as_bytes(), &files::Attributes::mode(0o644))
                 .context(format!("writing {}", file.display())),
-            None => out.write(text.as_bytes()),
+            None => out.write(page_text.as_bytes()),
         }
     }
 }

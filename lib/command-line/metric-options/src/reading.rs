@@ -13,7 +13,7 @@ pub struct Reading {
     /// The log entries. Their target is filled in later.
     pub events: Vec<HardwareEvent>,
     /// The items that exist on the target but could not be read.
-    pub missed: Vec<MissedItem>,
+    pub missed_items: Vec<MissedItem>,
     /// The number of requests sent.
     pub requests: u64,
     /// The reason that the scrape ended early; `None` if it did not.
@@ -23,6 +23,10 @@ pub struct Reading {
 impl Reading {
     /// Records an item that exists on the target but could not be read.
     pub fn record_missed(&mut self, id: impl Display, code: &str, reason: impl Display) {
-        self.missed.push(MissedItem { id: id.to_string(), error: code.to_owned(), why: reason.to_string() });
+        self.missed_items.push(MissedItem {
+            id: id.to_string(),
+            error: code.to_owned(),
+            why: reason.to_string(),
+        });
     }
 }

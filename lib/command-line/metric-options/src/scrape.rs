@@ -87,9 +87,9 @@ pub fn scrape_all(
     }
     // No target returned data. Prefer a retryable failure as the result, since a retry may then help.
     failures.sort_by_key(|(_, failure)| failure.kind == FaultKind::Invalid);
-    let Some((primary, others)) = failures.split_first() else { return Ok(Answer::Yes) };
-    others.iter().for_each(|(target, failure)| warn_failure(target, failure));
-    Err(failure_to_error(&primary.0, &primary.1))
+    let Some((primary_failure, other_failures)) = failures.split_first() else { return Ok(Answer::Yes) };
+    other_failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
+    Err(failure_to_error(&primary_failure.0, &primary_failure.1))
 }
 
 fn scrape_one(
@@ -113,21 +113,21 @@ fn scrape_one(
         }
     }
     // These messages may quote the target, so normalize them.
-    let messages = reading.missed.iter_mut().map(|missed| &mut missed.why);
+    let messages = reading.missed_items.iter_mut().map(|missed| &mut missed.why);
     messages
         .chain(reading.failure.iter_mut().map(|failure| &mut failure.message))
         .for_each(|message| *message = cli::normalize_message(message));
     reading.events.iter_mut().for_each(|event| event.target.clone_from(&target.name));
-    let key = |metric: &Metric| (metric.labels.get("id").cloned(), metric.name.clone());
-    reading.metrics.sort_by_cached_key(key);
+    let sort_key = |metric: &Metric| (metric.labels.get("id").cloned(), metric.name.clone());
+    reading.metrics.sort_by_cached_key(sort_key);
     let failure = reading.failure.as_ref();
     let scrape = Scrape {
         target: target.name.clone(),
         source: job.source.to_owned(),
-        complete: failure.is_none() && reading.missed.is_empty(),
+        complete: failure.is_none() && reading.missed_items.is_empty(),
         error: failure.map(|failure| failure.code.to_owned()),
         why: failure.map(|failure| failure.message.clone()),
-        missed: std::mem::take(&mut reading.missed),
+        missed: std::mem::take(&mut reading.missed_items),
         metrics: reading.metrics.len() as u64,
         requests: reading.requests,
         elapsed_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),

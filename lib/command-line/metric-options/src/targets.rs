@@ -51,35 +51,36 @@ impl ScrapeTargetArgs {
     /// Fails if there are no targets, two have the same name, or the records cannot be read.
     pub fn resolve(&self, address_for: impl Fn(&HostEntry) -> Option<String>) -> Result<Vec<ScrapeTarget>> {
         let mut targets = self.named.clone();
-        let mut without_address = Vec::new();
+        let mut hosts_without_address = Vec::new();
         if let Some(input) = &self.from {
-            for (number, row) in (1..).zip(input.records::<Value>()?) {
+            for (record_number, row) in (1..).zip(input.records::<Value>()?) {
                 let row = row?;
                 let host =
                     (row["record"] == "host").then(|| serde_json::from_value::<HostEntry>(row.clone()));
                 match (host, row["name"].as_str(), row["address"].as_str()) {
                     (Some(Ok(host)), ..) => match address_for(&host) {
                         Some(address) => targets.push(ScrapeTarget { name: host.name, address }),
-                        None => without_address.push(host.name),
+                        None => hosts_without_address.push(host.name),
                     },
                     (_, Some(name), Some(address)) => {
                         targets.push(ScrapeTarget { name: name.to_owned(), address: address.to_owned() });
                     }
                     _ => {
-                        let reason = format!("record {number} is not a host: it has no `name` and `address`");
+                        let reason =
+                            format!("record {record_number} is not a host: it has no `name` and `address`");
                         return Err(Error::invalid(format!("reading {input}"), reason));
                     }
                 }
             }
         }
-        if !without_address.is_empty() {
+        if !hosts_without_address.is_empty() {
             cli::warn(format!(
                 "not asked, since they have no address for it: {}",
-                without_address.join(", ")
+                hosts_without_address.join(", ")
             ));
         }
-        let mut names = BTreeSet::new();
-        if let Some(duplicate) = targets.iter().find(|target| !names.insert(&target.name)) {
+        let mut seen_names = BTreeSet::new();
+        if let Some(duplicate) = targets.iter().find(|target| !seen_names.insert(&target.name)) {
             let reason = format!("two machines are named {}", duplicate.name);
             return Err(Error::invalid("reading the targets", reason)
                 .hint("give them names with --target NAME=ADDRESS"));

@@ -153,7 +153,7 @@ fn read_machine(
     Reading {
         metrics: result.metrics,
         events: result.events,
-        missed: result.missed,
+        missed_items: result.missed,
         requests: bmc.requests(),
         failure: result.fatal_error.map(|error| error.reason),
     }

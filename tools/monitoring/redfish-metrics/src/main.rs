@@ -234,7 +234,7 @@ fn read_source(
     let reading = Reading {
         metrics: result.metrics,
         events: result.events,
-        missed: result.missed,
+        missed_items: result.missed,
         requests: 0,
         failure: result.fatal_error,
     };
