@@ -51,8 +51,8 @@ fn apply_command_line(tool: &str, args: &[String]) -> String {
 pub fn plan(tree: &FileTree, desired: &[DesiredEntry], out: &mut Out) -> Result {
     let plan = tree.plan(desired).context("comparing")?;
     plan.changes().try_for_each(|change| out.emit(change))?;
-    let answer = out.emit_findings(unfinished_change_finding(tree)?)?;
-    Ok(if plan.is_empty() { answer } else { Answer::No })
+    let findings_result = out.emit_findings(unfinished_change_finding(tree)?)?;
+    Ok(if plan.is_empty() { findings_result } else { Answer::No })
 }
 
 /// Prints the changes that a report asks for, and the failed checks that they do not fix: status 1 if
@@ -61,8 +61,8 @@ pub fn plan(tree: &FileTree, desired: &[DesiredEntry], out: &mut Out) -> Result 
 /// # Errors
 /// Fails if a file cannot be compared.
 pub fn plan_report(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Result {
-    let planned = plan(tree, &report.desired_entries, out)?;
-    Ok(if out.emit_findings(report.unfixable_failures())? == Answer::Yes { planned } else { Answer::No })
+    let plan_result = plan(tree, &report.desired_entries, out)?;
+    Ok(if out.emit_findings(report.unfixable_failures())? == Answer::Yes { plan_result } else { Answer::No })
 }
 
 /// Rolls back a change that a killed run left unfinished. A command that edits files, rather than rendering
@@ -127,9 +127,9 @@ fn open_writer(tree: &FileTree) -> Result<TreeWriter> {
 }
 
 fn roll_back_unfinished(writer: &mut TreeWriter, out: &mut Out) -> Result<()> {
-    for reverted in writer.recover().context("undoing an unfinished change")? {
-        cli::warn(format!("change {} was left unfinished: undone", reverted.id));
-        report_reverted(Some(&reverted), out)?;
+    for reverted_change in writer.recover().context("undoing an unfinished change")? {
+        cli::warn(format!("change {} was left unfinished: undone", reverted_change.id));
+        report_reverted(Some(&reverted_change), out)?;
     }
     Ok(())
 }
@@ -160,8 +160,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("f"), "a\n").unwrap();
         let tree = FileTree::new(dir.path(), "t", "cp1");
-        let desired = [DesiredEntry::file("/f", "a\n", 0o644)];
-        let answer = apply(&tree, &desired, 5, &mut Out::new(Format::Json)).unwrap();
+        let desired_entries = [DesiredEntry::file("/f", "a\n", 0o644)];
+        let answer = apply(&tree, &desired_entries, 5, &mut Out::new(Format::Json)).unwrap();
         assert_eq!(answer, Answer::Yes);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }

@@ -9,13 +9,13 @@ use records::{Finding, Status};
 /// # Errors
 /// Fails if standard output cannot be written.
 pub fn report_remaining(fixed: usize, remaining: &[Finding], out: &mut Out) -> Result {
-    let answer = out.emit_findings(remaining)?;
+    let findings_result = out.emit_findings(remaining)?;
     match remaining.iter().filter(|finding| finding.is_failing()).count() {
         0 => {}
         1 => cli::warn(format!("{fixed} fixed, 1 needs you")),
         count => cli::warn(format!("{fixed} fixed, {count} need you")),
     }
-    Ok(answer)
+    Ok(findings_result)
 }
 
 /// Compares the inspections before and after an apply, and prints the checks that still fail.
@@ -27,6 +27,10 @@ pub fn verify(before: &InspectionReport, after: &InspectionReport, out: &mut Out
         let findings = report.findings.iter().map(|reported| &reported.finding);
         findings.filter(|finding| finding.status == Status::Fail).cloned().collect()
     };
-    let remaining = failures(after);
-    report_remaining(failures(before).len().saturating_sub(remaining.len()), &remaining, out)
+    let remaining_failures = failures(after);
+    report_remaining(
+        failures(before).len().saturating_sub(remaining_failures.len()),
+        &remaining_failures,
+        out,
+    )
 }

@@ -78,11 +78,12 @@ impl RootArgs {
             return Ok(name.to_string_lossy().into_owned());
         }
         let path = self.resolve(Path::new("/etc/hostname"))?;
-        let text = files::read(&path, MAX_HOSTNAME_FILE_BYTES)
+        let hostname_content = files::read(&path, MAX_HOSTNAME_FILE_BYTES)
             .context("looking for the hostname")
             .map_err(|error| error.hint(hint))?;
-        let text = String::from_utf8_lossy(&text);
-        let name = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
+        let hostname_content = String::from_utf8_lossy(&hostname_content);
+        let name =
+            hostname_content.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
         name.map(str::to_owned).ok_or_else(|| {
             Error::invalid("looking for the hostname", format!("{} is empty", path.display())).hint(hint)
         })
@@ -130,7 +131,7 @@ mod tests {
     use super::*;
     use std::fs;
 
-    const PLATFORM: &str =
+    const EXAMPLE_PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
     fn image_with_hostname(hostname: &str) -> (tempfile::TempDir, RootArgs) {
@@ -143,7 +144,7 @@ mod tests {
 
     #[test]
     fn reads_the_hostname_of_an_image_and_ignores_the_domain() {
-        let platform = platform::parse(PLATFORM).unwrap();
+        let platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
         for name in ["cp1\n", "# ours\nCP1.example.org\n"] {
             let (_dir, args) = image_with_hostname(name);
             assert_eq!(args.find_host(&platform).unwrap().name, "cp1");
@@ -152,7 +153,7 @@ mod tests {
 
     #[test]
     fn unknown_host_error_lists_the_platform_hosts() {
-        let platform = platform::parse(PLATFORM).unwrap();
+        let platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
         let (_dir, args) = image_with_hostname("debian\n");
         let error = args.find_host(&platform).unwrap_err();
         assert_eq!(error.status(), 2);

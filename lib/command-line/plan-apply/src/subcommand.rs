@@ -83,16 +83,16 @@ impl<S: clap::Args> ObjectCommand<S> {
         };
         match self {
             Self::Check(args) => {
-                let desired = read_document(&args.document.file)?;
-                objects::check(tool, &mut connect(&args.server)?, &desired, out)
+                let desired_objects = read_document(&args.document.file)?;
+                objects::check(tool, &mut connect(&args.server)?, &desired_objects, out)
             }
             Self::Plan(args) => {
-                let desired = read_document(&args.document.file)?;
-                objects::plan(tool, &mut connect(&args.server)?, &desired, out)
+                let desired_objects = read_document(&args.document.file)?;
+                objects::plan(tool, &mut connect(&args.server)?, &desired_objects, out)
             }
             Self::Apply { args, journal } => {
-                let desired = read_document(&args.document.file)?;
-                objects::apply(tool, &mut connect(&args.server)?, &desired, journal, out)
+                let desired_objects = read_document(&args.document.file)?;
+                objects::apply(tool, &mut connect(&args.server)?, &desired_objects, journal, out)
             }
             Self::Undo { server, journal } => objects::undo(tool, &mut connect(server)?, journal, out),
         }

@@ -26,38 +26,42 @@ pub fn apply(
     journal: &JournalArgs,
     out: &mut Out,
 ) -> Result {
-    let Diff { operations, mut refused } = Diff::compute(server, desired)?;
+    let Diff { operations, mut refused_changes } = Diff::compute(server, desired)?;
     let path = journal.path(tool);
     let target = server.target()?;
-    let last = Transaction::load(&path)?;
-    let resumed = find_unfinished(last.as_ref(), &path, &target)?;
-    let mut ineffective = Vec::new();
-    let mut fixed = 0;
-    if !operations.is_empty() || resumed.is_some() {
-        suspend(last.as_ref(), &path, &target)?;
-        let suspended = suspended_path(&path, &target);
-        let mut transaction = Transaction::start(target, merge(resumed, &operations));
+    let last_transaction = Transaction::load(&path)?;
+    let resumed_transaction = find_unfinished(last_transaction.as_ref(), &path, &target)?;
+    let mut ineffective_names = Vec::new();
+    let mut fixed_count = 0;
+    if !operations.is_empty() || resumed_transaction.is_some() {
+        suspend_other_transaction(last_transaction.as_ref(), &path, &target)?;
+        let suspended_journal = suspended_path(&path, &target);
+        let mut transaction = Transaction::start(target, merge_operations(resumed_transaction, &operations));
         transaction.store(&path)?;
-        remove_if_exists(&suspended)?;
+        remove_if_exists(&suspended_journal)?;
 
-        let rejected = execute(&operations, server, out)?;
-        let rejected_names: HashSet<_> = rejected.iter().map(|rejected| rejected.name.as_str()).collect();
-        let accepted =
+        let rejected_changes = execute_operations(&operations, server, out)?;
+        let rejected_names: HashSet<_> =
+            rejected_changes.iter().map(|rejection| rejection.name.as_str()).collect();
+        let accepted_operations =
             operations.iter().filter(|operation| !rejected_names.contains(operation.name.as_str()));
-        fixed = accepted.clone().count();
-        ineffective = await_effect(accepted.collect(), server)?;
-        refused.extend(rejected);
+        fixed_count = accepted_operations.clone().count();
+        ineffective_names = await_effect(accepted_operations.collect(), server)?;
+        refused_changes.extend(rejected_changes);
 
-        finish(&mut transaction, server)?;
-        match last {
+        finish_transaction(&mut transaction, server)?;
+        match last_transaction {
             // An apply that changed nothing must not take away the undo of the one before.
-            Some(last) if transaction.operations.is_empty() && last.is_finished => last.store(&path)?,
+            Some(last_transaction) if transaction.operations.is_empty() && last_transaction.is_finished => {
+                last_transaction.store(&path)?;
+            }
             _ => transaction.store(&path)?,
         }
     }
-    let findings = refusal_findings(tool, &refused).chain(ineffective_findings(tool, &ineffective));
+    let findings =
+        refusal_findings(tool, &refused_changes).chain(ineffective_findings(tool, &ineffective_names));
     let findings: Vec<_> = findings.chain(server.unresolved_findings(desired)?).collect();
-    crate::report_remaining(fixed - ineffective.len(), &findings, out)
+    crate::report_remaining(fixed_count - ineffective_names.len(), &findings, out)
 }
 
 /// Returns the transaction that a killed or failed apply left for this target.
@@ -75,7 +79,7 @@ fn find_unfinished(
 }
 
 /// Keeps another target's unfinished transaction for its next apply.
-fn suspend(last: Option<&Transaction>, path: &Path, target: &ServerIdentity) -> Result<()> {
+fn suspend_other_transaction(last: Option<&Transaction>, path: &Path, target: &ServerIdentity) -> Result<()> {
     match last {
         Some(last @ Transaction { is_finished: false, target: Some(other), .. })
             if !other.matches(target) =>
@@ -87,21 +91,24 @@ fn suspend(last: Option<&Transaction>, path: &Path, target: &ServerIdentity) -> 
 }
 
 /// Adds operations to those of a resumed apply, so that undo restores the state before both.
-fn merge(resumed: Option<Transaction>, operations: &[Operation]) -> Vec<Operation> {
-    let mut merged = resumed.map(|resumed| resumed.operations).unwrap_or_default();
-    let positions: HashMap<_, _> =
-        merged.iter().enumerate().map(|(index, operation)| (operation.name.clone(), index)).collect();
+fn merge_operations(resumed: Option<Transaction>, operations: &[Operation]) -> Vec<Operation> {
+    let mut merged_operations = resumed.map(|resumed| resumed.operations).unwrap_or_default();
+    let positions: HashMap<_, _> = merged_operations
+        .iter()
+        .enumerate()
+        .map(|(index, operation)| (operation.name.clone(), index))
+        .collect();
     for operation in operations {
         match positions.get(&operation.name) {
-            Some(&index) => merged[index].after.clone_from(&operation.after),
-            None => merged.push(operation.clone()),
+            Some(&index) => merged_operations[index].after.clone_from(&operation.after),
+            None => merged_operations.push(operation.clone()),
         }
     }
-    merged
+    merged_operations
 }
 
 /// Sends operations, prints those that the server accepts, and returns the others.
-pub(super) fn execute(
+pub(super) fn execute_operations(
     operations: &[Operation],
     server: &mut impl ObjectServer,
     out: &mut Out,
@@ -112,13 +119,13 @@ pub(super) fn execute(
             .iter()
             .map(|operation| DesiredObject { name: operation.name.clone(), object: operation.after.clone() })
             .collect();
-        let rejected = server.apply_batch(&changes)?;
-        let mut accepted = batch
+        let rejected_changes = server.apply_batch(&changes)?;
+        let mut accepted_operations = batch
             .iter()
-            .filter(|operation| rejected.iter().all(|rejection| rejection.name != operation.name));
-        accepted.try_for_each(|operation| out.emit(&operation.to_change_record()))?;
+            .filter(|operation| rejected_changes.iter().all(|rejection| rejection.name != operation.name));
+        accepted_operations.try_for_each(|operation| out.emit(&operation.to_change_record()))?;
         out.flush()?;
-        all_rejected.extend(rejected);
+        all_rejected.extend(rejected_changes);
     }
     Ok(all_rejected)
 }
@@ -132,8 +139,8 @@ pub(super) fn await_effect(
     loop {
         server.invalidate_cache();
         for operation in std::mem::take(&mut pending) {
-            let live = server.read(&operation.name)?;
-            if !is_in_sync(server, live.as_ref(), operation.after.as_ref()) {
+            let live_object = server.read(&operation.name)?;
+            if !is_in_sync(server, live_object.as_ref(), operation.after.as_ref()) {
                 pending.push(operation);
             }
         }
@@ -151,7 +158,7 @@ pub(super) fn ineffective_findings(tool: &'static str, names: &[String]) -> impl
 }
 
 /// Records what the server stored, and drops the operations that changed nothing.
-fn finish(transaction: &mut Transaction, server: &mut impl ObjectServer) -> Result<()> {
+fn finish_transaction(transaction: &mut Transaction, server: &mut impl ObjectServer) -> Result<()> {
     for operation in &mut transaction.operations {
         operation.read_back = server.read(&operation.name)?;
     }

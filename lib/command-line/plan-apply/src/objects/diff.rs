@@ -12,21 +12,21 @@ use super::{DesiredObject, ObjectServer, RefusedChange, is_in_sync};
 /// The changes that would bring the server in line with the document.
 pub(super) struct Diff {
     pub(super) operations: Vec<Operation>,
-    pub(super) refused: Vec<RefusedChange>,
+    pub(super) refused_changes: Vec<RefusedChange>,
 }
 
 impl Diff {
     pub(super) fn compute(server: &mut impl ObjectServer, desired: &[DesiredObject]) -> Result<Self> {
-        let mut diff = Self { operations: Vec::new(), refused: Vec::new() };
+        let mut diff = Self { operations: Vec::new(), refused_changes: Vec::new() };
         for entry in desired {
-            let live = server.read(&entry.name)?;
-            if !is_in_sync(server, live.as_ref(), entry.object.as_ref()) {
-                diff.add(server, &entry.name, live, entry.object.as_ref());
+            let live_object = server.read(&entry.name)?;
+            if !is_in_sync(server, live_object.as_ref(), entry.object.as_ref()) {
+                diff.add(server, &entry.name, live_object, entry.object.as_ref());
             }
         }
         for name in server.list_orphans(desired)? {
-            if let Some(live) = server.read(&name)? {
-                diff.add(server, &name, Some(live), None);
+            if let Some(live_object) = server.read(&name)? {
+                diff.add(server, &name, Some(live_object), None);
             }
         }
         Ok(diff)
@@ -34,11 +34,11 @@ impl Diff {
 
     fn add(&mut self, server: &impl ObjectServer, name: &str, live: Option<Value>, desired: Option<&Value>) {
         if let Some(refused) = live.as_ref().and_then(|live| server.skip_reason(name, live)) {
-            return self.refused.push(refused);
+            return self.refused_changes.push(refused);
         }
         match desired.map(|desired| server.merge(name, live.as_ref(), desired)).transpose() {
             Ok(after) => self.operations.push(Operation::new(name, live, after)),
-            Err(refused) => self.refused.push(refused),
+            Err(refused) => self.refused_changes.push(refused),
         }
     }
 }
@@ -56,15 +56,19 @@ pub fn check(
     let rule = Rule::new(tool, "as-wanted", Severity::Medium, "the server differs from the document")
         .fix("plan shows the difference, apply removes it");
     let diff = Diff::compute(server, desired)?;
-    let refused: HashMap<_, _> = diff.refused.iter().map(|refused| (&refused.name, refused)).collect();
-    let differing = diff.operations.iter().map(|operation| &operation.name);
-    let differing = differing.chain(diff.refused.iter().map(|refused| &refused.name));
-    let failing: HashSet<_> = differing.clone().collect();
+    let refused: HashMap<_, _> =
+        diff.refused_changes.iter().map(|refused| (&refused.name, refused)).collect();
+    let differing_names = diff.operations.iter().map(|operation| &operation.name);
+    let differing_names = differing_names.chain(diff.refused_changes.iter().map(|refused| &refused.name));
+    let failing_names: HashSet<_> = differing_names.clone().collect();
     let mut seen_names = HashSet::new();
-    let names =
-        desired.iter().map(|entry| &entry.name).chain(differing).filter(|name| seen_names.insert(*name));
+    let names = desired
+        .iter()
+        .map(|entry| &entry.name)
+        .chain(differing_names)
+        .filter(|name| seen_names.insert(*name));
     let findings = names.map(|name| {
-        let finding = rule.pass_if(name, !failing.contains(name));
+        let finding = rule.pass_if(name, !failing_names.contains(name));
         match refused.get(name) {
             Some(refused) => refused.explain(finding),
             None => finding,
@@ -86,9 +90,10 @@ pub fn plan(
 ) -> Result {
     let diff = Diff::compute(server, desired)?;
     diff.operations.iter().try_for_each(|operation| out.emit(&operation.to_change_record()))?;
-    let answer =
-        out.emit_findings(refusal_findings(tool, &diff.refused).chain(server.unresolved_findings(desired)?))?;
-    Ok(if diff.operations.is_empty() { answer } else { Answer::No })
+    let findings_result = out.emit_findings(
+        refusal_findings(tool, &diff.refused_changes).chain(server.unresolved_findings(desired)?),
+    )?;
+    Ok(if diff.operations.is_empty() { findings_result } else { Answer::No })
 }
 
 pub(super) fn refusal_findings(
@@ -110,7 +115,7 @@ impl RefusedChange {
     }
 }
 
-/// Whether `live` has every field of `wanted` with the same value. Maps may have more fields; lists must
+/// Whether `live` has every field of `desired` with the same value. Maps may have more fields; lists must
 /// have the same length.
 ///
 /// This does not notice a field that was removed from the document. Use it only for parts of an object

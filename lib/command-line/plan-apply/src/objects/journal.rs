@@ -9,7 +9,7 @@ use records::Change;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-const VERSION: u32 = 1;
+const JOURNAL_VERSION: u32 = 1;
 const MAX_JOURNAL_BYTES: u64 = 256 << 20;
 
 /// The `--journal` option.
@@ -22,8 +22,8 @@ pub struct JournalArgs {
 
 impl JournalArgs {
     pub(super) fn path(&self, tool: &str) -> PathBuf {
-        let default = || Path::new("/var/lib/bareplane/undo").join(tool).join("objects.json");
-        self.file.clone().unwrap_or_else(default)
+        let default_path = || Path::new("/var/lib/bareplane/undo").join(tool).join("objects.json");
+        self.file.clone().unwrap_or_else(default_path)
     }
 }
 
@@ -32,12 +32,12 @@ impl JournalArgs {
 pub struct ServerIdentity(BTreeMap<String, String>);
 
 impl ServerIdentity {
-    /// Creates a target with one attribute.
+    /// Creates a server identity with one attribute.
     pub fn new(attribute: &str, value: impl Into<String>) -> Self {
         Self(BTreeMap::new()).with(attribute, value)
     }
 
-    /// Adds an attribute.
+    /// Adds an identifying attribute, such as the account or region.
     #[must_use]
     pub fn with(mut self, attribute: &str, value: impl Into<String>) -> Self {
         self.0.insert(attribute.to_owned(), value.into());
@@ -47,9 +47,9 @@ impl ServerIdentity {
     /// Whether both have an attribute in common, and agree on all that they have in common. A later
     /// release may record more attributes, and a login may lack the right to read one.
     pub fn matches(&self, other: &Self) -> bool {
-        let mut shared =
+        let mut shared_attribute_matches =
             self.0.iter().filter_map(|(name, value)| Some(other.0.get(name)? == value)).peekable();
-        shared.peek().is_some() && shared.all(|is_equal| is_equal)
+        shared_attribute_matches.peek().is_some() && shared_attribute_matches.all(|is_equal| is_equal)
     }
 }
 
@@ -64,7 +64,7 @@ impl fmt::Display for ServerIdentity {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Transaction {
     version: u32,
-    /// Absent in the journals of early releases.
+    /// The server that the apply changed; absent in the journals of early releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) target: Option<ServerIdentity>,
     #[serde(rename = "done")]
@@ -90,8 +90,8 @@ impl Operation {
     }
 
     pub(super) fn to_change_record(&self) -> Change {
-        let text = |value: &Option<Value>| value.as_ref().map(|value| format!("{value:#}"));
-        let (before, after) = (text(&self.before), text(&self.after));
+        let pretty_json = |value: &Option<Value>| value.as_ref().map(|value| format!("{value:#}"));
+        let (before, after) = (pretty_json(&self.before), pretty_json(&self.after));
         let change =
             file_transaction::setting_change(&self.name, &self.name, before.as_deref(), after.as_deref());
         Change { path: None, ..change }
@@ -100,37 +100,37 @@ impl Operation {
 
 impl Transaction {
     pub(super) fn start(target: ServerIdentity, operations: Vec<Operation>) -> Self {
-        Self { version: VERSION, target: Some(target), is_finished: false, operations }
+        Self { version: JOURNAL_VERSION, target: Some(target), is_finished: false, operations }
     }
 
     pub(super) fn load(path: &Path) -> Result<Option<Self>> {
         if !path.exists() {
             return Ok(None);
         }
-        let doing = format!("reading {}", path.display());
-        let text = files::read(path, MAX_JOURNAL_BYTES).context(&doing)?;
-        let transaction: Self = serde_json::from_slice(&text).invalid(&doing)?;
-        if transaction.version > VERSION {
-            return Err(Error::invalid(doing, "written by a newer release").hint("use the newer release"));
+        let context = format!("reading {}", path.display());
+        let journal_json = files::read(path, MAX_JOURNAL_BYTES).context(&context)?;
+        let transaction: Self = serde_json::from_slice(&journal_json).invalid(&context)?;
+        if transaction.version > JOURNAL_VERSION {
+            return Err(Error::invalid(context, "written by a newer release").hint("use the newer release"));
         }
         Ok(Some(transaction))
     }
 
     pub(super) fn store(&self, path: &Path) -> Result<()> {
-        let doing = format!("writing {}", path.display());
+        let context = format!("writing {}", path.display());
         if let Some(directory) = path.parent() {
-            std::fs::create_dir_all(directory).context(&doing)?;
+            std::fs::create_dir_all(directory).context(&context)?;
         }
-        let text = serde_json::to_vec(self).invalid(&doing)?;
+        let journal_json = serde_json::to_vec(self).invalid(&context)?;
         // Objects may hold secrets.
-        files::replace(path, &text, &files::Attributes::mode(0o600)).context(doing)
+        files::replace(path, &journal_json, &files::Attributes::mode(0o600)).context(context)
     }
 }
 
 /// Returns the path that holds the unfinished transaction of `target` while another target uses the journal.
 pub(super) fn suspended_path(journal: &Path, target: &ServerIdentity) -> PathBuf {
-    let hash = files::sha256_hex(target.to_string().as_bytes());
+    let identity_hash = files::sha256_hex(target.to_string().as_bytes());
     let mut path = journal.as_os_str().to_owned();
-    path.push(format!(".{hash:.12}"));
+    path.push(format!(".{identity_hash:.12}"));
     path.into()
 }

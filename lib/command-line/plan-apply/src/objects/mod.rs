@@ -134,9 +134,9 @@ pub trait ObjectServer {
 /// A change that is needed and cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedChange {
-    /// The object's name.
+    /// The name of the object that could not be changed.
     pub name: String,
-    /// The reason, in a few words.
+    /// The reason that the change was refused, in a few words.
     pub reason: String,
     /// The action that the user can take, if known.
     pub fix: Option<String>,
@@ -145,7 +145,7 @@ pub struct RefusedChange {
 /// The desired state of one object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DesiredObject {
-    /// The object's name.
+    /// The name under which the server stores the object.
     pub name: String,
     /// The object's content; `None` if it should not exist.
     pub object: Option<Value>,

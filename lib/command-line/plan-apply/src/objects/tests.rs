@@ -52,9 +52,9 @@ impl ObjectServer for FakeServer {
         live: Option<&Value>,
         desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
-        let mut merged = live.unwrap_or(desired).clone();
-        merged["n"] = desired["n"].clone();
-        Ok(merged)
+        let mut merged_object = live.unwrap_or(desired).clone();
+        merged_object["n"] = desired["n"].clone();
+        Ok(merged_object)
     }
 
     fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
@@ -96,8 +96,12 @@ fn initial_objects() -> BTreeMap<String, Value> {
 }
 
 fn document() -> Vec<DesiredObject> {
-    let desired = |name: &str, object| DesiredObject { name: name.into(), object };
-    vec![desired("a", Some(json!({"n": 1}))), desired("b", Some(json!({"n": [1, 2]}))), desired("old", None)]
+    let desired_object = |name: &str, object| DesiredObject { name: name.into(), object };
+    vec![
+        desired_object("a", Some(json!({"n": 1}))),
+        desired_object("b", Some(json!({"n": [1, 2]}))),
+        desired_object("old", None),
+    ]
 }
 
 impl Fixture {
@@ -128,9 +132,9 @@ impl Fixture {
     }
 
     fn assert_undo_refuses(&mut self) {
-        let before = self.server.objects.clone();
+        let objects_before = self.server.objects.clone();
         assert_eq!(self.undo(), Answer::No);
-        assert_eq!(self.server.objects, before);
+        assert_eq!(self.server.objects, objects_before);
     }
 }
 
@@ -149,14 +153,14 @@ fn interrupted_apply_is_resumed_and_undone_as_one() {
 #[test]
 fn interrupted_apply_survives_an_apply_to_another_target() {
     let mut fixture = Fixture::new();
-    let south = FakeServer { region: "south", objects: BTreeMap::new(), ..fixture.server.clone() };
+    let south_server = FakeServer { region: "south", objects: BTreeMap::new(), ..fixture.server.clone() };
     fixture.server.writes_left = 1;
     assert!(fixture.apply().is_err());
-    let north = std::mem::replace(&mut fixture.server, south);
+    let north_server = std::mem::replace(&mut fixture.server, south_server);
     fixture.apply().unwrap();
     assert_eq!(fixture.undo(), Answer::Yes);
     assert!(fixture.server.objects.is_empty(), "nothing of the other target is restored here");
-    fixture.server = FakeServer { writes_left: 99, ..north };
+    fixture.server = FakeServer { writes_left: 99, ..north_server };
     fixture.apply().unwrap();
     assert_eq!(fixture.undo(), Answer::Yes);
     assert_eq!(fixture.server.objects, initial_objects());
@@ -229,8 +233,8 @@ fn undo_refuses_an_identical_copy_on_another_target() {
 fn journal_without_a_target_is_undone_only_on_the_original_objects() {
     let mut fixture = Fixture::new();
     fixture.apply().unwrap();
-    let moves = json!([{"name": "b", "before": null, "after": {"n": [1, 2]}}]);
-    let journal = json!({"version": 1, "done": true, "moves": moves});
+    let operations = json!([{"name": "b", "before": null, "after": {"n": [1, 2]}}]);
+    let journal = json!({"version": 1, "done": true, "moves": operations});
     std::fs::write(fixture.journal.path("t"), journal.to_string()).unwrap();
     fixture.server.is_original = false;
     fixture.assert_undo_refuses();
@@ -241,8 +245,8 @@ fn journal_without_a_target_is_undone_only_on_the_original_objects() {
 
 #[test]
 fn targets_match_on_the_attributes_that_both_have() {
-    let full = ServerIdentity::new("account", "1").with("region", "north");
-    assert!(full.matches(&ServerIdentity::new("region", "north")));
-    assert!(!full.matches(&ServerIdentity::new("account", "2").with("region", "north")));
-    assert!(!full.matches(&ServerIdentity::new("url", "https://a")));
+    let full_identity = ServerIdentity::new("account", "1").with("region", "north");
+    assert!(full_identity.matches(&ServerIdentity::new("region", "north")));
+    assert!(!full_identity.matches(&ServerIdentity::new("account", "2").with("region", "north")));
+    assert!(!full_identity.matches(&ServerIdentity::new("url", "https://a")));
 }
