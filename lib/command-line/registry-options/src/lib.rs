@@ -81,13 +81,13 @@ impl RegistryArgs {
             logins.add(registry, Login::Password { user: user.clone(), password: read_secret(password)? });
         }
         self.load_auth_files(&mut logins)?;
-        let read = |path: &PathBuf| {
+        let read_ca_file = |path: &PathBuf| {
             files::read(path, MAX_FILE_BYTES).context("reading the certificates of --ca-file")
         };
         let timeout = (*self.timeout).min(StdDuration::from_hours(24 * 365));
         Ok(RegistryConfig {
             logins,
-            ca_pem: self.ca_file.as_ref().map(read).transpose()?,
+            ca_pem: self.ca_file.as_ref().map(read_ca_file).transpose()?,
             plain_http_hosts: self.plain_http.clone(),
             deadline: Instant::now() + timeout,
             stall_timeout: (*self.stall_timeout).min(timeout),
@@ -101,38 +101,42 @@ impl RegistryArgs {
     fn load_auth_files(&self, logins: &mut Logins) -> Result<()> {
         let env_var = |name: &str| env::var_os(name).filter(|value| !value.is_empty());
         // GitLab passes the JSON itself to its jobs in this variable, not a path.
-        let text = env_var("DOCKER_AUTH_CONFIG").filter(|_| self.auth_file.is_none());
-        if let Some(text) = text {
-            logins.add_config(text.as_encoded_bytes()).context("reading $DOCKER_AUTH_CONFIG")?;
+        let auth_config_json = env_var("DOCKER_AUTH_CONFIG").filter(|_| self.auth_file.is_none());
+        if let Some(auth_config_json) = auth_config_json {
+            logins.add_config(auth_config_json.as_encoded_bytes()).context("reading $DOCKER_AUTH_CONFIG")?;
         }
-        let mut read = |path: &Path| {
+        let mut load_auth_file = |path: &Path| {
             let context = format!("reading {}", path.display());
             logins.add_config(&files::read(path, MAX_FILE_BYTES).context(&context)?).context(&context)
         };
         if let Some(path) =
             self.auth_file.clone().or_else(|| env_var("REGISTRY_AUTH_FILE").map(PathBuf::from))
         {
-            return read(&path);
+            return load_auth_file(&path);
         }
         let path_from_env =
             |name, relative| env_var(name).map(|directory| Path::new(&directory).join(relative));
-        let docker = path_from_env("DOCKER_CONFIG", "config.json")
+        let docker_config_path = path_from_env("DOCKER_CONFIG", "config.json")
             .or_else(|| path_from_env("HOME", ".docker/config.json"));
-        let podman = path_from_env("XDG_RUNTIME_DIR", "containers/auth.json");
-        podman.into_iter().chain(docker).filter(|path| path.exists()).try_for_each(|path| read(&path))
+        let podman_auth_path = path_from_env("XDG_RUNTIME_DIR", "containers/auth.json");
+        podman_auth_path
+            .into_iter()
+            .chain(docker_config_path)
+            .filter(|path| path.exists())
+            .try_for_each(|path| load_auth_file(&path))
     }
 }
 
 /// Converts a registry error with the error code `code` into a command error. Adds a login hint if the code
 /// is `denied`.
 pub fn registry_error(context: impl Display, code: &str, error: impl Fault) -> Error {
-    let Err(converted) = Err::<Infallible, _>(error).context(context);
+    let Err(command_error) = Err::<Infallible, _>(error).context(context);
     if code == "denied" {
-        converted.hint(
+        command_error.hint(
             "use --login USER@HOST=env:NAME, or run `docker login`, `podman login` or `skopeo login` first",
         )
     } else {
-        converted
+        command_error
     }
 }
 
@@ -150,8 +154,8 @@ mod tests {
     #[test]
     fn parses_a_login_and_never_echoes_a_password() {
         let parse = |text: &str| text.parse::<LoginArg>();
-        let robot = parse("a@b.lan@registry.lan:5000=env:PW").unwrap();
-        assert_eq!((&*robot.user, &*robot.registry), ("a@b.lan", "registry.lan:5000"));
+        let robot_login = parse("a@b.lan@registry.lan:5000=env:PW").unwrap();
+        assert_eq!((&*robot_login.user, &*robot_login.registry), ("a@b.lan", "registry.lan:5000"));
         assert_eq!(parse("ci@r=file:/a=b").unwrap().password, SecretRef::File("/a=b".to_owned()));
         for invalid in ["", "ci", "ci@r", "ci=env:A", "@r=env:A", "ci@=env:A", "ci@r=hunter2", "ci:hunter2@r"]
         {
