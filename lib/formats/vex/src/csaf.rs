@@ -10,7 +10,7 @@ use crate::statement::{array_field, string_field, with_version};
 use crate::{Statement, Status};
 
 /// The `product_status` keys. If a product is listed under several, the last one here wins.
-const STATUSES: [(&str, Status); 7] = [
+const PRODUCT_STATUSES: [(&str, Status); 7] = [
     ("known_not_affected", Status::NotAffected),
     ("first_fixed", Status::Fixed),
     ("fixed", Status::Fixed),
@@ -20,7 +20,7 @@ const STATUSES: [(&str, Status); 7] = [
     ("known_affected", Status::Affected),
 ];
 
-pub(crate) fn read(document: &Value) -> Vec<Statement> {
+pub(crate) fn read_statements(document: &Value) -> Vec<Statement> {
     let products = products_by_id(&document["product_tree"]);
     let tracking = &document["document"]["tracking"];
     let timestamp = string_field(tracking, "current_release_date");
@@ -35,7 +35,7 @@ pub(crate) fn read(document: &Value) -> Vec<Statement> {
             let candidates = groups.chain([id]).filter_map(|key| reasons.get(key));
             candidates.max().map(|(_, reason)| reason.clone())
         };
-        for (name, status) in STATUSES {
+        for (name, status) in PRODUCT_STATUSES {
             let mut products_by_reason: BTreeMap<Option<String>, Vec<Product>> = BTreeMap::new();
             for id in array_field(&vulnerability["product_status"], name).iter().filter_map(Value::as_str) {
                 if let Some(product) = products.get(id) {

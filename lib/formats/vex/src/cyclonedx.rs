@@ -18,9 +18,9 @@ pub(crate) fn xml_to_json(text: &str) -> Result<Option<Value>, xml::Error> {
         return Ok(None);
     }
     let document = xml::parse(text)?;
-    let mut value = element_to_json(document.root_element());
-    value["bomFormat"] = "CycloneDX".into();
-    Ok(Some(value))
+    let mut bom_json = element_to_json(document.root_element());
+    bom_json["bomFormat"] = "CycloneDX".into();
+    Ok(Some(bom_json))
 }
 
 fn element_to_json(node: xml::Node) -> Value {
@@ -103,8 +103,8 @@ fn affected_products(target: &Value, components: &HashMap<String, String>, is_wa
     if versions.is_empty() || !is_waived {
         return vec![Product::named(name)];
     }
-    let unaffected = versions.iter().filter(|version| version["status"] == "unaffected");
-    unaffected
+    let unaffected_versions = versions.iter().filter(|version| version["status"] == "unaffected");
+    unaffected_versions
         .filter_map(|version| with_version(&name, version["version"].as_str()?))
         .map(Product::named)
         .collect()

@@ -66,7 +66,7 @@ struct Hashes {
     sha256: Option<String>,
 }
 
-pub(crate) fn read(document: Value) -> serde_json::Result<Vec<Statement>> {
+pub(crate) fn read_statements(document: Value) -> serde_json::Result<Vec<Statement>> {
     let Document { timestamp, statements } = serde_json::from_value(document)?;
     Ok(statements.into_iter().map(|raw| raw.into_statement(timestamp.as_ref())).collect())
 }

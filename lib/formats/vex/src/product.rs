@@ -10,7 +10,7 @@ use sbom::{Bom, Purl};
 /// The scanned image, with its packages indexed for matching against VEX products.
 #[derive(Clone, Debug)]
 pub struct ScannedImage<'a> {
-    list: &'a PackageList,
+    package_list: &'a PackageList,
     /// The packages by lookup key; see [`package_keys`].
     packages: HashMap<String, Vec<(Purl, &'a Package)>>,
 }
@@ -25,7 +25,7 @@ impl<'a> ScannedImage<'a> {
                 packages.entry(key).or_default().push((purl.clone(), package));
             }
         }
-        Self { list: &bom.list, packages }
+        Self { package_list: &bom.list, packages }
     }
 }
 
@@ -86,8 +86,12 @@ impl Product {
     }
 
     fn matches_release(&self, finding: &Vulnerability) -> bool {
-        let (Some(declared), Some(actual)) = (&self.distro, &finding.package.distro) else { return false };
-        actual.strip_prefix(declared.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        let (Some(declared_release), Some(package_release)) = (&self.distro, &finding.package.distro) else {
+            return false;
+        };
+        package_release
+            .strip_prefix(declared_release.as_str())
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 
     /// Returns whether the product is a package of the image that contains every location of the finding.
@@ -120,16 +124,16 @@ impl Product {
 
     /// Returns whether the product names the package. A URL without a version matches any version.
     fn matches_package(&self, package: &Package) -> bool {
-        let Ok(actual) = package.purl.parse::<Purl>() else { return false };
-        self.purls().any(|declared| matches_purl(&declared, &actual, package))
+        let Ok(package_purl) = package.purl.parse::<Purl>() else { return false };
+        self.purls().any(|declared| matches_purl(&declared, &package_purl, package))
     }
 
     /// Returns whether the product names the image: by digest, or by name if it gives no digest.
     fn matches_image(&self, image: &ScannedImage) -> bool {
-        let target = strip_scheme(&image.list.target);
+        let target = strip_scheme(&image.package_list.target);
         // A multi-platform image may have been requested by the digest of its index.
         let requested_digest = target.split_once('@').map(|(_, digest)| digest);
-        let digest = image.list.digest.as_deref();
+        let digest = image.package_list.digest.as_deref();
         let matches_digest = |declared: &str| [digest, requested_digest].contains(&Some(declared));
         if let (Some(hash), Some(_)) = (&self.sha256, digest) {
             return matches_digest(&format!("sha256:{hash}"));

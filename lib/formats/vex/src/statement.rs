@@ -64,23 +64,22 @@ impl Vex {
     /// # Errors
     /// Fails if the input is in none of these formats.
     pub fn parse(input: &[u8]) -> Result<Self, Error> {
-        let text = str::from_utf8(input).unwrap_or_default();
+        let document_text = str::from_utf8(input).unwrap_or_default();
         let document = match serde_json::from_slice(input) {
             Ok(document) => sbom::unwrap_envelopes(document),
-            Err(error) => match cyclonedx::xml_to_json(text)? {
+            Err(error) => match cyclonedx::xml_to_json(document_text)? {
                 Some(document) => document,
                 None => {
-                    return Err(
-                        ForeignFormat::detect_text(text).map_or(Error::Json(error), Error::ForeignFormat)
-                    );
+                    return Err(ForeignFormat::detect_text(document_text)
+                        .map_or(Error::Json(error), Error::ForeignFormat));
                 }
             },
         };
         let context = document["@context"].as_str().unwrap_or_default();
         let mut statements = if context.starts_with("https://openvex.dev/ns") {
-            openvex::read(document)?
+            openvex::read_statements(document)?
         } else if document["document"].get("csaf_version").is_some() {
-            csaf::read(&document)
+            csaf::read_statements(&document)
         } else if document["bomFormat"] == "CycloneDX" && document["vulnerabilities"].is_array() {
             cyclonedx::read(&document)
         } else if document["bomFormat"] == "CycloneDX" {
@@ -100,8 +99,8 @@ impl Vex {
             let names = statement.names.iter().map(|name| name.to_ascii_lowercase()).collect();
             let next_id = ids_by_names.len();
             let vulnerability = *ids_by_names.entry(names).or_insert(next_id);
-            for (product, declared) in statement.products.iter().enumerate() {
-                for (subcomponent, key) in declared.lookup_keys() {
+            for (product, declared_product) in statement.products.iter().enumerate() {
+                for (subcomponent, key) in declared_product.lookup_keys() {
                     let product_ref = ProductRef { statement: statement_index, product, subcomponent };
                     product_index.entry((vulnerability, key)).or_default().push(product_ref);
                 }
@@ -116,14 +115,14 @@ impl Vex {
 
     /// Returns the newest statement that applies to a finding, if any.
     pub fn statement_for(&self, image: &ScannedImage, finding: &Vulnerability) -> Option<&Statement> {
-        let matching = self.candidates(finding).filter_map(|refs| {
+        let matching_indexes = self.candidates(finding).filter_map(|refs| {
             let applies = |entry: &&ProductRef| {
                 let product = &self.statements[entry.statement].products[entry.product];
                 product.matches(entry.subcomponent, image, finding)
             };
             refs.iter().rev().find(applies).map(|entry| entry.statement)
         });
-        matching.max().map(|index| &self.statements[index])
+        matching_indexes.max().map(|index| &self.statements[index])
     }
 
     /// Returns the products of statements about this vulnerability whose key matches the package or an image.
@@ -189,9 +188,9 @@ mod tests {
             serde_json::json!({"vulnerability": {"name": cve}, "products": [{"@id": package}], "status": "fixed"})
         };
         let document = |statements: Vec<Value>| {
-            let text =
+            let document_json =
                 serde_json::json!({"@context": "https://openvex.dev/ns/v0.2.0", "statements": statements});
-            Vex::parse(text.to_string().as_bytes()).unwrap()
+            Vex::parse(document_json.to_string().as_bytes()).unwrap()
         };
         assert_eq!(candidate_count(&document((0..1000).map(|number| statement(number, 3)).collect())), 1);
         assert_eq!(candidate_count(&document((0..1000).map(|number| statement(464, number)).collect())), 1);

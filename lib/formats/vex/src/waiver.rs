@@ -33,17 +33,17 @@ impl Waiver {
         let id = keys.required("id", Field::text);
         let package = keys.optional("package", Field::text);
         let reason = keys.required("reason", |field| {
-            let text = field.text()?;
-            if text.trim().is_empty() {
+            let reason_text = field.text()?;
+            if reason_text.trim().is_empty() {
                 field.report("a reason is required");
             }
-            Some(text)
+            Some(reason_text)
         });
         let expires_at = keys.required("expires", |field| {
-            let text = field.text()?;
-            let day = format!("{text}T00:00:00Z").parse::<Timestamp>().ok();
+            let date_text = field.text()?;
+            let day = format!("{date_text}T00:00:00Z").parse::<Timestamp>().ok();
             if day.is_none() {
-                field.report_with_hint(format!("`{text}` is not a date"), "use YEAR-MONTH-DAY");
+                field.report_with_hint(format!("`{date_text}` is not a date"), "use YEAR-MONTH-DAY");
             }
             let end = SystemTime::from(day?) + DAY;
             Some(Timestamp::from(end.min(SystemTime::UNIX_EPOCH + MAX_TIMESTAMP)))
@@ -62,7 +62,7 @@ impl Waiver {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Waivers {
     /// The waiver with the latest expiry for each lowercased vulnerability ID and package.
-    latest: HashMap<(String, Option<String>), Waiver>,
+    latest_waivers: HashMap<(String, Option<String>), Waiver>,
 }
 
 impl Waivers {
@@ -72,22 +72,22 @@ impl Waivers {
         let packages = [None, Some(&package.name), package.source_name.as_ref()];
         let ids = [&finding.finding.check].into_iter().chain(&finding.aliases);
         let keys = ids.flat_map(|id| packages.map(|package| (id.to_ascii_lowercase(), package.cloned())));
-        let covering = keys.filter_map(|key| self.latest.get(&key));
-        covering.max_by_key(|waiver| SystemTime::from(waiver.expires_at))
+        let matching_waivers = keys.filter_map(|key| self.latest_waivers.get(&key));
+        matching_waivers.max_by_key(|waiver| SystemTime::from(waiver.expires_at))
     }
 }
 
 impl FromIterator<Waiver> for Waivers {
     fn from_iter<T: IntoIterator<Item = Waiver>>(waivers: T) -> Self {
-        let mut latest: HashMap<_, Waiver> = HashMap::new();
+        let mut latest_waivers: HashMap<_, Waiver> = HashMap::new();
         for waiver in waivers {
-            let entry = latest.entry((waiver.id.to_ascii_lowercase(), waiver.package.clone()));
-            let current = entry.or_insert_with(|| waiver.clone());
-            if SystemTime::from(waiver.expires_at) >= SystemTime::from(current.expires_at) {
-                *current = waiver;
+            let entry = latest_waivers.entry((waiver.id.to_ascii_lowercase(), waiver.package.clone()));
+            let stored_waiver = entry.or_insert_with(|| waiver.clone());
+            if SystemTime::from(waiver.expires_at) >= SystemTime::from(stored_waiver.expires_at) {
+                *stored_waiver = waiver;
             }
         }
-        Self { latest }
+        Self { latest_waivers }
     }
 }
 

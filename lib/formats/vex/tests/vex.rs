@@ -45,10 +45,10 @@ fn statement(products: &str) -> String {
 
 #[test]
 fn matches_an_image_by_digest_repository_or_hash() {
-    let encoded = DIGEST.replace(':', "%3A");
+    let encoded_digest = DIGEST.replace(':', "%3A");
     let hash = &DIGEST[7..];
     for product in [
-        format!(r#"{{"@id":"pkg:oci/app@{encoded}"}}"#),
+        format!(r#"{{"@id":"pkg:oci/app@{encoded_digest}"}}"#),
         r#"{"@id":"pkg:oci/app?repository_url=registry.lan:5000/team/app"}"#.into(),
         r#"{"@id":"pkg:oci/app"}"#.into(),
         format!(r#"{{"@id":"our-app","hashes":{{"sha-256":"{hash}"}}}}"#),
@@ -61,7 +61,7 @@ fn matches_an_image_by_digest_repository_or_hash() {
         );
     }
     for product in [
-        format!(r#"{{"@id":"pkg:oci/app@{}"}}"#, encoded.replace("5b0b", "0000")),
+        format!(r#"{{"@id":"pkg:oci/app@{}"}}"#, encoded_digest.replace("5b0b", "0000")),
         r#"{"@id":"pkg:oci/app?repository_url=registry.lan:5000/other/app"}"#.into(),
         r#"{"@id":"pkg:oci/api"}"#.into(),
     ] {
@@ -110,22 +110,22 @@ fn matches_a_package_listed_as_the_product() {
 
 #[test]
 fn the_newest_statement_wins() {
-    let newer = r#"{"vulnerability":"cve-2023-0464","products":["pkg:oci/app"],"status":"affected","timestamp":"2026-02-01T00:00:00Z"}"#;
-    assert!(openvex_reason(&format!("{newer},{}", statement("\"pkg:oci/app\""))).is_none());
+    let newer_statement = r#"{"vulnerability":"cve-2023-0464","products":["pkg:oci/app"],"status":"affected","timestamp":"2026-02-01T00:00:00Z"}"#;
+    assert!(openvex_reason(&format!("{newer_statement},{}", statement("\"pkg:oci/app\""))).is_none());
     // The timestamp format of vexctl.
-    let with_offset = newer.replace("T00:00:00Z", "T18:02:03.647787998-06:00");
+    let with_offset = newer_statement.replace("T00:00:00Z", "T18:02:03.647787998-06:00");
     assert!(openvex_reason(&format!("{with_offset},{}", statement("\"pkg:oci/app\""))).is_none());
-    let older = newer.replace("2026-02", "2025-02");
-    assert!(openvex_reason(&format!("{},{older}", statement("\"pkg:oci/app\""))).is_some());
+    let older_statement = newer_statement.replace("2026-02", "2025-02");
+    assert!(openvex_reason(&format!("{},{older_statement}", statement("\"pkg:oci/app\""))).is_some());
 }
 
 #[test]
 fn matches_all_spellings_of_docker_hub() {
     let hub = "index.docker.io/team/app";
     for target in ["docker.io/team/app:1", "team/app:1", "index.docker.io/team/app:1"] {
-        let encoded = hub.replace('/', "%2F");
+        let encoded_repository = hub.replace('/', "%2F");
         for product in [
-            format!(r#""pkg:oci/app?repository_url={encoded}""#),
+            format!(r#""pkg:oci/app?repository_url={encoded_repository}""#),
             r#""pkg:oci/app?repository_url=docker.io/team""#.into(),
             r#""pkg:docker/team/app@1""#.into(),
             r#""team/app""#.into(),
@@ -221,14 +221,18 @@ fn cyclonedx_resolves_local_and_external_references() {
               "affects":[{{"ref":"{reference}","versions":[{versions}]}}]}}]}}"#
         )
     };
-    let encoded = purl.replace('%', "%25").replace(':', "%3A").replace('@', "%40");
-    for reference in ["ssl".to_owned(), purl.clone(), format!("urn:cdx:1/1#{encoded}")] {
+    let encoded_purl = purl.replace('%', "%25").replace(':', "%3A").replace('@', "%40");
+    for reference in ["ssl".to_owned(), purl.clone(), format!("urn:cdx:1/1#{encoded_purl}")] {
         let reason = waiver_reason("app", &document("not_affected", &reference, ""));
         assert_eq!(reason.as_deref(), Some("VEX: not called"), "{reference}");
         assert_eq!(waiver_reason("app", &document("exploitable", &reference, "")), None);
     }
-    let unaffected = r#"{"version":"9","status":"unaffected"}"#;
-    assert_eq!(waiver_reason("app", &document("not_affected", "ssl", unaffected)), None, "another version");
+    let unaffected_version = r#"{"version":"9","status":"unaffected"}"#;
+    assert_eq!(
+        waiver_reason("app", &document("not_affected", "ssl", unaffected_version)),
+        None,
+        "another version"
+    );
     assert_eq!(waiver_reason("app", &document("not_affected", "zlib", "")), None);
 }
 
@@ -247,20 +251,20 @@ fn parses_cyclonedx_xml() {
     };
     assert_eq!(waiver_reason("app", &document("not_affected")).as_deref(), Some("VEX: not called"));
     assert_eq!(waiver_reason("app", &document("exploitable")), None);
-    let truncated = &document("resolved")[..400];
-    assert!(Vex::parse(truncated.as_bytes()).unwrap_err().to_string().starts_with("invalid XML"));
+    let truncated_xml = &document("resolved")[..400];
+    assert!(Vex::parse(truncated_xml.as_bytes()).unwrap_err().to_string().starts_with("invalid XML"));
 }
 
 #[test]
 fn csaf_applies_a_reason_given_for_a_product_group() {
     let document = csaf("known_not_affected", "product_version", &sample_finding().package.version);
-    let grouped = document
+    let grouped_document = document
         .replace(
             r#""product_tree":{"#,
             r#""product_tree":{"product_groups":[{"group_id":"G","product_ids":["P"]}],"#,
         )
         .replace(r#"present","product_ids":["P"]"#, r#"present","group_ids":["G"]"#);
-    assert_eq!(waiver_reason("app", &grouped).as_deref(), Some("VEX: component_not_present"));
+    assert_eq!(waiver_reason("app", &grouped_document).as_deref(), Some("VEX: component_not_present"));
 }
 
 #[test]
