@@ -16,7 +16,7 @@ fn main() -> io::Result<()> {
     let path = std::env::args_os().nth(1).ok_or_else(|| io::Error::other("which database?"))?;
     let lines = io::stdin().lock().lines().collect::<io::Result<Vec<_>>>()?;
     let packages: Vec<Package> = lines.iter().filter_map(|line| serde_json::from_str(line).ok()).collect();
-    let mut rounds = Vec::new();
+    let mut round_micros = Vec::new();
     let mut hits = 0;
     for _ in 0..101 {
         let started_at = Instant::now();
@@ -25,8 +25,8 @@ fn main() -> io::Result<()> {
         for package in &packages {
             hits += database.find_vulnerabilities(package).map_err(io::Error::other)?.len();
         }
-        rounds.push(started_at.elapsed().as_micros());
+        round_micros.push(started_at.elapsed().as_micros());
     }
-    rounds.sort_unstable();
-    writeln!(io::stdout(), "{} packages, {hits} hits: {} µs", packages.len(), rounds[50])
+    round_micros.sort_unstable();
+    writeln!(io::stdout(), "{} packages, {hits} hits: {} µs", packages.len(), round_micros[50])
 }

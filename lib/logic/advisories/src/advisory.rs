@@ -51,7 +51,7 @@ impl Advisory {
 /// A package and its vulnerable versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AffectedPackage {
-    /// The package type.
+    /// The ecosystem of the affected package, such as npm or deb.
     pub kind: PackageType,
     /// The distribution and its release, such as `debian-12`; empty for packages of languages.
     pub distro: String,
@@ -83,16 +83,16 @@ impl AffectedPackage {
                 scheme.parse(version).map_err(with_package_name)?;
             }
         }
-        let mut uncovered = Vec::new();
+        let mut uncovered_versions = Vec::new();
         for version in &*versions {
-            let parsed = scheme.parse(version).map_err(with_package_name)?.normalized();
-            if !ranges.iter().any(|range| StoredRange::from_range(range).contains(scheme, &parsed)) {
-                uncovered.push(version.clone());
+            let parsed_version = scheme.parse(version).map_err(with_package_name)?.normalized();
+            if !ranges.iter().any(|range| StoredRange::from_range(range).contains(scheme, &parsed_version)) {
+                uncovered_versions.push(version.clone());
             }
         }
-        uncovered.sort();
-        uncovered.dedup();
-        *versions = uncovered;
+        uncovered_versions.sort();
+        uncovered_versions.dedup();
+        *versions = uncovered_versions;
         Ok(())
     }
 }
@@ -102,7 +102,7 @@ impl AffectedPackage {
 pub struct VersionRange {
     /// The first affected version; empty if the range has no lower bound.
     pub introduced: String,
-    /// The upper bound.
+    /// The version at which the affected range ends, if it has an end.
     pub end: RangeEnd,
 }
 
@@ -122,17 +122,17 @@ pub enum RangeEnd {
 impl VersionRange {
     /// Formats the range for display, such as `>= 1.0.0, < 1.0.7`.
     pub fn describe(&self) -> String {
-        let lower =
+        let lower_bound =
             if self.introduced.is_empty() { String::new() } else { format!(">= {}", self.introduced) };
-        let upper = match &self.end {
+        let upper_bound = match &self.end {
             RangeEnd::Open => String::new(),
             RangeEnd::Fixed(version) | RangeEnd::Limit(version) => format!("< {version}"),
             RangeEnd::LastAffected(version) => format!("<= {version}"),
         };
-        match (lower.as_str(), upper.as_str()) {
+        match (lower_bound.as_str(), upper_bound.as_str()) {
             ("", "") => "every version".to_owned(),
             ("", bound) | (bound, "") => bound.to_owned(),
-            (lower, upper) => format!("{lower}, {upper}"),
+            (lower_bound, upper_bound) => format!("{lower_bound}, {upper_bound}"),
         }
     }
 }

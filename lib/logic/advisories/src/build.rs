@@ -17,7 +17,7 @@ use crate::malware::is_malware;
 use crate::record::{
     Dataset, Header, PackageEntry, StoredRange, Vulnerability, hash_key, package_key, streams_in_title,
 };
-use crate::severity::{best_vector, cvss_severity, first_known};
+use crate::severity::{best_vector, cvss_severity, first_known_severity};
 use crate::{store, time};
 
 /// Collects advisories and exploit data from feeds, and builds a database from them.
@@ -25,7 +25,7 @@ use crate::{store, time};
 pub struct Builder {
     feeds: Vec<(VulnerabilityFeed, Vec<Advisory>, bool)>,
     epss: HashMap<String, u32>,
-    exploited: Option<BTreeSet<String>>,
+    exploited_cves: Option<BTreeSet<String>>,
 }
 
 /// A serialized database and statistics about its content.
@@ -72,7 +72,7 @@ impl Builder {
     /// Adds known exploited vulnerabilities. If this method is never called, the database reports the
     /// exploitation status as unknown.
     pub fn add_exploited(&mut self, cves: impl IntoIterator<Item = String>) {
-        self.exploited.get_or_insert_default().extend(cves);
+        self.exploited_cves.get_or_insert_default().extend(cves);
     }
 
     /// Serializes the database.
@@ -85,18 +85,19 @@ impl Builder {
         let all_advisories = || self.feeds.iter().flat_map(|(_, advisories, _)| advisories);
         let alias_index = AliasIndex::new(all_advisories());
         let mut vulnerabilities = Vec::new();
-        let mut locations = HashMap::new();
+        let mut vulnerability_locations = HashMap::new();
         for (id, members) in alias_index.group(all_advisories()) {
             let offset = vulnerabilities.len();
             self.merge_advisories(id, &members).write(&mut vulnerabilities);
-            locations.insert(id.to_owned(), (offset as u64, (vulnerabilities.len() - offset) as u64));
+            vulnerability_locations
+                .insert(id.to_owned(), (offset as u64, (vulnerabilities.len() - offset) as u64));
         }
-        let packages = self.encode_packages(&alias_index, &locations);
+        let packages = self.encode_packages(&alias_index, &vulnerability_locations);
         let (index, vulnerabilities_offset) = encode_hash_table(&packages);
         let header = Header {
             feeds: self.feeds.iter().map(|(feed, ..)| feed.clone()).collect(),
             datasets: self.datasets(),
-            has_exploited_list: self.exploited.is_some(),
+            has_exploited_list: self.exploited_cves.is_some(),
             bucket_count: packages.len().max(1) as u64,
             vulnerabilities_offset,
         };
@@ -120,12 +121,12 @@ impl Builder {
             members.iter().flat_map(|advisory| all_ids(advisory)).filter(|name| *name != id && !is_cve(name));
         let cvss = best_vector(members.iter().filter_map(|advisory| advisory.cvss.as_deref()));
         let severities = members.iter().map(|advisory| advisory.severity);
-        let severity = first_known(cvss.map(cvss_severity).into_iter().chain(severities));
+        let severity = first_known_severity(cvss.map(cvss_severity).into_iter().chain(severities));
         let is_malware = members.iter().any(|advisory| {
             advisory.is_malware
                 || is_malware(advisory.aliases.iter().chain([&advisory.id]), &advisory.summary)
         });
-        let dates = members.iter().map(|advisory| time::parse_unix_seconds(&advisory.published));
+        let published_times = members.iter().map(|advisory| time::parse_unix_seconds(&advisory.published));
         let summaries = members.iter().map(|advisory| advisory.summary.as_str());
         Vulnerability {
             id: id.to_owned(),
@@ -133,10 +134,10 @@ impl Builder {
             severity: if is_malware { Severity::Critical } else { severity },
             cvss: cvss.map(ToOwned::to_owned),
             summary: summaries.filter(|summary| !summary.is_empty()).map(ToOwned::to_owned).next(),
-            published: dates.filter(|date| *date > 0).min().unwrap_or_default(),
+            published: published_times.filter(|date| *date > 0).min().unwrap_or_default(),
             reference: members.iter().find_map(|advisory| advisory.reference.clone()),
             epss_ppm: self.epss.get(id).copied(),
-            exploited: self.exploited.as_ref().is_some_and(|cves| cves.contains(id)),
+            is_exploited: self.exploited_cves.as_ref().is_some_and(|cves| cves.contains(id)),
             is_malware,
         }
     }
@@ -217,7 +218,7 @@ fn package_entry<'a>(
     advisory: &'a Advisory,
     affected: &'a AffectedPackage,
     cve: &str,
-    vulnerability: (u64, u64),
+    vulnerability_extent: (u64, u64),
     feed_index: u64,
 ) -> PackageEntry<'a> {
     // A package may be in several streams of an RPM module, each with its own fix.
@@ -228,10 +229,12 @@ fn package_entry<'a>(
         .filter(|_| is_modular)
         .fold(Cow::from(&advisory.id), |id, stream| id + " " + stream);
     PackageEntry {
-        vulnerability,
+        vulnerability_extent,
         feed_index,
         id,
-        severity: first_known(advisory.ratings.get(cve).copied().into_iter().chain([affected.severity])),
+        severity: first_known_severity(
+            advisory.ratings.get(cve).copied().into_iter().chain([affected.severity]),
+        ),
         fixed_since: time::parse_unix_seconds(&affected.fixed_since),
         ranges: affected.ranges.iter().map(StoredRange::from_range).collect(),
         versions: affected.versions.iter().map(String::as_str).collect(),
@@ -248,19 +251,22 @@ fn encode_entries(
 ) -> Option<Vec<u8>> {
     entries.sort();
     entries.dedup();
-    let overridden: BTreeSet<_> = entries
+    let overridden_vulnerabilities: BTreeSet<_> = entries
         .iter()
         .filter(|(_, is_authoritative)| *is_authoritative)
-        .map(|(entry, _)| entry.vulnerability)
+        .map(|(entry, _)| entry.vulnerability_extent)
         .collect();
-    let mut bytes = Vec::new();
+    let mut encoded_entries = Vec::new();
     for (entry, is_authoritative) in entries {
-        let is_needed = !entry.is_never_affected() || language_vulnerabilities.contains(&entry.vulnerability);
-        if is_needed && (is_authoritative || !overridden.contains(&entry.vulnerability)) {
-            entry.write(&mut bytes);
+        let is_needed =
+            !entry.is_never_affected() || language_vulnerabilities.contains(&entry.vulnerability_extent);
+        if is_needed
+            && (is_authoritative || !overridden_vulnerabilities.contains(&entry.vulnerability_extent))
+        {
+            entry.write(&mut encoded_entries);
         }
     }
-    (!bytes.is_empty()).then_some(bytes)
+    (!encoded_entries.is_empty()).then_some(encoded_entries)
 }
 
 /// Returns the hash table (bucket offsets, then bucket contents) and its length in bytes.
@@ -273,11 +279,11 @@ fn encode_hash_table(packages: &BTreeMap<String, Vec<u8>>) -> (Vec<u8>, u64) {
         bucket.write_bytes(entries);
     }
     let mut offset = (bucket_count as u64 + 1) * 8;
-    let mut bytes = offset.to_le_bytes().to_vec();
+    let mut table_bytes = offset.to_le_bytes().to_vec();
     for bucket in &buckets {
         offset += bucket.len() as u64;
-        bytes.extend(offset.to_le_bytes());
+        table_bytes.extend(offset.to_le_bytes());
     }
-    bytes.extend(buckets.into_iter().flatten());
-    (bytes, offset)
+    table_bytes.extend(buckets.into_iter().flatten());
+    (table_bytes, offset)
 }

@@ -17,7 +17,7 @@ use crate::record::{
     Dataset, Header, PackageEntry, Vulnerability, build_similarity, first_fixed_version, hash_key,
     package_key,
 };
-use crate::severity::{first_known, rating_from_title};
+use crate::severity::{first_known_severity, rating_from_title};
 use crate::store::Store;
 use crate::{Error, time};
 
@@ -93,10 +93,10 @@ impl Database {
         now: SystemTime,
         max_age: Duration,
     ) -> (DataState, Option<String>) {
-        let found = self
+        let dataset_and_feed = self
             .find_dataset(kind, distro)
             .map(|dataset| (dataset, self.header.feeds.get(saturating_usize(dataset.feed_index))));
-        let Some((dataset, Some(feed))) = found else {
+        let Some((dataset, Some(feed))) = dataset_and_feed else {
             return (DataState::None, None);
         };
         let end_of_life = ecosystem::end_of_life_date(&dataset.distro).and_then(time::normalize_timestamp);
@@ -127,7 +127,7 @@ impl Database {
         let source = package.kind.is_distro().then_some(package.source_name.as_deref()).flatten();
         let source = source.map(|name| (name, package.source_version.as_deref().unwrap_or(binary.1)));
         let (name, version) = source.unwrap_or(binary);
-        let mut installed = parse_comparable(package.kind, version);
+        let mut installed_version = parse_comparable(package.kind, version);
         let stream = module_stream(package);
         let stream = stream.as_deref();
         let mut matches = Vec::new();
@@ -142,10 +142,10 @@ impl Database {
             )?;
             // The file name of a source RPM does not include the epoch.
             if package.kind == PackageType::Rpm && !version.contains(':') {
-                installed = installed.map(Version::without_epoch);
+                installed_version = installed_version.map(Version::without_epoch);
             }
         }
-        matches.extend(self.match_name(dataset, name, version, installed.as_ref(), stream)?);
+        matches.extend(self.match_name(dataset, name, version, installed_version.as_ref(), stream)?);
         matches.sort_by(|a, b| a.id.cmp(&b.id));
         let scheme = Scheme::for_package_type(package.kind);
         matches.dedup_by(|next, first| next.id == first.id && first.merge(scheme, next));
@@ -160,14 +160,16 @@ impl Database {
     /// # Errors
     /// As [`Database::find_vulnerabilities`].
     pub fn find_not_affected(&self, package: &Package) -> Result<BTreeMap<String, NotAffectedReason>, Error> {
-        let oldest = Package {
+        let oldest_package = Package {
             version: "0".to_owned(),
             source_version: package.source_version.as_ref().map(|_| "0".to_owned()),
             ..package.clone()
         };
-        let fixed =
-            self.find_vulnerabilities(&oldest)?.into_iter().map(|hit| (hit.id, NotAffectedReason::Fixed));
-        let mut not_affected: BTreeMap<_, _> = fixed.collect();
+        let fixed_vulnerabilities = self
+            .find_vulnerabilities(&oldest_package)?
+            .into_iter()
+            .map(|hit| (hit.id, NotAffectedReason::Fixed));
+        let mut not_affected: BTreeMap<_, _> = fixed_vulnerabilities.collect();
         if let Some(dataset) = self.find_dataset(package.kind, package.distro.as_deref()) {
             let entries =
                 self.read_entries(dataset, package.source_name.as_ref().unwrap_or(&package.name))?;
@@ -219,11 +221,11 @@ impl Database {
         installed: Option<&Version<'_>>,
         stream: Option<&str>,
     ) -> Result<Vec<VulnerabilityMatch>, Error> {
-        let bytes = self.read_entries(dataset, name)?;
-        let entries = self.decode_entries(&bytes)?;
+        let encoded_entries = self.read_entries(dataset, name)?;
+        let entries = self.decode_entries(&encoded_entries)?;
         let mut vulnerabilities: BTreeMap<(u64, u64), Vec<&PackageEntry<'_>>> = BTreeMap::new();
         for entry in &entries {
-            vulnerabilities.entry(entry.vulnerability).or_default().push(entry);
+            vulnerabilities.entry(entry.vulnerability_extent).or_default().push(entry);
         }
         let scheme = Scheme::for_package_type(dataset.kind);
         let mut matches = Vec::new();
@@ -246,14 +248,14 @@ impl Database {
             let hit =
                 entries.iter().find_map(|entry| Some((entry, entry.matching_range(scheme, installed)?)));
             if let Some((entry, range)) = hit {
-                let fixed = first_fixed_version(scheme, &entries, installed);
+                let fixed_version = first_fixed_version(scheme, &entries, installed);
                 let fixed_since = entries.iter().map(|entry| entry.fixed_since).max().unwrap_or_default();
-                let matching =
+                let matching_entries =
                     entries.iter().filter(|entry| entry.matching_range(scheme, installed).is_some());
-                let ratings: Vec<_> = matching.map(|entry| entry.severity).collect();
+                let ratings: Vec<_> = matching_entries.map(|entry| entry.severity).collect();
                 let hit = self.build_match(dataset, entry, &ratings, range, installed.is_some())?;
                 matches.push(VulnerabilityMatch {
-                    fixed,
+                    fixed: fixed_version,
                     fixed_since: time::format_rfc3339(fixed_since),
                     ..hit
                 });
@@ -268,11 +270,11 @@ impl Database {
         for name in lookup_names(dataset.kind, name) {
             let key = package_key(dataset.kind, &dataset.distro, &name);
             let bucket = hash_key(&key) % self.header.bucket_count;
-            let corrupt = |corrupt| self.store.decode_error(corrupt);
+            let to_error = |to_error| self.store.decode_error(to_error);
             let (offset, length) =
-                Header::bucket_extent(&self.store.read(bucket * 8, 16)?).map_err(corrupt)?;
-            let packages = self.store.read(offset, length)?;
-            entries.extend_from_slice(find_in_bucket(&packages, &key).map_err(corrupt)?);
+                Header::bucket_extent(&self.store.read_body_range(bucket * 8, 16)?).map_err(to_error)?;
+            let packages = self.store.read_body_range(offset, length)?;
+            entries.extend_from_slice(find_in_bucket(&packages, &key).map_err(to_error)?);
         }
         Ok(entries)
     }
@@ -287,9 +289,10 @@ impl Database {
     }
 
     fn read_vulnerability(&self, entry: &PackageEntry<'_>) -> Result<Vulnerability, Error> {
-        let (offset, length) = entry.vulnerability;
-        let bytes = self.store.read(self.header.vulnerabilities_offset.saturating_add(offset), length)?;
-        Vulnerability::read(&mut Reader(&bytes)).map_err(|error| self.store.decode_error(error))
+        let (offset, length) = entry.vulnerability_extent;
+        let record_bytes =
+            self.store.read_body_range(self.header.vulnerabilities_offset.saturating_add(offset), length)?;
+        Vulnerability::read(&mut Reader(&record_bytes)).map_err(|error| self.store.decode_error(error))
     }
 
     fn build_match(
@@ -301,9 +304,9 @@ impl Database {
         is_version_comparable: bool,
     ) -> Result<VulnerabilityMatch, Error> {
         let vulnerability = self.read_vulnerability(entry)?;
-        let error = |error| self.store.decode_error(error);
+        let to_error = |to_error| self.store.decode_error(to_error);
         let feed =
-            self.header.feeds.get(saturating_usize(entry.feed_index)).ok_or(DecodeError).map_err(error)?;
+            self.header.feeds.get(saturating_usize(entry.feed_index)).ok_or(DecodeError).map_err(to_error)?;
         let title = vulnerability.summary.as_deref().unwrap_or_default();
         let is_malware = vulnerability.is_malware
             || is_malware(vulnerability.aliases.iter().chain([&vulnerability.id]), title);
@@ -325,7 +328,7 @@ impl Database {
                 .reference
                 .or_else(|| default_reference(entry, dataset, &vulnerability.id)),
             epss_ppm: vulnerability.epss_ppm,
-            exploited: self.header.has_exploited_list.then_some(vulnerability.exploited),
+            exploited: self.header.has_exploited_list.then_some(vulnerability.is_exploited),
             id: vulnerability.id,
             aliases: vulnerability.aliases,
         })
@@ -335,12 +338,16 @@ impl Database {
 /// Returns the severity for a package from the ratings of all matching entries, independent of feed order.
 fn combined_severity(dataset: &Dataset, ratings: &[Severity], vulnerability: &Vulnerability) -> Severity {
     if !dataset.kind.is_distro() {
-        let severities = ratings.iter().map(|rating| first_known([*rating, vulnerability.severity]));
+        let severities = ratings.iter().map(|rating| first_known_severity([*rating, vulnerability.severity]));
         return severities.max().unwrap_or_default();
     }
     // Databases built by earlier releases hold an erratum's rating only in its title.
     let from_title = vulnerability.summary.as_deref().map_or(Severity::Unknown, rating_from_title);
-    first_known([ratings.iter().copied().max().unwrap_or_default(), vulnerability.severity, from_title])
+    first_known_severity([
+        ratings.iter().copied().max().unwrap_or_default(),
+        vulnerability.severity,
+        from_title,
+    ])
 }
 
 /// The reason why a vulnerability does not affect a package.
@@ -392,8 +399,8 @@ fn module_stream(package: &Package) -> Option<String> {
 /// content depends on the day of installation.
 fn parse_comparable(kind: PackageType, version: &str) -> Option<Version<'_>> {
     let is_branch = version.starts_with("dev-") || version.ends_with("-dev");
-    let parsed = Scheme::for_package_type(kind).parse(version).ok().map(Version::normalized);
-    parsed.filter(|_| kind != PackageType::Composer || !is_branch)
+    let parsed_version = Scheme::for_package_type(kind).parse(version).ok().map(Version::normalized);
+    parsed_version.filter(|_| kind != PackageType::Composer || !is_branch)
 }
 
 /// Returns a URL for a vulnerability whose advisories have no reference.

@@ -88,9 +88,9 @@ fn suse_release(product: &str) -> Option<String> {
     if !["Linux Enterprise", "Linux Micro", "Package Hub"].iter().any(|name| product.starts_with(name)) {
         return None;
     }
-    let mut words = product.split([' ', '-']);
-    let version = words.find(|word| word.starts_with(|first: char| first.is_ascii_digit()))?;
-    let service_pack = words.next().and_then(|word| word.strip_prefix("SP"));
+    let mut product_tokens = product.split([' ', '-']);
+    let version = product_tokens.find(|word| word.starts_with(|first: char| first.is_ascii_digit()))?;
+    let service_pack = product_tokens.next().and_then(|word| word.strip_prefix("SP"));
     Some(match service_pack {
         _ if is_micro && product.starts_with("Linux Micro") => format!("sl-micro-{version}"),
         _ if is_micro => format!("sle-micro-{version}"),
@@ -118,9 +118,10 @@ fn normalize_name(kind: PackageType, name: &str) -> String {
 /// because older databases contain only that.
 pub(crate) fn lookup_names(kind: PackageType, name: &str) -> Vec<String> {
     let name = normalize_name(kind, name);
-    let lowercase =
-        (kind == PackageType::Golang).then(|| name.to_lowercase()).filter(|lowercase| *lowercase != name);
-    std::iter::once(name).chain(lowercase).collect()
+    let lowercase_name = (kind == PackageType::Golang)
+        .then(|| name.to_lowercase())
+        .filter(|lowercase_name| *lowercase_name != name);
+    std::iter::once(name).chain(lowercase_name).collect()
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::encoding::{DecodeError, Reader, Writer};
 use crate::time;
 
 /// Package types, indexed by their code in the file. Append new types, so that codes stay stable.
-const KINDS: [PackageType; 12] = [
+const PACKAGE_TYPES_BY_CODE: [PackageType; 12] = [
     PackageType::Apk,
     PackageType::Cargo,
     PackageType::Composer,
@@ -35,20 +35,20 @@ const KINDS: [PackageType; 12] = [
 ];
 
 /// Severities, indexed by their code in the file. Append new ones, so that codes stay stable.
-const SEVERITIES: [Severity; 6] =
+const SEVERITIES_BY_CODE: [Severity; 6] =
     [Severity::Unknown, Severity::Info, Severity::Low, Severity::Medium, Severity::High, Severity::Critical];
 
-fn encode<T: PartialEq>(table: &[T], value: &T) -> u8 {
+fn to_stored_code<T: PartialEq>(table: &[T], value: &T) -> u8 {
     (0..).zip(table).find(|(_, candidate)| *candidate == value).map_or(0, |(code, _)| code)
 }
 
-fn decode<T: Copy>(table: &[T], code: u8) -> Result<T, DecodeError> {
+fn from_stored_code<T: Copy>(table: &[T], code: u8) -> Result<T, DecodeError> {
     table.get(usize::from(code)).copied().ok_or(DecodeError)
 }
 
 /// Returns the lookup key of a package: the code of its type, its release (`debian-12`) and its name.
 pub(crate) fn package_key(kind: PackageType, distro: &str, name: &str) -> String {
-    format!("{} {distro} {name}", encode(&KINDS, &kind))
+    format!("{} {distro} {name}", to_stored_code(&PACKAGE_TYPES_BY_CODE, &kind))
 }
 
 /// Hashes a key with FNV-1a, which is stable across platforms and releases.
@@ -91,7 +91,7 @@ impl Header {
         }
         let mut datasets = Vec::new();
         for _ in 0..reader.read_varint()? {
-            let kind = decode(&KINDS, reader.read_u8()?)?;
+            let kind = from_stored_code(&PACKAGE_TYPES_BY_CODE, reader.read_u8()?)?;
             datasets.push(Dataset {
                 kind,
                 distro: reader.read_str()?.to_owned(),
@@ -119,7 +119,7 @@ impl Header {
         }
         out.write_varint(self.datasets.len() as u64);
         for dataset in &self.datasets {
-            out.push(encode(&KINDS, &dataset.kind));
+            out.push(to_stored_code(&PACKAGE_TYPES_BY_CODE, &dataset.kind));
             out.write_str(&dataset.distro);
             out.write_varint(dataset.feed_index);
         }
@@ -141,7 +141,7 @@ impl Header {
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PackageEntry<'a> {
     /// The offset and length of the [`Vulnerability`] record.
-    pub(crate) vulnerability: (u64, u64),
+    pub(crate) vulnerability_extent: (u64, u64),
     pub(crate) feed_index: u64,
     /// The advisory ID, followed by the module streams that it fixes (such as `nodejs:20`), separated by
     /// spaces.
@@ -164,10 +164,10 @@ pub(crate) struct StoredRange<'a> {
 impl<'a> PackageEntry<'a> {
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         Ok(Self {
-            vulnerability: (reader.read_varint()?, reader.read_varint()?),
+            vulnerability_extent: (reader.read_varint()?, reader.read_varint()?),
             feed_index: reader.read_varint()?,
             id: reader.read_str()?.into(),
-            severity: decode(&SEVERITIES, reader.read_u8()?)?,
+            severity: from_stored_code(&SEVERITIES_BY_CODE, reader.read_u8()?)?,
             fixed_since: reader.read_varint()?,
             ranges: (0..reader.read_varint()?)
                 .map(|_| {
@@ -183,11 +183,11 @@ impl<'a> PackageEntry<'a> {
     }
 
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        out.write_varint(self.vulnerability.0);
-        out.write_varint(self.vulnerability.1);
+        out.write_varint(self.vulnerability_extent.0);
+        out.write_varint(self.vulnerability_extent.1);
         out.write_varint(self.feed_index);
         out.write_str(&self.id);
-        out.push(encode(&SEVERITIES, &self.severity));
+        out.push(to_stored_code(&SEVERITIES_BY_CODE, &self.severity));
         out.write_varint(self.fixed_since);
         out.write_varint(self.ranges.len() as u64);
         for range in &self.ranges {
@@ -208,9 +208,9 @@ impl<'a> PackageEntry<'a> {
     pub(crate) fn matching_range(&self, scheme: Scheme, installed: Option<&Version<'_>>) -> Option<String> {
         let Some(installed) = installed else {
             let ranges = self.ranges.iter().map(|range| range.decode().describe());
-            let texts: Vec<String> =
+            let range_descriptions: Vec<String> =
                 ranges.chain(self.versions.iter().map(|version| format!("= {version}"))).collect();
-            return (!texts.is_empty()).then(|| texts.join(" or "));
+            return (!range_descriptions.is_empty()).then(|| range_descriptions.join(" or "));
         };
         if let Some(range) = self.ranges.iter().find(|range| range.contains(scheme, installed)) {
             return Some(range.decode().describe());
@@ -232,13 +232,13 @@ impl<'a> PackageEntry<'a> {
 
     /// Returns the fixed versions that the entry lists.
     pub(crate) fn fixed_versions(&self) -> impl Iterator<Item = &'a str> {
-        self.ranges.iter().filter_map(StoredRange::fixed)
+        self.ranges.iter().filter_map(StoredRange::fixed_version)
     }
 
     /// Whether `version` is in a range without an upper bound, and thus has no fix.
     fn is_unfixed(&self, scheme: Scheme, version: Option<&Version<'_>>) -> bool {
-        let mut open = self.ranges.iter().filter(|range| range.end_kind == 0);
-        open.any(|range| version.is_none_or(|version| range.contains(scheme, version)))
+        let mut open_ranges = self.ranges.iter().filter(|range| range.end_kind == 0);
+        open_ranges.any(|range| version.is_none_or(|version| range.contains(scheme, version)))
     }
 }
 
@@ -252,34 +252,37 @@ pub(crate) fn first_fixed_version(
     let mut candidate: Option<&str> = None;
     // Each iteration advances to a later fixed version, so the number of ranges bounds the loop.
     for _ in 0..=entries.iter().map(|entry| entry.ranges.len()).sum::<usize>() {
-        let parsed = candidate.and_then(|version| scheme.parse(version).ok()).map(Version::normalized);
-        let version = if candidate.is_some() { parsed.as_ref() } else { installed };
-        let mut matching =
+        let parsed_candidate =
+            candidate.and_then(|version| scheme.parse(version).ok()).map(Version::normalized);
+        let version = if candidate.is_some() { parsed_candidate.as_ref() } else { installed };
+        let mut matching_entries =
             entries.iter().filter(|entry| entry.matching_range(scheme, version).is_some()).peekable();
-        if matching.peek().is_none() {
+        if matching_entries.peek().is_none() {
             break;
         }
-        let mut next: Option<&str> = None;
-        for entry in matching {
+        let mut next_fix: Option<&str> = None;
+        for entry in matching_entries {
             if entry.is_unfixed(scheme, version) {
                 return None;
             }
             let is_later = |other: &str, than: &str| scheme.compare(other, than).is_ok_and(Ordering::is_gt);
             let is_ahead = |fixed: &&str| {
                 version.is_none_or(|current| {
-                    scheme.parse(fixed).is_ok_and(|parsed| current.compare(&parsed).is_lt())
+                    scheme
+                        .parse(fixed)
+                        .is_ok_and(|parsed_candidate| current.compare(&parsed_candidate).is_lt())
                 })
             };
             let later_fixes = entry.fixed_versions().filter(is_ahead);
             // Take the entry's nearest fix, or its latest if the version cannot be compared.
             let entry_fix =
                 later_fixes.reduce(|a, b| if is_later(a, b) == version.is_some() { b } else { a });
-            next = match (next, entry_fix) {
-                (Some(next), Some(entry_fix)) if is_later(entry_fix, next) => Some(entry_fix),
-                (next, entry_fix) => next.or(entry_fix),
+            next_fix = match (next_fix, entry_fix) {
+                (Some(next_fix), Some(entry_fix)) if is_later(entry_fix, next_fix) => Some(entry_fix),
+                (next_fix, entry_fix) => next_fix.or(entry_fix),
             };
         }
-        candidate = Some(next?);
+        candidate = Some(next_fix?);
     }
     candidate.map(ToOwned::to_owned)
 }
@@ -341,7 +344,7 @@ impl<'a> StoredRange<'a> {
         VersionRange { introduced: self.introduced.to_owned(), end: bound }
     }
 
-    fn fixed(&self) -> Option<&'a str> {
+    fn fixed_version(&self) -> Option<&'a str> {
         (self.end_kind == 1).then_some(self.end)
     }
 
@@ -370,7 +373,7 @@ pub(crate) struct Vulnerability {
     pub(crate) published: u64,
     pub(crate) reference: Option<String>,
     pub(crate) epss_ppm: Option<u32>,
-    pub(crate) exploited: bool,
+    pub(crate) is_exploited: bool,
     /// Stored as a last byte that is absent if false; earlier releases neither write nor read it.
     pub(crate) is_malware: bool,
 }
@@ -380,14 +383,14 @@ impl Vulnerability {
         Ok(Self {
             id: reader.read_str()?.to_owned(),
             aliases: reader.read_str_list()?.into_iter().map(ToOwned::to_owned).collect(),
-            severity: decode(&SEVERITIES, reader.read_u8()?)?,
+            severity: from_stored_code(&SEVERITIES_BY_CODE, reader.read_u8()?)?,
             cvss: reader.read_optional_str()?,
             summary: reader.read_optional_str()?,
             published: reader.read_varint()?,
             reference: reader.read_optional_str()?,
             // Stored as the value plus one; 0 means unknown.
             epss_ppm: u32::try_from(reader.read_varint()?).map_err(|_| DecodeError)?.checked_sub(1),
-            exploited: reader.read_u8()? != 0,
+            is_exploited: reader.read_u8()? != 0,
             is_malware: !reader.is_empty() && reader.read_u8()? != 0,
         })
     }
@@ -395,13 +398,13 @@ impl Vulnerability {
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         out.write_str(&self.id);
         out.write_str_list(&self.aliases);
-        out.push(encode(&SEVERITIES, &self.severity));
+        out.push(to_stored_code(&SEVERITIES_BY_CODE, &self.severity));
         out.write_optional_str(self.cvss.as_deref());
         out.write_optional_str(self.summary.as_deref());
         out.write_varint(self.published);
         out.write_optional_str(self.reference.as_deref());
         out.write_varint(self.epss_ppm.map_or(0, |ppm| u64::from(ppm) + 1));
-        out.push(u8::from(self.exploited));
+        out.push(u8::from(self.is_exploited));
         if self.is_malware {
             out.push(1);
         }

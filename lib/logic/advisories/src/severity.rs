@@ -40,11 +40,11 @@ pub(crate) fn parse_rating(word: &str) -> Severity {
 pub(crate) fn rating_from_title(title: &str) -> Severity {
     let prefixes = title.split_inclusive(':').filter_map(|part| part.strip_suffix(':'));
     let suffix = title.trim_end().strip_suffix(')').and_then(|rest| Some(rest.rsplit_once('(')?.1));
-    first_known(prefixes.chain(suffix).map(parse_rating))
+    first_known_severity(prefixes.chain(suffix).map(parse_rating))
 }
 
 /// Returns the first severity that is not unknown.
-pub(crate) fn first_known(severities: impl IntoIterator<Item = Severity>) -> Severity {
+pub(crate) fn first_known_severity(severities: impl IntoIterator<Item = Severity>) -> Severity {
     severities.into_iter().find(|severity| *severity != Severity::Unknown).unwrap_or_default()
 }
 

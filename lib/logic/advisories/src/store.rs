@@ -19,7 +19,7 @@ use crate::Error;
 use crate::encoding::{DecodeError, saturating_usize};
 
 /// The file signature. Its last byte is the format version.
-const MAGIC: [u8; 8] = *b"bpvulns\x01";
+const DATABASE_MAGIC: [u8; 8] = *b"bpvulns\x01";
 const PREAMBLE_BYTES: usize = 28;
 const BLOCK_BYTES: usize = 4096;
 
@@ -44,7 +44,7 @@ impl Store {
             io::ErrorKind::UnexpectedEof => Error::UnsupportedFormat { path: path.to_owned() },
             _ => io_error(error),
         })?;
-        if preamble[..8] != MAGIC {
+        if preamble[..8] != DATABASE_MAGIC {
             return Err(Error::UnsupportedFormat { path: path.to_owned() });
         }
         let (header_bytes, body_bytes) = (u64_at(&preamble, 8), u64_at(&preamble, 16));
@@ -65,26 +65,26 @@ impl Store {
     }
 
     /// Reads a byte range of the body, and verifies the blocks that it touches.
-    pub(crate) fn read(&self, offset: u64, length: u64) -> Result<Vec<u8>, Error> {
+    pub(crate) fn read_body_range(&self, offset: u64, length: u64) -> Result<Vec<u8>, Error> {
         let end = offset.checked_add(length).filter(|end| *end <= self.body_bytes);
         let end = end.ok_or_else(|| self.corrupt_error("it has an offset outside the file"))?;
-        let block = BLOCK_BYTES as u64;
-        let first_block = offset / block;
-        let aligned_start = first_block * block;
-        let aligned_end = end.next_multiple_of(block).min(self.body_bytes);
-        let mut bytes = vec![0; saturating_usize(aligned_end - aligned_start)];
+        let block_size = BLOCK_BYTES as u64;
+        let first_block = offset / block_size;
+        let aligned_start = first_block * block_size;
+        let aligned_end = end.next_multiple_of(block_size).min(self.body_bytes);
+        let mut block_data = vec![0; saturating_usize(aligned_end - aligned_start)];
         let io_error = |source| Error::Io { path: self.path.clone(), source };
-        self.file.read_exact_at(&mut bytes, self.body_offset + aligned_start).map_err(io_error)?;
-        for (bytes, checksum) in
-            bytes.chunks(BLOCK_BYTES).zip(&self.checksums[saturating_usize(first_block)..])
+        self.file.read_exact_at(&mut block_data, self.body_offset + aligned_start).map_err(io_error)?;
+        for (block_data, checksum) in
+            block_data.chunks(BLOCK_BYTES).zip(&self.checksums[saturating_usize(first_block)..])
         {
-            if crc32(bytes) != *checksum {
+            if crc32(block_data) != *checksum {
                 return Err(self.corrupt_error("the checksum of a block is wrong"));
             }
         }
-        bytes.truncate(saturating_usize(end - aligned_start));
-        bytes.drain(..saturating_usize(offset - aligned_start));
-        Ok(bytes)
+        block_data.truncate(saturating_usize(end - aligned_start));
+        block_data.drain(..saturating_usize(offset - aligned_start));
+        Ok(block_data)
     }
 
     pub(crate) fn corrupt_error(&self, reason: &'static str) -> Error {
@@ -99,16 +99,16 @@ impl Store {
 
 /// Builds a database file from an encoded header and body, adding the preamble and checksums.
 pub fn assemble(header: &[u8], body: &[u8]) -> Vec<u8> {
-    let mut rest = header.to_vec();
-    rest.extend(body.chunks(BLOCK_BYTES).flat_map(|block| crc32(block).to_le_bytes()));
-    let mut file = MAGIC.to_vec();
-    file.extend((header.len() as u64).to_le_bytes());
-    file.extend((body.len() as u64).to_le_bytes());
-    let checksum = header_checksum(&file, &rest);
-    file.extend(checksum.to_le_bytes());
-    file.extend(rest);
-    file.extend(body);
-    file
+    let mut header_and_checksums = header.to_vec();
+    header_and_checksums.extend(body.chunks(BLOCK_BYTES).flat_map(|block| crc32(block).to_le_bytes()));
+    let mut file_bytes = DATABASE_MAGIC.to_vec();
+    file_bytes.extend((header.len() as u64).to_le_bytes());
+    file_bytes.extend((body.len() as u64).to_le_bytes());
+    let checksum = header_checksum(&file_bytes, &header_and_checksums);
+    file_bytes.extend(checksum.to_le_bytes());
+    file_bytes.extend(header_and_checksums);
+    file_bytes.extend(body);
+    file_bytes
 }
 
 fn header_checksum(preamble: &[u8], rest: &[u8]) -> u32 {

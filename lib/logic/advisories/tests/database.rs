@@ -11,8 +11,9 @@ use records::{PackageType, Severity};
 
 const LOG4SHELL: &str =
     include_str!("../../../../tests/fixtures/examples/advisories/GHSA-jfh8-c2jp-5v3q.json");
-const DEBIAN: &str = include_str!("../../../../tests/fixtures/examples/advisories/debian.ndjson");
-const JINJA: &str = include_str!("../../../../tests/fixtures/examples/advisories/PYSEC-2019-217.yaml");
+const DEBIAN_ADVISORIES: &str = include_str!("../../../../tests/fixtures/examples/advisories/debian.ndjson");
+const JINJA_ADVISORY: &str =
+    include_str!("../../../../tests/fixtures/examples/advisories/PYSEC-2019-217.yaml");
 
 fn feed_named(name: &str, date: &str) -> VulnerabilityFeed {
     VulnerabilityFeed {
@@ -23,8 +24,8 @@ fn feed_named(name: &str, date: &str) -> VulnerabilityFeed {
     }
 }
 
-fn add(builder: &mut Builder, item: feed::FeedEntry) {
-    if let EntryContent::Advisory(advisory) = item.content {
+fn add_entry(builder: &mut Builder, entry: feed::FeedEntry) {
+    if let EntryContent::Advisory(advisory) = entry.content {
         builder.add(*advisory).expect("the versions are valid");
     }
 }
@@ -34,17 +35,18 @@ fn build_database(order: &[&str], should_reverse: bool) -> Vec<u8> {
     let mut builder = Builder::default();
     for name in order {
         builder.start_feed(feed_named(name, "2026-11-20"), false);
-        let mut items: Vec<_> = match *name {
-            "debian" => {
-                DEBIAN.lines().map(|line| feed::parse_osv_json(line.as_bytes()).expect("an entry")).collect()
-            }
+        let mut feed_entries: Vec<_> = match *name {
+            "debian" => DEBIAN_ADVISORIES
+                .lines()
+                .map(|line| feed::parse_osv_json(line.as_bytes()).expect("an entry"))
+                .collect(),
             "ghsa" => vec![feed::parse_osv_json(LOG4SHELL.as_bytes()).expect("an entry")],
-            _ => vec![feed::parse_osv_yaml(JINJA).expect("an entry")],
+            _ => vec![feed::parse_osv_yaml(JINJA_ADVISORY).expect("an entry")],
         };
         if should_reverse {
-            items.reverse();
+            feed_entries.reverse();
         }
-        items.into_iter().for_each(|item| add(&mut builder, item));
+        feed_entries.into_iter().for_each(|item| add_entry(&mut builder, item));
     }
     builder.set_epss("CVE-2021-44228", 943_580);
     builder.add_exploited(["CVE-2021-44228".to_owned()]);
@@ -91,7 +93,7 @@ fn scan_with(bytes: &[u8], package: &Package) -> Vec<VulnerabilityMatch> {
 fn database_from_entry(entry: &str) -> Vec<u8> {
     let mut builder = Builder::default();
     builder.start_feed(feed_named("osv", "2026-11-20"), false);
-    add(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
+    add_entry(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
     builder.build().bytes
 }
 
@@ -130,15 +132,15 @@ fn matches_debian_packages_by_source_and_release() {
 fn reports_fixed_vulnerabilities_by_version() {
     let (_dir, path) = write_temp_database(&build_database(&["debian"], false));
     let database = Database::open(&path).expect("the database is valid");
-    let fixed = |distro, version| {
+    let fixed_cves = |distro, version| {
         let mut libssl = package(PackageType::Deb, Some(distro), "libssl1.1", version);
         libssl.source_name = Some("openssl".into());
         libssl.source_version = Some(version.into());
         database.find_not_affected(&libssl).expect("the lookup succeeds").into_keys().collect::<Vec<_>>()
     };
-    assert_eq!(fixed("debian-11", "1.1.1n-0+deb11u5"), ["CVE-2023-0464", "CVE-2023-2650"]);
-    assert!(fixed("debian-11", "1.1.1n-0+deb11u4").is_empty(), "this version is still affected");
-    assert!(fixed("debian-13", "3.5.0-1").is_empty(), "there is no data for this release");
+    assert_eq!(fixed_cves("debian-11", "1.1.1n-0+deb11u5"), ["CVE-2023-0464", "CVE-2023-2650"]);
+    assert!(fixed_cves("debian-11", "1.1.1n-0+deb11u4").is_empty(), "this version is still affected");
+    assert!(fixed_cves("debian-13", "3.5.0-1").is_empty(), "there is no data for this release");
 }
 
 /// The source version comes from a file name such as `openssl-3.0.7-27.el9.src.rpm`, which has no epoch.
@@ -148,7 +150,7 @@ fn compares_source_rpm_versions_without_the_epoch() {
         "ranges":[{"type":"ECOSYSTEM","events":[{"introduced":"0"},{"fixed":"1:3.0.7-27.el9"}]}]}]}"#;
     let mut builder = Builder::default();
     builder.start_feed(feed_named("rocky", "2026-11-20"), false);
-    add(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
+    add_entry(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
     let (_dir, path) = write_temp_database(&builder.build().bytes);
     let database = Database::open(&path).expect("the database is valid");
     for (name, epoch) in [("openssl", "1:"), ("openssl-libs", "1:"), ("openssl-perl", "")] {
@@ -266,11 +268,11 @@ fn authoritative_feed_overrides_other_feeds() {
         "trixie":{"status":"undetermined"}}}}}"#;
     let mut builder = Builder::default();
     builder.start_feed(feed_named("tracker", ""), true);
-    feed::parse_debian_tracker(tracker.as_bytes(), |item| add(&mut builder, item))
+    feed::parse_debian_tracker(tracker.as_bytes(), |item| add_entry(&mut builder, item))
         .expect("a tracker's document");
     builder.start_feed(feed_named("osv", ""), false);
-    for line in DEBIAN.lines() {
-        add(&mut builder, feed::parse_osv_json(line.as_bytes()).expect("an entry"));
+    for line in DEBIAN_ADVISORIES.lines() {
+        add_entry(&mut builder, feed::parse_osv_json(line.as_bytes()).expect("an entry"));
     }
     let (_dir, path) = write_temp_database(&builder.build().bytes);
     let database = Database::open(&path).expect("the database is valid");
@@ -310,7 +312,7 @@ fn database_from_lines(entries: &str) -> Vec<u8> {
     let mut builder = Builder::default();
     builder.start_feed(feed_named("osv", "2026-11-20"), false);
     for entry in entries.lines() {
-        add(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
+        add_entry(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
     }
     builder.build().bytes
 }
@@ -334,10 +336,10 @@ fn fixed_version_satisfies_all_advisories_on_a_vulnerability() {
         hits.into_iter().next().map(|hit| hit.fixed)
     };
     let fixed_in = |fixed: &str| osv_line(&format!("GHSA-{fixed}"), "npm", "a", fixed);
-    let both = [fixed_in("1.2.3"), fixed_in("1.10.0")];
-    assert_eq!(fixed_version(&both, "1.0.0"), Some(Some("1.10.0".into())));
-    assert_eq!(fixed_version(&both, "1.5.0"), Some(Some("1.10.0".into())));
-    assert_eq!(fixed_version(&both, "1.10.0"), None);
+    let two_advisories = [fixed_in("1.2.3"), fixed_in("1.10.0")];
+    assert_eq!(fixed_version(&two_advisories, "1.0.0"), Some(Some("1.10.0".into())));
+    assert_eq!(fixed_version(&two_advisories, "1.5.0"), Some(Some("1.10.0".into())));
+    assert_eq!(fixed_version(&two_advisories, "1.10.0"), None);
     assert_eq!(
         fixed_version(&[fixed_in("1.2.3"), fixed_in("")], "1.0.0"),
         Some(None),
@@ -419,11 +421,11 @@ fn uses_the_next_minor_releases_fix_unless_the_release_has_its_own() {
         database_from_lines(&fixes.collect::<Vec<_>>().join("\n"))
     };
     let expat = |version: &str| package(PackageType::Rpm, Some("rhel-10.0"), "expat", version);
-    let next = entries(&[("10.1", "0:2.7.1-3.el10_1")]);
-    assert_eq!(scan_with(&next, &expat("2.7.1-1.el10_0")).len(), 1);
-    let both = entries(&[("10.0", "0:2.7.1-1.el10_0.2"), ("10.1", "0:2.7.1-3.el10_1")]);
-    assert_eq!(scan_with(&both, &expat("2.7.1-1.el10_0.2")).len(), 0);
-    assert_eq!(scan_with(&both, &expat("2.7.1-1.el10_0.1")).len(), 1);
+    let next_release_database = entries(&[("10.1", "0:2.7.1-3.el10_1")]);
+    assert_eq!(scan_with(&next_release_database, &expat("2.7.1-1.el10_0")).len(), 1);
+    let both_releases_database = entries(&[("10.0", "0:2.7.1-1.el10_0.2"), ("10.1", "0:2.7.1-3.el10_1")]);
+    assert_eq!(scan_with(&both_releases_database, &expat("2.7.1-1.el10_0.2")).len(), 0);
+    assert_eq!(scan_with(&both_releases_database, &expat("2.7.1-1.el10_0.1")).len(), 1);
 }
 
 #[test]
@@ -451,14 +453,14 @@ fn applies_ubuntu_pro_fixes_to_the_regular_release() {
         )
         .len()
     };
-    let pro = osv_line("UBUNTU-1", "Ubuntu:Pro:22.04:LTS", "nginx", "1.18-6+esm2");
-    assert_eq!((hits(&pro, "1.18-6"), hits(&pro, "1.18-6+esm2")), (1, 0));
+    let pro_entry = osv_line("UBUNTU-1", "Ubuntu:Pro:22.04:LTS", "nginx", "1.18-6+esm2");
+    assert_eq!((hits(&pro_entry, "1.18-6"), hits(&pro_entry, "1.18-6+esm2")), (1, 0));
     // If there is a public fix, the later Ubuntu Pro fix is not required.
-    let both = pro.replace(
+    let pro_and_public_entry = pro_entry.replace(
         r#""affected":["#,
         r#""affected":[{"package":{"ecosystem":"Ubuntu:22.04:LTS","name":"nginx"},"ranges":[{"type":"ECOSYSTEM","events":[{"introduced":"0"},{"fixed":"1.18-6"}]}]},"#,
     );
-    assert_eq!((hits(&both, "1.18-5"), hits(&both, "1.18-6")), (1, 0));
+    assert_eq!((hits(&pro_and_public_entry, "1.18-5"), hits(&pro_and_public_entry, "1.18-6")), (1, 0));
 }
 
 #[test]
@@ -480,11 +482,11 @@ fn keeps_not_affected_entries_only_if_a_language_package_is_affected() {
         "CVE-2026-2":{"releases":{"trixie":{"status":"resolved","fixed_version":"0"}}}}}"#;
     let mut builder = Builder::default();
     builder.start_feed(feed_named("tracker", ""), true);
-    feed::parse_debian_tracker(tracker.as_bytes(), |item| add(&mut builder, item))
+    feed::parse_debian_tracker(tracker.as_bytes(), |item| add_entry(&mut builder, item))
         .expect("a tracker's document");
     builder.start_feed(feed_named("osv", ""), false);
     let entry = osv_line("PYSEC-1", "PyPI", "idna", "4");
-    add(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
+    add_entry(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
     let (_dir, path) = write_temp_database(&builder.build().bytes);
     let database = Database::open(&path).expect("the database is valid");
     let idna = package(PackageType::Deb, Some("debian-13"), "python-idna", "3.10-1");

@@ -28,9 +28,10 @@ fn matches_agree_with_dpkg() {
         let status = Command::new("tar").arg("-xJf").arg(path).arg("-C").arg(dir.path()).status();
         assert!(status.expect("tar runs").success(), "{archive}");
     }
-    let read = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("the corpus has the file");
-    let dsa_list = read("debian-tracker/data/DSA/list");
-    let changelogs = read("debian-changelog/bookworm-osv.ndjson");
+    let read_corpus_file =
+        |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("the corpus has the file");
+    let dsa_list = read_corpus_file("debian-tracker/data/DSA/list");
+    let changelogs = read_corpus_file("debian-changelog/bookworm-osv.ndjson");
     let database = dir.path().join("v.db");
     std::fs::write(&database, build_database(&dsa_list, &changelogs)).expect("the database is written");
     let database = Database::open(&database).expect("the database is valid");
@@ -38,20 +39,20 @@ fn matches_agree_with_dpkg() {
         ("debian-11", fixes_from_dsa_list(&dsa_list, "[bullseye]")),
         ("debian-12", fixes_from_changelogs(&changelogs)),
     ] {
-        let mut pairs = BTreeSet::new();
+        let mut version_pairs = BTreeSet::new();
         for by_cve in fixes.values() {
             // Compare each pair once, in string order, which nearly always puts the older version first.
             let versions: BTreeSet<&String> = by_cve.values().flatten().collect();
             let pairs_from = |a: &String| {
                 versions.iter().filter(|b| **b > a).map(|b| (a.clone(), (*b).clone())).collect::<Vec<_>>()
             };
-            pairs.extend(versions.iter().flat_map(|a| pairs_from(a)));
+            version_pairs.extend(versions.iter().flat_map(|a| pairs_from(a)));
         }
-        let ordered = order_with_dpkg(&pairs);
-        let mut checked = 0;
+        let ordered_pairs = order_with_dpkg(&version_pairs);
+        let mut checked_pairs = 0;
         for (source, by_cve) in &fixes {
             for installed in by_cve.values().flatten().collect::<BTreeSet<_>>() {
-                let is_older = |fixed: &String| ordered.contains(&(installed.clone(), fixed.clone()));
+                let is_older = |fixed: &String| ordered_pairs.contains(&(installed.clone(), fixed.clone()));
                 let expected = by_cve.iter().filter(|(_, fixed)| fixed.iter().any(is_older));
                 let expected: Vec<&String> = expected.map(|(cve, _)| cve).collect();
                 let hits = database
@@ -62,10 +63,10 @@ fn matches_agree_with_dpkg() {
                     expected,
                     "{source} {installed}"
                 );
-                checked += by_cve.len();
+                checked_pairs += by_cve.len();
             }
         }
-        assert!(checked > 1000, "{distro}: only {checked} pairs");
+        assert!(checked_pairs > 1000, "{distro}: only {checked_pairs} pairs");
     }
 }
 
@@ -82,9 +83,9 @@ fn build_database(dsa_list: &str, changelogs: &str) -> Vec<u8> {
             }
         }
     };
-    let mut items = Vec::new();
-    feed::parse_dsa_list(dsa_list, |_, _, item| items.push(item.expect("an announcement")));
-    add_feed("announcements", items);
+    let mut dsa_entries = Vec::new();
+    feed::parse_dsa_list(dsa_list, |_, _, item| dsa_entries.push(item.expect("an announcement")));
+    add_feed("announcements", dsa_entries);
     add_feed(
         "changelogs",
         changelogs.lines().map(|line| feed::parse_osv_json(line.as_bytes()).expect("an entry")).collect(),
@@ -95,18 +96,19 @@ fn build_database(dsa_list: &str, changelogs: &str) -> Vec<u8> {
 /// Parses lines such as `[bullseye] - xen 4.14.5-1` that follow a line such as `{CVE-2022-23824 …}`.
 fn fixes_from_dsa_list(text: &str, release: &str) -> FixedVersions {
     let mut fixes = FixedVersions::new();
-    let mut names: Vec<String> = Vec::new();
+    let mut vulnerability_ids: Vec<String> = Vec::new();
     for line in text.lines() {
         if line.starts_with('[') {
             // An announcement without CVEs is identified by its DSA ID.
             let name = line.split(' ').find(|word| word.starts_with("DSA-"));
-            names =
+            vulnerability_ids =
                 name.filter(|_| !line.contains("regression")).map(ToOwned::to_owned).into_iter().collect();
         } else if let Some(cves) = line.trim().strip_prefix('{') {
-            names = cves.trim_end_matches('}').split_whitespace().map(ToOwned::to_owned).collect();
+            vulnerability_ids =
+                cves.trim_end_matches('}').split_whitespace().map(ToOwned::to_owned).collect();
         } else if let Some(fix) = line.trim().strip_prefix(release) {
             let [_, source, version, ..] = fix.split_whitespace().collect::<Vec<_>>()[..] else { continue };
-            for name in names.iter().filter(|_| !version.starts_with('<')) {
+            for name in vulnerability_ids.iter().filter(|_| !version.starts_with('<')) {
                 let by_cve = fixes.entry(source.into()).or_default();
                 by_cve.entry(name.clone()).or_default().insert(version.into());
             }
@@ -119,11 +121,11 @@ fn fixes_from_changelogs(text: &str) -> FixedVersions {
     let mut fixes = FixedVersions::new();
     for line in text.lines() {
         let entry: serde_json::Value = serde_json::from_str(line).expect("JSON");
-        let text = |value: &serde_json::Value| value.as_str().expect("text").to_owned();
+        let json_string = |value: &serde_json::Value| value.as_str().expect("text").to_owned();
         let affected = &entry["affected"][0];
-        let fixed = text(&affected["ranges"][0]["events"][1]["fixed"]);
-        let by_cve = fixes.entry(text(&affected["package"]["name"])).or_default();
-        by_cve.entry(text(&entry["aliases"][0])).or_default().insert(fixed);
+        let fixed = json_string(&affected["ranges"][0]["events"][1]["fixed"]);
+        let by_cve = fixes.entry(json_string(&affected["package"]["name"])).or_default();
+        by_cve.entry(json_string(&entry["aliases"][0])).or_default().insert(fixed);
     }
     fixes
 }
@@ -136,13 +138,13 @@ fn order_with_dpkg(pairs: &BTreeSet<(String, String)>) -> BTreeSet<(String, Stri
     let mut shell = Command::new("sh");
     let mut shell =
         shell.args(["-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("sh runs");
-    let mut input = shell.stdin.take().expect("stdin is piped");
+    let mut shell_stdin = shell.stdin.take().expect("stdin is piped");
     let lines: String = pairs.iter().map(|(a, b)| format!("{a} {b}\n")).collect();
-    let writer = std::thread::spawn(move || input.write_all(lines.as_bytes()));
+    let writer = std::thread::spawn(move || shell_stdin.write_all(lines.as_bytes()));
     let output = shell.wait_with_output().expect("sh ends");
     writer.join().expect("the writer ends").expect("sh reads all");
-    let text = String::from_utf8(output.stdout).expect("versions are text");
-    text.lines().filter_map(|line| line.split_once(' ')).map(|(a, b)| (a.into(), b.into())).collect()
+    let shell_output = String::from_utf8(output.stdout).expect("versions are text");
+    shell_output.lines().filter_map(|line| line.split_once(' ')).map(|(a, b)| (a.into(), b.into())).collect()
 }
 
 fn package(distro: &str, source: &str, version: &str) -> Package {

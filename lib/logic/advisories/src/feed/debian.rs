@@ -135,9 +135,9 @@ pub fn parse_dsa_list(text: &str, mut on_entry: impl FnMut(u64, &str, Result<Fee
 }
 
 fn parse_announcement(heading: &str, body: &[&str]) -> Result<FeedEntry, FeedError> {
-    let (day, rest) =
+    let (day, id_and_summary) =
         heading.strip_prefix('[').and_then(|head| head.split_once(']')).ok_or("no date in brackets")?;
-    let (id, summary) = rest.trim().split_once(' ').ok_or("no name and summary")?;
+    let (id, summary) = id_and_summary.trim().split_once(' ').ok_or("no name and summary")?;
     if !["DSA-", "DLA-", "DTSA-"].iter().any(|prefix| id.starts_with(prefix)) {
         return Err(format!("{id:?} is not an announcement").into());
     }
@@ -171,11 +171,11 @@ fn parse_announcement(heading: &str, body: &[&str]) -> Result<FeedEntry, FeedErr
 /// Parses a line such as `[bullseye] - xen 4.14.5-1 (high)`. Returns `None` if it has a tag such as
 /// `<unfixed>` instead of a version.
 fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
-    let (code_name, rest) = line.strip_prefix('[')?.split_once(']')?;
-    let mut words = rest.trim().strip_prefix('-')?.split_whitespace();
-    let (name, version) = (words.next()?, words.next()?);
+    let (code_name, fix_text) = line.strip_prefix('[')?.split_once(']')?;
+    let mut tokens = fix_text.trim().strip_prefix('-')?.split_whitespace();
+    let (name, version) = (tokens.next()?, tokens.next()?);
     let distro = debian_release(code_name)?.to_owned();
-    let notes = rest.split_once('(').map_or("", |(_, notes)| notes);
+    let notes = fix_text.split_once('(').map_or("", |(_, notes)| notes);
     (!version.starts_with('<')).then(|| AffectedPackage {
         kind: PackageType::Deb,
         distro,
@@ -191,9 +191,10 @@ fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
 fn parse_date(text: &str) -> Option<String> {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let words: Vec<&str> = text.split([' ', ',']).filter(|word| !word.is_empty()).collect();
-    let month = words.iter().find_map(|word| MONTHS.iter().position(|month| word.starts_with(month)))? + 1;
-    let mut numbers = words
+    let date_parts: Vec<&str> = text.split([' ', ',']).filter(|word| !word.is_empty()).collect();
+    let month =
+        date_parts.iter().find_map(|word| MONTHS.iter().position(|month| word.starts_with(month)))? + 1;
+    let mut numbers = date_parts
         .iter()
         .filter_map(|word| word.trim_end_matches(|c: char| c.is_ascii_alphabetic()).parse::<u16>().ok());
     let (day, year) = (numbers.next()?, numbers.next()?);

@@ -60,7 +60,7 @@ pub struct FeedEntry {
     pub content: EntryContent,
 }
 
-/// The result of parsing a valid feed entry.
+/// The content of a valid feed entry: an advisory, or the reason why the database omits the entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryContent {
     /// An advisory to add to the database.
@@ -98,8 +98,8 @@ fn node_to_json(node: Node) -> Json {
         Value::Number(text) | Value::Text(text) => Json::String(text),
         Value::List(items) => Json::Array(items.into_iter().map(node_to_json).collect()),
         Value::Map(entries) => {
-            let fields = entries.into_iter().map(|entry| (entry.key, node_to_json(entry.node)));
-            Json::Object(fields.collect::<Map<_, _>>())
+            let json_members = entries.into_iter().map(|entry| (entry.key, node_to_json(entry.node)));
+            Json::Object(json_members.collect::<Map<_, _>>())
         }
     }
 }
@@ -107,16 +107,16 @@ fn node_to_json(node: Node) -> Json {
 /// Collapses a text to one line, truncated at a word boundary.
 fn truncate_summary(text: &str) -> String {
     const MAX_SUMMARY_BYTES: usize = 160;
-    let mut line = String::new();
+    let mut summary = String::new();
     for word in text.split_whitespace() {
-        if line.len() + word.len() > MAX_SUMMARY_BYTES {
-            line.push('…');
+        if summary.len() + word.len() > MAX_SUMMARY_BYTES {
+            summary.push('…');
             break;
         }
-        if !line.is_empty() {
-            line.push(' ');
+        if !summary.is_empty() {
+            summary.push(' ');
         }
-        line.push_str(word);
+        summary.push_str(word);
     }
-    line
+    summary
 }

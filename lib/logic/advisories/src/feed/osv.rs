@@ -14,7 +14,7 @@ use super::osv_ratings::{
 };
 use super::{EntryContent, FeedEntry, FeedError, SkipReason, parse_yaml_as_json, truncate_summary};
 use crate::ecosystem::parse_osv_ecosystem;
-use crate::severity::{cvss_severity, first_known, rating_from_title};
+use crate::severity::{cvss_severity, first_known_severity, rating_from_title};
 use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
 /// Bounds the pairwise comparison of a range's events. No real entry has this many.
@@ -127,7 +127,7 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
             content: EntryContent::Skipped(SkipReason::Withdrawn),
         });
     }
-    let mut affected = Vec::new();
+    let mut affected_packages = Vec::new();
     let vendor_rating = osv.vendor_rating();
     let ratings = osv.cve_ratings();
     let is_malware = osv.extension_objects().any(ExtensionFields::marks_malware);
@@ -136,10 +136,10 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
     for product in osv.affected {
         let is_ubuntu_pro = product.is_ubuntu_pro();
         let Some(package) = product.into_affected_package(vendor_rating)? else { continue };
-        affected.push((package, is_ubuntu_pro));
+        affected_packages.push((package, is_ubuntu_pro));
     }
-    let affected = prefer_public_fixes(affected);
-    let content = if affected.is_empty() {
+    let affected_packages = prefer_public_fixes(affected_packages);
+    let content = if affected_packages.is_empty() {
         EntryContent::Skipped(SkipReason::NoPackage)
     } else {
         // Before OSV had `upstream`, distributions listed the fixed CVEs in `related`.
@@ -149,19 +149,19 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
         let fixed_cves = osv.related.into_iter().filter(|name| is_erratum && name.starts_with("CVE-"));
         let aliases: Vec<String> = osv.aliases.into_iter().chain(osv.upstream).chain(fixed_cves).collect();
         let stated_severity =
-            first_known([osv.database_specific.rating(), rating_from_scores(&osv.severity)]);
+            first_known_severity([osv.database_specific.rating(), rating_from_scores(&osv.severity)]);
         let scored_severity = cvss.as_deref().map_or(Severity::Unknown, cvss_severity);
         let advisory_link = osv.references.iter().find(|reference| reference.kind == "ADVISORY");
         let reference = advisory_link.or(osv.references.first()).map(|reference| reference.url.clone());
         EntryContent::Advisory(Box::new(Advisory {
             summary: truncate_summary(if osv.summary.is_empty() { &osv.details } else { &osv.summary }),
-            severity: first_known([scored_severity, stated_severity]),
+            severity: first_known_severity([scored_severity, stated_severity]),
             ratings,
             is_malware,
             cvss,
             published: osv.published,
             reference,
-            affected,
+            affected: affected_packages,
             id: osv.id,
             aliases,
         }))
@@ -176,10 +176,10 @@ fn prefer_public_fixes(affected: Vec<(AffectedPackage, bool)>) -> Vec<AffectedPa
         package.ranges.iter().any(|range| matches!(range.end, RangeEnd::Fixed(_)))
     };
     let is_overridden = |(package, is_ubuntu_pro): &(AffectedPackage, bool)| {
-        let mut others = affected.iter().filter(|(other, other_is_pro)| {
+        let mut counterparts = affected.iter().filter(|(other, other_is_pro)| {
             other_is_pro != is_ubuntu_pro && (&other.distro, &other.name) == (&package.distro, &package.name)
         });
-        others.any(
+        counterparts.any(
             |(other, _)| {
                 if *is_ubuntu_pro { has_fix(other) } else { !has_fix(package) && has_fix(other) }
             },
@@ -197,30 +197,32 @@ fn prefer_public_fixes(affected: Vec<(AffectedPackage, bool)>) -> Vec<AffectedPa
 impl OsvEntry {
     /// Returns the rating of the whole advisory, for use if a distribution has issued it.
     fn vendor_rating(&self) -> Severity {
-        let stated = [
+        let stated_ratings = [
             rating_from_scores(&self.severity),
             self.database_specific.rating(),
             rating_from_title(&self.summary),
         ];
-        let linked = self.references.iter().map(|reference| rating_from_url(&reference.url));
-        first_known(stated.into_iter().chain(linked).chain([rating_from_details(&self.details)]))
+        let link_ratings = self.references.iter().map(|reference| rating_from_url(&reference.url));
+        first_known_severity(
+            stated_ratings.into_iter().chain(link_ratings).chain([rating_from_details(&self.details)]),
+        )
     }
 
     /// Returns the highest rating of each CVE in any release.
     fn cve_ratings(&self) -> BTreeMap<String, Severity> {
         let mut ratings = BTreeMap::<&str, Severity>::new();
         for (cve, rating) in self.extension_objects().flat_map(ExtensionFields::cve_ratings) {
-            let highest = ratings.entry(cve).or_default();
-            *highest = rating.max(*highest);
+            let highest_rating = ratings.entry(cve).or_default();
+            *highest_rating = rating.max(*highest_rating);
         }
         ratings.into_iter().map(|(cve, rating)| (cve.to_owned(), rating)).collect()
     }
 
     fn extension_objects(&self) -> impl Iterator<Item = &ExtensionFields> {
         let products = self.affected.iter();
-        let per_package =
+        let package_extensions =
             products.flat_map(|product| [&product.ecosystem_specific, &product.database_specific]);
-        std::iter::once(&self.database_specific).chain(per_package)
+        std::iter::once(&self.database_specific).chain(package_extensions)
     }
 }
 
@@ -237,19 +239,19 @@ impl OsvAffected {
         let Some((kind, distro)) = parse_osv_ecosystem(&package.ecosystem) else {
             return Ok(None);
         };
-        let package_severity = first_known([
+        let package_severity = first_known_severity([
             rating_from_scores(&self.severity),
             self.ecosystem_specific.rating(),
             self.database_specific.rating(),
             if distro.is_empty() { Severity::Unknown } else { vendor_rating },
             cvss_vector(&self.severity).map_or(Severity::Unknown, cvss_severity),
         ]);
-        let last_known = self.database_specific.last_known_affected_version_range;
+        let last_known_range = self.database_specific.last_known_affected_version_range;
         let mut ranges = Vec::new();
         for range in self.ranges.iter().filter(|range| range.kind != "GIT") {
             ranges.extend(range.to_version_ranges(
                 Scheme::for_package_type(kind),
-                last_known.as_str().unwrap_or_default(),
+                last_known_range.as_str().unwrap_or_default(),
             )?);
         }
         if ranges.is_empty() && self.versions.is_empty() {
@@ -276,7 +278,7 @@ impl OsvRange {
         if self.events.len() > MAX_RANGE_EVENTS {
             return Err(format!("a range has more than {MAX_RANGE_EVENTS} events").into());
         }
-        let mut ends = Vec::new();
+        let mut range_ends = Vec::new();
         for event in &self.events {
             let (version, bound) = match event {
                 Event::Introduced(_) => continue,
@@ -285,7 +287,7 @@ impl OsvRange {
                 Event::Limit(version) if version == "*" => continue,
                 Event::Limit(version) => (version, RangeEnd::Limit(version.clone())),
             };
-            ends.push((scheme.parse(version)?, bound));
+            range_ends.push((scheme.parse(version)?, bound));
         }
         let mut ranges = Vec::new();
         for event in &self.events {
@@ -296,12 +298,12 @@ impl OsvRange {
                 let order = start.as_ref().map_or(std::cmp::Ordering::Greater, |start| end.compare(start));
                 order.is_gt() || order.is_eq() && matches!(bound, RangeEnd::LastAffected(_))
             };
-            let nearest = ends
+            let nearest_end = range_ends
                 .iter()
                 .filter(is_after_start)
                 .reduce(|a, b| if b.0.compare(&a.0).is_lt() { b } else { a });
             let bound =
-                nearest.map_or_else(|| parse_last_known_range(last_known), |(_, bound)| bound.clone());
+                nearest_end.map_or_else(|| parse_last_known_range(last_known), |(_, bound)| bound.clone());
             ranges.push(VersionRange { introduced: introduced.to_owned(), end: bound });
         }
         Ok(ranges)

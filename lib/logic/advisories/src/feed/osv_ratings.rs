@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::malware::is_malware_label;
-use crate::severity::{best_vector, first_known, parse_rating};
+use crate::severity::{best_vector, first_known_severity, parse_rating};
 
 /// An element of a `severity` list.
 #[derive(Deserialize)]
@@ -25,7 +25,7 @@ pub(super) fn cvss_vector<'a>(scores: impl IntoIterator<Item = &'a Score>) -> Op
 
 /// Returns the first textual rating in a `severity` list, such as Ubuntu's priority.
 pub(super) fn rating_from_scores(scores: &[Score]) -> Severity {
-    first_known(scores.iter().map(|score| parse_rating(&score.score)))
+    first_known_severity(scores.iter().map(|score| parse_rating(&score.score)))
 }
 
 /// Returns the rating in the fragment of a link to Red Hat's severity classification.
@@ -37,9 +37,12 @@ pub(super) fn rating_from_url(url: &str) -> Severity {
 /// Returns the rating in the text of a Red Hat or SUSE erratum.
 pub(super) fn rating_from_details(details: &str) -> Severity {
     let text_after = |phrase| details.split_once(phrase).map_or("", |(_, rest)| rest.trim_start());
-    let words = ["security impact of ", "Rating:"].map(text_after);
-    first_known(
-        words.iter().filter_map(|rest| rest.split(|c: char| !c.is_alphabetic()).next()).map(parse_rating),
+    let rating_texts = ["security impact of ", "Rating:"].map(text_after);
+    first_known_severity(
+        rating_texts
+            .iter()
+            .filter_map(|rest| rest.split(|c: char| !c.is_alphabetic()).next())
+            .map(parse_rating),
     )
 }
 
@@ -69,21 +72,24 @@ impl ExtensionFields {
     /// Returns the rating from the first field that has one.
     pub(super) fn rating(&self) -> Severity {
         let Self { severity, urgency, ubuntu_priority, priority, impact, aggregate_severity, .. } = self;
-        let fields = [urgency, ubuntu_priority, severity, aggregate_severity, priority, impact, &self.rating];
-        let words = fields.into_iter().filter_map(|field| field.as_str().or_else(|| field["text"].as_str()));
-        first_known(words.map(parse_rating))
+        let rating_fields =
+            [urgency, ubuntu_priority, severity, aggregate_severity, priority, impact, &self.rating];
+        let rating_texts =
+            rating_fields.into_iter().filter_map(|field| field.as_str().or_else(|| field["text"].as_str()));
+        first_known_severity(rating_texts.map(parse_rating))
     }
 
     /// Returns the priority of each CVE that an Ubuntu Security Notice fixes.
     pub(super) fn cve_ratings(&self) -> impl Iterator<Item = (&str, Severity)> {
-        elements(&self.cves_map["cves"]).filter_map(|cve| {
-            let words = elements(&cve["severity"]).filter_map(|score| score["score"].as_str());
-            Some((cve["id"].as_str()?, first_known(words.map(parse_rating))))
+        array_elements(&self.cves_map["cves"]).filter_map(|cve| {
+            let priorities = array_elements(&cve["severity"]).filter_map(|score| score["score"].as_str());
+            Some((cve["id"].as_str()?, first_known_severity(priorities.map(parse_rating))))
         })
     }
 
     pub(super) fn marks_malware(&self) -> bool {
-        let labels = [&self.cwe_ids, &self.cwes, &self.categories, &self.kind].into_iter().flat_map(elements);
+        let labels =
+            [&self.cwe_ids, &self.cwes, &self.categories, &self.kind].into_iter().flat_map(array_elements);
         let mut labels = labels.filter_map(|label| {
             [label, &label["cweId"], &label["cwe_id"], &label["id"]].into_iter().find_map(Value::as_str)
         });
@@ -92,6 +98,6 @@ impl ExtensionFields {
 }
 
 /// Iterates over the elements of an array, or over any other value as a single element.
-fn elements(value: &Value) -> impl Iterator<Item = &Value> {
+fn array_elements(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter()
 }

@@ -41,7 +41,7 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
     // Unmaintained crates and notices are informational, not vulnerabilities.
     let is_notice = matches!(field("informational").and_then(Toml::as_str), Some("unmaintained" | "notice"));
     let scored_severity = cvss.as_deref().map_or(Severity::Unknown, cvss_severity);
-    let affected = AffectedPackage {
+    let affected_package = AffectedPackage {
         kind: PackageType::Cargo,
         distro: String::new(),
         name,
@@ -60,65 +60,72 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
         cvss,
         published: modified.clone(),
         reference: None,
-        affected: vec![affected],
+        affected: vec![affected_package],
         id,
     }));
     Ok(FeedEntry { modified, content })
 }
 
 fn string_array(item: Option<&Toml>) -> Vec<String> {
-    let items = item.and_then(Toml::as_array).into_iter().flatten();
-    items.filter_map(|item| item.as_str()).map(ToOwned::to_owned).collect()
+    let array_items = item.and_then(Toml::as_array).into_iter().flatten();
+    array_items.filter_map(|item| item.as_str()).map(ToOwned::to_owned).collect()
 }
 
 /// A contiguous range of unaffected versions.
 struct SafeRange {
     /// The first safe version; empty if there is no lower bound.
-    from: String,
+    first_safe_version: String,
     /// The upper bound of the affected range that precedes this one.
     preceding_end: RangeEnd,
     /// The exclusive upper bound; `None` if all later versions are safe.
-    to: Option<String>,
+    end_version: Option<String>,
 }
 
 /// Returns the ranges of versions that satisfy none of the requirements.
 fn affected_ranges(requirements: &[String]) -> Result<Vec<VersionRange>, ParseError> {
-    let mut safe = requirements.iter().map(|text| parse_requirement(text)).collect::<Result<Vec<_>, _>>()?;
+    let mut safe_ranges =
+        requirements.iter().map(|text| parse_requirement(text)).collect::<Result<Vec<_>, _>>()?;
     let is_after = |a: &str, b: &str| {
         !a.is_empty() && (b.is_empty() || Scheme::Semver.compare(a, b).is_ok_and(Ordering::is_gt))
     };
-    safe.sort_by(|a, b| match (is_after(&a.from, &b.from), is_after(&b.from, &a.from)) {
-        (true, _) => Ordering::Greater,
-        (_, true) => Ordering::Less,
-        _ => Ordering::Equal,
+    safe_ranges.sort_by(|a, b| {
+        match (
+            is_after(&a.first_safe_version, &b.first_safe_version),
+            is_after(&b.first_safe_version, &a.first_safe_version),
+        ) {
+            (true, _) => Ordering::Greater,
+            (_, true) => Ordering::Less,
+            _ => Ordering::Equal,
+        }
     });
     let mut ranges = Vec::new();
-    let mut from = String::new();
-    for safe in safe {
-        if is_after(&safe.from, &from) {
-            ranges.push(VersionRange { introduced: from.clone(), end: safe.preceding_end });
+    let mut affected_start = String::new();
+    for safe_ranges in safe_ranges {
+        if is_after(&safe_ranges.first_safe_version, &affected_start) {
+            ranges.push(VersionRange { introduced: affected_start.clone(), end: safe_ranges.preceding_end });
         }
-        match safe.to {
-            Some(to) if is_after(&to, &from) => from = to,
+        match safe_ranges.end_version {
+            Some(to) if is_after(&to, &affected_start) => affected_start = to,
             Some(_) => {}
             None => return Ok(ranges),
         }
     }
-    ranges.push(VersionRange { introduced: from, end: RangeEnd::Open });
+    ranges.push(VersionRange { introduced: affected_start, end: RangeEnd::Open });
     Ok(ranges)
 }
 
 /// Parses a Cargo version requirement, such as `>= 1.2.3, < 2`, `^1.2` or `1.2`.
 fn parse_requirement(requirement: &str) -> Result<SafeRange, ParseError> {
-    let mut safe = SafeRange { from: String::new(), preceding_end: RangeEnd::Open, to: None };
+    let mut safe_range =
+        SafeRange { first_safe_version: String::new(), preceding_end: RangeEnd::Open, end_version: None };
     for part in requirement.split(',').map(str::trim).filter(|part| !matches!(*part, "" | "*")) {
-        let bare = part.trim_start_matches(['<', '>', '=', '^', '~']);
-        let (operator, version) = (&part[..part.len() - bare.len()], bare.trim());
+        let without_operator = part.trim_start_matches(['<', '>', '=', '^', '~']);
+        let (operator, version) = (&part[..part.len() - without_operator.len()], without_operator.trim());
         Scheme::Semver.parse(version)?;
         let bound = version.to_owned();
         if !operator.starts_with('<') {
-            safe.from = if operator == ">" { successor(version) } else { bound.clone() };
-            safe.preceding_end = if operator == ">" {
+            safe_range.first_safe_version = if operator == ">" { successor(version) } else { bound.clone() };
+            safe_range.preceding_end = if operator == ">" {
                 RangeEnd::LastAffected(bound.clone())
             } else {
                 RangeEnd::Fixed(bound.clone())
@@ -126,18 +133,18 @@ fn parse_requirement(requirement: &str) -> Result<SafeRange, ParseError> {
         }
         match operator {
             ">" | ">=" => {}
-            "<" => safe.to = Some(bound),
-            "<=" | "=" => safe.to = Some(successor(version)),
-            "~" => safe.to = Some(bump_component(version, 1)),
-            _ => safe.to = Some(bump_component(version, caret_index(version))),
+            "<" => safe_range.end_version = Some(bound),
+            "<=" | "=" => safe_range.end_version = Some(successor(version)),
+            "~" => safe_range.end_version = Some(bump_component(version, 1)),
+            _ => safe_range.end_version = Some(bump_component(version, caret_index(version))),
         }
     }
-    Ok(safe)
+    Ok(safe_range)
 }
 
 fn numeric_components(version: &str) -> Vec<u64> {
-    let core = version.split(['-', '+']).next().unwrap_or_default();
-    core.split('.').map_while(|part| part.parse().ok()).take(3).collect()
+    let version_core = version.split(['-', '+']).next().unwrap_or_default();
+    version_core.split('.').map_while(|part| part.parse().ok()).take(3).collect()
 }
 
 /// Returns the index of the last component that a caret requirement pins: the first that is not zero.
@@ -160,8 +167,12 @@ fn bump_component(version: &str, index: usize) -> String {
 
 /// Returns the lowest version above `version`.
 fn successor(version: &str) -> String {
-    let bare = version.split('+').next().unwrap_or_default();
-    if bare.contains('-') { format!("{bare}.0") } else { bump_component(version, 2) }
+    let without_build_metadata = version.split('+').next().unwrap_or_default();
+    if without_build_metadata.contains('-') {
+        format!("{without_build_metadata}.0")
+    } else {
+        bump_component(version, 2)
+    }
 }
 
 #[cfg(test)]

@@ -79,9 +79,9 @@ pub fn parse_epss<'a>(text: &'a str, mut on_score: impl FnMut(EpssScore<'a>)) ->
         if line.starts_with("cve,") || line.is_empty() {
             continue;
         }
-        let mut fields = line.split(',');
-        let cve = fields.next().filter(|cve| cve.starts_with("CVE-"));
-        let probability = fields.next().and_then(|field| field.parse::<f64>().ok());
+        let mut csv_columns = line.split(',');
+        let cve = csv_columns.next().filter(|cve| cve.starts_with("CVE-"));
+        let probability = csv_columns.next().and_then(|field| field.parse::<f64>().ok());
         match (cve, probability) {
             (Some(cve), Some(probability)) if (0.0..=1.0).contains(&probability) => {
                 let ppm = format!("{:.0}", probability * 1e6).parse().unwrap_or_default();

@@ -23,11 +23,11 @@ struct Repository {
     #[serde(default)]
     reponame: String,
     #[serde(default)]
-    packages: Vec<Entry>,
+    packages: Vec<SecdbEntry>,
 }
 
 #[derive(Deserialize)]
-struct Entry {
+struct SecdbEntry {
     pkg: Package,
 }
 
@@ -71,8 +71,8 @@ impl Repository {
 
 fn convert_repository(repository: Repository) -> Result<Vec<FeedEntry>, FeedError> {
     let distro = repository.distro()?;
-    let mut items = Vec::new();
-    for Entry { pkg } in repository.packages {
+    let mut feed_entries = Vec::new();
+    for SecdbEntry { pkg } in repository.packages {
         for (version, names) in pkg.secfixes.unwrap_or_default() {
             let Value::Array(names) = names else {
                 if names.is_null() {
@@ -87,10 +87,10 @@ fn convert_repository(repository: Repository) -> Result<Vec<FeedEntry>, FeedErro
                 }
             };
             let lines = names.iter().filter_map(Value::as_str);
-            items.extend(lines.map(|line| parse_fix_line(line, &pkg.name, &distro, &ranges)));
+            feed_entries.extend(lines.map(|line| parse_fix_line(line, &pkg.name, &distro, &ranges)));
         }
     }
-    Ok(items)
+    Ok(feed_entries)
 }
 
 /// Parses a line that lists all IDs of one vulnerability, such as `CVE-2019-18423 XSA-296`.
@@ -98,7 +98,7 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
     let is_id = |word: &&str| word.contains('-') && word.starts_with(|c: char| c.is_ascii_uppercase());
     let mut ids = line.split_whitespace().filter(is_id).map(ToOwned::to_owned);
     let id = ids.next().unwrap_or_else(|| line.trim().to_owned());
-    let affected = AffectedPackage {
+    let affected_package = AffectedPackage {
         kind: PackageType::Apk,
         distro: distro.to_owned(),
         name: package.to_owned(),
@@ -116,7 +116,7 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
         is_malware: false,
         published: String::new(),
         reference: None,
-        affected: vec![affected],
+        affected: vec![affected_package],
         id,
     };
     FeedEntry { modified: String::new(), content: EntryContent::Advisory(Box::new(advisory)) }
@@ -129,10 +129,10 @@ mod tests {
     #[test]
     fn detects_the_distribution_of_a_secdb_file() {
         let distro = |fields: &str| {
-            let list = format!(
+            let secdb_json = format!(
                 r#"{{{fields},"packages":[{{"pkg":{{"name":"a","secfixes":{{"1-r0":["CVE-2026-1"]}}}}}}]}}"#
             );
-            parse_secdb_json(list.as_bytes()).map(|items| match &items[0].content {
+            parse_secdb_json(secdb_json.as_bytes()).map(|items| match &items[0].content {
                 EntryContent::Advisory(advisory) => advisory.affected[0].distro.clone(),
                 EntryContent::Skipped(_) => String::new(),
             })
