@@ -18,8 +18,8 @@ pub(crate) fn parse_installed(path: &str, text: &str, owners: &mut FileOwners) -
 
 fn parse_paragraph(path: &str, paragraph: &str, owners: &mut FileOwners) -> Result<Package, String> {
     let field = |letter: &str| {
-        let value = paragraph.lines().find_map(|line| line.strip_prefix(letter)?.strip_prefix(':'));
-        value.unwrap_or_default()
+        let field_value = paragraph.lines().find_map(|line| line.strip_prefix(letter)?.strip_prefix(':'));
+        field_value.unwrap_or_default()
     };
     let (name, version, source) = (field("P"), field("V"), field("o"));
     if name.is_empty() || version.is_empty() {
@@ -51,7 +51,7 @@ fn record_files(name: &str, paragraph: &str, owners: &mut FileOwners) {
 mod tests {
     use super::*;
 
-    const INSTALLED: &str = "\
+    const APK_DATABASE: &str = "\
 C:Q1qKcZ+j23xssAXmgQhkOO8dHnbWw=
 P:alpine-baselayout
 V:3.4.3-r1
@@ -72,7 +72,7 @@ R:six.py
     #[test]
     fn parses_name_version_source_and_files() {
         let mut owners = FileOwners::default();
-        let packages = parse_installed("lib/apk/db/installed", INSTALLED, &mut owners).packages;
+        let packages = parse_installed("lib/apk/db/installed", APK_DATABASE, &mut owners).packages;
         let actual: Vec<_> =
             packages.iter().map(|p| (p.purl.as_str(), p.source_name.as_deref().unwrap())).collect();
         assert_eq!(

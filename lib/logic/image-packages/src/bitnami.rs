@@ -44,9 +44,9 @@ struct ComponentEntry {
 
 /// Returns the components in `.bitnami_components.json`.
 pub(crate) fn parse_component_list(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
-    let list: BTreeMap<String, ComponentEntry> =
+    let components_by_name: BTreeMap<String, ComponentEntry> =
         serde_json::from_slice(text).map_err(|error| error.to_string())?;
-    Ok(list.iter().map(|(name, entry)| component(name, &entry.version, path)).collect())
+    Ok(components_by_name.iter().map(|(name, entry)| component(name, &entry.version, path)).collect())
 }
 
 /// Creates a package without Bitnami's build number: `7.0.5-0` is the first build of 7.0.5, not a
@@ -70,8 +70,9 @@ mod tests {
             {"name":"etcd","externalRefs":[{"referenceType":"purl","referenceLocator":"pkg:bitnami/etcd@3.5.9-2?arch=amd64"}]},
             {"name":"x","externalRefs":[{"referenceType":"purl","referenceLocator":"pkg:golang/example.com/x@v1.0.0"}]},
             {"name":"y"}]}"#;
-        let list = br#"{"etcd":{"arch":"amd64","distro":"debian-11","type":"NAMI","version":"3.5.9-2"}}"#;
-        for packages in [parse_spdx("x", document), parse_component_list("x", list)] {
+        let component_list_json =
+            br#"{"etcd":{"arch":"amd64","distro":"debian-11","type":"NAMI","version":"3.5.9-2"}}"#;
+        for packages in [parse_spdx("x", document), parse_component_list("x", component_list_json)] {
             let purls: Vec<_> = packages.unwrap().into_iter().map(|package| package.purl).collect();
             assert_eq!(purls, ["pkg:bitnami/etcd@3.5.9"]);
         }

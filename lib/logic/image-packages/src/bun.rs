@@ -28,24 +28,26 @@ pub(crate) fn parse_lock(path: &str, text: &str) -> Result<Vec<Package>, String>
         );
     }
     let lock: LockFile = serde_json::from_str(&to_strict_json(text)).map_err(|error| error.to_string())?;
-    let resolved = lock.packages.values().filter_map(|entry| entry.first()?.as_str()?.rsplit_once('@'));
-    let exact = resolved.filter(|(_, version)| version.starts_with(|first: char| first.is_ascii_digit()));
-    Ok(exact.map(|(name, version)| locked_package(PackageType::Npm, name, version, path)).collect())
+    let names_and_versions =
+        lock.packages.values().filter_map(|entry| entry.first()?.as_str()?.rsplit_once('@'));
+    let exact_versions =
+        names_and_versions.filter(|(_, version)| version.starts_with(|first: char| first.is_ascii_digit()));
+    Ok(exact_versions.map(|(name, version)| locked_package(PackageType::Npm, name, version, path)).collect())
 }
 
 /// Converts the text to JSON by removing comments and trailing commas.
 fn to_strict_json(text: &str) -> String {
     let mut json = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
+    let mut remaining_text = text;
+    while let Some(first) = remaining_text.chars().next() {
         let token_len = match first {
-            '"' => string_literal_len(rest),
-            '/' if rest.starts_with("//") => {
-                rest = rest.split_once('\n').map_or("", |(_, after)| after);
+            '"' => string_literal_len(remaining_text),
+            '/' if remaining_text.starts_with("//") => {
+                remaining_text = remaining_text.split_once('\n').map_or("", |(_, after)| after);
                 continue;
             }
-            '/' if rest.starts_with("/*") => {
-                rest = rest.split_once("*/").map_or("", |(_, after)| after);
+            '/' if remaining_text.starts_with("/*") => {
+                remaining_text = remaining_text.split_once("*/").map_or("", |(_, after)| after);
                 continue;
             }
             ']' | '}' => {
@@ -57,9 +59,9 @@ fn to_strict_json(text: &str) -> String {
             }
             _ => first.len_utf8(),
         };
-        let (token, after) = rest.split_at(token_len);
+        let (token, after) = remaining_text.split_at(token_len);
         json.push_str(token);
-        rest = after;
+        remaining_text = after;
     }
     json
 }
@@ -81,7 +83,7 @@ mod tests {
 
     #[test]
     fn parses_package_names_and_versions() {
-        let text = r#"{
+        let lock_text = r#"{
           "lockfileVersion": 1, // of Bun 1.2
           "workspaces": { "": { "name": "a, }", }, },
           "packages": {
@@ -91,7 +93,7 @@ mod tests {
           },
         }"#;
         let names: Vec<_> =
-            parse_lock("bun.lock", text).unwrap().into_iter().map(|package| package.purl).collect();
+            parse_lock("bun.lock", lock_text).unwrap().into_iter().map(|package| package.purl).collect();
         assert_eq!(names, ["pkg:npm/%40types/node@20.1.0", "pkg:npm/ms@2.1.3"]);
         assert!(parse_lock("bun.lock", "hello").is_err());
         assert_eq!(to_strict_json("[\"a\\\\\", ]\"é,}"), "[\"a\\\\\"]\"é,}");

@@ -3,7 +3,7 @@
 //! ```text
 //! catalog VERSION SHA-256 of the rest
 //! [[path, FileInfo], …]
-//! the outline
+//! the layer's file tree (LayerOutline)
 //! ```
 
 use std::path::{Path, PathBuf};
@@ -24,17 +24,17 @@ fn entry_path(dir: &Path, diff_id: &Digest) -> PathBuf {
 
 /// Loads a layer's scan; `None` if the entry is missing, corrupt or from another version.
 pub(crate) fn load(dir: &Path, diff_id: &Digest) -> Option<LayerScan> {
-    let bytes = files::read(&entry_path(dir, diff_id), MAX_ENTRY_BYTES).ok()?;
-    let (header, rest) = split_first_line(&bytes)?;
-    if header != header_line(rest).as_bytes() {
+    let entry_bytes = files::read(&entry_path(dir, diff_id), MAX_ENTRY_BYTES).ok()?;
+    let (header, entry_body) = split_first_line(&entry_bytes)?;
+    if header != header_line(entry_body).as_bytes() {
         return None;
     }
-    let (infos, outline) = split_first_line(rest)?;
-    let infos: Vec<(String, FileInfo)> = serde_json::from_slice(infos).ok()?;
+    let (file_infos, outline) = split_first_line(entry_body)?;
+    let file_infos: Vec<(String, FileInfo)> = serde_json::from_slice(file_infos).ok()?;
     let decode_path =
         |text: String| text.chars().map(|byte| u8::try_from(byte).ok()).collect::<Option<Vec<u8>>>();
     let files =
-        infos.into_iter().map(|(text, info)| Some((decode_path(text)?, info))).collect::<Option<_>>()?;
+        file_infos.into_iter().map(|(text, info)| Some((decode_path(text)?, info))).collect::<Option<_>>()?;
     Some(LayerScan { outline: LayerOutline::from_bytes(outline).ok()?, files, missing_reason: None })
 }
 
@@ -42,11 +42,12 @@ pub(crate) fn load(dir: &Path, diff_id: &Digest) -> Option<LayerScan> {
 pub(crate) fn store(dir: &Path, diff_id: &Digest, scan: &LayerScan) -> Result<()> {
     // A path can hold arbitrary bytes, so each byte is encoded as one character.
     let encode_path = |path: &[u8]| path.iter().copied().map(char::from).collect::<String>();
-    let infos: Vec<_> = scan.files.iter().map(|(path, info)| (encode_path(path), info)).collect();
-    let mut rest = serde_json::to_vec(&infos).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
-    rest.push(b'\n');
-    rest.extend(scan.outline.to_bytes());
-    let content = [header_line(&rest).as_bytes(), b"\n", &rest].concat();
+    let file_infos: Vec<_> = scan.files.iter().map(|(path, info)| (encode_path(path), info)).collect();
+    let mut entry_body =
+        serde_json::to_vec(&file_infos).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
+    entry_body.push(b'\n');
+    entry_body.extend(scan.outline.to_bytes());
+    let content = [header_line(&entry_body).as_bytes(), b"\n", &entry_body].concat();
     std::fs::create_dir_all(dir).map_err(|source| oci::Error::Io { path: dir.to_owned(), source })?;
     // No fsync is needed: an entry corrupted by a power failure is a cache miss.
     Ok(files::replace_with(

@@ -32,12 +32,14 @@ struct Crate {
 pub(crate) fn parse_auditable(path: &str, file: &[u8]) -> Result<Vec<Package>, String> {
     let file = object::File::parse(file).map_err(|error| error.to_string())?;
     let Some(section) = file.section_by_name(".dep-v0") else { return Ok(Vec::new()) };
-    let data = section.data().map_err(|error| error.to_string())?;
-    let mut list = Vec::new();
-    let unpacked = ZlibDecoder::new(data).take(MAX_LIST_BYTES).read_to_end(&mut list);
-    unpacked.map_err(|error| format!("the list of crates: {error}"))?;
-    let list: CrateList =
-        serde_json::from_slice(&list).map_err(|error| format!("the list of crates: {error}"))?;
-    let linked = list.packages.iter().filter(|entry| entry.kind.as_deref() != Some("build"));
-    Ok(linked.map(|entry| new_package(PackageType::Cargo, &entry.name, &entry.version, path)).collect())
+    let compressed_list = section.data().map_err(|error| error.to_string())?;
+    let mut list_json = Vec::new();
+    let inflate_result = ZlibDecoder::new(compressed_list).take(MAX_LIST_BYTES).read_to_end(&mut list_json);
+    inflate_result.map_err(|error| format!("the list of crates: {error}"))?;
+    let crate_list: CrateList =
+        serde_json::from_slice(&list_json).map_err(|error| format!("the list of crates: {error}"))?;
+    let linked_crates = crate_list.packages.iter().filter(|entry| entry.kind.as_deref() != Some("build"));
+    Ok(linked_crates
+        .map(|entry| new_package(PackageType::Cargo, &entry.name, &entry.version, path))
+        .collect())
 }

@@ -9,7 +9,7 @@ use crate::file_scan::FileScan;
 use crate::new_package;
 
 #[derive(Deserialize)]
-struct Entry {
+struct ComposerPackage {
     name: String,
     version: String,
 }
@@ -29,7 +29,8 @@ pub(crate) fn parse_installed(path: &str, text: &[u8]) -> FileScan {
         Err(error) => return FileScan::unreadable(path, error.to_string()),
     };
     let parse_entry = |entry| serde_json::from_value(entry).map_err(|error| error.to_string());
-    let package = |entry: Entry| new_package(PackageType::Composer, &entry.name, &entry.version, path);
+    let package =
+        |entry: ComposerPackage| new_package(PackageType::Composer, &entry.name, &entry.version, path);
     FileScan::from_entries(path, packages.into_iter().map(|entry| parse_entry(entry).map(package)))
 }
 
@@ -56,7 +57,7 @@ mod tests {
         }
         assert_eq!(parse_installed("x", b"{}").unread.len(), 1);
         assert_eq!(parse_lock("x", entries.as_bytes()).packages[0].confidence, Confidence::Low);
-        let partial = parse_installed("x", br#"[{"name":"a/b","version":"1.0.0"},{"name":"a/c"}]"#);
-        assert_eq!((partial.packages.len(), partial.unread.len()), (1, 1));
+        let partial_scan = parse_installed("x", br#"[{"name":"a/b","version":"1.0.0"},{"name":"a/c"}]"#);
+        assert_eq!((partial_scan.packages.len(), partial_scan.unread.len()), (1, 1));
     }
 }

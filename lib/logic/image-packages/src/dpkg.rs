@@ -13,16 +13,21 @@ use crate::owners::FileOwners;
 /// Returns the installed packages.
 pub(crate) fn parse_status(path: &str, text: &str) -> FileScan {
     let paragraphs = text.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty());
-    let fields = paragraphs.map(|paragraph| {
-        let mut fields = Fields::default();
-        paragraph.lines().for_each(|line| fields.add_line(line));
-        fields
+    let package_fields = paragraphs.map(|paragraph| {
+        let mut package_fields = StatusFields::default();
+        paragraph.lines().for_each(|line| package_fields.add_line(line));
+        package_fields
     });
-    FileScan::from_entries(path, fields.filter(Fields::is_installed).map(|fields| fields.to_package(path)))
+    FileScan::from_entries(
+        path,
+        package_fields
+            .filter(StatusFields::is_installed)
+            .map(|package_fields| package_fields.to_package(path)),
+    )
 }
 
 #[derive(Default)]
-struct Fields<'a> {
+struct StatusFields<'a> {
     name: &'a str,
     status: &'a str,
     version: &'a str,
@@ -30,7 +35,7 @@ struct Fields<'a> {
     source: &'a str,
 }
 
-impl<'a> Fields<'a> {
+impl<'a> StatusFields<'a> {
     fn add_line(&mut self, line: &'a str) {
         let Some((name, value)) = line.split_once(':') else { return };
         let field = match name {
@@ -95,7 +100,7 @@ pub(crate) fn record_files(path: &str, text: &str, owners: &mut FileOwners) {
 mod tests {
     use super::*;
 
-    const STATUS: &str = "\
+    const DPKG_STATUS: &str = "\
 Package: libssl3
 Status: install ok installed
 Multi-Arch: same
@@ -124,7 +129,7 @@ Version: 2024a-0+deb12u1
 
     #[test]
     fn parses_the_source_package_and_its_version() {
-        let packages = parse_status("var/lib/dpkg/status", STATUS).packages;
+        let packages = parse_status("var/lib/dpkg/status", DPKG_STATUS).packages;
         let actual: Vec<_> = packages
             .iter()
             .map(|p| {
@@ -151,14 +156,14 @@ Version: 2024a-0+deb12u1
 
     #[test]
     fn distroless_has_no_status_field() {
-        let text = "Package: base-files\nVersion: 12.4+deb12u5\nArchitecture: amd64\n";
-        assert_eq!(parse_status("var/lib/dpkg/status.d/base", text).packages.len(), 1);
+        let status_text = "Package: base-files\nVersion: 12.4+deb12u5\nArchitecture: amd64\n";
+        assert_eq!(parse_status("var/lib/dpkg/status.d/base", status_text).packages.len(), 1);
     }
 
     #[test]
     fn reports_invalid_paragraphs_and_keeps_the_rest() {
-        let invalid = format!("hello\n\n{STATUS}\nPackage: a\nStatus: install ok installed\n");
-        let scan = parse_status("var/lib/dpkg/status", &invalid);
+        let invalid_status = format!("hello\n\n{DPKG_STATUS}\nPackage: a\nStatus: install ok installed\n");
+        let scan = parse_status("var/lib/dpkg/status", &invalid_status);
         assert_eq!((scan.packages.len(), scan.unread.len()), (3, 1));
         assert!(scan.unread[0].why.ends_with("1 more like it"), "{}", scan.unread[0].why);
         assert_eq!(parse_status("var/lib/dpkg/status", ""), FileScan::default());

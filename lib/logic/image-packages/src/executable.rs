@@ -39,7 +39,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead) -> io::Result<StreamScan> 
     }
     window.fill_to(HEADER_BYTES)?;
     let data_segment = data_segment_range(&window.bytes);
-    let finders = (memmem::Finder::new(golang::MAGIC), memmem::Finder::new(b"\0.dep-v0\0"));
+    let finders = (memmem::Finder::new(golang::BUILD_INFO_MAGIC), memmem::Finder::new(b"\0.dep-v0\0"));
     // A marker outside the data segment belongs to an embedded program or to a scanner's string constant, so
     // it is only a fallback.
     let mut fallback = StreamScan::Nothing;
@@ -51,19 +51,19 @@ pub(crate) fn scan_stream(content: &mut impl BufRead) -> io::Result<StreamScan> 
             finders.0.find(&window.bytes[search_start..]).map(|index| index + search_start)
         {
             let file_offset = window.offset + index as u64;
-            let mut result = StreamScan::Nothing;
+            let mut marker_scan = StreamScan::Nothing;
             if file_offset.is_multiple_of(16) {
                 if markers_inspected == MAX_MARKERS {
                     return Ok(StreamScan::NeedsFullRead);
                 }
                 markers_inspected += 1;
-                result = window.read_build_info(index)?;
+                marker_scan = window.read_build_info(index)?;
             }
-            if result != StreamScan::Nothing && data_segment.contains(&file_offset) {
-                return Ok(result);
+            if marker_scan != StreamScan::Nothing && data_segment.contains(&file_offset) {
+                return Ok(marker_scan);
             }
             if fallback == StreamScan::Nothing {
-                fallback = result;
+                fallback = marker_scan;
             }
             search_start = index + 1;
         }
@@ -95,17 +95,17 @@ struct Window<'a, R> {
 impl<R: BufRead> Window<'_, R> {
     /// Reads until the window holds `len` bytes or the file ends.
     fn fill_to(&mut self, len: usize) -> io::Result<()> {
-        let missing = len.saturating_sub(self.bytes.len());
-        let bytes_read = self.content.take(missing as u64).read_to_end(&mut self.bytes)?;
-        self.is_at_eof = bytes_read < missing;
+        let missing_bytes = len.saturating_sub(self.bytes.len());
+        let bytes_read = self.content.take(missing_bytes as u64).read_to_end(&mut self.bytes)?;
+        self.is_at_eof = bytes_read < missing_bytes;
         Ok(())
     }
 
     /// Discards all but the last 32 bytes, in which a marker could start.
     fn advance(&mut self) {
-        let discarded = self.bytes.len().saturating_sub(32);
-        self.bytes.drain(..discarded);
-        self.offset += discarded as u64;
+        let discarded_bytes = self.bytes.len().saturating_sub(32);
+        self.bytes.drain(..discarded_bytes);
+        self.offset += discarded_bytes as u64;
     }
 
     /// Parses the Go build information at `index` in the window, reading on as far as its strings extend.
@@ -113,11 +113,11 @@ impl<R: BufRead> Window<'_, R> {
         let mut lookahead = 64 << 10;
         loop {
             self.fill_to(index + lookahead)?;
-            let info = &self.bytes[index..];
-            if let Some(build_info) = golang::parse_inline(info) {
+            let info_bytes = &self.bytes[index..];
+            if let Some(build_info) = golang::parse_inline(info_bytes) {
                 return Ok(StreamScan::Go(build_info));
             }
-            if golang::uses_pointers(info) {
+            if golang::uses_pointers(info_bytes) {
                 return Ok(StreamScan::NeedsFullRead);
             }
             if self.is_at_eof || lookahead >= golang::MAX_BUILD_INFO_BYTES {
@@ -155,14 +155,15 @@ fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
     (0..count)
         .filter_map(|index| slice_at(head, table_offset.checked_add(index * entry_size)?, entry_size))
         .find_map(|header| {
-            let (flags, offset, bytes) = if is_64_bit {
+            let (flags, offset, segment_size) = if is_64_bit {
                 (u32_at(header, 4, order)?, read_u64(header, 8)?, read_u64(header, 32)?)
             } else {
                 let read_u32 = |offset| u32_at(header, offset, order).map(u64::from);
                 (u32_at(header, 24, order)?, read_u32(4)?, read_u32(16)?)
             };
             // `PT_LOAD`, writable and not executable.
-            (u32_at(header, 0, order)? == 1 && flags & 3 == 2).then(|| offset..offset.saturating_add(bytes))
+            (u32_at(header, 0, order)? == 1 && flags & 3 == 2)
+                .then(|| offset..offset.saturating_add(segment_size))
         })
 }
 
@@ -172,7 +173,7 @@ mod tests {
 
     #[test]
     fn stops_streaming_after_too_many_markers() {
-        let marker = [golang::MAGIC, &[8, 2]].concat();
+        let marker = [golang::BUILD_INFO_MAGIC, &[8, 2]].concat();
         let file = [b"\x7fELF".as_slice(), &[0; 4092], &marker.repeat(100)].concat();
         assert_eq!(scan_stream(&mut file.as_slice()).unwrap(), StreamScan::NeedsFullRead);
     }

@@ -43,10 +43,13 @@ impl FileScan {
                 Err(error) => errors.push(error),
             }
         }
-        if let Some(first) = errors.first() {
-            let more =
+        if let Some(first_error) = errors.first() {
+            let more_errors_suffix =
                 if errors.len() > 1 { format!("; {} more like it", errors.len() - 1) } else { String::new() };
-            scan.unread.push(UnreadableFile { location: path.to_owned(), why: format!("{first}{more}") });
+            scan.unread.push(UnreadableFile {
+                location: path.to_owned(),
+                why: format!("{first_error}{more_errors_suffix}"),
+            });
         }
         scan
     }

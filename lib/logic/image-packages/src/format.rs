@@ -94,7 +94,8 @@ impl Format {
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
         let format = match (dir, name) {
             ("etc" | "usr/lib", _)
-                if release::OS_RELEASE_PATHS.contains(&path) || release::LEGACY_PATHS.contains(&path) =>
+                if release::OS_RELEASE_PATHS.contains(&path)
+                    || release::LEGACY_RELEASE_PATHS.contains(&path) =>
             {
                 Self::Release
             }
@@ -136,7 +137,7 @@ impl Format {
                 (_, "egg-info") => Self::Python,
                 (_, "gemspec") if dir.split('/').any(|part| part == "specifications") => Self::Gem,
                 (program, "json") if program.ends_with(".deps") => Self::Nuget,
-                (_, extension) if java::EXTENSIONS.contains(&extension) => Self::Java,
+                (_, extension) if java::JAVA_ARCHIVE_EXTENSIONS.contains(&extension) => Self::Java,
                 _ => return None,
             },
         };
@@ -225,33 +226,33 @@ impl Format {
     }
 
     fn parse(self, path: &str, content: &[u8], owners: &mut FileOwners) -> FileScan {
-        let text = || -> Cow<'_, str> { String::from_utf8_lossy(content) };
-        let result = match self {
+        let content_text = || -> Cow<'_, str> { String::from_utf8_lossy(content) };
+        let parsed_packages = match self {
             Self::Java => return java::scan_archive(path, content),
             Self::DpkgFiles => {
-                dpkg::record_files(path, &text(), owners);
+                dpkg::record_files(path, &content_text(), owners);
                 Ok(Vec::new())
             }
             Self::Release | Self::Rpm | Self::RpmWal => Ok(Vec::new()),
-            Self::RpmList => return rpm::parse_manifest(path, &text()),
-            Self::Dpkg => return dpkg::parse_status(path, &text()),
-            Self::Apk => return apk::parse_installed(path, &text(), owners),
+            Self::RpmList => return rpm::parse_manifest(path, &content_text()),
+            Self::Dpkg => return dpkg::parse_status(path, &content_text()),
+            Self::Apk => return apk::parse_installed(path, &content_text(), owners),
             Self::Bitnami => bitnami::parse_spdx(path, content),
             Self::BitnamiList => bitnami::parse_component_list(path, content),
-            Self::Python => python::parse_metadata(path, &text()),
-            Self::TomlLock(kind) => return toml_lock::parse(kind, path, &text()),
+            Self::Python => python::parse_metadata(path, &content_text()),
+            Self::TomlLock(kind) => return toml_lock::parse(kind, path, &content_text()),
             Self::Pipfile => python::parse_pipfile_lock(path, content),
-            Self::Requirements => Ok(python::parse_requirements(path, &text())),
-            Self::GoMod => gomod::parse_go_mod(path, &text()),
-            Self::GoSum => gomod::parse_go_sum(path, &text()),
-            Self::GradleLock => return gradle::parse_lock(path, &text()),
+            Self::Requirements => Ok(python::parse_requirements(path, &content_text())),
+            Self::GoMod => gomod::parse_go_mod(path, &content_text()),
+            Self::GoSum => gomod::parse_go_sum(path, &content_text()),
+            Self::GradleLock => return gradle::parse_lock(path, &content_text()),
             Self::Npm => node::parse_package_json(path, content),
             Self::NpmLock => return node::parse_npm_lock(path, content),
-            Self::YarnLock => node::parse_yarn_lock(path, &text()),
-            Self::PnpmLock => node::parse_pnpm_lock(path, &text()),
-            Self::BunLock => bun::parse_lock(path, &text()),
-            Self::Gem => gem::parse_gemspec(path, &text()),
-            Self::GemLock => gem::parse_lock(path, &text()),
+            Self::YarnLock => node::parse_yarn_lock(path, &content_text()),
+            Self::PnpmLock => node::parse_pnpm_lock(path, &content_text()),
+            Self::BunLock => bun::parse_lock(path, &content_text()),
+            Self::Gem => gem::parse_gemspec(path, &content_text()),
+            Self::GemLock => gem::parse_lock(path, &content_text()),
             Self::Composer => return composer::parse_installed(path, content),
             Self::ComposerLock => return composer::parse_lock(path, content),
             Self::Nuget => nuget::parse_deps_json(path, content),
@@ -261,18 +262,18 @@ impl Format {
                 Err(format!("packages installed by {tool}, which are not supported"))
             }
         };
-        FileScan::from_result(path, result)
+        FileScan::from_result(path, parsed_packages)
     }
 }
 
 /// Converts text that starts with a byte order mark to plain UTF-8.
 fn decode_bom(content: &[u8]) -> Cow<'_, [u8]> {
     let boms = [&b"\xef\xbb\xbf"[..], b"\xff\xfe", b"\xfe\xff"];
-    let mut text = Vec::new();
+    let mut utf8_bytes = Vec::new();
     if boms.iter().any(|bom| content.starts_with(bom))
-        && text_input::InputReader::text(content).read_to_end(&mut text).is_ok()
+        && text_input::InputReader::text(content).read_to_end(&mut utf8_bytes).is_ok()
     {
-        return Cow::Owned(text);
+        return Cow::Owned(utf8_bytes);
     }
     Cow::Borrowed(content)
 }
@@ -381,9 +382,12 @@ mod tests {
 
     #[test]
     fn parses_text_with_a_byte_order_mark() {
-        let text = "idna==3.6\r\n";
-        let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for content in [text.as_bytes(), format!("\u{feff}{text}").as_bytes(), &utf16] {
+        let requirements_text = "idna==3.6\r\n";
+        let utf16: Vec<u8> =
+            format!("\u{feff}{requirements_text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for content in
+            [requirements_text.as_bytes(), format!("\u{feff}{requirements_text}").as_bytes(), &utf16]
+        {
             assert_eq!(scan_file("requirements.txt", content).packages[0].purl, "pkg:pypi/idna@3.6");
         }
     }

@@ -34,8 +34,8 @@ pub(crate) fn parse_gemspec(path: &str, text: &str) -> Result<Vec<Package>, Stri
 /// Returns the first quoted string, as in `Gem::Version.new("1.2.3")` or `"1.2.3".freeze`.
 fn first_quoted(value: &str) -> Option<&str> {
     let quote = value.find(['"', '\''])?;
-    let rest = &value[quote + 1..];
-    Some(&rest[..rest.find(&value[quote..=quote])?]).filter(|text| !text.is_empty())
+    let after_quote = &value[quote + 1..];
+    Some(&after_quote[..after_quote.find(&value[quote..=quote])?]).filter(|text| !text.is_empty())
 }
 
 /// Parses `Gemfile.lock`.
@@ -71,13 +71,13 @@ mod tests {
 
     #[test]
     fn parses_a_gemspec() {
-        let text = "# -*- encoding: utf-8 -*-\n# stub: nokogiri 1.13.10 x86_64-linux lib\n\nGem::Specification.new do |s|\n  s.name = \"nokogiri\".freeze\n  s.version = \"1.13.10\"\n  s.platform = \"x86_64-linux\".freeze\n\n  s.required_ruby_version = Gem::Requirement.new(\">= 2.6\".freeze)\n";
+        let gemspec_text = "# -*- encoding: utf-8 -*-\n# stub: nokogiri 1.13.10 x86_64-linux lib\n\nGem::Specification.new do |s|\n  s.name = \"nokogiri\".freeze\n  s.version = \"1.13.10\"\n  s.platform = \"x86_64-linux\".freeze\n\n  s.required_ruby_version = Gem::Requirement.new(\">= 2.6\".freeze)\n";
         assert_eq!(
-            parse_gemspec("x", text).unwrap()[0].purl,
+            parse_gemspec("x", gemspec_text).unwrap()[0].purl,
             "pkg:gem/nokogiri@1.13.10?platform=x86_64-linux"
         );
-        let old = "  s.name = %q{a}\n  s.version = Gem::Version.new(\"1.0\")\n";
-        assert!(parse_gemspec("x", old).is_err());
+        let legacy_gemspec = "  s.name = %q{a}\n  s.version = Gem::Version.new(\"1.0\")\n";
+        assert!(parse_gemspec("x", legacy_gemspec).is_err());
         assert_eq!(
             parse_gemspec("x", "  s.name = 'a'\n  s.version = Gem::Version.new(\"1.0\")\n").unwrap()[0]
                 .version,
@@ -87,9 +87,9 @@ mod tests {
 
     #[test]
     fn lists_locked_gems_without_their_dependency_constraints() {
-        let text = "PATH\n  remote: .\n  specs:\n    mine (0.1.0)\n\nGEM\n  remote: https://rubygems.org/\n  specs:\n    nokogiri (1.13.10-x86_64-linux)\n      racc (~> 1.4)\n    racc (1.6.2)\n\nPLATFORMS\n  ruby\n\nDEPENDENCIES\n  nokogiri\n";
+        let lock_text = "PATH\n  remote: .\n  specs:\n    mine (0.1.0)\n\nGEM\n  remote: https://rubygems.org/\n  specs:\n    nokogiri (1.13.10-x86_64-linux)\n      racc (~> 1.4)\n    racc (1.6.2)\n\nPLATFORMS\n  ruby\n\nDEPENDENCIES\n  nokogiri\n";
         let names: Vec<_> =
-            parse_lock("Gemfile.lock", text).unwrap().into_iter().map(|gem| gem.purl).collect();
+            parse_lock("Gemfile.lock", lock_text).unwrap().into_iter().map(|gem| gem.purl).collect();
         assert_eq!(names, ["pkg:gem/nokogiri@1.13.10?platform=x86_64-linux", "pkg:gem/racc@1.6.2"]);
         assert!(parse_lock("Gemfile.lock", "hello").is_err());
     }

@@ -18,7 +18,7 @@ use crate::file_scan::FileScan;
 use crate::{locked_package, new_package};
 
 /// The marker at the start of the build information, which is aligned to 16 bytes.
-pub(crate) const MAGIC: &[u8] = b"\xff Go buildinf:";
+pub(crate) const BUILD_INFO_MAGIC: &[u8] = b"\xff Go buildinf:";
 /// The most bytes to read for the build information's strings. Those of Kubernetes are below 100 KB.
 pub(crate) const MAX_BUILD_INFO_BYTES: usize = 4 << 20;
 const SENTINEL_BYTES: usize = 16;
@@ -30,20 +30,20 @@ pub(crate) struct BuildInfo {
     modules: String,
 }
 
-/// Parses build information whose strings directly follow [`MAGIC`] (Go 1.18 and later); `None` if they do
-/// not.
+/// Parses build information whose strings directly follow [`BUILD_INFO_MAGIC`] (Go 1.18 and later); `None` if
+/// they do not.
 pub(crate) fn parse_inline(info: &[u8]) -> Option<BuildInfo> {
-    if !info.starts_with(MAGIC) || info.get(15)? & 2 == 0 {
+    if !info.starts_with(BUILD_INFO_MAGIC) || info.get(15)? & 2 == 0 {
         return None;
     }
-    let (go_version, rest) = split_length_prefixed(info.get(32..)?)?;
-    let (modules, _) = split_length_prefixed(rest)?;
+    let (go_version, after_version) = split_length_prefixed(info.get(32..)?)?;
+    let (modules, _) = split_length_prefixed(after_version)?;
     decode_build_info(go_version, modules)
 }
 
 /// Whether the build information holds pointers to its strings, as before Go 1.18.
 pub(crate) fn uses_pointers(info: &[u8]) -> bool {
-    info.starts_with(MAGIC)
+    info.starts_with(BUILD_INFO_MAGIC)
         && info.get(15).is_some_and(|flags| flags & 2 == 0)
         && matches!(info.get(14), Some(4 | 8))
 }
@@ -76,18 +76,18 @@ fn decode_build_info(go_version: &[u8], modules: &[u8]) -> Option<BuildInfo> {
 /// Returns `None` if it is not a Go executable.
 pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
     let file = object::File::parse(file).ok()?;
-    let info = match file.section_by_name(".go.buildinfo") {
+    let info_bytes = match file.section_by_name(".go.buildinfo") {
         Some(section) => section.data().ok()?,
         // Without section headers, the build information is at the start of the writable segment.
         None => file.segments().find(|segment| segment.permissions().writable())?.data().ok()?,
     };
-    let start = memchr::memmem::find(info, MAGIC)?;
-    let info = info.get(start..)?;
-    if !uses_pointers(info) {
-        return parse_inline(info);
+    let start = memchr::memmem::find(info_bytes, BUILD_INFO_MAGIC)?;
+    let info_bytes = info_bytes.get(start..)?;
+    if !uses_pointers(info_bytes) {
+        return parse_inline(info_bytes);
     }
     let (is_64_bit, order) =
-        (info[14] == 8, if info[15] & 1 == 1 { ByteOrder::Big } else { ByteOrder::Little });
+        (info_bytes[14] == 8, if info_bytes[15] & 1 == 1 { ByteOrder::Big } else { ByteOrder::Little });
     let read_pointer = |bytes: &[u8], offset: usize| {
         let word = |offset| u32_at(bytes, offset, order).map(u64::from);
         match (is_64_bit, order) {
@@ -96,12 +96,12 @@ pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
             (true, ByteOrder::Little) => Some(word(offset + 4)? << 32 | word(offset)?),
         }
     };
-    let pointer_size = usize::from(info[14]);
+    let pointer_size = usize::from(info_bytes[14]);
     let read_memory = |address: u64, length: usize| {
         file.segments().find_map(|segment| segment.data_range(address, length as u64).ok().flatten())
     };
     let read_string = |offset: usize| {
-        let string_header = read_memory(read_pointer(info, offset)?, 2 * pointer_size)?;
+        let string_header = read_memory(read_pointer(info_bytes, offset)?, 2 * pointer_size)?;
         let length = usize::try_from(read_pointer(string_header, pointer_size)?)
             .ok()
             .filter(|&length| length <= MAX_BUILD_INFO_BYTES)?;
@@ -116,21 +116,22 @@ pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
     let mut packages = list_packages(path, build_info);
     let field =
         |name: &str| build_info.modules.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
-    let main = field("path");
+    let main_package = field("path");
     // The Go toolchain's programs and single-file programs use only the standard library.
     let is_toolchain =
         path.rsplit('/').nth(1) == Some("bin") && path.contains("/go/") || path.contains("/pkg/tool/");
-    let is_stdlib_only =
-        main.map_or(is_toolchain, |main| !main.split('/').next().is_some_and(|host| host.contains('.')));
+    let is_stdlib_only = main_package.map_or(is_toolchain, |main_package| {
+        !main_package.split('/').next().is_some_and(|host| host.contains('.'))
+    });
     if packages.len() > 1 || is_stdlib_only {
         return FileScan { packages, ..FileScan::default() };
     }
-    if let Some((module, version)) =
-        main.and_then(|main| Some((module_of_main_package(main)?, ldflags_version(&build_info.modules)?)))
-    {
+    if let Some((module, version)) = main_package.and_then(|main_package| {
+        Some((module_of_main_package(main_package)?, ldflags_version(&build_info.modules)?))
+    }) {
         packages.push(locked_package(PackageType::Golang, module, &version, path));
     }
-    let main_suffix = main.map(|main| format!(" {main}")).unwrap_or_default();
+    let main_suffix = main_package.map(|main_package| format!(" {main_package}")).unwrap_or_default();
     let reason = format!("a Go program{main_suffix} built without modules: it does not list its packages");
     let unread = vec![UnreadableFile { location: path.to_owned(), why: reason }];
     FileScan { packages, unread, ..FileScan::default() }
@@ -138,20 +139,20 @@ pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
 
 /// Derives the module path from the main package's path, for hosts whose module paths have a known depth.
 fn module_of_main_package(main: &str) -> Option<&str> {
-    let parts = match main.split('/').next()? {
+    let module_depth = match main.split('/').next()? {
         "github.com" | "gitlab.com" | "bitbucket.org" | "golang.org" => 3,
         "k8s.io" | "sigs.k8s.io" | "go.etcd.io" => 2,
         _ => return None,
     };
-    let end = main.match_indices('/').nth(parts - 1).map_or(main.len(), |(end, _)| end);
+    let end = main.match_indices('/').nth(module_depth - 1).map_or(main.len(), |(end, _)| end);
     Some(&main[..end])
 }
 
 /// Returns the version that was passed to the linker, as in `-X main.version=1.2.3`.
 fn ldflags_version(settings: &str) -> Option<String> {
     let flags = settings.lines().find_map(|line| line.strip_prefix("build\t-ldflags="))?;
-    let mut words = flags.split([' ', '"', '\'', '\\']);
-    let version = words.find_map(|word| {
+    let mut linker_args = flags.split([' ', '"', '\'', '\\']);
+    let version = linker_args.find_map(|word| {
         let (variable, value) = word.split_once('=')?;
         let name = variable.rsplit('.').next()?;
         name.eq_ignore_ascii_case("version").then(|| value.trim_start_matches('v'))
@@ -169,16 +170,16 @@ fn list_packages(path: &str, build_info: &BuildInfo) -> Vec<Package> {
         path,
     )];
     for line in build_info.modules.lines() {
-        let mut fields = line.split('\t');
-        let (Some(keyword), Some(name)) = (fields.next(), fields.next()) else { continue };
-        let version = fields.next().filter(|version| !version.is_empty());
+        let mut module_columns = line.split('\t');
+        let (Some(keyword), Some(name)) = (module_columns.next(), module_columns.next()) else { continue };
+        let version = module_columns.next().filter(|version| !version.is_empty());
         match keyword {
             "mod" | "dep" => {
                 packages.push(new_package(PackageType::Golang, name, version.unwrap_or("(devel)"), path));
             }
             "=>" => {
-                if let Some(replaced) = packages.pop() {
-                    packages.push(apply_replacement(&replaced, name, version));
+                if let Some(replaced_module) = packages.pop() {
+                    packages.push(apply_replacement(&replaced_module, name, version));
                 }
             }
             _ => {}
@@ -203,7 +204,7 @@ pub(crate) fn apply_replacement(replaced: &Package, name: &str, version: Option<
 mod tests {
     use super::*;
 
-    const MODULES: &str = "path\texample.com/app\nmod\texample.com/app\t(devel)\t\n\
+    const MODULE_LIST: &str = "path\texample.com/app\nmod\texample.com/app\t(devel)\t\n\
         dep\tgithub.com/a/b\tv1.2.3\th1:x=\n\
         dep\texample.com/dep\tv1.0.0\n=>\t../dep\t(devel)\t\n\
         dep\tgithub.com/old/c\tv1.0.0\n=>\tgithub.com/fork/c\tv1.1.0\th1:y=\n\
@@ -211,18 +212,19 @@ mod tests {
 
     fn encode_build_info(go_version: &str, modules: &str) -> Vec<u8> {
         let with_sentinels = format!("{}{modules}{}", "0".repeat(16), "1".repeat(16));
-        let mut info = [MAGIC, &[8, 2], &[0; 16]].concat();
+        let mut info_bytes = [BUILD_INFO_MAGIC, &[8, 2], &[0; 16]].concat();
         for text in [go_version, &with_sentinels] {
             let length = text.len();
-            info.extend([u8::try_from(length & 0x7f).unwrap() | 0x80, u8::try_from(length >> 7).unwrap()]);
-            info.extend(text.as_bytes());
+            info_bytes
+                .extend([u8::try_from(length & 0x7f).unwrap() | 0x80, u8::try_from(length >> 7).unwrap()]);
+            info_bytes.extend(text.as_bytes());
         }
-        info
+        info_bytes
     }
 
     #[test]
     fn lists_the_standard_library_modules_and_replacements() {
-        let build_info = parse_inline(&encode_build_info("go1.19.8", MODULES)).unwrap();
+        let build_info = parse_inline(&encode_build_info("go1.19.8", MODULE_LIST)).unwrap();
         let packages = list_packages("bin/app", &build_info);
         let actual: Vec<_> = packages
             .iter()
@@ -243,13 +245,13 @@ mod tests {
 
     #[test]
     fn reports_a_program_without_modules_unless_it_uses_only_the_standard_library() {
-        let mut plain = [MAGIC, &[8, 2], &[0; 16]].concat();
-        plain.extend(b"\x08go1.19.8\0");
-        let old = parse_inline(&plain).unwrap();
+        let mut info_without_modules = [BUILD_INFO_MAGIC, &[8, 2], &[0; 16]].concat();
+        info_without_modules.extend(b"\x08go1.19.8\0");
+        let gopath_build_info = parse_inline(&info_without_modules).unwrap();
         for (path, unread) in
             [("bin/app", 1), ("usr/local/go/bin/gofmt", 0), ("usr/local/go/pkg/tool/x/vet", 0)]
         {
-            let scan = scan_build_info(path, &old);
+            let scan = scan_build_info(path, &gopath_build_info);
             assert_eq!((scan.packages.len(), scan.unread.len()), (1, unread), "{path}");
         }
         for (main, unread) in [("cmd/go", 0), ("command-line-arguments", 0), ("example.com/a/cmd/a", 1)] {
@@ -259,7 +261,7 @@ mod tests {
             assert_eq!(scan_build_info("bin/a", &build_info).unread.len(), unread, "{main}");
         }
         assert_eq!(
-            scan_build_info("bin/app", &parse_inline(&encode_build_info("go1.19.8", MODULES)).unwrap())
+            scan_build_info("bin/app", &parse_inline(&encode_build_info("go1.19.8", MODULE_LIST)).unwrap())
                 .unread,
             []
         );
@@ -275,10 +277,10 @@ mod tests {
 
     #[test]
     fn rejects_truncated_or_invalid_build_info() {
-        let complete = encode_build_info("go1.19.8", MODULES);
-        for end in 0..complete.len() {
-            assert_eq!(parse_inline(&complete[..end]), None, "{end}");
+        let complete_info = encode_build_info("go1.19.8", MODULE_LIST);
+        for end in 0..complete_info.len() {
+            assert_eq!(parse_inline(&complete_info[..end]), None, "{end}");
         }
-        assert_eq!(parse_inline(&encode_build_info("hello", MODULES)), None);
+        assert_eq!(parse_inline(&encode_build_info("hello", MODULE_LIST)), None);
     }
 }

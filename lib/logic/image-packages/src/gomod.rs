@@ -16,20 +16,20 @@ pub(crate) fn parse_go_mod(path: &str, text: &str) -> Result<Vec<Package>, Strin
     let (mut module, mut block) = (None, None);
     for line in text.lines() {
         let line = line.split("//").next().unwrap_or_default().trim();
-        let mut words = line.split_whitespace().map(|word| word.trim_matches('"')).peekable();
+        let mut tokens = line.split_whitespace().map(|word| word.trim_matches('"')).peekable();
         let directive = match block {
             Some(_) if line == ")" => {
                 block = None;
                 continue;
             }
             Some(directive) => directive,
-            None => words.next().unwrap_or_default(),
+            None => tokens.next().unwrap_or_default(),
         };
-        if words.peek() == Some(&"(") {
+        if tokens.peek() == Some(&"(") {
             block = Some(directive);
             continue;
         }
-        match (directive, words.collect::<Vec<_>>().as_slice()) {
+        match (directive, tokens.collect::<Vec<_>>().as_slice()) {
             ("module", [name]) => module = Some((*name).to_owned()),
             ("require", [name, version]) => {
                 packages.push(locked_package(PackageType::Golang, name, version, path));
@@ -47,14 +47,17 @@ pub(crate) fn parse_go_mod(path: &str, text: &str) -> Result<Vec<Package>, Strin
         Some("std" | "cmd") => return Ok(Vec::new()),
         Some(_) => {}
     }
-    for (old, new) in &replacements {
-        let (Some(old_name), Some(new_name)) = (old.first(), new.first()) else { continue };
+    for (replaced_module, replacement_module) in &replacements {
+        let (Some(old_name), Some(new_name)) = (replaced_module.first(), replacement_module.first()) else {
+            continue;
+        };
         let is_replaced = |package: &&mut Package| {
-            package.name == *old_name && old.get(1).is_none_or(|version| package.version == *version)
+            package.name == *old_name
+                && replaced_module.get(1).is_none_or(|version| package.version == *version)
         };
         for package in packages.iter_mut().filter(is_replaced) {
             let confidence = package.confidence;
-            *package = golang::apply_replacement(package, new_name, new.get(1).copied());
+            *package = golang::apply_replacement(package, new_name, replacement_module.get(1).copied());
             package.confidence = confidence;
         }
     }
@@ -64,21 +67,22 @@ pub(crate) fn parse_go_mod(path: &str, text: &str) -> Result<Vec<Package>, Strin
 /// Returns the newest version of each module in `go.sum`. Skips versions of which Go downloaded only
 /// `go.mod`.
 pub(crate) fn parse_go_sum(path: &str, text: &str) -> Result<Vec<Package>, String> {
-    let mut newest: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut newest_versions: BTreeMap<&str, &str> = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
-        let mut words = line.split_whitespace();
-        let (Some(name), Some(version), Some(sum)) = (words.next(), words.next(), words.next()) else {
+        let mut columns = line.split_whitespace();
+        let (Some(name), Some(version), Some(checksum)) = (columns.next(), columns.next(), columns.next())
+        else {
             return Err(format!("not a go.sum: `{}`", line.chars().take(80).collect::<String>()));
         };
-        if !sum.starts_with("h1:") || version.ends_with("/go.mod") {
+        if !checksum.starts_with("h1:") || version.ends_with("/go.mod") {
             continue;
         }
-        let current = newest.entry(name).or_insert(version);
-        if Scheme::Golang.compare(current, version).is_ok_and(Ordering::is_lt) {
-            *current = version;
+        let newest_version = newest_versions.entry(name).or_insert(version);
+        if Scheme::Golang.compare(newest_version, version).is_ok_and(Ordering::is_lt) {
+            *newest_version = version;
         }
     }
-    Ok(newest
+    Ok(newest_versions
         .into_iter()
         .map(|(name, version)| locked_package(PackageType::Golang, name, version, path))
         .collect())
@@ -94,12 +98,12 @@ mod tests {
 
     #[test]
     fn lists_required_modules_with_replacements_applied() {
-        let text = "module example.com/app\n\ngo 1.21\n\nrequire github.com/a/b v1.2.3 // indirect\n\
+        let go_mod_text = "module example.com/app\n\ngo 1.21\n\nrequire github.com/a/b v1.2.3 // indirect\n\
             require (\n\tgithub.com/c/d v0.1.0\n\texample.com/e v1.0.0\n)\n\
             exclude github.com/a/b v1.0.0\n\
             replace (\n\tgithub.com/c/d => github.com/fork/d v0.1.1\n\texample.com/e v1.0.0 => ../e\n)\n";
         assert_eq!(
-            names(parse_go_mod("go.mod", text)),
+            names(parse_go_mod("go.mod", go_mod_text)),
             ["github.com/a/b@v1.2.3", "github.com/fork/d@v0.1.1", "example.com/e@(devel)"]
         );
         assert_eq!(names(parse_go_mod("go.mod", "module std\nrequire golang.org/x/net v0.1.0\n")), [""; 0]);
@@ -108,9 +112,9 @@ mod tests {
 
     #[test]
     fn takes_the_newest_version_from_go_sum() {
-        let text = "github.com/a/b v1.9.0 h1:x=\ngithub.com/a/b v1.10.0 h1:x=\n\
+        let go_sum_text = "github.com/a/b v1.9.0 h1:x=\ngithub.com/a/b v1.10.0 h1:x=\n\
             github.com/a/b v1.11.0/go.mod h1:x=\n";
-        assert_eq!(names(parse_go_sum("go.sum", text)), ["github.com/a/b@v1.10.0"]);
+        assert_eq!(names(parse_go_sum("go.sum", go_sum_text)), ["github.com/a/b@v1.10.0"]);
         assert!(parse_go_sum("go.sum", "hello\n").is_err());
     }
 }

@@ -38,13 +38,13 @@ mod tests {
 
     #[test]
     fn skips_test_only_dependencies() {
-        let text = "# This is a Gradle generated file\norg.slf4j:slf4j-api:2.0.9=compileClasspath,testCompileClasspath\n\
+        let lock_text = "# This is a Gradle generated file\norg.slf4j:slf4j-api:2.0.9=compileClasspath,testCompileClasspath\n\
             junit:junit:4.13.2=testCompileClasspath,testRuntimeClasspath\nempty=annotationProcessor\n";
-        let scan = parse_lock("gradle.lockfile", text);
+        let scan = parse_lock("gradle.lockfile", lock_text);
         assert_eq!((scan.packages.len(), scan.unread.len()), (1, 0));
         assert_eq!(scan.packages[0].purl, "pkg:maven/org.slf4j/slf4j-api@2.0.9");
-        let old = "org.slf4j:slf4j-api:2.0.9\nhello\n";
-        let scan = parse_lock("gradle/dependency-locks/runtimeClasspath.lockfile", old);
+        let legacy_lock_text = "org.slf4j:slf4j-api:2.0.9\nhello\n";
+        let scan = parse_lock("gradle/dependency-locks/runtimeClasspath.lockfile", legacy_lock_text);
         assert_eq!((scan.packages.len(), scan.unread.len()), (1, 1));
     }
 }

@@ -22,11 +22,12 @@ use identity::IdentityHints;
 use pom::Pom;
 
 /// The file extensions of Java archives.
-pub(crate) const EXTENSIONS: [&str; 9] = ["jar", "war", "ear", "par", "sar", "nar", "jpi", "hpi", "lpkg"];
+pub(crate) const JAVA_ARCHIVE_EXTENSIONS: [&str; 9] =
+    ["jar", "war", "ear", "par", "sar", "nar", "jpi", "hpi", "lpkg"];
 
 /// The nesting limit. Real archives reach four levels: an EAR holds a WAR, which holds a JAR, which may hold
 /// another.
-const MAX_DEPTH: usize = 8;
+const MAX_NESTING_DEPTH: usize = 8;
 /// The limit for all data decompressed from one top-level archive.
 const MAX_UNPACKED_BYTES: u64 = 512 << 20;
 /// The number of unreadable entries at which the scan of an archive stops.
@@ -34,15 +35,18 @@ const MAX_ERRORS: usize = 20;
 
 /// Returns the packages in an archive and in the archives nested in it.
 pub(crate) fn scan_archive(path: &str, archive: &[u8]) -> FileScan {
-    let mut scanner =
-        ArchiveScanner { result: FileScan::default(), unpack_budget: MAX_UNPACKED_BYTES, stored_budget: 0 };
+    let mut scanner = ArchiveScanner {
+        file_scan: FileScan::default(),
+        unpack_budget: MAX_UNPACKED_BYTES,
+        stored_budget: 0,
+    };
     scanner.extend_stored_budget(archive);
     scanner.scan(path, archive, 1);
-    scanner.result
+    scanner.file_scan
 }
 
 struct ArchiveScanner {
-    result: FileScan,
+    file_scan: FileScan,
     /// The number of bytes that may still be decompressed.
     unpack_budget: u64,
     /// The number of bytes that may still be read from uncompressed entries.
@@ -53,27 +57,28 @@ impl ArchiveScanner {
     /// Raises `stored_budget` for a new buffer. In a valid archive, each byte belongs to one entry per
     /// nesting level. Reading more means that entries overlap, which could make the scan practically endless.
     fn extend_stored_budget(&mut self, bytes: &[u8]) {
-        self.stored_budget = self.stored_budget.saturating_add(bytes.len().saturating_mul(MAX_DEPTH));
+        self.stored_budget = self.stored_budget.saturating_add(bytes.len().saturating_mul(MAX_NESTING_DEPTH));
     }
 
     fn scan(&mut self, path: &str, bytes: &[u8], depth: usize) {
-        let first_index = self.result.packages.len();
+        let first_index = self.file_scan.packages.len();
         let mut metadata = ArchiveMetadata::default();
         if let Err(reason) = self.scan_entries(path, bytes, depth, &mut metadata) {
-            self.result.unread.push(UnreadableFile { location: path.to_owned(), why: reason });
+            self.file_scan.unread.push(UnreadableFile { location: path.to_owned(), why: reason });
         }
         // Packages of nested archives have a different location.
-        let declared = self.result.packages[first_index..].iter().filter(|package| package.location == path);
-        let mut declared: Vec<_> = declared.cloned().collect();
+        let declared_packages =
+            self.file_scan.packages[first_index..].iter().filter(|package| package.location == path);
+        let mut declared_packages: Vec<_> = declared_packages.cloned().collect();
         for pom in &metadata.poms {
             let is_declared =
-                declared.iter().any(|package| package.name.ends_with(&format!(":{}", pom.artifact)));
+                declared_packages.iter().any(|package| package.name.ends_with(&format!(":{}", pom.artifact)));
             if let Some((name, version)) = pom.coordinates().filter(|_| !is_declared) {
-                declared.push(new_package(PackageType::Maven, &name, &version, path));
-                self.result.packages.extend(declared.last().cloned());
+                declared_packages.push(new_package(PackageType::Maven, &name, &version, path));
+                self.file_scan.packages.extend(declared_packages.last().cloned());
             }
         }
-        self.add_guessed_package(path, &declared, &metadata);
+        self.add_guessed_package(path, &declared_packages, &metadata);
     }
 
     /// Adds a guess for the archive itself, if its file name matches none of the declared artifacts. A shaded
@@ -93,7 +98,7 @@ impl ArchiveScanner {
         let Some(version) = guess.version else {
             if guess.is_known && declared.is_empty() {
                 let reason = format!("{}, version unknown", guess.name);
-                self.result.unread.push(UnreadableFile { location: path.to_owned(), why: reason });
+                self.file_scan.unread.push(UnreadableFile { location: path.to_owned(), why: reason });
             }
             return;
         };
@@ -102,7 +107,7 @@ impl ArchiveScanner {
         if !is_renamed {
             let mut package = new_package(PackageType::Maven, &guess.name, &version, path);
             package.confidence = Confidence::Low;
-            self.result.packages.push(package);
+            self.file_scan.packages.push(package);
         }
     }
 
@@ -116,8 +121,8 @@ impl ArchiveScanner {
         let archive = ZipArchive::from_slice(bytes).map_err(|error| format!("not a ZIP archive: {error}"))?;
         let mut entries = archive.entries();
         while let Some(entry) = entries.next_entry().map_err(|error| error.to_string())? {
-            let raw = entry.file_path();
-            let name = String::from_utf8_lossy(raw.as_ref());
+            let raw_path = entry.file_path();
+            let name = String::from_utf8_lossy(raw_path.as_ref());
             if name == "META-INF/MANIFEST.MF" {
                 metadata.hints.set_manifest(&String::from_utf8_lossy(&self.read_entry(&archive, &entry)?));
             } else if name.ends_with(".class") {
@@ -126,12 +131,16 @@ impl ArchiveScanner {
                 let properties = self.read_entry(&archive, &entry)?;
                 self.add_pom_properties(path, &String::from_utf8_lossy(&properties));
             } else if let Some((group, artifact)) = pom::parse_path(&name) {
-                let text = self.read_entry(&archive, &entry)?.into_owned();
-                metadata.poms.push(Pom { group: group.to_owned(), artifact: artifact.to_owned(), text });
+                let pom_xml = self.read_entry(&archive, &entry)?.into_owned();
+                metadata.poms.push(Pom {
+                    group: group.to_owned(),
+                    artifact: artifact.to_owned(),
+                    xml_bytes: pom_xml,
+                });
             } else if is_archive(&name) && !name.ends_with('/') {
                 let nested_path = format!("{path}!/{name}");
-                if depth == MAX_DEPTH {
-                    return Err(format!("archives nested more than {MAX_DEPTH} levels deep"));
+                if depth == MAX_NESTING_DEPTH {
+                    return Err(format!("archives nested more than {MAX_NESTING_DEPTH} levels deep"));
                 }
                 match self.read_entry(&archive, &entry) {
                     Ok(bytes) => {
@@ -141,11 +150,11 @@ impl ArchiveScanner {
                         self.scan(&nested_path, &bytes, depth + 1);
                     }
                     Err(reason) => {
-                        self.result.unread.push(UnreadableFile { location: nested_path, why: reason });
+                        self.file_scan.unread.push(UnreadableFile { location: nested_path, why: reason });
                     }
                 }
             }
-            if self.result.unread.len() >= MAX_ERRORS {
+            if self.file_scan.unread.len() >= MAX_ERRORS {
                 return Err("the rest was not read".to_owned());
             }
         }
@@ -161,19 +170,20 @@ impl ArchiveScanner {
         let local_entry = archive.get_entry(entry.wayfinder()).map_err(|error| error.to_string())?;
         let (start, end) = local_entry.compressed_data_range();
         let to_index = |offset| usize::try_from(offset).unwrap_or(usize::MAX);
-        let data = archive.get_ref().get(to_index(start)..to_index(end)).ok_or("ends too early")?;
+        let entry_data = archive.get_ref().get(to_index(start)..to_index(end)).ok_or("ends too early")?;
         match entry.compression_method() {
             CompressionMethod::STORE => {
                 self.stored_budget =
-                    self.stored_budget.checked_sub(data.len()).ok_or("its entries overlap")?;
-                Ok(Cow::Borrowed(data))
+                    self.stored_budget.checked_sub(entry_data.len()).ok_or("its entries overlap")?;
+                Ok(Cow::Borrowed(entry_data))
             }
             CompressionMethod::DEFLATE => {
                 let mut content = Vec::new();
-                let result = DeflateDecoder::new(data).take(self.unpack_budget + 1).read_to_end(&mut content);
-                result.map_err(|error| error.to_string())?;
-                let remaining = self.unpack_budget.checked_sub(content.len() as u64);
-                self.unpack_budget = remaining
+                let inflate_result =
+                    DeflateDecoder::new(entry_data).take(self.unpack_budget + 1).read_to_end(&mut content);
+                inflate_result.map_err(|error| error.to_string())?;
+                let remaining_budget = self.unpack_budget.checked_sub(content.len() as u64);
+                self.unpack_budget = remaining_budget
                     .ok_or_else(|| format!("unpacks to more than {} MiB", MAX_UNPACKED_BYTES >> 20))?;
                 Ok(Cow::Owned(content))
             }
@@ -182,20 +192,20 @@ impl ArchiveScanner {
     }
 
     fn add_pom_properties(&mut self, path: &str, text: &str) {
-        let value = |key: &str| {
+        let property = |key: &str| {
             let lines = text.lines().filter_map(|line| line.split_once('='));
             lines
                 .into_iter()
                 .find(|(name, _)| name.trim() == key)
-                .map(|(_, value)| value.trim())
+                .map(|(_, property)| property.trim())
                 .unwrap_or_default()
         };
-        let (group, artifact, version) = (value("groupId"), value("artifactId"), value("version"));
+        let (group, artifact, version) = (property("groupId"), property("artifactId"), property("version"));
         // Skip incomplete files and templates with unexpanded placeholders.
-        if [group, artifact, version].iter().any(|value| value.is_empty() || value.contains("${")) {
+        if [group, artifact, version].iter().any(|property| property.is_empty() || property.contains("${")) {
             return;
         }
-        self.result.packages.push(new_package(
+        self.file_scan.packages.push(new_package(
             PackageType::Maven,
             &format!("{group}:{artifact}"),
             version,
@@ -205,7 +215,7 @@ impl ArchiveScanner {
 }
 
 fn is_archive(name: &str) -> bool {
-    name.rsplit_once('.').is_some_and(|(_, extension)| EXTENSIONS.contains(&extension))
+    name.rsplit_once('.').is_some_and(|(_, extension)| JAVA_ARCHIVE_EXTENSIONS.contains(&extension))
 }
 
 fn file_name(path: &str) -> &str {

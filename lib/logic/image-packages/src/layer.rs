@@ -65,11 +65,13 @@ fn walk(layer: &Layer) -> Result<LayerScan> {
     let mut scanner = LayerScanner::default();
     let outline = layer.walk(&Limits::default(), |entry, content| scanner.visit_entry(entry, content))?;
     scanner.parse_rpm_databases();
-    if !scanner.deferred.is_empty() {
-        let deferred = std::mem::take(&mut scanner.deferred);
-        let infos =
-            scan_files(layer, &deferred.iter().map(|path| (path.clone(), vec![path.clone()])).collect())?;
-        scanner.files.extend(infos);
+    if !scanner.deferred_executables.is_empty() {
+        let deferred_paths = std::mem::take(&mut scanner.deferred_executables);
+        let file_infos = scan_files(
+            layer,
+            &deferred_paths.iter().map(|path| (path.clone(), vec![path.clone()])).collect(),
+        )?;
+        scanner.files.extend(file_infos);
     }
     scanner.assign_owners();
     Ok(LayerScan { outline, files: scanner.files, missing_reason: None })
@@ -81,28 +83,32 @@ pub(crate) fn scan_files(
     layer: &Layer,
     requests: &BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
 ) -> Result<BTreeMap<Vec<u8>, FileInfo>> {
-    let mut infos = BTreeMap::new();
+    let mut file_infos = BTreeMap::new();
     layer.walk(&Limits::default(), |entry, content| {
         let Some(aliases) = requests.get(entry.path) else { return Ok(()) };
         let EntryKind::File { .. } = entry.kind else { return Ok(()) };
-        let limit = aliases
+        let max_bytes = aliases
             .iter()
             .filter_map(|alias| Format::from_path(&lossy_path(alias)))
             .map(Format::max_file_bytes)
             .max();
-        let bytes = read_limited(content, limit.unwrap_or(MAX_EXECUTABLE_BYTES))?;
+        let file_content = read_limited(content, max_bytes.unwrap_or(MAX_EXECUTABLE_BYTES))?;
         for alias in aliases {
             let path = lossy_path(alias);
-            let info = match (&bytes, Format::from_path(&path)) {
+            let info = match (&file_content, Format::from_path(&path)) {
                 (Err(reason), _) => FileInfo::Packages(FileScan::unreadable(&path, reason)),
-                (Ok(bytes), Some(format)) => parse_file(format, &path, bytes, &mut FileOwners::default()),
-                (Ok(bytes), None) => FileInfo::Packages(executable::scan_in_memory(&path, bytes)),
+                (Ok(file_content), Some(format)) => {
+                    parse_file(format, &path, file_content, &mut FileOwners::default())
+                }
+                (Ok(file_content), None) => {
+                    FileInfo::Packages(executable::scan_in_memory(&path, file_content))
+                }
             };
-            infos.insert(alias.clone(), info);
+            file_infos.insert(alias.clone(), info);
         }
         Ok(())
     })?;
-    Ok(infos)
+    Ok(file_infos)
 }
 
 pub(crate) fn lossy_path(path: &[u8]) -> String {
@@ -114,10 +120,10 @@ fn read_limited(
     content: &mut EntryContent<'_>,
     limit_bytes: u64,
 ) -> Result<std::result::Result<Vec<u8>, String>> {
-    let mut bytes = Vec::new();
-    content.take(limit_bytes + 1).read_to_end(&mut bytes)?;
-    let fits = bytes.len() as u64 <= limit_bytes;
-    Ok(if fits { Ok(bytes) } else { Err(format!("larger than {} MiB", limit_bytes >> 20)) })
+    let mut file_content = Vec::new();
+    content.take(limit_bytes + 1).read_to_end(&mut file_content)?;
+    let is_within_limit = file_content.len() as u64 <= limit_bytes;
+    Ok(if is_within_limit { Ok(file_content) } else { Err(format!("larger than {} MiB", limit_bytes >> 20)) })
 }
 
 fn parse_file(format: Format, path: &str, content: &[u8], owners: &mut FileOwners) -> FileInfo {
@@ -133,7 +139,7 @@ struct LayerScanner {
     files: BTreeMap<Vec<u8>, FileInfo>,
     owners: FileOwners,
     /// Executables that the second pass must load completely.
-    deferred: BTreeSet<Vec<u8>>,
+    deferred_executables: BTreeSet<Vec<u8>>,
     /// RPM databases and their write-ahead logs, by path. They are parsed after the walk, when both are
     /// available.
     rpm_files: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -142,9 +148,11 @@ struct LayerScanner {
 impl LayerScanner {
     fn visit_entry(&mut self, entry: &Entry<'_>, content: &mut EntryContent<'_>) -> Result<()> {
         // A path can occur twice in a layer; the later entry wins.
-        if !(self.files.is_empty() && self.deferred.is_empty()) && entry.kind != EntryKind::Directory {
+        if !(self.files.is_empty() && self.deferred_executables.is_empty())
+            && entry.kind != EntryKind::Directory
+        {
             self.files.remove(entry.path);
-            self.deferred.remove(entry.path);
+            self.deferred_executables.remove(entry.path);
         }
         let path = String::from_utf8_lossy(entry.path);
         let format = Format::from_path(&path);
@@ -170,14 +178,15 @@ impl LayerScanner {
                 self.scan_executable(entry.path, &path, content)?
             }
             (EntryKind::HardLink { target }, format) => {
-                let is_relevant =
-                    format.is_some() || self.files.contains_key(target) || self.deferred.contains(target);
+                let is_relevant = format.is_some()
+                    || self.files.contains_key(target)
+                    || self.deferred_executables.contains(target);
                 is_relevant.then(|| FileInfo::HardLink(target.to_owned()))
             }
             (EntryKind::Symlink { .. }, Some(_)) => Some(FileInfo::Symlink),
             _ => None,
         };
-        // Files without package information need no record: the outline already lists them.
+        // Files without package information need no record: the layer's file tree already lists them.
         if let Some(info) = info.filter(|info| {
             *info != FileInfo::Packages(FileScan::default()) || format.is_some_and(Format::is_database)
         }) {
@@ -198,7 +207,7 @@ impl LayerScanner {
                 Some(FileInfo::Packages(golang::scan_build_info(path, &build_info)))
             }
             StreamScan::NeedsFullRead => {
-                self.deferred.insert(raw_path.to_owned());
+                self.deferred_executables.insert(raw_path.to_owned());
                 None
             }
         })
@@ -206,20 +215,21 @@ impl LayerScanner {
 
     /// Parses the collected RPM databases, each with its write-ahead log.
     fn parse_rpm_databases(&mut self) {
-        let mut pending = std::mem::take(&mut self.rpm_files);
-        let wal_paths: Vec<_> = pending.keys().filter(|path| path.ends_with(b"-wal")).cloned().collect();
+        let mut pending_rpm_files = std::mem::take(&mut self.rpm_files);
+        let wal_paths: Vec<_> =
+            pending_rpm_files.keys().filter(|path| path.ends_with(b"-wal")).cloned().collect();
         for path in wal_paths {
-            let wal = pending.remove(&path).unwrap_or_default();
+            let wal = pending_rpm_files.remove(&path).unwrap_or_default();
             let database = path.strip_suffix(b"-wal").unwrap_or_default().to_vec();
             let name = lossy_path(&database);
-            let scan = match pending.remove(&database) {
+            let scan = match pending_rpm_files.remove(&database) {
                 Some(bytes) => rpm::parse_database(&name, &bytes, &wal, &mut self.owners),
                 None if wal.is_empty() => continue,
                 None => FileScan::unreadable(&name, "changed in a layer that only has its log"),
             };
             self.files.insert(database, FileInfo::Packages(scan));
         }
-        for (path, bytes) in pending {
+        for (path, bytes) in pending_rpm_files {
             let scan = rpm::parse_database(&lossy_path(&path), &bytes, &[], &mut self.owners);
             self.files.insert(path, FileInfo::Packages(scan));
         }

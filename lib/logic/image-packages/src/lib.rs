@@ -8,8 +8,8 @@
 //! A file that appears to list packages but cannot be parsed is always reported, never skipped silently.
 //!
 //! ```no_run
-//! let place: oci::ImageLocation = "docker-archive:app.tar".parse()?;
-//! let bom = image_packages::scan_image(&place.open_image(None)?, "app.tar", None)?;
+//! let location: oci::ImageLocation = "docker-archive:app.tar".parse()?;
+//! let bom = image_packages::scan_image(&location.open_image(None)?, "app.tar", None)?;
 //! println!("{} packages of {:?}", bom.packages.len(), bom.list.distro);
 //! # Ok::<(), oci::Error>(())
 //! ```
@@ -61,8 +61,8 @@ pub use file_scan::FileScan;
 pub fn scan_image(image: &Image, target: &str, cache: Option<&Path>) -> Result<Bom> {
     let scans = oci::par_map_layers(&image.layers, |layer| {
         let Some((cache_dir, diff_id)) = cache.zip(layer.diff_id.as_ref()) else { return layer::scan(layer) };
-        if let Some(cached) = cache::load(cache_dir, diff_id) {
-            return Ok(cached);
+        if let Some(cached_scan) = cache::load(cache_dir, diff_id) {
+            return Ok(cached_scan);
         }
         let scan = layer::scan(layer)?;
         // Do not cache a missing layer: it may be available later.

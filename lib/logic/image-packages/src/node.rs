@@ -143,9 +143,9 @@ pub(crate) fn parse_yarn_lock(path: &str, text: &str) -> Result<Vec<Package>, St
             }
         } else if let Some(resolution) = line.strip_prefix("resolution: ") {
             // Protocols other than `npm:` refer to the project itself or to sources outside the registry.
-            let resolved = split_descriptor(resolution.trim_matches('"'));
-            if let Some((name, version)) =
-                resolved.and_then(|(name, reference)| Some((name, reference.strip_prefix("npm:")?)))
+            let resolved_descriptor = split_descriptor(resolution.trim_matches('"'));
+            if let Some((name, version)) = resolved_descriptor
+                .and_then(|(name, reference)| Some((name, reference.strip_prefix("npm:")?)))
             {
                 packages.push(locked_npm_package(name, version.split("::").next().unwrap_or(version), path));
             }
@@ -159,8 +159,8 @@ pub(crate) fn parse_yarn_lock(path: &str, text: &str) -> Result<Vec<Package>, St
 
 /// Splits `NAME@REST`, where the name may itself start with `@`.
 fn split_descriptor(text: &str) -> Option<(&str, &str)> {
-    let at = text.get(1..)?.find('@')? + 1;
-    Some((&text[..at], &text[at + 1..]))
+    let separator_index = text.get(1..)?.find('@')? + 1;
+    Some((&text[..separator_index], &text[separator_index + 1..]))
 }
 
 /// Parses `pnpm-lock.yaml`.
@@ -175,19 +175,21 @@ pub(crate) fn parse_pnpm_lock(path: &str, text: &str) -> Result<Vec<Package>, St
     let mut lines = text.lines().skip_while(|line| *line != "packages:").skip(1);
     let version = text.lines().find_map(|line| line.strip_prefix("lockfileVersion:"));
     let is_v5 = version.is_some_and(|version| version.trim_matches([' ', '\'', '"']).starts_with("5."));
-    let mut key = None;
+    let mut package_key = None;
     loop {
         let line = lines.next().filter(|line| line.is_empty() || line.starts_with(' '));
-        let next = line.and_then(|line| line.strip_prefix("  ")).filter(|line| !line.starts_with(' '));
-        if next.is_some() || line.is_none() {
-            if let Some((name, version)) = key.and_then(|key| parse_pnpm_key(key, is_v5)) {
+        let next_key = line.and_then(|line| line.strip_prefix("  ")).filter(|line| !line.starts_with(' '));
+        if next_key.is_some() || line.is_none() {
+            if let Some((name, version)) =
+                package_key.and_then(|package_key| parse_pnpm_key(package_key, is_v5))
+            {
                 packages.push(locked_npm_package(name, version, path));
             }
-            key = next.filter(|next| !next.is_empty());
+            package_key = next_key.filter(|next_key| !next_key.is_empty());
         }
         match line.map(str::trim) {
             None => return Ok(packages),
-            Some("dev: true") => key = None,
+            Some("dev: true") => package_key = None,
             Some(_) => {}
         }
     }
@@ -212,12 +214,13 @@ mod tests {
 
     #[test]
     fn parses_package_json() {
-        let text = br#"{"name":"@types/node","version":"20.1.0","private":true,"dependencies":{"a":"1"}}"#;
+        let package_json =
+            br#"{"name":"@types/node","version":"20.1.0","private":true,"dependencies":{"a":"1"}}"#;
         assert_eq!(
-            names(parse_package_json("app/node_modules/@types/node/package.json", text)),
+            names(parse_package_json("app/node_modules/@types/node/package.json", package_json)),
             ["@types/node@20.1.0"]
         );
-        assert_eq!(names(parse_package_json("app/package.json", text)), [""; 0]);
+        assert_eq!(names(parse_package_json("app/package.json", package_json)), [""; 0]);
         assert_eq!(
             names(parse_package_json("opt/yarn/package.json", br#"{"name":"yarn","version":"1.22.19"}"#)),
             ["yarn@1.22.19"]
@@ -258,20 +261,21 @@ mod tests {
 
     #[test]
     fn reports_an_invalid_entry_and_keeps_the_rest() {
-        let text = br#"{"packages":{"node_modules/a":{"version":1},"node_modules/b":{"version":"2.0.0"}}}"#;
-        let scan = parse_npm_lock("package-lock.json", text);
+        let lock_json =
+            br#"{"packages":{"node_modules/a":{"version":1},"node_modules/b":{"version":"2.0.0"}}}"#;
+        let scan = parse_npm_lock("package-lock.json", lock_json);
         assert_eq!((scan.packages.len(), scan.unread.len()), (1, 1));
     }
 
     #[test]
     fn parses_both_yarn_lock_formats() {
-        let old = "# yarn lockfile v1\n\n\n\"@babel/core@^7.0.0\", \"@babel/core@^7.1.0\":\n  version \"7.2.2\"\n  resolved \"x\"\n  dependencies:\n    version \"9\"\n\nlodash@^4:\n  version \"4.17.21\"\n\n\"old@npm:real@^1\":\n  version \"1.2.3\"\n";
+        let classic_lock_text = "# yarn lockfile v1\n\n\n\"@babel/core@^7.0.0\", \"@babel/core@^7.1.0\":\n  version \"7.2.2\"\n  resolved \"x\"\n  dependencies:\n    version \"9\"\n\nlodash@^4:\n  version \"4.17.21\"\n\n\"old@npm:real@^1\":\n  version \"1.2.3\"\n";
         assert_eq!(
-            names(parse_yarn_lock("yarn.lock", old)),
+            names(parse_yarn_lock("yarn.lock", classic_lock_text)),
             ["@babel/core@7.2.2", "lodash@4.17.21", "real@1.2.3"]
         );
-        let new = "__metadata:\n  version: 6\n\n\"@babel/core@npm:^7.0.0\":\n  version: 7.2.2\n  resolution: \"@babel/core@npm:7.2.2\"\n  dependencies:\n    a: ^1\n\n\"app@workspace:.\":\n  version: 0.0.0-use.local\n  resolution: \"app@workspace:.\"\n\n\"t@patch:t@^5\":\n  version: 5.0.0\n  resolution: \"t@npm:5.0.0::__archiveUrl=x\"\n";
-        assert_eq!(names(parse_yarn_lock("yarn.lock", new)), ["@babel/core@7.2.2", "t@5.0.0"]);
+        let berry_lock_text = "__metadata:\n  version: 6\n\n\"@babel/core@npm:^7.0.0\":\n  version: 7.2.2\n  resolution: \"@babel/core@npm:7.2.2\"\n  dependencies:\n    a: ^1\n\n\"app@workspace:.\":\n  version: 0.0.0-use.local\n  resolution: \"app@workspace:.\"\n\n\"t@patch:t@^5\":\n  version: 5.0.0\n  resolution: \"t@npm:5.0.0::__archiveUrl=x\"\n";
+        assert_eq!(names(parse_yarn_lock("yarn.lock", berry_lock_text)), ["@babel/core@7.2.2", "t@5.0.0"]);
         assert!(parse_yarn_lock("yarn.lock", "hello").is_err());
     }
 

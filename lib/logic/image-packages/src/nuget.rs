@@ -24,11 +24,11 @@ struct Library {
 pub(crate) fn parse_deps_json(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     let deps: DepsFile = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-    let shipped = deps
+    let shipped_libraries = deps
         .libraries
         .iter()
         .filter(|(_, library)| ["package", "runtimepack"].contains(&library.kind.as_str()));
-    let coordinates = shipped.filter_map(|(name, _)| name.split_once('/'));
+    let coordinates = shipped_libraries.filter_map(|(name, _)| name.split_once('/'));
     let to_package = |(name, version): (&str, &str)| {
         new_package(PackageType::Nuget, name.strip_prefix("runtimepack.").unwrap_or(name), version, path)
     };
@@ -52,13 +52,14 @@ pub(crate) fn parse_lock(path: &str, text: &[u8]) -> Result<Vec<Package>, String
     let mut entries: Vec<_> = lock.dependencies.values().flatten().collect();
     entries.sort_unstable_by_key(|(name, entry)| (*name, &entry.resolved));
     entries.dedup_by_key(|(name, entry)| (*name, &entry.resolved));
-    let resolved = entries.into_iter().filter_map(|(name, entry)| Some((name, entry.resolved.as_ref()?)));
+    let resolved_versions =
+        entries.into_iter().filter_map(|(name, entry)| Some((name, entry.resolved.as_ref()?)));
     let to_package = |(name, version): (&String, &String)| {
         let mut package = new_package(PackageType::Nuget, name, version, path);
         package.confidence = Confidence::Low;
         package
     };
-    Ok(resolved.map(to_package).collect())
+    Ok(resolved_versions.map(to_package).collect())
 }
 
 #[cfg(test)]
@@ -67,12 +68,12 @@ mod tests {
 
     #[test]
     fn packages_and_the_runtime_are_listed_but_not_the_program() {
-        let text = r#"{"runtimeTarget":{"name":"x"},"targets":{},"libraries":{
+        let deps_json = r#"{"runtimeTarget":{"name":"x"},"targets":{},"libraries":{
             "app/1.0.0":{"type":"project","serviceable":false},
             "Newtonsoft.Json/13.0.1":{"type":"package","serviceable":true},
             "runtimepack.Microsoft.NETCore.App.Runtime.linux-x64/6.0.9":{"type":"runtimepack"}}}"#;
         let names: Vec<_> =
-            parse_deps_json("x", text.as_bytes()).unwrap().into_iter().map(|p| p.purl).collect();
+            parse_deps_json("x", deps_json.as_bytes()).unwrap().into_iter().map(|p| p.purl).collect();
         assert_eq!(
             names,
             ["pkg:nuget/Newtonsoft.Json@13.0.1", "pkg:nuget/Microsoft.NETCore.App.Runtime.linux-x64@6.0.9"]
@@ -82,9 +83,9 @@ mod tests {
 
     #[test]
     fn lists_each_locked_package_once() {
-        let text = r#"{"version":1,"dependencies":{
+        let lock_json = r#"{"version":1,"dependencies":{
             "net6.0":{"A":{"type":"Direct","resolved":"1.0.0"},"B":{"type":"Project"}},
             "net8.0":{"A":{"type":"Direct","resolved":"1.0.0"}}}}"#;
-        assert_eq!(parse_lock("x", text.as_bytes()).unwrap().len(), 1);
+        assert_eq!(parse_lock("x", lock_json.as_bytes()).unwrap().len(), 1);
     }
 }

@@ -20,24 +20,25 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
     let stack = LayerStack::new(scans);
     let files = stack.visible_files(image)?;
     let distro = stack.detect_distro(&files);
-    let mut list = PackageList {
+    let mut package_list = PackageList {
         target: target.to_owned(),
         digest: image.digest.as_ref().map(ToString::to_string),
         distro: distro.clone(),
         ..PackageList::default()
     };
-    let (mut installed, mut locked, mut unread_locks) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut installed_packages, mut locked_packages, mut unread_locks) =
+        (Vec::new(), Vec::new(), Vec::new());
     for (path, (layer, info)) in &files {
         let FileInfo::Packages(scan) = info else { continue };
-        list.harmless.extend(scan.harmless.iter().cloned());
+        package_list.harmless.extend(scan.harmless.iter().cloned());
         let format = Format::from_path(&lossy_path(path));
         let kind = format.and_then(Format::locked_package_type);
         if kind.is_some() {
             unread_locks.extend(scan.unread.iter().map(|file| (kind, file.clone())));
         } else {
-            list.unread.extend(scan.unread.iter().cloned());
+            package_list.unread.extend(scan.unread.iter().cloned());
         }
-        let packages = if kind.is_some() { &mut locked } else { &mut installed };
+        let packages = if kind.is_some() { &mut locked_packages } else { &mut installed_packages };
         packages.extend(stack.attribute_to_layers(*layer, path, scan).into_iter().map(
             |(layer, mut package)| {
                 package.layer = describe_layer(image, layer);
@@ -48,24 +49,28 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
     }
     // An unreadable lock file does not matter if its packages are installed next to it.
     let is_installed = |kind: Option<PackageType>, file: &UnreadableFile| {
-        kind.is_some_and(|kind| has_packages_in(&installed, kind, &install_dir(kind, &file.location)))
+        kind.is_some_and(|kind| {
+            has_packages_in(&installed_packages, kind, &install_dir(kind, &file.location))
+        })
     };
-    list.unread.extend(
+    package_list.unread.extend(
         unread_locks.into_iter().filter(|(kind, file)| !is_installed(*kind, file)).map(|(_, file)| file),
     );
-    let (unpinned, locked): (Vec<_>, _) =
-        filter_not_installed(locked, &installed).into_iter().partition(|package| package.version.is_empty());
-    list.unread.extend(report_unpinned(&unpinned));
-    installed.extend(locked);
-    let missing_database = stack.check_missing_database(&files, &installed, &list.unread);
-    list.unread.extend(missing_database);
-    list.unread.extend(image.layers.iter().zip(scans).filter_map(|(layer, scan)| {
+    let (unpinned_packages, locked_packages): (Vec<_>, _) =
+        filter_not_installed(locked_packages, &installed_packages)
+            .into_iter()
+            .partition(|package| package.version.is_empty());
+    package_list.unread.extend(report_unpinned(&unpinned_packages));
+    installed_packages.extend(locked_packages);
+    let missing_database = stack.check_missing_database(&files, &installed_packages, &package_list.unread);
+    package_list.unread.extend(missing_database);
+    package_list.unread.extend(image.layers.iter().zip(scans).filter_map(|(layer, scan)| {
         let reason = scan.missing_reason.clone()?;
         Some(UnreadableFile { location: layer.blob.as_ref()?.digest.to_string(), why: reason })
     }));
-    list.unread.sort_unstable();
-    list.harmless.sort_unstable();
-    let mut bom = Bom { packages: installed, list };
+    package_list.unread.sort_unstable();
+    package_list.harmless.sort_unstable();
+    let mut bom = Bom { packages: installed_packages, list: package_list };
     bom.sort_and_count();
     Ok(bom)
 }
@@ -91,11 +96,11 @@ impl<'a> LayerStack<'a> {
     /// layer scan skipped, because their own paths match no format, are read here.
     fn visible_files(&self, image: &Image) -> Result<VisibleFiles> {
         let mut files = VisibleFiles::new();
-        let mut unscanned: BTreeMap<usize, BTreeMap<Vec<u8>, Vec<Vec<u8>>>> = BTreeMap::new();
+        let mut unscanned_targets: BTreeMap<usize, BTreeMap<Vec<u8>, Vec<Vec<u8>>>> = BTreeMap::new();
         let mut link_layers = BTreeMap::new();
         for (layer, scan) in self.scans.iter().enumerate() {
             for (path, info) in scan.files.iter().filter(|(path, _)| self.top().is_visible(layer, path)) {
-                let resolved = match info {
+                let link_target = match info {
                     FileInfo::HardLink(target) => self.overlays[layer + 1].resolve_hard_link(layer, target),
                     FileInfo::Symlink => self.top().find(path),
                     _ => {
@@ -103,23 +108,26 @@ impl<'a> LayerStack<'a> {
                         continue;
                     }
                 };
-                let Some(resolved) = resolved else { continue };
-                match (self.scans[resolved.layer].files.get(&resolved.path), info) {
+                let Some(link_target) = link_target else { continue };
+                match (self.scans[link_target.layer].files.get(&link_target.path), info) {
                     // The symlink's target is already listed under its own path.
                     (Some(FileInfo::Packages(_)), FileInfo::Symlink) => {}
                     (Some(target_info), _) => {
-                        files.insert(path.clone(), (layer, relocate(target_info, &resolved.path, path)));
+                        files.insert(path.clone(), (layer, relocate(target_info, &link_target.path, path)));
                     }
                     (None, _) => {
-                        let aliases =
-                            unscanned.entry(resolved.layer).or_default().entry(resolved.path).or_default();
+                        let aliases = unscanned_targets
+                            .entry(link_target.layer)
+                            .or_default()
+                            .entry(link_target.path)
+                            .or_default();
                         aliases.push(path.clone());
                         link_layers.insert(path.clone(), layer);
                     }
                 }
             }
         }
-        for (layer, requests) in unscanned {
+        for (layer, requests) in unscanned_targets {
             for (path, info) in scan_files(&image.layers[layer], &requests)? {
                 // Attribute the file to the layer that added the link.
                 let link_layer = link_layers.get(&path).copied().unwrap_or(layer);
@@ -130,12 +138,12 @@ impl<'a> LayerStack<'a> {
     }
 
     fn detect_distro(&self, files: &VisibleFiles) -> Option<String> {
-        release::OS_RELEASE_PATHS.iter().chain(&release::LEGACY_PATHS).find_map(|path| {
-            let found = files.get(path.as_bytes()).or_else(|| {
+        release::OS_RELEASE_PATHS.iter().chain(&release::LEGACY_RELEASE_PATHS).find_map(|path| {
+            let release_file = files.get(path.as_bytes()).or_else(|| {
                 // `etc` itself may be a link.
                 files.get(&self.top().find(path.as_bytes())?.path)
             });
-            match found {
+            match release_file {
                 Some((_, FileInfo::Release(release))) => release.clone(),
                 _ => None,
             }
@@ -146,32 +154,35 @@ impl<'a> LayerStack<'a> {
     /// have rewritten the file because of other packages.
     fn attribute_to_layers(&self, layer: usize, path: &[u8], scan: &FileScan) -> Vec<(usize, Package)> {
         let mut packages: Vec<_> = scan.packages.iter().map(|package| (layer, package.clone())).collect();
-        let mut unresolved: Vec<_> = (0..packages.len()).collect();
+        let mut unresolved_indexes: Vec<_> = (0..packages.len()).collect();
         let mut current_layer = layer;
-        while let Some((lower, older)) =
-            self.previous_scan(current_layer, path).filter(|_| !unresolved.is_empty())
+        while let Some((lower_layer, older_scan)) =
+            self.previous_scan(current_layer, path).filter(|_| !unresolved_indexes.is_empty())
         {
-            let key = |package: &'a Package| (&package.purl, &package.location);
+            let package_key = |package: &'a Package| (&package.purl, &package.location);
             let older_packages: HashMap<_, _> =
-                older.packages.iter().map(|package| (key(package), package)).collect();
-            unresolved.retain(|&index| {
+                older_scan.packages.iter().map(|package| (package_key(package), package)).collect();
+            unresolved_indexes.retain(|&index| {
                 let (origin, package) = &mut packages[index];
-                let unchanged = older_packages.get(&(&package.purl, &package.location)).copied();
-                if let Some(unchanged) = unchanged {
-                    (*origin, *package) = (lower, unchanged.clone());
+                let unchanged_package = older_packages.get(&(&package.purl, &package.location)).copied();
+                if let Some(unchanged_package) = unchanged_package {
+                    (*origin, *package) = (lower_layer, unchanged_package.clone());
                 }
-                unchanged.is_some()
+                unchanged_package.is_some()
             });
-            current_layer = lower;
+            current_layer = lower_layer;
         }
         packages
     }
 
     /// Returns the scan of a file as it was visible below `layer`, and the layer that wrote it.
     fn previous_scan(&self, layer: usize, path: &[u8]) -> Option<(usize, &'a FileScan)> {
-        let lower = (0..layer).rev().find(|&lower| self.scans[lower].files.contains_key(path))?;
-        match &self.scans[lower].files[path] {
-            FileInfo::Packages(scan) if self.overlays[layer].is_visible(lower, path) => Some((lower, scan)),
+        let lower_layer =
+            (0..layer).rev().find(|&lower_layer| self.scans[lower_layer].files.contains_key(path))?;
+        match &self.scans[lower_layer].files[path] {
+            FileInfo::Packages(scan) if self.overlays[layer].is_visible(lower_layer, path) => {
+                Some((lower_layer, scan))
+            }
             _ => None,
         }
     }
@@ -194,9 +205,10 @@ impl<'a> LayerStack<'a> {
             return (!is_reported)
                 .then(|| UnreadableFile { location: lossy_path(path), why: "lists no package".to_owned() });
         }
-        if let Some(deleted) = self.scans.iter().flat_map(|scan| scan.files.keys()).find(is_database) {
+        if let Some(deleted_database) = self.scans.iter().flat_map(|scan| scan.files.keys()).find(is_database)
+        {
             let reason = "removed by a later layer, but its packages are still there".to_owned();
-            return Some(UnreadableFile { location: lossy_path(deleted), why: reason });
+            return Some(UnreadableFile { location: lossy_path(deleted_database), why: reason });
         }
         files.iter().find_map(|(path, (_, info))| {
             let FileInfo::Release(Some(release)) = info else { return None };
@@ -292,11 +304,12 @@ fn report_unpinned(unpinned: &[Package]) -> Vec<UnreadableFile> {
         files.entry(&package.location).or_default().push(&package.name);
     }
     let to_unread = |(file, names): (&str, Vec<&str>)| {
-        let more = if names.len() > 5 { format!(" and {} more", names.len() - 5) } else { String::new() };
+        let more_names_suffix =
+            if names.len() > 5 { format!(" and {} more", names.len() - 5) } else { String::new() };
         let names = names[..names.len().min(5)].join(", ");
         UnreadableFile {
             location: file.to_owned(),
-            why: format!("requires {names}{more} in any version, but none is installed"),
+            why: format!("requires {names}{more_names_suffix} in any version, but none is installed"),
         }
     };
     files.into_iter().map(to_unread).collect()

@@ -5,26 +5,26 @@ use std::collections::HashMap;
 /// The owning package of each file, according to a layer's package databases.
 #[derive(Debug, Default)]
 pub(crate) struct FileOwners {
-    names: Vec<String>,
-    files: HashMap<u64, u32>,
+    package_names: Vec<String>,
+    owner_by_path_hash: HashMap<u64, u32>,
 }
 
 impl FileOwners {
     /// Starts the file list of a package. Later calls to [`FileOwners::add`] belong to it.
     pub(crate) fn start_package(&mut self, name: &str) {
-        self.names.push(name.to_owned());
+        self.package_names.push(name.to_owned());
     }
 
     /// Adds a file, given as directory and name, to the current package.
     pub(crate) fn add(&mut self, dir: &[u8], name: &[u8]) {
-        let owner = u32::try_from(self.names.len()).unwrap_or(u32::MAX).saturating_sub(1);
-        self.files.insert(path_hash(&[dir, b"/", name]), owner);
+        let owner = u32::try_from(self.package_names.len()).unwrap_or(u32::MAX).saturating_sub(1);
+        self.owner_by_path_hash.insert(path_hash(&[dir, b"/", name]), owner);
     }
 
     /// Returns the name of the package that installed a file.
     pub(crate) fn owner_of(&self, path: &[u8]) -> Option<&str> {
-        let owner = *self.files.get(&path_hash(&[path]))?;
-        self.names.get(owner as usize).map(String::as_str)
+        let owner = *self.owner_by_path_hash.get(&path_hash(&[path]))?;
+        self.package_names.get(owner as usize).map(String::as_str)
     }
 }
 
@@ -36,12 +36,12 @@ fn path_hash(parts: &[&[u8]]) -> u64 {
     let bytes = parts.iter().flat_map(|part| part.iter().copied());
     let mut path = bytes.skip_while(|byte| matches!(byte, b'/' | b'.')).peekable();
     let mut hash = Fnv1a::default();
-    for &expected in b"usr/" {
-        if path.next_if_eq(&expected).is_none() {
+    for &prefix_byte in b"usr/" {
+        if path.next_if_eq(&prefix_byte).is_none() {
             break;
         }
-        hash.update(expected);
-        if expected == b'/' {
+        hash.update(prefix_byte);
+        if prefix_byte == b'/' {
             hash = Fnv1a::default();
         }
     }

@@ -45,8 +45,10 @@ struct PipfileLock {
 pub(crate) fn parse_pipfile_lock(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
     let lock: PipfileLock = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     let version = |entry: &Value| Some(entry.get("version")?.as_str()?.trim_start_matches('=').to_owned());
-    let versioned = lock.default.iter().filter_map(|(name, entry)| Some((name, version(entry)?)));
-    Ok(versioned.map(|(name, version)| locked_package(PackageType::Pypi, name, &version, path)).collect())
+    let versioned_packages = lock.default.iter().filter_map(|(name, entry)| Some((name, version(entry)?)));
+    Ok(versioned_packages
+        .map(|(name, version)| locked_package(PackageType::Pypi, name, &version, path))
+        .collect())
 }
 
 /// Returns the packages in `requirements.txt`. The version is empty if it is not pinned; the caller resolves
@@ -71,20 +73,24 @@ fn parse_requirement(line: &str) -> Option<(&str, &str)> {
     let line = line.split(" --").next()?.trim();
     let (line, marker) = line.split_once(';').unwrap_or((line, ""));
     let is_name = |char: char| char.is_ascii_alphanumeric() || ['-', '_', '.'].contains(&char);
-    let (name, rest) = line.split_at(line.find(|char| !is_name(char)).unwrap_or(line.len()));
+    let (name, specifier) = line.split_at(line.find(|char| !is_name(char)).unwrap_or(line.len()));
     if !name.starts_with(|first: char| first.is_ascii_alphanumeric()) {
         return None;
     }
     // `name[extra]`
-    let rest = rest.trim_start();
-    let rest =
-        rest.strip_prefix('[').and_then(|rest| rest.split_once(']')).map_or(rest, |(_, rest)| rest).trim();
-    if let Some(version) = rest.strip_prefix("===").or_else(|| rest.strip_prefix("==")).map(str::trim)
+    let specifier = specifier.trim_start();
+    let specifier = specifier
+        .strip_prefix('[')
+        .and_then(|specifier| specifier.split_once(']'))
+        .map_or(specifier, |(_, specifier)| specifier)
+        .trim();
+    if let Some(version) =
+        specifier.strip_prefix("===").or_else(|| specifier.strip_prefix("==")).map(str::trim)
         && !version.contains([',', '*', ' '])
     {
         return Some((name, version));
     }
-    let is_unpinned = rest.is_empty() || rest.starts_with(['=', '>', '<', '~', '!', '(']);
+    let is_unpinned = specifier.is_empty() || specifier.starts_with(['=', '>', '<', '~', '!', '(']);
     (is_unpinned && marker.is_empty()).then_some((name, ""))
 }
 
@@ -94,8 +100,9 @@ mod tests {
 
     #[test]
     fn reads_name_and_version_from_the_headers() {
-        let text = "Metadata-Version: 2.1\nName: Jinja2\nVersion: 3.1.2\nSummary: x\n\nName: not this\n";
-        let packages = parse_metadata("x/Jinja2-3.1.2.dist-info/METADATA", text).unwrap();
+        let metadata_text =
+            "Metadata-Version: 2.1\nName: Jinja2\nVersion: 3.1.2\nSummary: x\n\nName: not this\n";
+        let packages = parse_metadata("x/Jinja2-3.1.2.dist-info/METADATA", metadata_text).unwrap();
         assert_eq!(packages[0].purl, "pkg:pypi/jinja2@3.1.2");
         assert_eq!(packages[0].name, "Jinja2");
     }
@@ -122,8 +129,8 @@ mod tests {
 
     #[test]
     fn parses_pipfile_lock_without_dev_dependencies() {
-        let text = br#"{"_meta":{},"default":{"idna":{"version":"==3.6"},"own":{"path":"."}},"develop":{"pytest":{"version":"==8.0.0"}}}"#;
-        let packages = parse_pipfile_lock("Pipfile.lock", text).unwrap();
+        let lock_json = br#"{"_meta":{},"default":{"idna":{"version":"==3.6"},"own":{"path":"."}},"develop":{"pytest":{"version":"==8.0.0"}}}"#;
+        let packages = parse_pipfile_lock("Pipfile.lock", lock_json).unwrap();
         assert_eq!(
             packages.iter().map(|package| package.purl.as_str()).collect::<Vec<_>>(),
             ["pkg:pypi/idna@3.6"]

@@ -5,7 +5,7 @@
 pub(crate) const OS_RELEASE_PATHS: [&str; 2] = ["etc/os-release", "usr/lib/os-release"];
 
 /// Release files that predate os-release, and that may remain after it was removed.
-pub(crate) const LEGACY_PATHS: [&str; 6] = [
+pub(crate) const LEGACY_RELEASE_PATHS: [&str; 6] = [
     "etc/alpine-release",
     "etc/centos-release",
     "etc/fedora-release",
@@ -27,9 +27,10 @@ pub(crate) fn parse(path: &str, text: &str) -> Option<String> {
 /// Reads `ID` and `VERSION_ID`. Unreleased Debian versions have only a code name.
 fn parse_os_release(text: &str) -> Option<String> {
     let field = |name: &str| {
-        let mut values = text.lines().filter_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
-        let value = values.next_back()?.trim().trim_matches(['"', '\'']);
-        (!value.is_empty()).then(|| value.to_owned())
+        let mut field_values =
+            text.lines().filter_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
+        let field_value = field_values.next_back()?.trim().trim_matches(['"', '\'']);
+        (!field_value.is_empty()).then(|| field_value.to_owned())
     };
     let id = field("ID")?;
     let version = field("VERSION_ID").or_else(|| field("VERSION_CODENAME")).or_else(|| {
@@ -47,10 +48,10 @@ fn parse_debian_version(text: &str) -> String {
 
 /// Parses a line such as `CentOS Linux release 7.9.2009 (Core)`.
 fn parse_redhat_release(text: &str) -> Option<String> {
-    let (name, rest) = text.split_once(" release ")?;
-    let version = rest.split_whitespace().next()?;
+    let (name, version_text) = text.split_once(" release ")?;
+    let version = version_text.split_whitespace().next()?;
     let name = name.to_lowercase();
-    let ids = [
+    let distro_ids = [
         ("red hat", "rhel"),
         ("rocky", "rocky"),
         ("almalinux", "almalinux"),
@@ -59,7 +60,7 @@ fn parse_redhat_release(text: &str) -> Option<String> {
         ("amazon", "amzn"),
         ("oracle", "ol"),
     ];
-    let (_, id) = ids.into_iter().find(|(prefix, _)| name.starts_with(prefix))?;
+    let (_, id) = distro_ids.into_iter().find(|(prefix, _)| name.starts_with(prefix))?;
     Some(sbom::release_id(id, version))
 }
 

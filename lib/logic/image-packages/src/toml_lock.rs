@@ -28,8 +28,8 @@ pub(crate) fn parse(kind: PackageType, path: &str, text: &str) -> FileScan {
 }
 
 fn parse_package(kind: PackageType, path: &str, table: &Table) -> Option<Result<Package, String>> {
-    let text = |name: &str| table.get(name).and_then(Item::as_str);
-    let Some(name) = text("name") else { return Some(Err("a package without a name".to_owned())) };
+    let string_field = |name: &str| table.get(name).and_then(Item::as_str);
+    let Some(name) = string_field("name") else { return Some(Err("a package without a name".to_owned())) };
     // Packages without a version or from a local directory belong to the project. Cargo omits their `source`.
     let is_local = match (kind, table.get("source")) {
         (PackageType::Cargo, source) => source.is_none(),
@@ -42,9 +42,9 @@ fn parse_package(kind: PackageType, path: &str, table: &Table) -> Option<Result<
     let groups = table.get("groups").and_then(Item::as_array);
     let groups: Vec<_> =
         groups.into_iter().flat_map(|groups| groups.iter()).filter_map(|group| group.as_str()).collect();
-    let is_dev_only = text("category") == Some("dev")
+    let is_dev_only = string_field("category") == Some("dev")
         || !groups.is_empty() && groups.iter().all(|group| DEV_GROUPS.contains(group));
-    let version = text("version").filter(|_| !is_local && !is_dev_only)?;
+    let version = string_field("version").filter(|_| !is_local && !is_dev_only)?;
     Some(Ok(locked_package(kind, name, version, path)))
 }
 
@@ -75,18 +75,18 @@ mod tests {
 
     #[test]
     fn skips_workspace_crates() {
-        let text = "version = 4\n[[package]]\nname = \"app\"\nversion = \"0.1.0\"\n\n\
+        let lock_text = "version = 4\n[[package]]\nname = \"app\"\nversion = \"0.1.0\"\n\n\
             [[package]]\nname = \"time\"\nversion = \"0.1.43\"\nsource = \"registry+https://example.org/index\"\n";
-        assert_eq!(names(PackageType::Cargo, text), ["time@0.1.43"]);
+        assert_eq!(names(PackageType::Cargo, lock_text), ["time@0.1.43"]);
     }
 
     #[test]
     fn reports_invalid_entries_and_keeps_the_rest() {
-        let text = "[[package]]\nversion = \"1\"\n[[package]]\nname = \"idna\"\nversion = \"3.6\"\n";
-        let scan = parse(PackageType::Pypi, "poetry.lock", text);
+        let lock_text = "[[package]]\nversion = \"1\"\n[[package]]\nname = \"idna\"\nversion = \"3.6\"\n";
+        let scan = parse(PackageType::Pypi, "poetry.lock", lock_text);
         assert_eq!((scan.packages.len(), scan.unread.len()), (1, 1));
-        for text in ["hello", "a = 1\n"] {
-            assert_eq!(parse(PackageType::Pypi, "poetry.lock", text).unread.len(), 1, "{text}");
+        for lock_text in ["hello", "a = 1\n"] {
+            assert_eq!(parse(PackageType::Pypi, "poetry.lock", lock_text).unread.len(), 1, "{lock_text}");
         }
     }
 }

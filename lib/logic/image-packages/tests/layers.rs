@@ -22,8 +22,8 @@ impl Layer {
         header[156] = kind;
         header[157..157 + link.len()].copy_from_slice(link.as_bytes());
         header[257..265].copy_from_slice(b"ustar\x0000");
-        let sum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
-        header[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());
+        let header_checksum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
+        header[148..155].copy_from_slice(format!("{header_checksum:06o}\0").as_bytes());
         self.0.extend(header);
         self.0.extend(content);
         self.0.resize(self.0.len().next_multiple_of(512), 0);
@@ -104,8 +104,8 @@ fn dpkg_status(packages: &[(&str, &str)]) -> String {
     packages.iter().map(paragraph).collect::<Vec<_>>().join("\n")
 }
 
-const DEBIAN: &str = "ID=debian\nVERSION_ID=\"12\"\n";
-const STATUS: &str = "var/lib/dpkg/status";
+const DEBIAN_OS_RELEASE: &str = "ID=debian\nVERSION_ID=\"12\"\n";
+const DPKG_STATUS_PATH: &str = "var/lib/dpkg/status";
 
 fn metadata(name: &str, version: &str) -> String {
     format!("Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n")
@@ -121,16 +121,18 @@ fn layer_index(package: &Package) -> u32 {
 
 #[test]
 fn attributes_a_package_to_the_layer_that_added_its_version() {
-    let base = Layer::default()
-        .file("etc/os-release", DEBIAN)
-        .file(STATUS, dpkg_status(&[("apt", "2.6"), ("libc6", "2.36-9"), ("nano", "7")]));
-    let upgrade = Layer::default()
-        .file(STATUS, dpkg_status(&[("apt", "2.6"), ("curl", "7.88"), ("libc6", "2.36-9+deb12u4")]));
+    let base_layer = Layer::default()
+        .file("etc/os-release", DEBIAN_OS_RELEASE)
+        .file(DPKG_STATUS_PATH, dpkg_status(&[("apt", "2.6"), ("libc6", "2.36-9"), ("nano", "7")]));
+    let upgrade = Layer::default().file(
+        DPKG_STATUS_PATH,
+        dpkg_status(&[("apt", "2.6"), ("curl", "7.88"), ("libc6", "2.36-9+deb12u4")]),
+    );
     let install_jq = Layer::default().file(
-        STATUS,
+        DPKG_STATUS_PATH,
         dpkg_status(&[("apt", "2.6"), ("curl", "7.88"), ("jq", "1.6"), ("libc6", "2.36-9+deb12u4")]),
     );
-    let bom = scan_layers(&[base, upgrade, install_jq]);
+    let bom = scan_layers(&[base_layer, upgrade, install_jq]);
     let layers: Vec<_> =
         bom.packages.iter().map(|package| (package.name.as_str(), layer_index(package))).collect();
     assert_eq!(layers, [("apt", 0), ("curl", 1), ("jq", 2), ("libc6", 1)]);
@@ -144,7 +146,7 @@ fn attributes_a_package_to_the_layer_that_added_its_version() {
 fn reads_the_distroless_release_through_a_symlink() {
     let layer = Layer::default()
         .symlink("etc/os-release", "../usr/lib/os-release")
-        .file("usr/lib/os-release", DEBIAN)
+        .file("usr/lib/os-release", DEBIAN_OS_RELEASE)
         .file("var/lib/dpkg/status.d/base", "Package: base-files\nVersion: 12.4\nArchitecture: amd64\n")
         .file("var/lib/dpkg/status.d/base.md5sums", "0  usr/lib/python3/dist-packages/six.egg-info\n")
         .file("usr/lib/python3/dist-packages/six.egg-info", metadata("six", "1.16.0"));
@@ -166,8 +168,8 @@ fn follows_a_release_symlink_to_an_unusual_path() {
 #[test]
 fn reads_metadata_hard_linked_to_a_lower_layer() {
     let store = Layer::default().file("store/0123", metadata("Jinja2", "3.1.2"));
-    let linked = Layer::default().hard_link("venv/Jinja2-3.1.2.dist-info/METADATA", "store/0123");
-    let bom = scan_layers(&[store, linked]);
+    let link_layer = Layer::default().hard_link("venv/Jinja2-3.1.2.dist-info/METADATA", "store/0123");
+    let bom = scan_layers(&[store, link_layer]);
     let [package] = bom.packages.as_slice() else { panic!("{bom:?}") };
     assert_eq!(
         (package.location.as_str(), layer_index(package)),
@@ -178,21 +180,21 @@ fn reads_metadata_hard_linked_to_a_lower_layer() {
 #[test]
 fn omits_packages_that_a_higher_layer_removes() {
     let metadata_path = |name: &str| format!("lib/{name}-1.dist-info/METADATA");
-    let mut base = Layer::default();
+    let mut base_layer = Layer::default();
     for name in ["a", "b", "c", "d", "e"] {
-        base = base.file(&metadata_path(name), metadata(name, "1"));
+        base_layer = base_layer.file(&metadata_path(name), metadata(name, "1"));
     }
-    let base = base.file("opt/x/f-1.dist-info/METADATA", metadata("f", "1"));
-    let upper = Layer::default()
+    let base_layer = base_layer.file("opt/x/f-1.dist-info/METADATA", metadata("f", "1"));
+    let upper_layer = Layer::default()
         .file("lib/a-1.dist-info/.wh.METADATA", "")
         .file("lib/.wh.b-1.dist-info", "")
         .file(&metadata_path("c"), metadata("c", "2"))
         .file("lib/d-1.dist-info", "no folder any more")
         .file("opt/x/.wh..wh..opq", "");
-    let bom = scan_layers(&[base, upper]);
-    let remaining: Vec<_> =
+    let bom = scan_layers(&[base_layer, upper_layer]);
+    let remaining_packages: Vec<_> =
         bom.packages.iter().map(|p| (p.name.as_str(), p.version.as_str(), layer_index(p))).collect();
-    assert_eq!(remaining, [("c", "2", 1), ("e", "1", 0)]);
+    assert_eq!(remaining_packages, [("c", "2", 1), ("e", "1", 0)]);
 }
 
 #[test]
@@ -211,10 +213,10 @@ fn lists_a_package_once_per_location() {
 #[test]
 fn reports_an_empty_deleted_or_invalid_database() {
     for (layers, reason) in [
-        (vec![Layer::default().file(STATUS, "")], "lists no package"),
+        (vec![Layer::default().file(DPKG_STATUS_PATH, "")], "lists no package"),
         (
             vec![
-                Layer::default().file(STATUS, dpkg_status(&[("apt", "2")])),
+                Layer::default().file(DPKG_STATUS_PATH, dpkg_status(&[("apt", "2")])),
                 Layer::default().file("var/lib/.wh.dpkg", ""),
             ],
             "removed by a later layer",
@@ -222,7 +224,7 @@ fn reports_an_empty_deleted_or_invalid_database() {
         (vec![Layer::default().file("var/lib/rpm/Packages", "hello")], "not an rpm database"),
         (vec![Layer::default().file("var/lib/rpm/rpmdb.sqlite-wal", "hello")], "only has its log"),
         // An image squashed after its database was removed, or a distribution with an unsupported database.
-        (vec![Layer::default().file("etc/os-release", DEBIAN)], "says debian-12"),
+        (vec![Layer::default().file("etc/os-release", DEBIAN_OS_RELEASE)], "says debian-12"),
     ] {
         let bom = scan_layers(&layers);
         assert!(
@@ -244,9 +246,9 @@ fn scans_an_rpm_image_with_only_usr_lib_os_release() {
         .file("var/lib/rpm/rpmdb.sqlite", database);
     let bom = scan_layers(&[layer]);
     assert_eq!(bom.packages.len(), 42);
-    let big = packages_named(&bom, "big")[0];
+    let big_package = packages_named(&bom, "big")[0];
     assert_eq!(
-        big.purl,
+        big_package.purl,
         "pkg:rpm/redhat/big@2.5-1.el9?arch=x86_64&distro=rhel-9.3&epoch=32&upstream=large-2.5-1.el9.src.rpm"
     );
 }
@@ -254,12 +256,12 @@ fn scans_an_rpm_image_with_only_usr_lib_os_release() {
 #[test]
 fn uses_a_lock_file_only_if_its_packages_are_not_installed() {
     let lock = "# yarn lockfile v1\n\n\na@^1:\n  version \"1.0.0\"\n\nb@^2:\n  version \"2.0.0\"\n";
-    let installed = r#"{"name":"a","version":"1.0.0"}"#;
+    let installed_package_json = r#"{"name":"a","version":"1.0.0"}"#;
     let layer = Layer::default()
         .file("bundled/yarn.lock", lock)
         .file("bundled/package.json", r#"{"name":"app","version":"1.0.0"}"#)
         .file("installed/yarn.lock", lock)
-        .file("installed/node_modules/a/package.json", installed);
+        .file("installed/node_modules/a/package.json", installed_package_json);
     let bom = scan_layers(&[layer]);
     let actual: Vec<_> =
         bom.packages.iter().map(|p| (p.location.as_str(), p.name.as_str(), p.confidence)).collect();
@@ -297,36 +299,36 @@ fn prefers_go_mod_versions_to_go_sum() {
 fn reports_a_missing_foreign_layer_and_scans_the_others() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::create(dir.path()).unwrap();
-    let put = |kind: &str, content: &[u8]| {
+    let put_blob = |kind: &str, content: &[u8]| {
         let descriptor = Descriptor::from_content(kind, content);
         layout.put(&descriptor, &mut &*content).unwrap();
         descriptor
     };
-    let open = |first: &str| {
-        let first = Descriptor::from_content(first, b"not here");
+    let scan_with_missing_layer = |first: &str| {
+        let missing_layer = Descriptor::from_content(first, b"not here");
         let files = Layer::default().file("app/a-1.dist-info/METADATA", metadata("a", "1")).to_tar();
-        let app_layer = put(media_type::LAYER, &files);
+        let app_layer = put_blob(media_type::LAYER, &files);
         let config = json!({"os": "windows", "architecture": "amd64",
-            "rootfs": {"type": "layers", "diff_ids": [first.digest, app_layer.digest]}});
-        let config = put(media_type::CONFIG, config.to_string().as_bytes());
-        let manifest = json!({"schemaVersion": 2, "config": config, "layers": [first, app_layer]});
-        let root = put(media_type::MANIFEST, manifest.to_string().as_bytes());
+            "rootfs": {"type": "layers", "diff_ids": [missing_layer.digest, app_layer.digest]}});
+        let config = put_blob(media_type::CONFIG, config.to_string().as_bytes());
+        let manifest = json!({"schemaVersion": 2, "config": config, "layers": [missing_layer, app_layer]});
+        let root = put_blob(media_type::MANIFEST, manifest.to_string().as_bytes());
         layout.publish(&root, Some("1")).unwrap();
         let source =
             oci::ImageLocation::Layout { directory: dir.path().to_owned(), name: Some("1".to_owned()) };
         image_packages::scan_image(&source.open_image(None).unwrap(), "app", None)
     };
-    let bom = open("application/vnd.docker.image.rootfs.foreign.diff.tar.gzip").unwrap();
+    let bom = scan_with_missing_layer("application/vnd.docker.image.rootfs.foreign.diff.tar.gzip").unwrap();
     assert_eq!((bom.packages.len(), bom.list.unread.len()), (1, 1));
     assert!(bom.list.unread[0].location.starts_with("sha256:"));
-    assert!(open(media_type::LAYER).is_err(), "a missing regular layer is an error");
+    assert!(scan_with_missing_layer(media_type::LAYER).is_err(), "a missing regular layer is an error");
 }
 
 #[test]
 fn uses_the_last_entry_of_a_duplicated_path() {
     let layer = Layer::default()
-        .file(STATUS, dpkg_status(&[("apt", "1")]))
-        .file(STATUS, dpkg_status(&[("apt", "2")]));
+        .file(DPKG_STATUS_PATH, dpkg_status(&[("apt", "1")]))
+        .file(DPKG_STATUS_PATH, dpkg_status(&[("apt", "2")]));
     let bom = scan_layers(&[layer]);
     assert_eq!(bom.packages.iter().map(|package| package.version.as_str()).collect::<Vec<_>>(), ["2"]);
 }
@@ -374,29 +376,33 @@ fn finds_go_executables_and_their_hard_links() {
 #[test]
 fn reuses_cached_layer_scans() {
     let fixture = ImageFixture::new();
-    let base =
-        || Layer::default().file("etc/os-release", DEBIAN).file(STATUS, dpkg_status(&[("apt", "2.6")]));
-    let upper = || Layer::default().file("x/a-1.dist-info/METADATA", metadata("a", "1")).file("x/.wh.b", "");
-    let image = fixture.image(&[base(), upper()]);
-    let first = image_packages::scan_image(&image, "app", Some(&fixture.cache())).unwrap();
-    assert_eq!(first.packages.len(), 2);
+    let base_layer = || {
+        Layer::default()
+            .file("etc/os-release", DEBIAN_OS_RELEASE)
+            .file(DPKG_STATUS_PATH, dpkg_status(&[("apt", "2.6")]))
+    };
+    let upper_layer =
+        || Layer::default().file("x/a-1.dist-info/METADATA", metadata("a", "1")).file("x/.wh.b", "");
+    let image = fixture.image(&[base_layer(), upper_layer()]);
+    let first_bom = image_packages::scan_image(&image, "app", Some(&fixture.cache())).unwrap();
+    assert_eq!(first_bom.packages.len(), 2);
 
     // Corrupt a layer in the archive, so that only a cache hit can succeed.
     let archive = fixture.dir.path().join("app.tar");
-    let mut bytes = fs::read(&archive).unwrap();
-    let offset = memchr::memmem::find(&bytes, b"ID=debian").unwrap();
-    bytes[offset] = b'X';
-    fs::write(&archive, &bytes).unwrap();
+    let mut archive_bytes = fs::read(&archive).unwrap();
+    let offset = memchr::memmem::find(&archive_bytes, b"ID=debian").unwrap();
+    archive_bytes[offset] = b'X';
+    fs::write(&archive, &archive_bytes).unwrap();
     let image = open(&archive);
-    assert_eq!(image_packages::scan_image(&image, "app", Some(&fixture.cache())).unwrap(), first);
+    assert_eq!(image_packages::scan_image(&image, "app", Some(&fixture.cache())).unwrap(), first_bom);
 
     // A corrupt cache entry is a cache miss.
     for entry in fs::read_dir(fixture.cache()).unwrap() {
         let path = entry.unwrap().path();
-        let mut cached = fs::read(&path).unwrap();
-        let middle = cached.len() / 2;
-        cached[middle] ^= 1;
-        fs::write(&path, cached).unwrap();
+        let mut cache_entry = fs::read(&path).unwrap();
+        let middle = cache_entry.len() / 2;
+        cache_entry[middle] ^= 1;
+        fs::write(&path, cache_entry).unwrap();
     }
     assert!(
         image_packages::scan_image(&image, "app", Some(&fixture.cache())).is_err(),
@@ -404,14 +410,16 @@ fn reuses_cached_layer_scans() {
     );
 
     let other_fixture = ImageFixture::new();
-    let image = other_fixture.image(&[base(), Layer::default()]);
+    let image = other_fixture.image(&[base_layer(), Layer::default()]);
     assert_eq!(image_packages::scan_image(&image, "app", Some(&fixture.cache())).unwrap().packages.len(), 1);
 }
 
 #[test]
 fn a_root_directory_is_read_like_an_image() {
     let root = tempfile::tempdir().unwrap();
-    for (path, content) in [("etc/os-release", DEBIAN.to_owned()), (STATUS, dpkg_status(&[("apt", "2.6")]))] {
+    for (path, content) in
+        [("etc/os-release", DEBIAN_OS_RELEASE.to_owned()), (DPKG_STATUS_PATH, dpkg_status(&[("apt", "2.6")]))]
+    {
         let path = root.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();

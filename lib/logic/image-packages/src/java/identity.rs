@@ -84,7 +84,7 @@ pub(super) struct IdentityHints {
 
 /// The guessed coordinates of an archive.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Guess {
+pub(super) struct GuessedCoordinates {
     /// `GROUP:ARTIFACT`.
     pub(super) name: String,
     /// The version, if the file name or the manifest has one.
@@ -128,8 +128,13 @@ impl IdentityHints {
     }
 
     fn attribute(&self, name: &str) -> Option<&str> {
-        let value = self.manifest.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
-        value.filter(|value| !value.is_empty() && !value.contains('$'))
+        let attribute_value = self
+            .manifest
+            .iter()
+            .find(|(key, _)| key == name)
+            .map(|(_, attribute_value)| attribute_value.as_str());
+        attribute_value
+            .filter(|attribute_value| !attribute_value.is_empty() && !attribute_value.contains('$'))
     }
 
     /// Returns a manifest attribute if its value is a single word, such as a name or a version.
@@ -143,7 +148,7 @@ impl IdentityHints {
     /// the group and artifact of each POM in the archive.
     ///
     /// The group defaults to the artifact ID, as was the convention in early Maven.
-    pub(super) fn guess(&self, stem: &str, poms: &[(String, String)]) -> Guess {
+    pub(super) fn guess(&self, stem: &str, poms: &[(String, String)]) -> GuessedCoordinates {
         let precedes_digit =
             |(index, _): &(usize, &str)| stem[index + 1..].starts_with(|first: char| first.is_ascii_digit());
         let name_and_version = stem
@@ -166,11 +171,11 @@ impl IdentityHints {
         );
 
         let major = version.as_ref().and_then(|version| version.split('.').next()?.parse().ok()).unwrap_or(0);
-        let by_name = GROUPS_BY_NAME
+        let group_by_name = GROUPS_BY_NAME
             .iter()
             .find(|(prefix, min_major, _)| artifact.starts_with(prefix) && major >= *min_major);
-        let by_name = by_name.map(|(.., group)| (*group).to_owned());
-        let known_group = by_name
+        let group_by_name = group_by_name.map(|(.., group)| (*group).to_owned());
+        let known_group = group_by_name
             .or_else(|| spring_group(artifact))
             .or_else(|| product.map(|(_, group, _)| (*group).to_owned()));
         let vendor = self
@@ -182,14 +187,14 @@ impl IdentityHints {
                 vendor.starts_with("org.springframework.") || vendor.starts_with(&format!("{group}."))
             })
         };
-        let pom =
+        let pom_group =
             poms.iter().find(|(_, pom_artifact)| pom_artifact == artifact).map(|(group, _)| group.clone());
-        let group = pom
+        let group = pom_group
             .or_else(|| vendor.filter(is_more_specific).map(str::to_owned))
             .or_else(|| known_group.clone())
             .or_else(|| self.manifest_group(artifact))
             .or_else(|| main_dir.and_then(group_from_class_dir));
-        Guess {
+        GuessedCoordinates {
             name: format!("{}:{artifact}", group.as_deref().unwrap_or(artifact)),
             version,
             is_known: known_group.is_some()
@@ -205,8 +210,8 @@ impl IdentityHints {
         unversioned_name: Option<&'a str>,
         sole_artifact: &'a str,
     ) -> &'a str {
-        let file = unversioned_name.unwrap_or(stem);
-        if let Some((_, artifact)) = RENAMED_ARTIFACTS.iter().find(|(renamed, _)| *renamed == file) {
+        let file_artifact = unversioned_name.unwrap_or(stem);
+        if let Some((_, artifact)) = RENAMED_ARTIFACTS.iter().find(|(renamed, _)| *renamed == file_artifact) {
             return artifact;
         }
         // Whatever the file name, accept `sole_artifact` if a title in the manifest mentions it.
@@ -216,7 +221,7 @@ impl IdentityHints {
                 .is_some_and(|value| value.to_lowercase().contains(&sole_artifact.to_lowercase()))
         };
         if !sole_artifact.is_empty()
-            && !file.starts_with(sole_artifact)
+            && !file_artifact.starts_with(sole_artifact)
             && titles.iter().any(mentions_artifact)
         {
             return sole_artifact;
@@ -230,7 +235,7 @@ impl IdentityHints {
         let from_manifest = ["Bundle-Name", "Implementation-Title"]
             .into_iter()
             .find_map(|name| self.single_word_attribute(name).filter(is_artifact));
-        if unversioned_name.is_none() { from_manifest.unwrap_or(file) } else { file }
+        if unversioned_name.is_none() { from_manifest.unwrap_or(file_artifact) } else { file_artifact }
     }
 
     /// Returns the group ID from one of several manifest attributes.
@@ -238,14 +243,14 @@ impl IdentityHints {
         // Gradle's format: `org.elasticsearch#elasticsearch-core;7.17.0`.
         let title = self.single_word_attribute("Implementation-Title");
         let gradle_group = title.and_then(|title| title.split_once('#')).map(|(group, _)| group);
-        let bundle = self
+        let bundle_group = self
             .single_word_attribute("Bundle-SymbolicName")
             .map(|name| name.split(';').next().unwrap_or(name));
-        let bundle = bundle.and_then(|name| name.strip_suffix(artifact)?.strip_suffix('.'));
+        let bundle_group = bundle_group.and_then(|name| name.strip_suffix(artifact)?.strip_suffix('.'));
         let is_group =
             |name: &&str| name.contains('.') && !name.contains(|char: char| char.is_ascii_uppercase());
-        let extension = self.single_word_attribute("Extension-Name").or(title).filter(is_group);
-        gradle_group.or(bundle).or(extension).map(str::to_owned)
+        let extension_group = self.single_word_attribute("Extension-Name").or(title).filter(is_group);
+        gradle_group.or(bundle_group).or(extension_group).map(str::to_owned)
     }
 }
 
@@ -288,7 +293,7 @@ mod tests {
 
     /// File name, manifest and class directory of real archives from Maven Central or products, with the
     /// expected coordinates.
-    const ARCHIVES: &str = "
+    const SAMPLE_ARCHIVES: &str = "
 hsqldb | Implementation-Version: 2.5.0, Bundle-SymbolicName: org.hsqldb.hsqldb | org/hsqldb/lib | org.hsqldb:hsqldb@2.5.0
 db | Implementation-Title: H2 Database Engine, Implementation-Version: 1.4.200 | org/h2/mvstore | com.h2database:h2@1.4.200
 tomcat-coyote | Bundle-Name: tomcat-coyote, Bundle-Version: 9.0.98 | org/apache/tomcat | org.apache.tomcat:tomcat-coyote@9.0.98
@@ -315,7 +320,7 @@ reactor-netty-http-1.0.10 | | reactor/netty/http | io.projectreactor.netty:react
 
     #[test]
     fn identifies_archives_built_by_gradle_and_ant() {
-        for line in ARCHIVES.lines().skip(1) {
+        for line in SAMPLE_ARCHIVES.lines().skip(1) {
             let [file, manifest, classes, expected] = line.split('|').map(str::trim).collect::<Vec<_>>()[..]
             else {
                 panic!("{line}")

@@ -8,8 +8,8 @@ pub(super) struct Pom {
     pub(super) group: String,
     /// The artifact ID from the POM's path.
     pub(super) artifact: String,
-    /// The XML document.
-    pub(super) text: Vec<u8>,
+    /// The unparsed content of `pom.xml`.
+    pub(super) xml_bytes: Vec<u8>,
 }
 
 /// Returns the group and artifact in the path of a POM; `None` for other paths.
@@ -21,8 +21,8 @@ impl Pom {
     /// Returns `GROUP:ARTIFACT` and the version; `None` if the version cannot be resolved from this POM
     /// alone.
     pub(super) fn coordinates(&self) -> Option<(String, String)> {
-        let text = String::from_utf8_lossy(&self.text);
-        let document = xml::parse(text.trim_start_matches('\u{feff}')).ok()?;
+        let pom_xml = String::from_utf8_lossy(&self.xml_bytes);
+        let document = xml::parse(pom_xml.trim_start_matches('\u{feff}')).ok()?;
         let project = document.root_element();
         let parent = child(project, "parent");
         let own_or_inherited = |name: &str| child_text(project, name).or_else(|| child_text(parent?, name));
@@ -34,11 +34,11 @@ impl Pom {
             let Some((before, name, after)) = split_placeholder(&version) else {
                 return (!version.is_empty()).then(|| (format!("{group}:{artifact}"), version));
             };
-            let value = match name {
+            let property_value = match name {
                 "project.parent.version" | "parent.version" => child_text(parent?, "version")?,
                 _ => child_text(child(project, "properties")?, name)?,
             };
-            version = format!("{before}{value}{after}");
+            version = format!("{before}{property_value}{after}");
         }
         None
     }
@@ -80,10 +80,11 @@ mod tests {
             ("<version>${a}</version><properties><a>${a}</a></properties>", None),
             ("", None),
         ] {
-            let text = format!("<project xmlns='http://maven.apache.org/POM/4.0.0'>{text}</project>");
-            let pom = Pom { group: "g".into(), artifact: "b".into(), text: text.clone().into_bytes() };
+            let pom_xml = format!("<project xmlns='http://maven.apache.org/POM/4.0.0'>{text}</project>");
+            let pom =
+                Pom { group: "g".into(), artifact: "b".into(), xml_bytes: pom_xml.clone().into_bytes() };
             let actual = pom.coordinates().map(|(name, version)| format!("{name}@{version}"));
-            assert_eq!(actual.as_deref(), expected, "{text}");
+            assert_eq!(actual.as_deref(), expected, "{pom_xml}");
         }
     }
 }

@@ -5,8 +5,8 @@ use super::*;
 
 /// Builds a Java archive with deflated or stored entries.
 fn jar(entries: &[(&str, &[u8])], compressed: bool) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut archive = rawzip::ZipArchiveWriter::new(&mut bytes);
+    let mut jar_bytes = Vec::new();
+    let mut archive = rawzip::ZipArchiveWriter::new(&mut jar_bytes);
     for (name, content) in entries {
         let method = if compressed { CompressionMethod::DEFLATE } else { CompressionMethod::STORE };
         let (mut entry, config) = archive.new_file(name).compression_method(method).start().unwrap();
@@ -25,18 +25,18 @@ fn jar(entries: &[(&str, &[u8])], compressed: bool) -> Vec<u8> {
         entry.finish(descriptor).unwrap();
     }
     archive.finish().unwrap();
-    bytes
+    jar_bytes
 }
 
 fn properties(group: &str, artifact: &str, version: &str) -> (String, Vec<u8>) {
-    let text =
+    let properties_text =
         format!("#Created by Apache Maven\ngroupId={group}\nartifactId={artifact}\nversion={version}\n");
-    (format!("META-INF/maven/{group}/{artifact}/pom.properties"), text.into_bytes())
+    (format!("META-INF/maven/{group}/{artifact}/pom.properties"), properties_text.into_bytes())
 }
 
 fn maven_jar(group: &str, artifact: &str, version: &str) -> Vec<u8> {
-    let (name, text) = properties(group, artifact, version);
-    jar(&[("META-INF/MANIFEST.MF", b"Manifest-Version: 1.0\n"), (&name, &text)], true)
+    let (name, properties_text) = properties(group, artifact, version);
+    jar(&[("META-INF/MANIFEST.MF", b"Manifest-Version: 1.0\n"), (&name, &properties_text)], true)
 }
 
 fn summarize(scan: &FileScan) -> Vec<(String, &str, bool)> {
@@ -46,11 +46,14 @@ fn summarize(scan: &FileScan) -> Vec<(String, &str, bool)> {
 
 #[test]
 fn reports_the_location_of_nested_archives() {
-    let inner = maven_jar("org.slf4j", "slf4j-api", "2.0.9");
+    let inner_jar = maven_jar("org.slf4j", "slf4j-api", "2.0.9");
     for compressed in [false, true] {
-        let (name, text) = properties("com.example", "app", "1.0");
-        let war = jar(&[("WEB-INF/lib/slf4j-api-2.0.9.jar", &inner)], compressed);
-        let ear = jar(&[(&name, &text), ("web.war", &war), ("lib/slf4j-api-2.0.9.jar", &inner)], compressed);
+        let (name, properties_text) = properties("com.example", "app", "1.0");
+        let war = jar(&[("WEB-INF/lib/slf4j-api-2.0.9.jar", &inner_jar)], compressed);
+        let ear = jar(
+            &[(&name, &properties_text), ("web.war", &war), ("lib/slf4j-api-2.0.9.jar", &inner_jar)],
+            compressed,
+        );
         let scan = scan_archive("opt/app.ear", &ear);
         assert_eq!(
             summarize(&scan),
@@ -70,10 +73,11 @@ fn reports_the_location_of_nested_archives() {
 
 #[test]
 fn lists_a_shaded_archive_and_its_bundled_artifacts() {
-    let bundled =
+    let bundled_properties =
         [properties("com.google.guava", "guava", "31.1-jre"), properties("org.ow2.asm", "asm", "9.4")];
     let manifest = b"Manifest-Version: 1.0\nImplementation-Vendor-Id: com.example\n";
-    let mut entries: Vec<_> = bundled.iter().map(|(name, text)| (name.as_str(), text.as_slice())).collect();
+    let mut entries: Vec<_> =
+        bundled_properties.iter().map(|(name, text)| (name.as_str(), text.as_slice())).collect();
     entries.push(("META-INF/MANIFEST.MF", manifest));
     let scan = scan_archive("lib/tool-1.2.jar", &jar(&entries, true));
     assert_eq!(
@@ -135,12 +139,14 @@ fn reads_coordinates_from_a_pom_without_properties() {
 
 #[test]
 fn distinguishes_a_shaded_archive_from_a_renamed_one() {
-    let (name, text) = properties("com.google.guava", "guava", "30.0-jre");
-    let jar = |manifest: &str| jar(&[("META-INF/MANIFEST.MF", manifest.as_bytes()), (&name, &text)], true);
+    let (name, properties_text) = properties("com.google.guava", "guava", "30.0-jre");
+    let jar = |manifest: &str| {
+        jar(&[("META-INF/MANIFEST.MF", manifest.as_bytes()), (&name, &properties_text)], true)
+    };
     let names =
         |scan: &FileScan| scan.packages.iter().map(|package| package.name.clone()).collect::<Vec<_>>();
-    let shaded = jar("Bundle-SymbolicName: graphql-java\nBundle-Version: 17.0.0\n");
-    let scan = scan_archive("graphql-java-17.0.jar", &shaded);
+    let shaded_jar = jar("Bundle-SymbolicName: graphql-java\nBundle-Version: 17.0.0\n");
+    let scan = scan_archive("graphql-java-17.0.jar", &shaded_jar);
     assert_eq!(names(&scan), ["com.google.guava:guava", "com.graphql-java:graphql-java"]);
     // The library's own archive, renamed.
     for manifest in ["", "Implementation-Version: 30.0-jre\n"] {
@@ -159,17 +165,17 @@ fn reports_a_known_product_without_a_version() {
 /// Spring Boot can put a shell script before an archive.
 #[test]
 fn scans_an_archive_with_a_prepended_script() {
-    let bytes = [b"#!/bin/bash\nexec java -jar \"$0\"\n".as_slice(), &maven_jar("a", "b", "1")].concat();
-    assert_eq!(scan_archive("b.jar", &bytes).packages.len(), 1);
+    let jar_bytes = [b"#!/bin/bash\nexec java -jar \"$0\"\n".as_slice(), &maven_jar("a", "b", "1")].concat();
+    assert_eq!(scan_archive("b.jar", &jar_bytes).packages.len(), 1);
 }
 
 #[test]
 fn limits_the_nesting_depth() {
-    let mut bytes = maven_jar("a", "deep", "1");
+    let mut jar_bytes = maven_jar("a", "deep", "1");
     for _ in 0..100 {
-        bytes = jar(&[("x.jar", &bytes)], true);
+        jar_bytes = jar(&[("x.jar", &jar_bytes)], true);
     }
-    let scan = scan_archive("a.jar", &bytes);
+    let scan = scan_archive("a.jar", &jar_bytes);
     assert!(scan.packages.is_empty());
     assert!(scan.unread[0].why.contains("deep"), "{:?}", scan.unread);
 }
@@ -177,11 +183,11 @@ fn limits_the_nesting_depth() {
 #[test]
 fn limits_the_decompressed_size() {
     let bomb = jar(&[("x.jar", &vec![0; 1 << 20])], true);
-    let bytes = jar(&(0..10).map(|_| ("x.jar", bomb.as_slice())).collect::<Vec<_>>(), false);
+    let jar_bytes = jar(&(0..10).map(|_| ("x.jar", bomb.as_slice())).collect::<Vec<_>>(), false);
     let mut scanner =
-        ArchiveScanner { result: FileScan::default(), unpack_budget: 5 << 20, stored_budget: usize::MAX };
-    scanner.scan("a.jar", &bytes, 1);
-    let unread = scanner.result.unread;
+        ArchiveScanner { file_scan: FileScan::default(), unpack_budget: 5 << 20, stored_budget: usize::MAX };
+    scanner.scan("a.jar", &jar_bytes, 1);
+    let unread = scanner.file_scan.unread;
     assert!(unread.iter().any(|file| file.why.contains("unpacks to more")), "{unread:?}");
 }
 
@@ -201,22 +207,22 @@ fn with_overlapping_entries(archive: &[u8]) -> Vec<u8> {
 
 #[test]
 fn stops_at_overlapping_entries() {
-    let mut bytes = maven_jar("a", "b", "1");
+    let mut jar_bytes = maven_jar("a", "b", "1");
     for _ in 0..3 {
-        bytes = with_overlapping_entries(&jar(&[("x.jar", &bytes)], false));
+        jar_bytes = with_overlapping_entries(&jar(&[("x.jar", &jar_bytes)], false));
     }
-    let scan = scan_archive("a.jar", &bytes);
+    let scan = scan_archive("a.jar", &jar_bytes);
     assert!(scan.unread.iter().any(|file| file.why.contains("overlap")), "{:?}", scan.unread);
 }
 
 #[test]
 fn reports_corrupt_entries_and_scans_the_rest() {
-    let inner = maven_jar("a", "b", "1");
-    let bytes = jar(&[("broken.jar", b"no archive"), ("b.jar", &inner)], false);
-    let scan = scan_archive("a.jar", &bytes);
+    let inner_jar = maven_jar("a", "b", "1");
+    let jar_bytes = jar(&[("broken.jar", b"no archive"), ("b.jar", &inner_jar)], false);
+    let scan = scan_archive("a.jar", &jar_bytes);
     assert_eq!(scan.packages.len(), 1);
     assert_eq!(scan.unread[0].location, "a.jar!/broken.jar");
-    assert_eq!(scan_archive("a.jar", &bytes[..bytes.len() / 2]).unread.len(), 1);
+    assert_eq!(scan_archive("a.jar", &jar_bytes[..jar_bytes.len() / 2]).unread.len(), 1);
 }
 
 proptest::proptest! {

@@ -11,14 +11,16 @@
 
 use crate::bytes::{ByteOrder, slice_at, u16_at, u32_at, usize_at};
 
-const MAGIC: u32 = 0x0006_1561;
+const BDB_HASH_MAGIC: u32 = 0x0006_1561;
 const HASH_PAGE_TYPES: [u8; 2] = [2, 13];
 const OVERFLOW_PAGE_TYPE: u8 = 7;
 const PAGE_HEADER_BYTES: usize = 26;
 
 /// Detects the byte order from the magic number; `None` if this is not a Berkeley DB hash database.
 fn detect_byte_order(database: &[u8]) -> Option<ByteOrder> {
-    [ByteOrder::Little, ByteOrder::Big].into_iter().find(|&order| u32_at(database, 12, order) == Some(MAGIC))
+    [ByteOrder::Little, ByteOrder::Big]
+        .into_iter()
+        .find(|&order| u32_at(database, 12, order) == Some(BDB_HASH_MAGIC))
 }
 
 /// Whether the data starts like a Berkeley DB hash database.
@@ -35,7 +37,7 @@ struct HashDatabase<'a> {
 /// Calls `visit` with each RPM header. Returns `None` if the database is corrupt or `visit` fails.
 pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
     let order = detect_byte_order(database)?;
-    let hash = HashDatabase {
+    let hash_database = HashDatabase {
         database,
         order,
         page_bytes: usize_at(database, 20, order).filter(|&bytes| bytes >= 512)?,
@@ -43,15 +45,16 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
     let last_page = usize_at(database, 32, order)?;
     let mut blob = Vec::new();
     for number in 1..=last_page {
-        let page = hash.page(number)?;
+        let page = hash_database.page(number)?;
         if !HASH_PAGE_TYPES.contains(&page[25]) {
             continue;
         }
         for pair in 0..u16_at(page, 20, order)? / 2 {
-            let (key, value) = (hash.entry(page, pair * 2)?, hash.entry(page, pair * 2 + 1)?);
+            let (key, value) =
+                (hash_database.entry(page, pair * 2)?, hash_database.entry(page, pair * 2 + 1)?);
             // Key 0 holds the next package number, not a header.
             if key != [1, 0, 0, 0, 0] {
-                hash.read_value(value, &mut blob)?;
+                hash_database.read_value(value, &mut blob)?;
                 visit(&blob)?;
             }
         }
@@ -88,11 +91,11 @@ impl<'a> HashDatabase<'a> {
         }
         while blob.len() < length {
             let page = self.page(page_number)?;
-            let used = slice_at(page, PAGE_HEADER_BYTES, u16_at(page, 22, self.order)?)?;
-            if page[25] != OVERFLOW_PAGE_TYPE || used.is_empty() {
+            let page_data = slice_at(page, PAGE_HEADER_BYTES, u16_at(page, 22, self.order)?)?;
+            if page[25] != OVERFLOW_PAGE_TYPE || page_data.is_empty() {
                 return None;
             }
-            blob.extend_from_slice(used);
+            blob.extend_from_slice(page_data);
             page_number = usize_at(page, 16, self.order)?;
         }
         (blob.len() == length).then_some(())

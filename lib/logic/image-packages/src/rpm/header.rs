@@ -22,15 +22,15 @@ pub(super) mod tag {
     pub(in crate::rpm) const MODULARITY_LABEL: u32 = 5096;
 }
 
-const INT32: u32 = 4;
-const STRING: u32 = 6;
-const STRING_ARRAY: u32 = 8;
-const I18N_STRING: u32 = 9;
+const TYPE_INT32: u32 = 4;
+const TYPE_STRING: u32 = 6;
+const TYPE_STRING_ARRAY: u32 = 8;
+const TYPE_I18N_STRING: u32 = 9;
 
 /// An RPM header whose values are decoded on demand.
 pub(super) struct Header<'a> {
     entries: &'a [u8],
-    data: &'a [u8],
+    data_store: &'a [u8],
 }
 
 impl<'a> Header<'a> {
@@ -40,25 +40,29 @@ impl<'a> Header<'a> {
         let data_len = usize_at(blob, 4, ByteOrder::Big)?;
         Some(Self {
             entries: slice_at(blob, 8, index_bytes)?,
-            data: slice_at(blob, index_bytes.checked_add(8)?, data_len)?,
+            data_store: slice_at(blob, index_bytes.checked_add(8)?, data_len)?,
         })
     }
 
     /// Returns the data from a tag's first value on, and the number of values. Returns `None` if the tag is
     /// missing or has another type.
-    fn find(&self, tag: u32, types: &[u32]) -> Option<(&'a [u8], usize)> {
+    fn find_tag(&self, tag: u32, types: &[u32]) -> Option<(&'a [u8], usize)> {
         let entry =
             self.entries.chunks_exact(16).find(|entry| u32_at(entry, 0, ByteOrder::Big) == Some(tag))?;
         if !types.contains(&u32_at(entry, 4, ByteOrder::Big)?) {
             return None;
         }
-        Some((self.data.get(usize_at(entry, 8, ByteOrder::Big)?..)?, usize_at(entry, 12, ByteOrder::Big)?))
+        Some((
+            self.data_store.get(usize_at(entry, 8, ByteOrder::Big)?..)?,
+            usize_at(entry, 12, ByteOrder::Big)?,
+        ))
     }
 
     /// Returns all strings of a tag.
     pub(super) fn strings(&self, tag: u32) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        let (data, count) = self.find(tag, &[STRING, STRING_ARRAY, I18N_STRING]).unwrap_or_default();
-        data.split(|&byte| byte == 0).take(count)
+        let (tag_data, count) =
+            self.find_tag(tag, &[TYPE_STRING, TYPE_STRING_ARRAY, TYPE_I18N_STRING]).unwrap_or_default();
+        tag_data.split(|&byte| byte == 0).take(count)
     }
 
     /// Returns the first string of a tag; `None` if it is missing or empty.
@@ -68,8 +72,8 @@ impl<'a> Header<'a> {
 
     /// Returns all integers of a tag.
     pub(super) fn numbers(&self, tag: u32) -> impl Iterator<Item = u32> + use<'a> {
-        let (data, count) = self.find(tag, &[INT32]).unwrap_or_default();
-        data.chunks_exact(4).take(count).filter_map(|number| u32_at(number, 0, ByteOrder::Big))
+        let (tag_data, count) = self.find_tag(tag, &[TYPE_INT32]).unwrap_or_default();
+        tag_data.chunks_exact(4).take(count).filter_map(|number| u32_at(number, 0, ByteOrder::Big))
     }
 
     /// Returns the first integer of a tag.

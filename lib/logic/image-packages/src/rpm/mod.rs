@@ -32,7 +32,7 @@ pub(crate) fn parse_database(path: &str, database: &[u8], wal: &[u8], owners: &m
         }
         Some(())
     };
-    let outcome = if ndb::has_magic(database) {
+    let read_outcome = if ndb::has_magic(database) {
         ndb::for_each_blob(database, &mut visit)
     } else if bdb::has_magic(database) {
         bdb::for_each_blob(database, &mut visit)
@@ -41,7 +41,7 @@ pub(crate) fn parse_database(path: &str, database: &[u8], wal: &[u8], owners: &m
     } else {
         return FileScan::unreadable(path, "not an rpm database: neither SQLite nor Berkeley DB nor ndb");
     };
-    if outcome.is_none() {
+    if read_outcome.is_none() {
         scan.unread
             .push(UnreadableFile { location: path.to_owned(), why: "a damaged rpm database".to_owned() });
     }
@@ -80,24 +80,24 @@ pub(crate) fn parse_manifest(path: &str, text: &str) -> FileScan {
 
 /// Converts a header to a package and records its files; `None` if a required tag is missing.
 fn parse_header(path: &str, header: &Header<'_>, owners: &mut FileOwners) -> Option<Package> {
-    let text = |tag| header.string(tag).map(String::from_utf8_lossy);
-    let name = text(tag::NAME)?;
-    let fields = PackageFields {
+    let tag_text = |tag| header.string(tag).map(String::from_utf8_lossy);
+    let name = tag_text(tag::NAME)?;
+    let package_fields = PackageFields {
         name: &name,
-        version_release: &format!("{}-{}", text(tag::VERSION)?, text(tag::RELEASE)?),
+        version_release: &format!("{}-{}", tag_text(tag::VERSION)?, tag_text(tag::RELEASE)?),
         epoch: header.number(tag::EPOCH),
-        arch: &text(tag::ARCH).unwrap_or_default(),
-        source_rpm: &text(tag::SOURCE_RPM).unwrap_or_default(),
-        module: &text(tag::MODULARITY_LABEL).unwrap_or_default(),
+        arch: &tag_text(tag::ARCH).unwrap_or_default(),
+        source_rpm: &tag_text(tag::SOURCE_RPM).unwrap_or_default(),
+        module: &tag_text(tag::MODULARITY_LABEL).unwrap_or_default(),
     };
     record_files(&name, header, owners);
-    Some(fields.to_package(path))
+    Some(package_fields.to_package(path))
 }
 
 /// The RPM metadata from which a [`Package`] is built.
 struct PackageFields<'a> {
     name: &'a str,
-    /// `VERSION-RELEASE`.
+    /// The upstream version and the distribution's release, joined as `VERSION-RELEASE`, without the epoch.
     version_release: &'a str,
     epoch: Option<u32>,
     arch: &'a str,

@@ -19,15 +19,16 @@ pub(super) fn has_magic(database: &[u8]) -> bool {
 
 /// Calls `visit` with each RPM header. Returns `None` if the database is corrupt or `visit` fails.
 pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
-    let number = |bytes: &[u8], offset| usize_at(bytes, offset, ByteOrder::Little);
-    let pages = number(database, 12)?;
+    let read_number = |bytes: &[u8], offset| usize_at(bytes, offset, ByteOrder::Little);
+    let slot_page_count = read_number(database, 12)?;
     // The file header occupies the first two slots.
-    let slots = slice_at(database, 0, pages.checked_mul(PAGE_BYTES)?)?.chunks_exact(SLOT_BYTES).skip(2);
+    let slots =
+        slice_at(database, 0, slot_page_count.checked_mul(PAGE_BYTES)?)?.chunks_exact(SLOT_BYTES).skip(2);
     for slot in slots {
         if !slot.starts_with(b"Slot") {
             return None;
         }
-        let offset = number(slot, 8)?.checked_mul(BLOCK_BYTES)?;
+        let offset = read_number(slot, 8)?.checked_mul(BLOCK_BYTES)?;
         if offset == 0 {
             continue;
         }
@@ -35,7 +36,7 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
         if !blob_header.starts_with(b"BlbS") || blob_header[4..8] != slot[4..8] {
             return None;
         }
-        visit(slice_at(database, offset + 16, number(blob_header, 12)?)?)?;
+        visit(slice_at(database, offset + 16, read_number(blob_header, 12)?)?)?;
     }
     Some(())
 }

@@ -5,14 +5,14 @@ use std::collections::HashMap;
 
 use crate::bytes::{ByteOrder, slice_at, u16_at, u32_at, usize_at};
 
-const MAGIC: &[u8] = b"SQLite format 3\0";
+const SQLITE_MAGIC: &[u8] = b"SQLite format 3\0";
 const WAL_MAGIC: u32 = 0x377f_0682;
 const INTERIOR_PAGE: u8 = 5;
 const LEAF_PAGE: u8 = 13;
 
 /// Whether the data is an `SQLite` database, possibly one whose pages are all still in the WAL.
 pub(super) fn has_magic(database: &[u8], wal: &[u8]) -> bool {
-    database.starts_with(MAGIC) || database.is_empty() && wal_byte_order(wal).is_some()
+    database.starts_with(SQLITE_MAGIC) || database.is_empty() && wal_byte_order(wal).is_some()
 }
 
 /// Calls `visit` with the second column of each row of a table. Returns `None` if the database is corrupt or
@@ -24,19 +24,19 @@ pub(super) fn for_each_blob(
     visit: &mut impl FnMut(&[u8]) -> Option<()>,
 ) -> Option<()> {
     let pages = Pages::new(database, wal)?;
-    let mut root = None;
+    let mut root_page = None;
     // Page 1 is the schema table, with the columns type, name, tbl_name, rootpage, sql.
     pages.for_each_row(1, &mut |row| {
         let columns = split_columns(row)?;
         if columns.starts_with(&[b"table", table.as_bytes()]) {
-            root = columns
+            root_page = columns
                 .get(3)?
                 .iter()
                 .try_fold(0_usize, |page, &byte| page.checked_mul(256)?.checked_add(byte.into()));
         }
         Some(())
     })?;
-    pages.for_each_row(root?, &mut |row| visit(split_columns(row)?.get(1)?))
+    pages.for_each_row(root_page?, &mut |row| visit(split_columns(row)?.get(1)?))
 }
 
 struct Pages<'a> {
@@ -71,29 +71,29 @@ impl<'a> Pages<'a> {
 
     /// Calls `visit` with each row of the table whose B-tree starts at page `root`.
     fn for_each_row(&self, root: usize, visit: &mut impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
-        let mut pending = vec![root];
+        let mut pending_pages = vec![root];
         // A B-tree has each page once, so visiting more pages than exist means a cycle.
         let mut page_budget = self.database.len() / self.page_bytes + self.wal_overrides.len();
         // Rows cannot overlap, so their total size is bounded too.
         let mut byte_budget = self.database.len() + self.wal_overrides.len() * self.page_bytes;
         let mut row = Vec::new();
-        while let Some(number) = pending.pop() {
+        while let Some(number) = pending_pages.pop() {
             page_budget = page_budget.checked_sub(1)?;
             let page = self.get(number)?;
             let header_offset = if number == 1 { 100 } else { 0 };
             let cell_count = u16_at(page, header_offset + 3, ByteOrder::Big)?;
-            let kind = *page.get(header_offset)?;
-            let pointers = header_offset + if kind == INTERIOR_PAGE { 12 } else { 8 };
-            if kind == INTERIOR_PAGE {
-                pending.push(usize_at(page, header_offset + 8, ByteOrder::Big)?);
+            let page_type = *page.get(header_offset)?;
+            let cell_pointers_offset = header_offset + if page_type == INTERIOR_PAGE { 12 } else { 8 };
+            if page_type == INTERIOR_PAGE {
+                pending_pages.push(usize_at(page, header_offset + 8, ByteOrder::Big)?);
             }
             // Push child pages in reverse, so that rows are visited in order.
-            for cell in
-                (0..cell_count).map(|cell| if kind == INTERIOR_PAGE { cell_count - 1 - cell } else { cell })
+            for cell in (0..cell_count)
+                .map(|cell| if page_type == INTERIOR_PAGE { cell_count - 1 - cell } else { cell })
             {
-                let cell = page.get(u16_at(page, pointers + 2 * cell, ByteOrder::Big)?..)?;
-                match kind {
-                    INTERIOR_PAGE => pending.push(usize_at(cell, 0, ByteOrder::Big)?),
+                let cell = page.get(u16_at(page, cell_pointers_offset + 2 * cell, ByteOrder::Big)?..)?;
+                match page_type {
+                    INTERIOR_PAGE => pending_pages.push(usize_at(cell, 0, ByteOrder::Big)?),
                     LEAF_PAGE => {
                         self.read_payload(cell, &mut row)?;
                         byte_budget = byte_budget.checked_sub(row.len())?;
@@ -123,12 +123,13 @@ impl<'a> Pages<'a> {
         };
         row.clear();
         row.extend_from_slice(cell.get(..local_len)?);
-        let mut next = if local_len < payload_len { usize_at(cell, local_len, ByteOrder::Big)? } else { 0 };
+        let mut next_overflow_page =
+            if local_len < payload_len { usize_at(cell, local_len, ByteOrder::Big)? } else { 0 };
         while row.len() < payload_len {
-            let page = self.get(next)?;
-            let rest = (payload_len - row.len()).min(self.usable_bytes - 4);
-            row.extend_from_slice(slice_at(page, 4, rest)?);
-            next = usize_at(page, 0, ByteOrder::Big)?;
+            let page = self.get(next_overflow_page)?;
+            let chunk_len = (payload_len - row.len()).min(self.usable_bytes - 4);
+            row.extend_from_slice(slice_at(page, 4, chunk_len)?);
+            next_overflow_page = usize_at(page, 0, ByteOrder::Big)?;
         }
         Some(())
     }
@@ -137,14 +138,14 @@ impl<'a> Pages<'a> {
 /// Decodes an `SQLite` varint (seven bits per byte, at most nine bytes), and returns it with the remaining
 /// input.
 fn read_varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
-    let mut value = 0_u64;
+    let mut varint = 0_u64;
     for (index, &byte) in bytes.iter().take(9).enumerate() {
         if index == 8 {
-            return Some((usize::try_from(value << 8 | u64::from(byte)).ok()?, &bytes[9..]));
+            return Some((usize::try_from(varint << 8 | u64::from(byte)).ok()?, &bytes[9..]));
         }
-        value = value << 7 | u64::from(byte & 0x7f);
+        varint = varint << 7 | u64::from(byte & 0x7f);
         if byte < 0x80 {
-            return Some((usize::try_from(value).ok()?, &bytes[index + 1..]));
+            return Some((usize::try_from(varint).ok()?, &bytes[index + 1..]));
         }
     }
     None
@@ -152,13 +153,13 @@ fn read_varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
 
 /// Splits a row into the raw bytes of its columns.
 fn split_columns(row: &[u8]) -> Option<Vec<&[u8]>> {
-    let (header_len, types) = read_varint(row)?;
-    let mut types = types.get(..header_len.checked_sub(row.len() - types.len())?)?;
-    let mut values = row.get(header_len..)?;
+    let (header_len, serial_types) = read_varint(row)?;
+    let mut serial_types = serial_types.get(..header_len.checked_sub(row.len() - serial_types.len())?)?;
+    let mut column_data = row.get(header_len..)?;
     let mut columns = Vec::new();
-    while !types.is_empty() {
-        let (serial_type, rest) = read_varint(types)?;
-        types = rest;
+    while !serial_types.is_empty() {
+        let (serial_type, rest) = read_varint(serial_types)?;
+        serial_types = rest;
         let length = match serial_type {
             0 | 8 | 9 => 0,
             1..=4 => serial_type,
@@ -167,9 +168,9 @@ fn split_columns(row: &[u8]) -> Option<Vec<&[u8]>> {
             10 | 11 => return None,
             _ => (serial_type - 12) / 2,
         };
-        let (value, rest) = values.split_at_checked(length)?;
+        let (value, rest) = column_data.split_at_checked(length)?;
         columns.push(value);
-        values = rest;
+        column_data = rest;
     }
     Some(columns)
 }
@@ -188,22 +189,22 @@ fn wal_byte_order(wal: &[u8]) -> Option<ByteOrder> {
 fn committed_pages(wal: &[u8]) -> Option<HashMap<usize, &[u8]>> {
     let order = wal_byte_order(wal)?;
     let page_bytes = usize_at(wal, 8, ByteOrder::Big)?.max(512);
-    let mut sum = checksum((0, 0), slice_at(wal, 0, 24)?, order);
-    let mut uncommitted = HashMap::new();
-    let mut committed = HashMap::new();
+    let mut running_checksum = checksum((0, 0), slice_at(wal, 0, 24)?, order);
+    let mut uncommitted_pages = HashMap::new();
+    let mut committed_frames = HashMap::new();
     for frame in wal.get(32..)?.chunks_exact(24 + page_bytes) {
-        sum = checksum(checksum(sum, &frame[..8], order), &frame[24..], order);
-        let stored_sum = (u32_at(frame, 16, ByteOrder::Big)?, u32_at(frame, 20, ByteOrder::Big)?);
-        if frame[8..16] != wal[16..24] || sum != stored_sum {
+        running_checksum = checksum(checksum(running_checksum, &frame[..8], order), &frame[24..], order);
+        let stored_checksum = (u32_at(frame, 16, ByteOrder::Big)?, u32_at(frame, 20, ByteOrder::Big)?);
+        if frame[8..16] != wal[16..24] || running_checksum != stored_checksum {
             break;
         }
-        uncommitted.insert(usize_at(frame, 0, ByteOrder::Big)?, &frame[24..]);
+        uncommitted_pages.insert(usize_at(frame, 0, ByteOrder::Big)?, &frame[24..]);
         // Only a commit frame has a nonzero database size.
         if frame[4..8] != [0; 4] {
-            committed.extend(uncommitted.drain());
+            committed_frames.extend(uncommitted_pages.drain());
         }
     }
-    Some(committed)
+    Some(committed_frames)
 }
 
 fn checksum(mut sum: (u32, u32), bytes: &[u8], order: ByteOrder) -> (u32, u32) {
@@ -222,7 +223,7 @@ mod tests {
     #[test]
     fn stops_at_overlapping_rows() {
         let mut page = vec![0; 512];
-        page[..16].copy_from_slice(MAGIC);
+        page[..16].copy_from_slice(SQLITE_MAGIC);
         (page[16], page[100], page[104]) = (2, LEAF_PAGE, 10);
         for cell in 0..10 {
             // Every cell points to offset 200, which holds a 100-byte payload with row ID 0.
