@@ -30,7 +30,7 @@ pub enum VerifyError {
     CaMismatch {
         /// The pin of the CA in the cluster-info.
         found: String,
-        /// The expected pin.
+        /// The pin of the CA's public key that the caller asked to verify against.
         pinned: String,
     },
 }
@@ -56,25 +56,29 @@ pub fn verify(
     pin: Option<&str>,
 ) -> std::result::Result<ClusterInfo, VerifyError> {
     let malformed = |reason: &str| VerifyError::Malformed(reason.to_owned());
-    let map: Value = serde_json::from_str(config_map).map_err(|_| malformed("no JSON"))?;
-    let data = &map["data"];
-    let kubeconfig = data["kubeconfig"].as_str().ok_or_else(|| malformed("no data.kubeconfig"))?;
-    let name = format!("jws-kubeconfig-{}", token.id());
-    let signature = data[&name].as_str().ok_or_else(|| VerifyError::Unsigned(token.id().to_owned()))?;
+    let config_map_json: Value = serde_json::from_str(config_map).map_err(|_| malformed("no JSON"))?;
+    let config_map_data = &config_map_json["data"];
+    let kubeconfig = config_map_data["kubeconfig"].as_str().ok_or_else(|| malformed("no data.kubeconfig"))?;
+    let signature_key = format!("jws-kubeconfig-{}", token.id());
+    let signature = config_map_data[&signature_key]
+        .as_str()
+        .ok_or_else(|| VerifyError::Unsigned(token.id().to_owned()))?;
     if !has_valid_signature(kubeconfig, signature, token) {
         return Err(VerifyError::BadSignature(token.id().to_owned()));
     }
-    let info = parse_kubeconfig(kubeconfig).map_err(|reason| malformed(&reason))?;
+    let cluster_info = parse_kubeconfig(kubeconfig).map_err(|reason| malformed(&reason))?;
     // There are two CAs during a rotation, and kubeadm accepts the pin of either.
-    let authorities = x509::parse_certificates(&info.ca).unwrap_or_default();
+    let authorities = x509::parse_certificates(&cluster_info.ca).unwrap_or_default();
     match pin.filter(|pinned| authorities.iter().all(|ca| ca.public_key_pin() != *pinned)) {
-        Some(pinned) => Err(VerifyError::CaMismatch { found: info.ca_pin, pinned: pinned.to_owned() }),
-        None => Ok(info),
+        Some(pinned) => {
+            Err(VerifyError::CaMismatch { found: cluster_info.ca_pin, pinned: pinned.to_owned() })
+        }
+        None => Ok(cluster_info),
     }
 }
 
 /// API path of the `ConfigMap`, which is readable without authentication.
-const PATH: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
+const CLUSTER_INFO_PATH: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
 const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
 /// Fetches the cluster-info from an API server (HOST:PORT) without verifying its TLS certificate. The caller
@@ -87,7 +91,8 @@ pub fn fetch(endpoint: &str, deadline: Instant) -> http_client::Result<String> {
         trust: http_client::Trust::Insecure,
         ..http_client::Options::default()
     })?;
-    let response = client.get(&format!("https://{endpoint}{PATH}"), deadline)?.error_for_status()?;
+    let response =
+        client.get(&format!("https://{endpoint}{CLUSTER_INFO_PATH}"), deadline)?.error_for_status()?;
     Ok(String::from_utf8_lossy(&response.bytes(MAX_RESPONSE_BYTES)?).into_owned())
 }
 
@@ -110,24 +115,24 @@ fn has_valid_signature(text: &str, jws: &str, token: &Token) -> bool {
     }
     let Ok(signature) = BASE64URL_NOPAD.decode(signature.as_bytes()) else { return false };
     let signing_input = format!("{header}.{}", BASE64URL_NOPAD.encode(text.as_bytes()));
-    let key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
-    hmac::verify(&key, signing_input.as_bytes(), &signature).is_ok()
+    let hmac_key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
+    hmac::verify(&hmac_key, signing_input.as_bytes(), &signature).is_ok()
 }
 
 /// Parses a kubeconfig as kubeadm writes it, with exactly one `server` and one CA entry.
 fn parse_kubeconfig(kubeconfig: &str) -> std::result::Result<ClusterInfo, String> {
-    let value = |name: &str| {
+    let single_field = |name: &str| {
         let line = kubeconfig.lines().map(|line| line.trim().trim_start_matches("- "));
         let mut lines = line.filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         match (lines.next(), lines.next()) {
-            (Some(value), None) => Ok(value.trim().trim_matches('"').to_owned()),
+            (Some(single_field), None) => Ok(single_field.trim().trim_matches('"').to_owned()),
             _ => Err(format!("its kubeconfig has not exactly one {name}")),
         }
     };
-    let ca = value("certificate-authority-data")?;
+    let ca = single_field("certificate-authority-data")?;
     let ca = BASE64.decode(ca.as_bytes()).map_err(|_| "its CA is not base64".to_owned())?;
     let ca_pin = crate::ca_pin(&ca).map_err(|error| error.to_string())?;
-    Ok(ClusterInfo { server: value("server")?, ca, ca_pin })
+    Ok(ClusterInfo { server: single_field("server")?, ca, ca_pin })
 }
 
 /// Returns `pin` if it is a valid CA pin.
@@ -159,9 +164,9 @@ mod tests {
 
     fn sign(text: &str, token: &Token, header: &Value) -> String {
         let header = BASE64URL_NOPAD.encode(header.to_string().as_bytes());
-        let key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
+        let hmac_key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
         let tag =
-            hmac::sign(&key, format!("{header}.{}", BASE64URL_NOPAD.encode(text.as_bytes())).as_bytes());
+            hmac::sign(&hmac_key, format!("{header}.{}", BASE64URL_NOPAD.encode(text.as_bytes())).as_bytes());
         format!("{header}..{}", BASE64URL_NOPAD.encode(tag.as_ref()))
     }
 
@@ -173,23 +178,38 @@ mod tests {
     fn accepts_only_a_valid_signature_by_the_token() {
         let token: Token = "abcdef.0123456789abcdef".parse().unwrap();
         let wrong_secret: Token = "abcdef.ffffffffffffffff".parse().unwrap();
-        let unknown: Token = "zzzzzz.0123456789abcdef".parse().unwrap();
-        let text = kubeconfig(&generate_ca());
+        let unknown_token: Token = "zzzzzz.0123456789abcdef".parse().unwrap();
+        let kubeconfig_text = kubeconfig(&generate_ca());
         let header = json!({"alg": "HS256", "kid": "abcdef"});
-        let valid = config_map(&text, &sign(&text, &token, &header));
-        let info = verify(&valid, &token, None).unwrap();
+        let signed_config_map = config_map(&kubeconfig_text, &sign(&kubeconfig_text, &token, &header));
+        let info = verify(&signed_config_map, &token, None).unwrap();
         assert_eq!(info.server, "https://10.77.0.100:6443");
-        assert!(verify(&valid, &token, Some(&info.ca_pin)).is_ok());
+        assert!(verify(&signed_config_map, &token, Some(&info.ca_pin)).is_ok());
         let pin = format!("sha256:{}", "1".repeat(64));
-        assert!(matches!(verify(&valid, &token, Some(&pin)), Err(VerifyError::CaMismatch { .. })));
-        assert_eq!(verify(&valid, &wrong_secret, None), Err(VerifyError::BadSignature("abcdef".into())));
-        assert_eq!(verify(&valid, &unknown, None), Err(VerifyError::Unsigned("zzzzzz".into())));
-        let tampered = config_map(&text.replace("10.77.0.100", "10.77.0.66"), &sign(&text, &token, &header));
-        assert_eq!(verify(&tampered, &token, None), Err(VerifyError::BadSignature("abcdef".into())));
+        assert!(matches!(
+            verify(&signed_config_map, &token, Some(&pin)),
+            Err(VerifyError::CaMismatch { .. })
+        ));
+        assert_eq!(
+            verify(&signed_config_map, &wrong_secret, None),
+            Err(VerifyError::BadSignature("abcdef".into()))
+        );
+        assert_eq!(
+            verify(&signed_config_map, &unknown_token, None),
+            Err(VerifyError::Unsigned("zzzzzz".into()))
+        );
+        let tampered_config_map = config_map(
+            &kubeconfig_text.replace("10.77.0.100", "10.77.0.66"),
+            &sign(&kubeconfig_text, &token, &header),
+        );
+        assert_eq!(
+            verify(&tampered_config_map, &token, None),
+            Err(VerifyError::BadSignature("abcdef".into()))
+        );
         for header in [json!({"alg": "none", "kid": "abcdef"}), json!({"alg": "HS256", "kid": "ffffff"})] {
-            let jws = sign(&text, &token, &header);
+            let jws = sign(&kubeconfig_text, &token, &header);
             assert_eq!(
-                verify(&config_map(&text, &jws), &token, None),
+                verify(&config_map(&kubeconfig_text, &jws), &token, None),
                 Err(VerifyError::BadSignature("abcdef".into()))
             );
         }
@@ -198,12 +218,15 @@ mod tests {
     #[test]
     fn accepts_the_pin_of_either_ca_during_a_rotation() {
         let token: Token = "abcdef.0123456789abcdef".parse().unwrap();
-        let (old, new) = (generate_ca(), generate_ca());
-        let text = kubeconfig(&format!("{old}\n{new}"));
-        let valid = config_map(&text, &sign(&text, &token, &json!({"alg": "HS256", "kid": "abcdef"})));
-        for ca in [old, new] {
+        let (old_ca, new_ca) = (generate_ca(), generate_ca());
+        let kubeconfig_text = kubeconfig(&format!("{old_ca}\n{new_ca}"));
+        let signed_config_map = config_map(
+            &kubeconfig_text,
+            &sign(&kubeconfig_text, &token, &json!({"alg": "HS256", "kid": "abcdef"})),
+        );
+        for ca in [old_ca, new_ca] {
             let pin = crate::ca_pin(ca.as_bytes()).unwrap();
-            assert!(verify(&valid, &token, Some(&pin)).is_ok(), "{pin}");
+            assert!(verify(&signed_config_map, &token, Some(&pin)).is_ok(), "{pin}");
         }
     }
 }

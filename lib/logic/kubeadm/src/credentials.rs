@@ -23,7 +23,7 @@ pub struct Credentials {
     pub endpoint: String,
     /// The pin of the cluster's certificate authority: `sha256:` and 64 hex digits.
     pub ca_cert_hash: String,
-    /// The bootstrap token.
+    /// The bootstrap token with which a joining node authenticates and verifies cluster-info.
     pub token: Option<Token>,
     /// Expiry time of the token; `None` if it never expires or the time is unknown.
     pub token_expires: Option<SystemTime>,
@@ -51,26 +51,30 @@ impl Credentials {
     /// Fails if the file cannot be read or is not a credentials file.
     pub fn load(path: &Path) -> Result<Self> {
         let invalid_file = |reason: String| Error::Invalid(format!("{}: {reason}", path.display()));
-        let text = files::read_versioned(path, MAX_FILE_BYTES, FORMAT_VERSION)?;
+        let file_json = files::read_versioned(path, MAX_FILE_BYTES, FORMAT_VERSION)?;
         // serde's error message could quote a secret, so report only the position.
-        let stored: CredentialsFile = serde_json::from_slice(&text).map_err(|error| {
+        let credentials_file: CredentialsFile = serde_json::from_slice(&file_json).map_err(|error| {
             invalid_file(format!("no credentials (line {} column {})", error.line(), error.column()))
         })?;
-        let parse_time = |text: Option<String>| {
-            text.map(|text| {
-                values::time::parse_system_time(&text)
-                    .ok_or_else(|| invalid_file(format!("`{text}` is not a time")))
-            })
-            .transpose()
+        let parse_time = |file_json: Option<String>| {
+            file_json
+                .map(|file_json| {
+                    values::time::parse_system_time(&file_json)
+                        .ok_or_else(|| invalid_file(format!("`{file_json}` is not a time")))
+                })
+                .transpose()
         };
-        validate_ca_pin(&stored.ca_cert_hash)?;
+        validate_ca_pin(&credentials_file.ca_cert_hash)?;
         Ok(Self {
-            endpoint: stored.endpoint,
-            ca_cert_hash: stored.ca_cert_hash,
-            token: stored.token.map(|text| text.parse()).transpose()?,
-            token_expires: parse_time(stored.token_expires)?,
-            certificate_key: stored.certificate_key.map(|text| text.parse()).transpose()?,
-            certificate_key_expires: parse_time(stored.certificate_key_expires)?,
+            endpoint: credentials_file.endpoint,
+            ca_cert_hash: credentials_file.ca_cert_hash,
+            token: credentials_file.token.map(|file_json| file_json.parse()).transpose()?,
+            token_expires: parse_time(credentials_file.token_expires)?,
+            certificate_key: credentials_file
+                .certificate_key
+                .map(|file_json| file_json.parse())
+                .transpose()?,
+            certificate_key_expires: parse_time(credentials_file.certificate_key_expires)?,
         })
     }
 
@@ -105,7 +109,7 @@ impl Credentials {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn store(&self, path: &Path) -> Result<()> {
-        let stored = CredentialsFile {
+        let credentials_file = CredentialsFile {
             endpoint: self.endpoint.clone(),
             ca_cert_hash: self.ca_cert_hash.clone(),
             token: self.token.as_ref().map(Token::reveal),
@@ -113,14 +117,14 @@ impl Credentials {
             certificate_key: self.certificate_key.as_ref().map(|key| key.reveal().to_owned()),
             certificate_key_expires: self.certificate_key_expires.map(rfc3339),
         };
-        let mut text =
-            serde_json::to_vec_pretty(&stored).map_err(|error| Error::Invalid(error.to_string()))?;
-        text.push(b'\n');
+        let mut file_json = serde_json::to_vec_pretty(&credentials_file)
+            .map_err(|error| Error::Invalid(error.to_string()))?;
+        file_json.push(b'\n');
         if let Some(directory) = path.parent() {
             let io_error = |source| files::Error::Io { path: directory.to_owned(), source };
             fs::create_dir_all(directory).map_err(io_error)?;
         }
-        Ok(files::replace(path, &text, &Attributes::mode(0o600))?)
+        Ok(files::replace(path, &file_json, &Attributes::mode(0o600))?)
     }
 }
 
@@ -166,11 +170,11 @@ pub fn ca_pin(text: &[u8]) -> Result<String> {
 /// Returns the certificates embedded in a kubeconfig; empty if `text` is not a kubeconfig.
 fn kubeconfig_certificates(text: &[u8]) -> Vec<x509::Certificate> {
     let entries = x509::kubeconfig_certificates(&String::from_utf8_lossy(text)).unwrap_or_default();
-    let embedded = entries.into_iter().filter_map(|entry| match entry.source {
+    let embedded_certificates = entries.into_iter().filter_map(|entry| match entry.source {
         x509::CertificateSource::Embedded(certificates) => Some(certificates),
         x509::CertificateSource::File(_) => None,
     });
-    embedded.flatten().collect()
+    embedded_certificates.flatten().collect()
 }
 
 /// The flags of `kubeadm join` that take no value.
@@ -190,7 +194,7 @@ pub fn parse_join_command(text: &str) -> Result<Credentials> {
         if args.next() != Some("join") {
             continue;
         }
-        let (mut endpoint, mut token, mut pin, mut key) = (None, None, None, None);
+        let (mut endpoint, mut token, mut pin, mut certificate_key) = (None, None, None, None);
         while let Some(arg) = args.next() {
             let (arg, value) = match arg.split_once('=') {
                 Some((flag, value)) => (flag, Some(value)),
@@ -200,7 +204,7 @@ pub fn parse_join_command(text: &str) -> Result<Credentials> {
             match arg {
                 "--token" => token = value,
                 "--discovery-token-ca-cert-hash" => pin = value,
-                "--certificate-key" => key = value,
+                "--certificate-key" => certificate_key = value,
                 arg if !arg.starts_with('-') => endpoint = endpoint.or(Some(arg)),
                 _ => {}
             }
@@ -209,14 +213,14 @@ pub fn parse_join_command(text: &str) -> Result<Credentials> {
             return invalid("a join command without endpoint, --token or --discovery-token-ca-cert-hash");
         };
         validate_ca_pin(pin)?;
-        let key = key.map(str::parse).transpose()?;
+        let certificate_key = certificate_key.map(str::parse).transpose()?;
         let previous_key = credentials.take().and_then(|previous| previous.certificate_key);
         credentials = Some(Credentials {
             endpoint: endpoint.to_owned(),
             ca_cert_hash: pin.to_owned(),
             token: Some(token.parse()?),
             token_expires: None,
-            certificate_key: key.or(previous_key),
+            certificate_key: certificate_key.or(previous_key),
             certificate_key_expires: None,
         });
     }
@@ -282,9 +286,9 @@ mod tests {
         credentials.token_expires = values::time::parse_system_time("2026-11-24T00:00:00Z");
         credentials.store(&path).unwrap();
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-        let loaded = Credentials::load(&path).unwrap();
-        assert_eq!(loaded.token, credentials.token);
-        assert_eq!(loaded.token_expires, credentials.token_expires);
+        let loaded_credentials = Credentials::load(&path).unwrap();
+        assert_eq!(loaded_credentials.token, credentials.token);
+        assert_eq!(loaded_credentials.token_expires, credentials.token_expires);
     }
 
     #[test]

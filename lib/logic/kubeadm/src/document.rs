@@ -69,7 +69,7 @@ pub fn change_record(host: &Host, document: Option<&str>) -> Change {
 }
 
 /// Builds a JSON object from the fields that are `Some`, in order.
-pub(crate) fn object<const N: usize>(fields: [(&str, Option<Value>); N]) -> Value {
+pub(crate) fn json_object<const N: usize>(fields: [(&str, Option<Value>); N]) -> Value {
     fields
         .into_iter()
         .filter_map(|(name, value)| Some((name.to_owned(), value?)))
@@ -108,19 +108,19 @@ pub(crate) fn node_registration(
     socket: &str,
     api: ApiVersion,
 ) -> Result<Value> {
-    let primary = node_address(platform, host)?;
+    let primary_address = node_address(platform, host)?;
     let is_dual_stack = platform.network.service_cidr.is_some() && platform.network.service_cidr6.is_some();
-    let secondary = host
+    let secondary_address = host
         .addresses()
-        .find(|ip| is_dual_stack && Family::from_address(*ip) != Family::from_address(primary));
-    let node_ip = [Some(primary), secondary]
+        .find(|ip| is_dual_stack && Family::from_address(*ip) != Family::from_address(primary_address));
+    let node_ip = [Some(primary_address), secondary_address]
         .into_iter()
         .flatten()
         .map(|ip| ip.to_string())
         .collect::<Vec<_>>()
         .join(",");
     let is_worker_too = host.has_role(platform::Role::ControlPlane) && host.has_role(platform::Role::Worker);
-    Ok(object([
+    Ok(json_object([
         ("name", Some(json!(host.name))),
         ("criSocket", Some(json!(socket))),
         // kubeadm taints control planes unless the list of taints is explicitly empty.

@@ -25,7 +25,7 @@ pub use desired::DesiredSettings;
 pub use observed::InspectionScope;
 pub use settings::environment_flags;
 
-/// Values by setting name.
+/// The settings of one file or component as flat strings, keyed by name, such as `--secure-port`.
 type Settings = BTreeMap<String, String>;
 
 /// A file, component or API object in which settings take effect.

@@ -78,14 +78,14 @@ mod tests {
 
     #[test]
     fn appends_a_new_kind_and_merges_an_existing_one() {
-        let appended =
+        let appended_documents =
             merge_extra("apiVersion: v1\nkind: Proxy\nconntrack: {min: 0, share: 0.5, off: null}").unwrap();
-        assert_eq!(appended[1]["conntrack"], json!({"min": 0, "share": 0.5, "off": null}));
-        let merged =
+        assert_eq!(appended_documents[1]["conntrack"], json!({"min": 0, "share": 0.5, "off": null}));
+        let merged_documents =
             merge_extra("apiVersion: v1\nkind: Own\nname: lab\nfast: true\nin: {names: [b], more: x}")
                 .unwrap();
         let expected = json!({"apiVersion": "v1", "kind": "Own", "name": "lab", "in": {"names": ["a", "b"], "more": "x"}, "fast": true});
-        assert_eq!(merged, [expected]);
+        assert_eq!(merged_documents, [expected]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use platform::{Host, Platform, Role, Swap};
 use serde_json::{Value, json};
 
-use crate::document::{self, ApiVersion, authority, node_address, object, to_yaml_documents};
+use crate::document::{self, ApiVersion, authority, json_object, node_address, to_yaml_documents};
 use crate::error::invalid;
 use crate::{CertificateKey, ExtraConfig, Result, Token};
 
@@ -125,21 +125,23 @@ fn init_configuration(platform: &Platform, host: &Host, options: &InitOptions) -
     let redact =
         |text: String, placeholder: &str| if options.redact_secrets { placeholder.to_owned() } else { text };
     let token = options.token.as_ref().map(|token| {
-        let text = redact(token.reveal(), &format!("{}.****************", token.id()));
+        let token_text = redact(token.reveal(), &format!("{}.****************", token.id()));
         json!([{
-            "token": text,
+            "token": token_text,
             "ttl": format!("{}h0m0s", options.token_ttl_hours),
             "usages": ["signing", "authentication"],
             "groups": ["system:bootstrappers:kubeadm:default-node-token"],
         }])
     });
-    let key =
-        options.certificate_key.as_ref().map(|key| json!(redact(key.reveal().to_owned(), &"*".repeat(64))));
-    Ok(object([
+    let certificate_key = options
+        .certificate_key
+        .as_ref()
+        .map(|certificate_key| json!(redact(certificate_key.reveal().to_owned(), &"*".repeat(64))));
+    Ok(json_object([
         ("apiVersion", Some(json!(options.api_version.name()))),
         ("kind", Some(json!("InitConfiguration"))),
         ("bootstrapTokens", token),
-        ("certificateKey", key),
+        ("certificateKey", certificate_key),
         (
             "localAPIEndpoint",
             Some(
@@ -161,7 +163,7 @@ fn cluster_configuration(platform: &Platform, options: &InitOptions) -> Result<V
         [ipv4, ipv6].into_iter().flatten().map(|cidr| cidr.to_string()).collect::<Vec<_>>().join(",")
     };
     let hours = |hours: u32| json!(format!("{hours}h0m0s"));
-    Ok(object([
+    Ok(json_object([
         ("apiVersion", Some(json!(options.api_version.name()))),
         ("kind", Some(json!("ClusterConfiguration"))),
         ("clusterName", Some(json!(platform.cluster.name))),
@@ -226,11 +228,15 @@ fn api_server_sans(platform: &Platform, options: &InitOptions) -> Vec<String> {
     let control_planes = platform.control_planes().flat_map(|host| platform.hosts_lines(host));
     let control_planes =
         control_planes.flat_map(|line| line.names.into_iter().chain([line.address.to_string()]));
-    let api = platform.api_hosts_lines().flat_map(|line| line.names);
-    let configured =
+    let api_names = platform.api_hosts_lines().flat_map(|line| line.names);
+    let configured_names =
         platform.network.api_name.iter().chain(&options.endpoint).chain(&options.extra_sans).cloned();
-    let mut seen = BTreeSet::new();
-    vips.chain(control_planes).chain(api).chain(configured).filter(|name| seen.insert(name.clone())).collect()
+    let mut seen_names = BTreeSet::new();
+    vips.chain(control_planes)
+        .chain(api_names)
+        .chain(configured_names)
+        .filter(|name| seen_names.insert(name.clone()))
+        .collect()
 }
 
 fn node_cidr_mask_args(platform: &Platform) -> Vec<(&'static str, String)> {
@@ -267,7 +273,7 @@ fn kubelet_configuration(platform: &Platform) -> Value {
         Swap::NoSwap => Some("NoSwap"),
         Swap::LimitedSwap => Some("LimitedSwap"),
     };
-    object([
+    json_object([
         ("apiVersion", Some(json!("kubelet.config.k8s.io/v1beta1"))),
         ("kind", Some(json!("KubeletConfiguration"))),
         ("cgroupDriver", Some(json!("systemd"))),
@@ -281,26 +287,29 @@ fn kubelet_configuration(platform: &Platform) -> Value {
 mod tests {
     use super::*;
 
-    const EXAMPLE: &str =
+    const EXAMPLE_PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
     fn render(changes: &[(&str, &str)], options: &InitOptions) -> Result<String> {
-        let text = changes.iter().fold(EXAMPLE.to_owned(), |text, (from, to)| {
-            assert!(text.contains(from), "{from}");
-            text.replace(from, to)
+        let platform_yaml = changes.iter().fold(EXAMPLE_PLATFORM.to_owned(), |platform_yaml, (from, to)| {
+            assert!(platform_yaml.contains(from), "{from}");
+            platform_yaml.replace(from, to)
         });
-        let platform = platform::parse(&text).unwrap();
+        let platform = platform::parse(&platform_yaml).unwrap();
         render_init_config(&platform, platform.host("cp1").unwrap(), options)
     }
 
     #[test]
     fn renders_three_documents_deterministically() {
-        let text = render(&[], &InitOptions::default()).unwrap();
-        assert_eq!(text, render(&[], &InitOptions::default()).unwrap());
-        assert_eq!(text.matches("\nkind: ").count(), 3);
-        assert!(text.contains("controlPlaneEndpoint: \"10.77.0.100:6443\"\n"), "{text}");
-        assert!(text.contains("advertiseAddress: \"10.77.0.21\"\n"), "{text}");
-        assert!(text.contains("failSwapOn: true\n") && !text.contains("memorySwap"), "{text}");
+        let config_yaml = render(&[], &InitOptions::default()).unwrap();
+        assert_eq!(config_yaml, render(&[], &InitOptions::default()).unwrap());
+        assert_eq!(config_yaml.matches("\nkind: ").count(), 3);
+        assert!(config_yaml.contains("controlPlaneEndpoint: \"10.77.0.100:6443\"\n"), "{config_yaml}");
+        assert!(config_yaml.contains("advertiseAddress: \"10.77.0.21\"\n"), "{config_yaml}");
+        assert!(
+            config_yaml.contains("failSwapOn: true\n") && !config_yaml.contains("memorySwap"),
+            "{config_yaml}"
+        );
     }
 
     #[test]
@@ -311,12 +320,12 @@ mod tests {
             ..InitOptions::default()
         };
         let changes = [("  vips:", "  api_name: k8s.lab\n  vips:")];
-        let text = render(&changes, &options).unwrap();
+        let config_yaml = render(&changes, &options).unwrap();
         for name in ["\"10.77.0.100\"", "k8s.lab", "cp1", "\"10.77.0.22\"", "cp3", "api.lab", "\"10.0.0.9\""]
         {
-            assert!(text.contains(&format!("    - {name}\n")), "{name}: {text}");
+            assert!(config_yaml.contains(&format!("    - {name}\n")), "{name}: {config_yaml}");
         }
-        assert!(text.contains("controlPlaneEndpoint: api.lab:6443"));
+        assert!(config_yaml.contains("controlPlaneEndpoint: api.lab:6443"));
     }
 
     #[test]
@@ -340,26 +349,33 @@ mod tests {
     #[test]
     fn certificate_covers_short_and_fully_qualified_names() {
         let changes = [("  vips:", "  domain: lab.example\n  api_name: api\n  vips:")];
-        let text = render(&changes, &InitOptions::default()).unwrap();
+        let config_yaml = render(&changes, &InitOptions::default()).unwrap();
         for name in ["cp1", "cp1.lab.example", "api", "api.lab.example"] {
-            assert!(text.contains(&format!("    - {name}\n")), "{name}: {text}");
+            assert!(config_yaml.contains(&format!("    - {name}\n")), "{name}: {config_yaml}");
         }
     }
 
     #[test]
     fn redacts_secrets_unless_redaction_is_off() {
         let token: Token = "abcdef.0123456789abcdef".parse().unwrap();
-        let key = CertificateKey::generate().unwrap();
-        let options =
-            InitOptions { token: Some(token), certificate_key: Some(key.clone()), ..InitOptions::default() };
-        let redacted = render(&[], &options).unwrap();
+        let certificate_key = CertificateKey::generate().unwrap();
+        let options = InitOptions {
+            token: Some(token),
+            certificate_key: Some(certificate_key.clone()),
+            ..InitOptions::default()
+        };
+        let redacted_config = render(&[], &options).unwrap();
         assert!(
-            redacted.contains("abcdef.****************") && !redacted.contains("0123456789abcdef"),
-            "{redacted}"
+            redacted_config.contains("abcdef.****************")
+                && !redacted_config.contains("0123456789abcdef"),
+            "{redacted_config}"
         );
-        assert!(!redacted.contains(key.reveal()));
-        let unredacted = render(&[], &InitOptions { redact_secrets: false, ..options }).unwrap();
-        assert!(unredacted.contains("abcdef.0123456789abcdef") && unredacted.contains(key.reveal()));
+        assert!(!redacted_config.contains(certificate_key.reveal()));
+        let unredacted_config = render(&[], &InitOptions { redact_secrets: false, ..options }).unwrap();
+        assert!(
+            unredacted_config.contains("abcdef.0123456789abcdef")
+                && unredacted_config.contains(certificate_key.reveal())
+        );
     }
 
     #[test]
@@ -368,17 +384,18 @@ mod tests {
             ("roles: [control-plane, etcd], ip: 10.77.0.2", "roles: [control-plane], ip: 10.77.0.2"),
             ("endpoints:\n", "  - {name: e1, roles: [etcd], ip: 10.77.0.41}\nendpoints:\n"),
         ];
-        let text = render(&changes, &InitOptions::default()).unwrap();
+        let config_yaml = render(&changes, &InitOptions::default()).unwrap();
         assert!(
-            text.contains("- \"https://10.77.0.41:2379\"") || text.contains("- https://10.77.0.41:2379"),
-            "{text}"
+            config_yaml.contains("- \"https://10.77.0.41:2379\"")
+                || config_yaml.contains("- https://10.77.0.41:2379"),
+            "{config_yaml}"
         );
-        assert!(text.contains("caFile: /etc/kubernetes/pki/etcd/ca.crt"));
+        assert!(config_yaml.contains("caFile: /etc/kubernetes/pki/etcd/ca.crt"));
     }
 
     #[test]
     fn rejects_a_host_that_is_not_a_control_plane() {
-        let platform = platform::parse(EXAMPLE).unwrap();
+        let platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
         let error =
             render_init_config(&platform, platform.host("w1").unwrap(), &InitOptions::default()).unwrap_err();
         assert_eq!(error.to_string(), "w1 is not a control plane; the platform has cp1, cp2, cp3");
@@ -386,14 +403,21 @@ mod tests {
 
     #[test]
     fn passes_limited_swap_to_the_kubelet() {
-        let text =
+        let config_yaml =
             render(&[("cluster:\n", "cluster:\n  swap: limited-swap\n")], &InitOptions::default()).unwrap();
-        assert!(text.contains("failSwapOn: false\nmemorySwap:\n  swapBehavior: LimitedSwap\n"), "{text}");
+        assert!(
+            config_yaml.contains("failSwapOn: false\nmemorySwap:\n  swapBehavior: LimitedSwap\n"),
+            "{config_yaml}"
+        );
     }
 
     #[test]
     fn uses_the_balancer_port_only_in_the_endpoint() {
-        let text = render(&[("  vrid: 51", "  port: 8443\n  vrid: 51")], &InitOptions::default()).unwrap();
-        assert!(text.contains("10.77.0.100:8443") && text.contains("bindPort: 6443"), "{text}");
+        let config_yaml =
+            render(&[("  vrid: 51", "  port: 8443\n  vrid: 51")], &InitOptions::default()).unwrap();
+        assert!(
+            config_yaml.contains("10.77.0.100:8443") && config_yaml.contains("bindPort: 6443"),
+            "{config_yaml}"
+        );
     }
 }

@@ -32,17 +32,20 @@ impl NodeRoot {
     /// # Errors
     /// Fails if a file cannot be read or parsed.
     pub fn versions(&self, is_live: bool) -> Result<Vec<InstalledComponent>> {
-        let reported = if is_live { program_version(Path::new("kubelet"), &["--version"]) } else { None };
-        let kubelet = match reported {
+        let reported_version =
+            if is_live { program_version(Path::new("kubelet"), &["--version"]) } else { None };
+        let kubelet_version = match reported_version {
             Some(version) => Some(version),
-            None => conf::dpkg::parse_packages(&self.read("/var/lib/dpkg/status")?.unwrap_or_default())
+            None => conf::dpkg::parse_packages(&self.read_text("/var/lib/dpkg/status")?.unwrap_or_default())
                 .find(|package| package.name == "kubelet" && package.is_installed)
                 .map(|package| {
                     package.version.rsplit_once('-').map_or(&*package.version, |parts| parts.0).to_owned()
                 }),
         };
-        let mut components: Vec<_> =
-            kubelet.map(|version| InstalledComponent { component: "kubelet", version }).into_iter().collect();
+        let mut components: Vec<_> = kubelet_version
+            .map(|version| InstalledComponent { component: "kubelet", version })
+            .into_iter()
+            .collect();
         for component in ["kube-apiserver", "kube-controller-manager", "kube-scheduler"] {
             let pod = self.read_yaml(&format!("{MANIFESTS_DIR}/{component}.yaml"))?.unwrap_or_default();
             if let Some((_, tag)) =
@@ -60,7 +63,7 @@ impl NodeRoot {
 
     /// Returns the pins of the CAs that the node trusts. There are two during a rotation.
     pub(crate) fn ca_pins(&self) -> Result<Vec<String>> {
-        let Some(pem) = self.read("/etc/kubernetes/pki/ca.crt")? else { return Ok(Vec::new()) };
+        let Some(pem) = self.read_text("/etc/kubernetes/pki/ca.crt")? else { return Ok(Vec::new()) };
         Ok(x509::parse_certificates(pem.as_bytes())?.iter().map(x509::Certificate::public_key_pin).collect())
     }
 
@@ -70,7 +73,7 @@ impl NodeRoot {
         let user = &kubeconfig["users"][0]["user"];
         let pem = match (user["client-certificate-data"].as_str(), user["client-certificate"].as_str()) {
             (Some(data), _) => data_encoding::BASE64.decode(data.as_bytes()).ok(),
-            (None, Some(path)) => self.read(path)?.map(String::into_bytes),
+            (None, Some(path)) => self.read_text(path)?.map(String::into_bytes),
             (None, None) => None,
         };
         let certificates = pem.and_then(|pem| x509::parse_certificates(&pem).ok()).unwrap_or_default();
@@ -93,8 +96,8 @@ impl NodeRoot {
 
     /// Reads a YAML file of the node; `None` if it is missing or empty.
     pub(crate) fn read_yaml(&self, path: &str) -> Result<Option<Value>> {
-        let Some(text) = self.read(path)? else { return Ok(None) };
-        match yaml::parse_all(&text) {
+        let Some(yaml_text) = self.read_text(path)? else { return Ok(None) };
+        match yaml::parse_all(&yaml_text) {
             Ok(documents) => Ok(documents.first().map(|document| document.value.to_json())),
             // The parser's message could quote a private key, so report only the line.
             Err(problems) => {

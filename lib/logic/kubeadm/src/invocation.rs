@@ -142,29 +142,30 @@ impl Invocation {
                 stderr: OutputSink::Capture(MAX_OUTPUT_BYTES),
             },
         )?;
-        let finished = processes.wait(&stop, None).pop();
-        let Some(((), ProcessOutcome { exit: Some(end), stdout, stderr, .. })) = finished else {
+        let finished_process = processes.wait(&stop, None).pop();
+        let Some(((), ProcessOutcome { exit: Some(process_exit), stdout, stderr, .. })) = finished_process
+        else {
             processes.terminate_all(SHUTDOWN_GRACE_PERIOD);
             return Err(RunError::Failed(vec!["interrupted".into()]));
         };
         let (stdout, stderr) = (stdout.into_bytes(), stderr.into_bytes());
-        if end.success() {
+        if process_exit.success() {
             return Ok(String::from_utf8_lossy(&stdout).into_owned());
         }
-        Err(self.classify_failure(end, &stdout, &stderr))
+        Err(self.classify_failure(process_exit, &stdout, &stderr))
     }
 
     /// Classifies a failed run. kubeadm exits with 1 for every error (app/util/errors); older versions used 2
     /// for preflight checks and 3 for invalid configuration. So preflight errors are recognized by their
     /// text, and invalid configuration by an error that precedes every phase.
-    fn classify_failure(&self, end: ProcessExit, stdout: &[u8], stderr: &[u8]) -> RunError {
+    fn classify_failure(&self, exit: ProcessExit, stdout: &[u8], stderr: &[u8]) -> RunError {
         let output = format!("{}\n{}", self.redact(stdout), self.redact(stderr));
         let lines = error_lines(&output);
         let has_preflight_errors = output.lines().any(|line| line.trim().starts_with(PREFLIGHT_ERROR_PREFIX));
         let has_phases = matches!(self.args.first().map(String::as_str), Some("init" | "join"));
         let failed_before_phases =
             has_phases && output.contains(STACK_TRACE_HINT) && !output.contains(PHASE_ERROR_PREFIX);
-        match end {
+        match exit {
             ProcessExit::TimedOut => RunError::TimedOut {
                 timeout: self.timeout,
                 last_line: lines.last().cloned().unwrap_or_default(),
@@ -256,9 +257,12 @@ mod tests {
             ));
             invocation.run().unwrap_err()
         };
-        let invalid = fail_with("unknown flag: --skip-phase");
-        assert_eq!((invalid.code(), invalid.kind()), ("document", FaultKind::Invalid));
-        assert!(invalid.has_changed_nothing() && invalid.to_string() == "error: unknown flag: --skip-phase");
+        let config_error = fail_with("unknown flag: --skip-phase");
+        assert_eq!((config_error.code(), config_error.kind()), ("document", FaultKind::Invalid));
+        assert!(
+            config_error.has_changed_nothing()
+                && config_error.to_string() == "error: unknown flag: --skip-phase"
+        );
         let phase_error = fail_with("error execution phase wait-control-plane: context deadline exceeded");
         assert_eq!((phase_error.code(), phase_error.kind()), ("failed", FaultKind::Unavailable));
     }

@@ -3,7 +3,7 @@
 use platform::{Host, Platform, Role};
 use serde_json::json;
 
-use crate::document::{self, ApiVersion, node_address, object, to_yaml_documents};
+use crate::document::{self, ApiVersion, json_object, node_address, to_yaml_documents};
 use crate::error::invalid;
 use crate::{Credentials, Result, credentials};
 
@@ -42,9 +42,9 @@ pub fn render_join_config(platform: &Platform, host: &Host, options: &JoinOption
         (None, _) => return invalid("the credentials have no token"),
     };
     let control_plane = if options.control_plane {
-        let key = match (&credentials.certificate_key, options.redact_secrets) {
+        let certificate_key = match (&credentials.certificate_key, options.redact_secrets) {
             (Some(_), true) => "*".repeat(64),
-            (Some(key), false) => key.reveal().to_owned(),
+            (Some(certificate_key), false) => certificate_key.reveal().to_owned(),
             (None, _) => {
                 return invalid(
                     "the credentials have no certificate key, which a control plane needs to join",
@@ -52,11 +52,11 @@ pub fn render_join_config(platform: &Platform, host: &Host, options: &JoinOption
             }
         };
         let endpoint = json!({"advertiseAddress": node_address(platform, host)?.to_string(), "bindPort": platform.network.api_port});
-        Some(json!({"localAPIEndpoint": endpoint, "certificateKey": key}))
+        Some(json!({"localAPIEndpoint": endpoint, "certificateKey": certificate_key}))
     } else {
         None
     };
-    Ok(to_yaml_documents(&[object([
+    Ok(to_yaml_documents(&[json_object([
         ("apiVersion", Some(json!(options.api_version.name()))),
         ("kind", Some(json!("JoinConfiguration"))),
         (
@@ -80,7 +80,7 @@ pub fn render_join_config(platform: &Platform, host: &Host, options: &JoinOption
 mod tests {
     use super::*;
 
-    const EXAMPLE: &str =
+    const EXAMPLE_PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
     fn example_credentials() -> Credentials {
@@ -95,7 +95,7 @@ mod tests {
     }
 
     fn render(name: &str, control_plane: bool, credentials: &Credentials) -> Result<String> {
-        let platform = platform::parse(EXAMPLE).unwrap();
+        let platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
         let options = JoinOptions {
             api_version: ApiVersion::V1Beta4,
             credentials,
@@ -109,8 +109,11 @@ mod tests {
 
     #[test]
     fn only_a_control_plane_advertises_an_api_endpoint() {
-        let worker = render("w1", false, &example_credentials()).unwrap();
-        assert!(!worker.contains("controlPlane") && worker.contains("value: \"10.77.0.31\""), "{worker}");
+        let worker_config = render("w1", false, &example_credentials()).unwrap();
+        assert!(
+            !worker_config.contains("controlPlane") && worker_config.contains("value: \"10.77.0.31\""),
+            "{worker_config}"
+        );
         let control_plane = render("cp2", true, &example_credentials()).unwrap();
         assert!(
             control_plane.contains("advertiseAddress: \"10.77.0.22\"")
@@ -140,8 +143,8 @@ mod tests {
 
     #[test]
     fn rejects_the_hash_of_empty_input() {
-        let empty = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
-        let credentials = Credentials { ca_cert_hash: empty.into(), ..example_credentials() };
+        let empty_input_pin = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+        let credentials = Credentials { ca_cert_hash: empty_input_pin.into(), ..example_credentials() };
         assert!(render("w1", false, &credentials).unwrap_err().to_string().contains("hash of empty input"));
     }
 }

@@ -161,7 +161,7 @@ impl NodeRoot {
 
     /// Reads a text file of the node, resolving symbolic links within the root; `None` if it is missing or
     /// empty.
-    pub(crate) fn read(&self, path: &str) -> Result<Option<String>> {
+    pub(crate) fn read_text(&self, path: &str) -> Result<Option<String>> {
         let path = files::resolve_in_root(&self.root, Path::new(path))?;
         match files::read(&path, MAX_FILE_BYTES) {
             Ok(bytes) => Ok((!bytes.is_empty()).then(|| String::from_utf8_lossy(&bytes).into_owned())),
@@ -175,7 +175,7 @@ impl NodeRoot {
     }
 
     /// Returns the sorted names in a directory of the node; empty if the directory is missing.
-    pub(crate) fn list(&self, directory: &str) -> Result<Vec<String>> {
+    pub(crate) fn list_directory(&self, directory: &str) -> Result<Vec<String>> {
         let path = files::resolve_in_root(&self.root, Path::new(directory))?;
         let entries = match fs::read_dir(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -227,8 +227,8 @@ mod tests {
         NodeRoot::new(dir.path()).stage().unwrap()
     }
 
-    const KUBELET: &str = "etc/kubernetes/kubelet.conf";
-    const ADMIN: &str = "etc/kubernetes/admin.conf";
+    const KUBELET_KUBECONFIG: &str = "etc/kubernetes/kubelet.conf";
+    const ADMIN_KUBECONFIG: &str = "etc/kubernetes/admin.conf";
     const API_MANIFEST: &str = "etc/kubernetes/manifests/kube-apiserver.yaml";
 
     #[test]
@@ -239,14 +239,17 @@ mod tests {
             Stage::Uninitialized,
             "a custom CA is installed before kubeadm runs"
         );
-        assert_eq!(stage_with_files(&[KUBELET]), Stage::Worker);
-        assert_eq!(stage_with_files(&[KUBELET, ADMIN, API_MANIFEST]), Stage::ControlPlane);
+        assert_eq!(stage_with_files(&[KUBELET_KUBECONFIG]), Stage::Worker);
+        assert_eq!(
+            stage_with_files(&[KUBELET_KUBECONFIG, ADMIN_KUBECONFIG, API_MANIFEST]),
+            Stage::ControlPlane
+        );
         for paths in [
-            &[ADMIN][..],
+            &[ADMIN_KUBECONFIG][..],
             &[API_MANIFEST],
-            &[KUBELET, ADMIN],
-            &[KUBELET, API_MANIFEST],
-            &[ADMIN, API_MANIFEST],
+            &[KUBELET_KUBECONFIG, ADMIN_KUBECONFIG],
+            &[KUBELET_KUBECONFIG, API_MANIFEST],
+            &[ADMIN_KUBECONFIG, API_MANIFEST],
         ] {
             assert_eq!(stage_with_files(paths), Stage::Inconsistent, "{paths:?}");
         }
@@ -257,7 +260,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeRoot::new(dir.path());
         fs::create_dir_all(node.path("/etc/kubernetes")).unwrap();
-        fs::write(node.path(KUBELET), "users: [{user: {client-certificate: /current.pem}}]").unwrap();
+        fs::write(node.path(KUBELET_KUBECONFIG), "users: [{user: {client-certificate: /current.pem}}]")
+            .unwrap();
         assert_eq!(node.stage().unwrap(), Stage::Inconsistent);
         let _lock = node.start_run(Operation::Join).unwrap();
         assert_eq!(
@@ -277,12 +281,12 @@ mod tests {
         let node = NodeRoot::new(dir.path());
         drop(node.start_run(Operation::Init).unwrap());
         fs::create_dir_all(node.path("/etc/kubernetes")).unwrap();
-        fs::write(node.path(ADMIN), "").unwrap();
+        fs::write(node.path(ADMIN_KUBECONFIG), "").unwrap();
         assert_eq!(
             node.stage_for(Operation::Join).unwrap(),
             Stage::Unfinished { operation: Operation::Init, is_registered: false }
         );
-        fs::remove_file(node.path(ADMIN)).unwrap();
+        fs::remove_file(node.path(ADMIN_KUBECONFIG)).unwrap();
         assert_eq!(node.stage_for(Operation::Join).unwrap(), Stage::Uninitialized);
         let _lock = node.start_run(Operation::Join).unwrap();
         node.finish_run(Operation::Join).unwrap();
@@ -306,13 +310,13 @@ mod tests {
 
     #[test]
     fn keeps_the_marker_only_if_a_failed_run_may_have_changed_the_node() {
-        let unfinished = Stage::Unfinished { operation: Operation::Init, is_registered: false };
-        let preflight = RunError::Preflight(vec!["Port-6443: Port 6443 is in use".into()]);
-        let failed = RunError::Failed(vec!["no API server".into()]);
+        let unfinished_stage = Stage::Unfinished { operation: Operation::Init, is_registered: false };
+        let preflight_error = RunError::Preflight(vec!["Port-6443: Port 6443 is in use".into()]);
+        let phase_error = RunError::Failed(vec!["no API server".into()]);
         for (stage, failure, expected) in [
-            (Stage::Uninitialized, &preflight, Stage::Uninitialized),
-            (Stage::Uninitialized, &failed, unfinished),
-            (unfinished, &preflight, unfinished),
+            (Stage::Uninitialized, &preflight_error, Stage::Uninitialized),
+            (Stage::Uninitialized, &phase_error, unfinished_stage),
+            (unfinished_stage, &preflight_error, unfinished_stage),
         ] {
             let dir = tempfile::tempdir().unwrap();
             let node = NodeRoot::new(dir.path());

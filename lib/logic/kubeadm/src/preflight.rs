@@ -34,7 +34,7 @@ pub struct NodeChecker<'a> {
 }
 
 impl<'a> NodeChecker<'a> {
-    /// Creates a checker without findings.
+    /// Creates a [`NodeChecker`] for one host of the platform, with no findings yet.
     pub fn new(tool: &'a str, platform: &'a Platform, host: &'a Host) -> Self {
         Self { tool, platform, host, findings: Vec::new() }
     }
@@ -80,24 +80,28 @@ impl<'a> NodeChecker<'a> {
             why: message.into(),
             ..Finding::default()
         });
-        let last = self.findings.len() - 1;
-        &mut self.findings[last]
+        let last_index = self.findings.len() - 1;
+        &mut self.findings[last_index]
     }
 
     /// Checks that this host has the address that the API server advertises and the kubelet registers, and
     /// does not hold a VIP.
     pub fn check_address(&mut self) {
         let (platform, host) = (self.platform, self.host);
-        let expected = match node_address(platform, host) {
-            Ok(expected) => expected,
+        let expected_address = match node_address(platform, host) {
+            Ok(expected_address) => expected_address,
             Err(error) => {
                 self.add_finding("address", Status::Fail, error.to_string());
                 return;
             }
         };
-        let local = local_addresses();
-        let local_list = local.iter().map(|(_, ip)| ip.to_string()).collect::<Vec<_>>().join(", ");
-        let actual_interface = local.iter().find(|(_, ip)| *ip == expected).map(|(interface, _)| interface);
+        let interface_addresses = local_addresses();
+        let local_list =
+            interface_addresses.iter().map(|(_, ip)| ip.to_string()).collect::<Vec<_>>().join(", ");
+        let actual_interface = interface_addresses
+            .iter()
+            .find(|(_, ip)| *ip == expected_address)
+            .map(|(interface, _)| interface);
         if let (Some(actual_interface), Some(expected_interface)) = (actual_interface, &host.interface)
             && actual_interface != expected_interface
         {
@@ -117,9 +121,11 @@ impl<'a> NodeChecker<'a> {
             finding.reference = Some("kubernetes/kubeadm#2289".into());
             finding
         };
-        finding.want = Some(expected.to_string());
+        finding.want = Some(expected_address.to_string());
         finding.current = Some(local_list);
-        for vip in platform.network.vips.iter().filter(|vip| local.iter().any(|(_, ip)| ip == *vip)) {
+        for vip in
+            platform.network.vips.iter().filter(|vip| interface_addresses.iter().any(|(_, ip)| ip == *vip))
+        {
             let finding = self.add_finding(
                 "vip",
                 Status::Fail,
@@ -134,31 +140,34 @@ impl<'a> NodeChecker<'a> {
     /// Checks that kubeadm and the kubelet have the platform's version. Another minor version fails,
     /// following kubeadm's version skew policy; another patch version is a warning.
     pub fn check_versions(&mut self, kubeadm: &Path) {
-        let expected = self.host.kubernetes.as_ref().unwrap_or(&self.platform.cluster.kubernetes).clone();
+        let expected_version =
+            self.host.kubernetes.as_ref().unwrap_or(&self.platform.cluster.kubernetes).clone();
         for (check, program, args) in [
             ("kubeadm-version", kubeadm, ["version", "-o", "short"].as_slice()),
             ("kubelet-version", Path::new("kubelet"), &["--version"]),
         ] {
             let name = check.trim_end_matches("-version");
-            let Some(installed) = program_version(program, args) else {
-                let missing =
+            let Some(installed_version) = program_version(program, args) else {
+                let missing_program_finding =
                     self.add_finding(check, Status::Fail, format!("{name} is not installed or does not run"));
-                missing.want = Some(expected.clone());
-                missing.fix = Some("`repo-setup apply`, then install kubelet, kubeadm and kubectl".into());
+                missing_program_finding.want = Some(expected_version.clone());
+                missing_program_finding.fix =
+                    Some("`repo-setup apply`, then install kubelet, kubeadm and kubectl".into());
                 continue;
             };
-            let (status, message) = if installed == expected {
+            let (status, message) = if installed_version == expected_version {
                 (Status::Pass, format!("{name} has the platform's version"))
-            } else if major_minor(&installed) == major_minor(&expected) {
+            } else if major_minor(&installed_version) == major_minor(&expected_version) {
                 (Status::Warn, format!("{name} has another patch version than the platform"))
             } else {
                 (Status::Fail, format!("{name} has another minor version than the platform"))
             };
             let finding = self.add_finding(check, status, message);
-            finding.current = Some(installed);
-            finding.want = Some(expected.clone());
+            finding.current = Some(installed_version);
+            finding.want = Some(expected_version.clone());
             if status != Status::Pass {
-                finding.fix = Some(format!("install {name} {expected}, or correct cluster.kubernetes"));
+                finding.fix =
+                    Some(format!("install {name} {expected_version}, or correct cluster.kubernetes"));
                 finding.reference = Some("https://kubernetes.io/releases/version-skew-policy/".into());
             }
         }
@@ -258,12 +267,12 @@ fn major_minor(version: &str) -> Option<(&str, &str)> {
 mod tests {
     use super::*;
 
-    const EXAMPLE: &str =
+    const EXAMPLE_PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
     #[test]
     fn fails_if_the_host_lacks_its_address() {
-        let platform = platform::parse(EXAMPLE).unwrap();
+        let platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
         let mut checker = NodeChecker::new("t", &platform, platform.host("cp1").unwrap());
         checker.check_address();
         assert!(checker.has_failures());
@@ -272,7 +281,7 @@ mod tests {
 
     #[test]
     fn fails_if_a_program_is_missing_or_has_another_minor_version() {
-        let platform = platform::parse(EXAMPLE).unwrap();
+        let platform = platform::parse(EXAMPLE_PLATFORM).unwrap();
         let mut checker = NodeChecker::new("t", &platform, platform.host("cp1").unwrap());
         checker.check_versions(Path::new("/nonexistent/kubeadm"));
         assert_eq!(checker.findings[0].status, Status::Fail);

@@ -69,16 +69,18 @@ impl fmt::Debug for Token {
 fn random_alphanumeric(length: usize) -> Result<String> {
     const ALPHABET: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
     let random = SystemRandom::new();
-    let mut text = String::with_capacity(length);
-    while text.len() < length {
-        let mut bytes = [0; 32];
-        random.fill(&mut bytes).map_err(|_| Error::Random)?;
+    let mut random_text = String::with_capacity(length);
+    while random_text.len() < length {
+        let mut random_bytes = [0; 32];
+        random.fill(&mut random_bytes).map_err(|_| Error::Random)?;
         // Reject bytes from 252, the largest multiple of 36 below 256, to avoid modulo bias.
-        let unbiased =
-            bytes.iter().filter(|byte| **byte < 252).map(|byte| char::from(ALPHABET[usize::from(byte % 36)]));
-        text.extend(unbiased.take(length - text.len()));
+        let unbiased_chars = random_bytes
+            .iter()
+            .filter(|byte| **byte < 252)
+            .map(|byte| char::from(ALPHABET[usize::from(byte % 36)]));
+        random_text.extend(unbiased_chars.take(length - random_text.len()));
     }
-    Ok(text)
+    Ok(random_text)
 }
 
 /// The AES-256 key that encrypts the uploaded control plane certificates.
@@ -91,9 +93,9 @@ impl CertificateKey {
     /// # Errors
     /// Fails if the system's random number generator fails.
     pub fn generate() -> Result<Self> {
-        let mut bytes = [0; 32];
-        SystemRandom::new().fill(&mut bytes).map_err(|_| Error::Random)?;
-        Ok(Self(HEXLOWER.encode(&bytes)))
+        let mut key_bytes = [0; 32];
+        SystemRandom::new().fill(&mut key_bytes).map_err(|_| Error::Random)?;
+        Ok(Self(HEXLOWER.encode(&key_bytes)))
     }
 
     /// Returns the key in hex.
@@ -123,7 +125,7 @@ impl fmt::Debug for CertificateKey {
 /// Renders the Secret manifest that registers a bootstrap token, for `kubectl apply`. `expires` is `None` for
 /// a token that never expires.
 pub fn token_secret_manifest(token: &Token, expires: Option<SystemTime>) -> String {
-    let mut data = serde_json::json!({
+    let mut secret_data = serde_json::json!({
         "description": "made by kubeadm-join mint-token",
         "token-id": token.id(),
         "token-secret": token.secret(),
@@ -132,14 +134,14 @@ pub fn token_secret_manifest(token: &Token, expires: Option<SystemTime>) -> Stri
         "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token",
     });
     if let Some(expires) = expires {
-        data["expiration"] = humantime::format_rfc3339_seconds(expires).to_string().into();
+        secret_data["expiration"] = humantime::format_rfc3339_seconds(expires).to_string().into();
     }
     yaml_writer::to_yaml(&serde_json::json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {"name": format!("bootstrap-token-{}", token.id()), "namespace": "kube-system"},
         "type": "bootstrap.kubernetes.io/token",
-        "stringData": data,
+        "stringData": secret_data,
     }))
 }
 
@@ -149,11 +151,11 @@ mod tests {
 
     #[test]
     fn generated_secrets_are_valid_and_unique() {
-        let (first, second) = (Token::generate().unwrap(), Token::generate().unwrap());
-        assert_eq!(first.reveal().parse::<Token>().unwrap(), first);
-        assert_ne!(first, second);
-        let key = CertificateKey::generate().unwrap();
-        assert_eq!(key.reveal().parse::<CertificateKey>().unwrap(), key);
+        let (first_token, second_token) = (Token::generate().unwrap(), Token::generate().unwrap());
+        assert_eq!(first_token.reveal().parse::<Token>().unwrap(), first_token);
+        assert_ne!(first_token, second_token);
+        let certificate_key = CertificateKey::generate().unwrap();
+        assert_eq!(certificate_key.reveal().parse::<CertificateKey>().unwrap(), certificate_key);
     }
 
     #[test]
@@ -177,9 +179,9 @@ mod tests {
 
     #[test]
     fn random_characters_are_uniformly_distributed() {
-        let text = random_alphanumeric(36_000).unwrap();
+        let random_text = random_alphanumeric(36_000).unwrap();
         for letter in ('a'..='z').chain('0'..='9') {
-            let count = text.matches(letter).count();
+            let count = random_text.matches(letter).count();
             // 1000 are expected; the standard deviation is 31.
             assert!((800..1200).contains(&count), "{letter}: {count}");
         }

@@ -5,9 +5,9 @@ use serde_json::Value;
 /// Serializes one document. Maps keep their order. A string that YAML could read as another type is quoted as
 /// in JSON.
 pub(crate) fn to_yaml(value: &Value) -> String {
-    let mut text = String::new();
-    write_block(value, 0, &mut text);
-    text
+    let mut yaml_text = String::new();
+    write_block(value, 0, &mut yaml_text);
+    yaml_text
 }
 
 fn write_block(value: &Value, indent: usize, text: &mut String) {
@@ -27,10 +27,10 @@ fn write_block(value: &Value, indent: usize, text: &mut String) {
                 match item {
                     Value::Object(fields) if !fields.is_empty() => {
                         // The first field goes on the same line as the dash.
-                        let mut inner = String::new();
-                        write_block(item, indent + 2, &mut inner);
+                        let mut item_yaml = String::new();
+                        write_block(item, indent + 2, &mut item_yaml);
                         text.push(' ');
-                        text.push_str(inner.trim_start_matches(' '));
+                        text.push_str(item_yaml.trim_start_matches(' '));
                     }
                     _ => write_value(item, indent, text),
                 }
@@ -71,13 +71,13 @@ fn format_scalar(value: &Value) -> String {
 /// Returns whether both YAML 1.1 and 1.2 read `text` as the same string without quotes.
 fn is_plain(text: &str) -> bool {
     let lowercase = text.to_ascii_lowercase();
-    let reserved = ["true", "false", "null", "yes", "no", "on", "off", "y", "n", "~"];
+    let reserved_scalars = ["true", "false", "null", "yes", "no", "on", "off", "y", "n", "~"];
     let has_safe_start = text.chars().next().is_some_and(|c| c.is_ascii_alphabetic() || c == '/');
     let has_safe_characters = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
         || (text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:".contains(c))
             && !text.contains("::")
             && !text.ends_with(':'));
-    has_safe_start && has_safe_characters && !reserved.contains(&lowercase.as_str())
+    has_safe_start && has_safe_characters && !reserved_scalars.contains(&lowercase.as_str())
 }
 
 #[cfg(test)]
@@ -87,9 +87,11 @@ mod tests {
 
     #[test]
     fn writes_maps_and_lists_in_block_style() {
-        let value = json!({"a": {"b": ["x", {"name": "a", "value": "1"}, []], "c": {}}, "d": null, "e": 5});
-        let text = "a:\n  b:\n    - x\n    - name: a\n      value: \"1\"\n    - []\n  c: {}\nd: null\ne: 5\n";
-        assert_eq!(to_yaml(&value), text);
+        let document =
+            json!({"a": {"b": ["x", {"name": "a", "value": "1"}, []], "c": {}}, "d": null, "e": 5});
+        let expected_yaml =
+            "a:\n  b:\n    - x\n    - name: a\n      value: \"1\"\n    - []\n  c: {}\nd: null\ne: 5\n";
+        assert_eq!(to_yaml(&document), expected_yaml);
     }
 
     #[test]

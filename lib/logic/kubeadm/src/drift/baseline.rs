@@ -18,9 +18,12 @@ pub(super) struct Baseline {
     version: u64,
     pub(super) is_init: bool,
     /// The pins of the cluster's CA. They invalidate the baseline after `kubeadm reset`.
-    ca: Vec<String>,
-    pub(super) desired: BTreeMap<Source, SourceSettings>,
-    pub(super) observed: BTreeMap<Source, Settings>,
+    #[serde(rename = "ca")]
+    ca_pins: Vec<String>,
+    #[serde(rename = "desired")]
+    pub(super) desired_settings: BTreeMap<Source, SourceSettings>,
+    #[serde(rename = "observed")]
+    pub(super) observed_settings: BTreeMap<Source, Settings>,
 }
 
 impl Baseline {
@@ -28,16 +31,18 @@ impl Baseline {
         if !node.exists(BASELINE_PATH)? {
             return Ok(None);
         }
-        let text = files::read_versioned(&node.path(BASELINE_PATH), MAX_FILE_BYTES, FORMAT_VERSION)?;
-        let baseline: Self = serde_json::from_slice(&text)
+        let baseline_json = files::read_versioned(&node.path(BASELINE_PATH), MAX_FILE_BYTES, FORMAT_VERSION)?;
+        let baseline: Self = serde_json::from_slice(&baseline_json)
             .map_err(|error| Error::Invalid(format!("{BASELINE_PATH}: {error}")))?;
         let pins = node.ca_pins()?;
-        Ok((baseline.ca == pins || baseline.ca.iter().any(|pin| pins.contains(pin))).then_some(baseline))
+        Ok((baseline.ca_pins == pins || baseline.ca_pins.iter().any(|pin| pins.contains(pin)))
+            .then_some(baseline))
     }
 
     fn store(&self, node: &NodeRoot) -> Result<()> {
-        let text = serde_json::to_vec_pretty(self).map_err(|error| Error::Invalid(error.to_string()))?;
-        Ok(files::replace(&node.path(BASELINE_PATH), &text, &Attributes::mode(0o600))?)
+        let baseline_json =
+            serde_json::to_vec_pretty(self).map_err(|error| Error::Invalid(error.to_string()))?;
+        Ok(files::replace(&node.path(BASELINE_PATH), &baseline_json, &Attributes::mode(0o600))?)
     }
 }
 
@@ -50,8 +55,8 @@ impl NodeRoot {
         if let Some(baseline) = Baseline::load(self)? {
             return Ok(!baseline.is_init);
         }
-        let etcd = self.read(&Source::Etcd.file().unwrap_or_default())?;
-        Ok(etcd.is_some_and(|manifest| manifest.contains("--initial-cluster-state=existing")))
+        let etcd_manifest = self.read_text(&Source::Etcd.file().unwrap_or_default())?;
+        Ok(etcd_manifest.is_some_and(|manifest| manifest.contains("--initial-cluster-state=existing")))
     }
 }
 
@@ -64,9 +69,9 @@ impl DesiredSettings {
         let baseline = Baseline {
             version: FORMAT_VERSION,
             is_init: self.operation == Operation::Init,
-            ca: node.ca_pins()?,
-            desired: self.sections.clone(),
-            observed: ObservedSettings::read(checker, node, self, InspectionScope::Tree)?.sections,
+            ca_pins: node.ca_pins()?,
+            desired_settings: self.sections.clone(),
+            observed_settings: ObservedSettings::read(checker, node, self, InspectionScope::Tree)?.sections,
         };
         baseline.store(node)
     }
@@ -80,7 +85,8 @@ impl DesiredSettings {
         let mut is_changed = false;
         for (source, section) in &self.sections {
             if source.is_in_api() || *source == Source::Options {
-                is_changed |= baseline.desired.insert(*source, section.clone()).as_ref() != Some(section);
+                is_changed |=
+                    baseline.desired_settings.insert(*source, section.clone()).as_ref() != Some(section);
             }
         }
         if is_changed { baseline.store(node) } else { Ok(()) }

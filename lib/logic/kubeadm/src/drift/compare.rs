@@ -31,8 +31,8 @@ const IDENTITY_SETTINGS: [&str; 9] = [
 
 struct Difference {
     name: String,
-    current: Option<String>,
-    expected: Option<String>,
+    current_value: Option<String>,
+    expected_value: Option<String>,
     /// False if the difference may come from documents or patches that are not known here.
     is_certain: bool,
 }
@@ -51,13 +51,13 @@ impl NodeChecker<'_> {
     ) -> Result<()> {
         let baseline = Baseline::load(node)?;
         let baseline = baseline.as_ref();
-        let observed = ObservedSettings::read(self, node, desired, access)?;
-        if let Some(error) = &observed.api_error {
+        let observed_settings = ObservedSettings::read(self, node, desired, access)?;
+        if let Some(error) = &observed_settings.api_error {
             let message = "the API server does not answer, so the cluster's own settings cannot be compared";
             self.add_finding("api", Status::Unknown, message).current(error);
         }
         for (&source, section) in &desired.sections {
-            let differences = match (source, observed.sections.get(&source)) {
+            let differences = match (source, observed_settings.sections.get(&source)) {
                 (Source::Version, _) => {
                     self.compare_version(node, &section.explicit["version"], access)?;
                     continue;
@@ -67,7 +67,7 @@ impl NodeChecker<'_> {
                 (_, None) => {
                     let is_file = !source.is_in_api() && source != Source::Options;
                     let existed_at_setup =
-                        baseline.is_some_and(|baseline| baseline.observed.contains_key(&source));
+                        baseline.is_some_and(|baseline| baseline.observed_settings.contains_key(&source));
                     if is_file && (access != InspectionScope::Tree || existed_at_setup) {
                         let message = "a file that kubeadm writes is missing or empty";
                         self.add_finding(source.check_name(), Status::Fail, message)
@@ -90,7 +90,7 @@ impl NodeChecker<'_> {
                 }
             };
             if differences.is_empty()
-                && observed.sections.contains_key(&source)
+                && observed_settings.sections.contains_key(&source)
                 && source != Source::UploadedConfig
             {
                 self.add_finding(source.check_name(), Status::Pass, "the settings are as in the documents")
@@ -98,7 +98,7 @@ impl NodeChecker<'_> {
             }
             differences.into_iter().for_each(|difference| self.report_difference(source, difference));
         }
-        if let Some(actual) = observed.sections.get(&Source::Certificates) {
+        if let Some(actual) = observed_settings.sections.get(&Source::Certificates) {
             self.compare_host_names(desired, actual);
         }
         Ok(())
@@ -106,14 +106,16 @@ impl NodeChecker<'_> {
 
     fn compare_version(&mut self, node: &NodeRoot, expected: &str, access: InspectionScope) -> Result<()> {
         let check = Source::Version.check_name();
-        let running = node.versions(access != InspectionScope::Tree)?;
-        let cluster = &self.platform.cluster.kubernetes;
-        let differing: Vec<_> =
-            running.iter().filter(|installed| !installed.has_expected_version(expected, cluster)).collect();
-        if differing.is_empty() && !running.is_empty() {
+        let running_components = node.versions(access != InspectionScope::Tree)?;
+        let cluster_version = &self.platform.cluster.kubernetes;
+        let mismatched_components: Vec<_> = running_components
+            .iter()
+            .filter(|installed| !installed.has_expected_version(expected, cluster_version))
+            .collect();
+        if mismatched_components.is_empty() && !running_components.is_empty() {
             self.add_finding(check, Status::Pass, "the node runs the platform's version").current(expected);
         }
-        for installed in differing {
+        for installed in mismatched_components {
             let message =
                 format!("{} has another version, and the node is not upgraded here", installed.component);
             let finding =
@@ -131,10 +133,11 @@ impl NodeChecker<'_> {
             let (setting, _) = san_setting(API_CERTIFICATE, name);
             !actual.contains_key(&setting) && !section.explicit.contains_key(&setting)
         };
-        let missing: Vec<_> =
+        let missing_names: Vec<_> =
             desired.certificate_names.iter().filter(is_missing).map(String::as_str).collect();
-        if !missing.is_empty() {
-            let message = format!("{API_CERTIFICATE} lacks names of control planes: {}", missing.join(", "));
+        if !missing_names.is_empty() {
+            let message =
+                format!("{API_CERTIFICATE} lacks names of control planes: {}", missing_names.join(", "));
             self.add_finding(Source::Certificates.check_name(), Status::Warn, message)
                 .fix(fix_hint(Source::Certificates));
         }
@@ -143,11 +146,11 @@ impl NodeChecker<'_> {
     fn report_difference(
         &mut self,
         source: Source,
-        Difference { name, current, expected, is_certain }: Difference,
+        Difference { name, current_value, expected_value, is_certain }: Difference,
     ) {
         let is_identity =
-            current.is_some() && expected.is_some() && IDENTITY_SETTINGS.contains(&name.as_str());
-        let message = match (&current, &expected) {
+            current_value.is_some() && expected_value.is_some() && IDENTITY_SETTINGS.contains(&name.as_str());
+        let message = match (&current_value, &expected_value) {
             (Some(_), Some(_)) if name == "CA" => "this machine is a node of another cluster".to_owned(),
             (Some(_), Some(_)) => format!("{name} has another value than in the documents"),
             (None, _) => format!("{name} is in the documents, but not in effect"),
@@ -158,7 +161,7 @@ impl NodeChecker<'_> {
             if is_certain { Status::Fail } else { Status::Warn },
             message,
         );
-        (finding.file, finding.current, finding.want) = (source.file(), current, expected);
+        (finding.file, finding.current, finding.want) = (source.file(), current_value, expected_value);
         if is_identity && is_certain {
             finding.severity = Severity::Critical;
             finding.fix(fix_hint(Source::Membership));
@@ -173,19 +176,24 @@ fn membership_differences(
     section: &SourceSettings,
     actual: &Settings,
 ) -> Vec<Difference> {
-    let differing = section.explicit.iter().filter_map(|(name, expected)| {
-        let current = actual.get(name)?;
-        let is_equal = current.split(',').any(|value| value.eq_ignore_ascii_case(expected))
-            || (name == "endpoint" && desired.endpoint_aliases.contains(current));
+    let differences = section.explicit.iter().filter_map(|(name, expected)| {
+        let current_value = actual.get(name)?;
+        let is_equal = current_value.split(',').any(|value| value.eq_ignore_ascii_case(expected))
+            || (name == "endpoint" && desired.endpoint_aliases.contains(current_value));
         // The cluster may have been created with a DNS name that was not passed to this join.
         let may_be_alias = desired.operation == Operation::Join
             && name == "endpoint"
-            && current.parse::<std::net::SocketAddr>().is_err()
+            && current_value.parse::<std::net::SocketAddr>().is_err()
             && expected.parse::<std::net::SocketAddr>().is_ok();
-        let (current, expected) = (Some(current.clone()), Some(expected.clone()));
-        (!is_equal).then(|| Difference { name: name.clone(), current, expected, is_certain: !may_be_alias })
+        let (current_value, expected_value) = (Some(current_value.clone()), Some(expected.clone()));
+        (!is_equal).then(|| Difference {
+            name: name.clone(),
+            current_value,
+            expected_value,
+            is_certain: !may_be_alias,
+        })
     });
-    differing.collect()
+    differences.collect()
 }
 
 fn setting_differences(
@@ -195,35 +203,40 @@ fn setting_differences(
     desired: &DesiredSettings,
     baseline: Option<&Baseline>,
 ) -> Vec<Difference> {
-    let empty = SourceSettings::default();
-    let desired_at_setup = baseline.and_then(|baseline| baseline.desired.get(&source)).unwrap_or(&empty);
-    let written_at_setup = baseline.and_then(|baseline| baseline.observed.get(&source));
+    let no_settings = SourceSettings::default();
+    let desired_at_setup =
+        baseline.and_then(|baseline| baseline.desired_settings.get(&source)).unwrap_or(&no_settings);
+    let written_at_setup = baseline.and_then(|baseline| baseline.observed_settings.get(&source));
     let is_init = baseline.is_some_and(|baseline| baseline.is_init);
     // kubeadm-join does not know the options that kubeadm-init was given.
     let knows_removals = desired.operation == Operation::Init || !is_init;
     let names: BTreeSet<_> =
         section.explicit.keys().chain(section.implied.keys()).chain(actual.keys()).collect();
-    let differing = names.into_iter().filter_map(|name| {
-        let current = actual.get(name);
-        let (explicit, implied) = (section.explicit.get(name), section.implied.get(name));
-        let expected = explicit.or(implied);
+    let differences = names.into_iter().filter_map(|name| {
+        let current_value = actual.get(name);
+        let (explicit_value, implied_value) = (section.explicit.get(name), section.implied.get(name));
+        let expected_value = explicit_value.or(implied_value);
         let was_explicit = knows_removals && desired_at_setup.explicit.contains_key(name);
         // kubeadm itself wrote this value, and the documents have not changed since.
         let is_as_written = !was_explicit
-            && desired_at_setup.implied.get(name) == implied
-            && written_at_setup.is_some_and(|written_at_setup| written_at_setup.get(name) == current);
+            && desired_at_setup.implied.get(name) == implied_value
+            && written_at_setup.is_some_and(|written_at_setup| written_at_setup.get(name) == current_value);
         let are_all_inputs_known = desired.is_complete && !desired.has_patches;
-        let is_certain = match (current, expected) {
-            (Some(current), Some(expected)) if is_equivalent(current, expected) => return None,
-            (None, Some(expected)) if is_default(source, name, expected) => return None,
-            (_, Some(_)) if explicit.is_some() => true,
+        let is_certain = match (current_value, expected_value) {
+            (Some(current_value), Some(expected_value)) if is_equivalent(current_value, expected_value) => {
+                return None;
+            }
+            (None, Some(expected_value)) if is_default(source, name, expected_value) => return None,
+            (_, Some(_)) if explicit_value.is_some() => true,
             (_, Some(_)) if is_as_written => return None,
             (None, _) if written_at_setup.is_none() => return None,
             (_, Some(_)) => written_at_setup.is_some() || are_all_inputs_known,
             (None, None) => return None,
-            (Some(current), None) => {
-                let is_left_over = was_explicit && is_equivalent(&desired_at_setup.explicit[name], current);
-                let is_expected = is_incidental(source, name, current) || is_default(source, name, current);
+            (Some(current_value), None) => {
+                let is_left_over =
+                    was_explicit && is_equivalent(&desired_at_setup.explicit[name], current_value);
+                let is_expected =
+                    is_incidental(source, name, current_value) || is_default(source, name, current_value);
                 let is_unchanged = is_as_written && (is_init || !desired.is_complete);
                 if !is_left_over
                     && (is_expected || is_unchanged || (written_at_setup.is_none() && !desired.is_complete))
@@ -235,12 +248,12 @@ fn setting_differences(
         };
         Some(Difference {
             name: name.clone(),
-            current: current.cloned(),
-            expected: expected.cloned(),
+            current_value: current_value.cloned(),
+            expected_value: expected_value.cloned(),
             is_certain,
         })
     });
-    differing.collect()
+    differences.collect()
 }
 
 /// Compares a source that cannot be read with the documents that the node was set up with.
@@ -255,14 +268,21 @@ fn changes_since_baseline(
     if source == Source::UploadedConfig {
         return None;
     }
-    let desired_at_setup = &baseline.desired.get(&source)?.explicit;
+    let desired_at_setup = &baseline.desired_settings.get(&source)?.explicit;
     let names: BTreeSet<_> = desired_at_setup.keys().chain(section.explicit.keys()).collect();
-    let changed = names.into_iter().filter_map(|name| {
-        let (current, expected) = (desired_at_setup.get(name).cloned(), section.explicit.get(name).cloned());
-        let is_equal = current.as_ref().zip(expected.as_ref()).is_some_and(|(a, b)| is_equivalent(a, b));
-        (!is_equal).then(|| Difference { name: name.clone(), current, expected, is_certain: true })
+    let differences = names.into_iter().filter_map(|name| {
+        let (current_value, expected_value) =
+            (desired_at_setup.get(name).cloned(), section.explicit.get(name).cloned());
+        let is_equal =
+            current_value.as_ref().zip(expected_value.as_ref()).is_some_and(|(a, b)| is_equivalent(a, b));
+        (!is_equal).then(|| Difference {
+            name: name.clone(),
+            current_value,
+            expected_value,
+            is_certain: true,
+        })
     });
-    Some(changed.collect())
+    Some(differences.collect())
 }
 
 fn fix_hint(source: Source) -> &'static str {

@@ -86,7 +86,7 @@ const CLUSTER_DEFAULTS: &[(&str, &str)] = &[
 /// Returns the settings that kubeadm defaults, or derives from a `ClusterConfiguration` and the node's
 /// address.
 pub(super) fn implied_settings(source: Source, cluster: &Value, address: IpAddr) -> Settings {
-    let table = match source {
+    let default_table = match source {
         Source::ApiServer => API_SERVER_DEFAULTS,
         Source::ControllerManager => CONTROLLER_MANAGER_DEFAULTS,
         Source::Scheduler => SCHEDULER_DEFAULTS,
@@ -97,9 +97,9 @@ pub(super) fn implied_settings(source: Source, cluster: &Value, address: IpAddr)
     };
     let pki = cluster["certificatesDir"].as_str().unwrap_or(DEFAULT_PKI_DIR);
     let mut settings: Settings =
-        table.iter().map(|(name, value)| ((*name).to_owned(), value.replace("{pki}", pki))).collect();
-    let derived = derived_settings(source, cluster, address).into_iter();
-    settings.extend(derived.map(|(name, value)| (name.to_owned(), value)));
+        default_table.iter().map(|(name, value)| ((*name).to_owned(), value.replace("{pki}", pki))).collect();
+    let derived_pairs = derived_settings(source, cluster, address).into_iter();
+    settings.extend(derived_pairs.map(|(name, value)| (name.to_owned(), value)));
     if parse_extra_args(&cluster["apiServer"]["extraArgs"]).contains_key("--authorization-config") {
         settings.remove("--authorization-mode");
     }
@@ -124,9 +124,9 @@ fn derived_settings(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'
                     ("--etcd-keyfile", value_text(&external["keyFile"])),
                 ]);
             } else {
-                let advertised =
+                let advertised_urls =
                     parse_extra_args(&etcd["local"]["extraArgs"]).remove("--advertise-client-urls");
-                flags.push(("--etcd-servers", advertised.unwrap_or_else(|| url(loopback, 2379))));
+                flags.push(("--etcd-servers", advertised_urls.unwrap_or_else(|| url(loopback, 2379))));
             }
             flags
         }
@@ -152,8 +152,8 @@ fn derived_settings(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'
 
 /// Returns the cluster DNS address: the tenth address of the first service network.
 fn cluster_dns(service_subnets: &str) -> Option<IpAddr> {
-    let first: cidr::Cidr = service_subnets.split(',').next()?.parse().ok()?;
-    Some(match first.address() {
+    let first_subnet: cidr::Cidr = service_subnets.split(',').next()?.parse().ok()?;
+    Some(match first_subnet.address() {
         IpAddr::V4(address) => Ipv4Addr::from(u32::from(address).checked_add(10)?).into(),
         IpAddr::V6(address) => Ipv6Addr::from(u128::from(address).checked_add(10)?).into(),
     })

@@ -64,10 +64,10 @@ impl DesiredSettings {
         if !is_endpoint_known {
             options.endpoint = Some(host.name.clone());
         }
-        let mut desired = Self::new(Operation::Join, platform, host, &options, node)?;
-        desired.is_complete = !options.extra_configs.is_empty();
-        desired.sections.retain(|source, _| !source.is_in_api());
-        let membership = &mut desired.sections.entry(Source::Membership).or_default().explicit;
+        let mut desired_settings = Self::new(Operation::Join, platform, host, &options, node)?;
+        desired_settings.is_complete = !options.extra_configs.is_empty();
+        desired_settings.sections.retain(|source, _| !source.is_in_api());
+        let membership = &mut desired_settings.sections.entry(Source::Membership).or_default().explicit;
         if !is_endpoint_known {
             membership.remove("endpoint");
         }
@@ -76,12 +76,12 @@ impl DesiredSettings {
             if platform.network.vips.is_empty()
                 || credentials.endpoint.parse::<std::net::SocketAddr>().is_err()
             {
-                desired.endpoint_aliases.push(credentials.endpoint.clone());
+                desired_settings.endpoint_aliases.push(credentials.endpoint.clone());
             }
         }
         // The names in the certificate come from the cluster's configuration; kubeadm-init compares them.
-        desired.sections.remove(&Source::Certificates);
-        Ok(desired)
+        desired_settings.sections.remove(&Source::Certificates);
+        Ok(desired_settings)
     }
 
     fn new(
@@ -104,7 +104,7 @@ impl DesiredSettings {
             .insert("--container-runtime-endpoint".into(), normalize_socket_url(&options.cri_socket));
         let membership =
             [("endpoint", &cluster["controlPlaneEndpoint"]), ("node name", &registration["name"])];
-        let mut explicit = BTreeMap::from([
+        let mut explicit_by_source = BTreeMap::from([
             (Source::Version, Settings::from([("version".into(), version.clone())])),
             (Source::Membership, non_null_settings(membership)),
             (Source::KubeletFlags, kubelet_flags),
@@ -112,23 +112,26 @@ impl DesiredSettings {
             (Source::Options, unobservable_settings(init_config, node)?),
         ]);
         if host.has_role(Role::ControlPlane) {
-            let (uploaded, api_only) = settings::split_cluster_configuration(cluster);
-            explicit.extend(static_pod_settings(init_config, cluster));
-            explicit.extend([
+            let (uploaded_settings, api_only_settings) = settings::split_cluster_configuration(cluster);
+            explicit_by_source.extend(static_pod_settings(init_config, cluster));
+            explicit_by_source.extend([
                 (Source::Certificates, certificate_settings(platform, cluster, address)),
                 (Source::KubeProxy, flatten(find_kind("KubeProxyConfiguration"))),
-                (Source::ClusterConfig, api_only),
-                (Source::UploadedConfig, uploaded),
+                (Source::ClusterConfig, api_only_settings),
+                (Source::UploadedConfig, uploaded_settings),
                 (Source::Node, node_object_settings(registration)),
             ]);
         }
-        let section = |(source, explicit)| {
+        let section = |(source, explicit_by_source)| {
             (
                 source,
-                SourceSettings { explicit, implied: defaults::implied_settings(source, cluster, address) },
+                SourceSettings {
+                    explicit: explicit_by_source,
+                    implied: defaults::implied_settings(source, cluster, address),
+                },
             )
         };
-        let mut sections: BTreeMap<_, _> = explicit.into_iter().map(section).collect();
+        let mut sections: BTreeMap<_, _> = explicit_by_source.into_iter().map(section).collect();
         if let Some(certificates) = sections.get_mut(&Source::Certificates) {
             let own_names = platform.hosts_lines(host).flat_map(|line| line.names);
             certificates.implied.extend(own_names.map(|name| san_setting(API_CERTIFICATE, &name)));
@@ -154,15 +157,19 @@ impl DesiredSettings {
 }
 
 fn cluster_wide_options(options: &InitOptions) -> InitOptions {
-    let extra: Vec<ExtraConfig> =
-        options.extra_configs.iter().filter(|extra| !extra.has_kind("InitConfiguration")).cloned().collect();
-    InitOptions { extra_configs: extra, skip_phases: Vec::new(), ..options.clone() }
+    let cluster_wide_configs: Vec<ExtraConfig> = options
+        .extra_configs
+        .iter()
+        .filter(|cluster_wide_configs| !cluster_wide_configs.has_kind("InitConfiguration"))
+        .cloned()
+        .collect();
+    InitOptions { extra_configs: cluster_wide_configs, skip_phases: Vec::new(), ..options.clone() }
 }
 
 /// Collects the settings whose value is not null.
 fn non_null_settings<const N: usize>(settings: [(&str, &Value); N]) -> Settings {
-    let present = settings.into_iter().filter(|(_, value)| !value.is_null());
-    present.map(|(name, value)| (name.to_owned(), value_text(value))).collect()
+    let non_null_pairs = settings.into_iter().filter(|(_, value)| !value.is_null());
+    non_null_pairs.map(|(name, value)| (name.to_owned(), value_text(value))).collect()
 }
 
 /// Normalizes a CRI socket URL. kubeadm adds the scheme to a bare path, and /var/run is a link to /run.
@@ -243,15 +250,15 @@ fn node_object_settings(registration: &Value) -> Settings {
 /// Returns the settings that cannot be read back from the node: skipped add-ons, and the digest of each
 /// patch.
 fn unobservable_settings(init_config: &Value, node: &NodeRoot) -> Result<Settings> {
-    let skipped = array_items(&init_config["skipPhases"])
+    let skipped_addons = array_items(&init_config["skipPhases"])
         .iter()
         .map(value_text)
         .filter(|phase| phase.starts_with("addon"));
     let mut settings: Settings =
-        skipped.map(|phase| (format!("--skip-phases {phase}"), PRESENT.into())).collect();
+        skipped_addons.map(|phase| (format!("--skip-phases {phase}"), PRESENT.into())).collect();
     if let Some(directory) = init_config["patches"]["directory"].as_str() {
-        for name in node.list(directory)? {
-            if let Some(patch) = node.read(&format!("{directory}/{name}"))? {
+        for name in node.list_directory(directory)? {
+            if let Some(patch) = node.read_text(&format!("{directory}/{name}"))? {
                 let digest = files::sha256_hex(patch.as_bytes());
                 settings.insert(format!("patch {name}"), format!("sha256:{}", &digest[..12]));
             }

@@ -67,18 +67,18 @@ impl ObservedSettings {
                 .map(|settings| (Source::Certificates, settings)),
         );
         sections.extend(read_kubelet(node, desired)?);
-        let mut observed = Self { sections, api_error: None };
+        let mut observed_settings = Self { sections, api_error: None };
         if scope == InspectionScope::Cluster && desired.sections.keys().any(|source| source.is_in_api()) {
             let server = SocketAddr::new(
                 node_address(checker.platform, checker.host)?,
                 checker.platform.network.api_port,
             );
             match read_api_objects(node, server, node_name.as_deref().unwrap_or(&checker.host.name)) {
-                Ok(sections) => observed.sections.extend(sections),
-                Err(error) => observed.api_error = Some(format!("{server}: {error}")),
+                Ok(sections) => observed_settings.sections.extend(sections),
+                Err(error) => observed_settings.api_error = Some(format!("{server}: {error}")),
             }
         }
-        Ok(observed)
+        Ok(observed_settings)
     }
 }
 
@@ -122,8 +122,10 @@ fn read_static_pod(node: &NodeRoot, source: Source) -> Result<Option<Settings>> 
     settings.extend(array_items(&container["env"]).iter().map(settings::env_setting));
     // The kubelet reads every file that is not hidden, so a backup copy may run instead.
     let manifest_name = format!("{}.yaml", source.check_name());
-    for name in
-        node.list(MANIFESTS_DIR)?.into_iter().filter(|name| *name != manifest_name && !name.starts_with('.'))
+    for name in node
+        .list_directory(MANIFESTS_DIR)?
+        .into_iter()
+        .filter(|name| *name != manifest_name && !name.starts_with('.'))
     {
         let manifest = node.read_yaml(&format!("{MANIFESTS_DIR}/{name}")).ok().flatten();
         if manifest.is_some_and(|manifest| manifest["metadata"]["name"] == source.check_name()) {
@@ -136,7 +138,7 @@ fn read_static_pod(node: &NodeRoot, source: Source) -> Result<Option<Settings>> 
 fn read_certificates(node: &NodeRoot, directory: &str) -> Result<Option<Settings>> {
     let mut settings = Settings::new();
     for file in [API_CERTIFICATE, "etcd/server.crt", "etcd/peer.crt"] {
-        let Some(pem) = node.read(&format!("{directory}/{file}"))? else { continue };
+        let Some(pem) = node.read_text(&format!("{directory}/{file}"))? else { continue };
         for certificate in x509::parse_certificates(pem.as_bytes())?.into_iter().take(1) {
             let names = certificate
                 .dns_names
@@ -154,8 +156,10 @@ fn read_certificates(node: &NodeRoot, directory: &str) -> Result<Option<Settings
 fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Source, Settings)>> {
     let mut overrides = Settings::new();
     for path in ["/etc/default/kubelet", "/etc/sysconfig/kubelet"] {
-        overrides
-            .extend(settings::environment_flags(&node.read(path)?.unwrap_or_default(), "KUBELET_EXTRA_ARGS"));
+        overrides.extend(settings::environment_flags(
+            &node.read_text(path)?.unwrap_or_default(),
+            "KUBELET_EXTRA_ARGS",
+        ));
     }
     let is_desired = |source: Source, name: &str| {
         let section = desired.sections.get(&source);
@@ -177,7 +181,7 @@ fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Sourc
         }
         sections.push((Source::KubeletConfig, config));
     }
-    if let Some(file) = node.read(&Source::KubeletFlags.file().unwrap_or_default())? {
+    if let Some(file) = node.read_text(&Source::KubeletFlags.file().unwrap_or_default())? {
         let mut flags: Settings =
             socket.map(|url| ("--container-runtime-endpoint".into(), url)).into_iter().collect();
         flags.extend(settings::environment_flags(&file, "KUBELET_KUBEADM_ARGS"));
@@ -199,26 +203,26 @@ fn read_api_objects(
     let config = kubernetes::Config::load(&node_root.path(ADMIN_CONF))?;
     let client = kubernetes::Client::new(&config.with_server(&format!("https://{server}")))?;
     let deadline = Instant::now() + API_TIMEOUT;
-    let get = |path: &str| match client.get::<Value>(path, deadline) {
+    let get_object = |path: &str| match client.get::<Value>(path, deadline) {
         Err(error) if error.is_not_found() => Ok(Value::Null),
         response => response,
     };
     let config_map = |name: &str, key: &str| -> kubernetes::Result<Value> {
-        let map = get(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"))?;
-        let Some(document) = map["data"][key].as_str() else { return Ok(Value::Null) };
+        let config_map_json = get_object(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"))?;
+        let Some(document) = config_map_json["data"][key].as_str() else { return Ok(Value::Null) };
         Ok(yaml::parse(document).map_err(kubernetes::Error::Config)?.value.to_json())
     };
-    let (uploaded, api_only) =
+    let (uploaded_settings, api_only_settings) =
         settings::split_cluster_configuration(&config_map("kubeadm-config", "ClusterConfiguration")?);
-    let node = get(&kubernetes::Node::path(node))?;
-    let mut registered: Settings =
+    let node = get_object(&kubernetes::Node::path(node))?;
+    let mut node_settings: Settings =
         array_items(&node["spec"]["taints"]).iter().map(settings::taint_setting).collect();
     let labels = node["metadata"]["labels"].as_object().into_iter().flatten();
-    registered.extend(labels.map(|(key, value)| (format!("label {key}"), value_text(value))));
+    node_settings.extend(labels.map(|(key, value)| (format!("label {key}"), value_text(value))));
     Ok(vec![
         (Source::KubeProxy, flatten(&config_map("kube-proxy", "config.conf")?)),
-        (Source::ClusterConfig, api_only),
-        (Source::UploadedConfig, uploaded),
-        (Source::Node, registered),
+        (Source::ClusterConfig, api_only_settings),
+        (Source::UploadedConfig, uploaded_settings),
+        (Source::Node, node_settings),
     ])
 }

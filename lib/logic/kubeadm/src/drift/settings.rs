@@ -22,15 +22,15 @@ pub(super) fn flatten(document: &Value) -> Settings {
 }
 
 fn flatten_into(value: &Value, path: &str, settings: &mut Settings) {
-    let child = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+    let child_path = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
     match value {
         Value::Null => {}
         Value::Object(fields) => {
-            fields.iter().for_each(|(name, field)| flatten_into(field, &child(name), settings));
+            fields.iter().for_each(|(name, field)| flatten_into(field, &child_path(name), settings));
         }
         Value::Array(list) if list.iter().any(Value::is_object) => {
             for (index, item) in list.iter().enumerate() {
-                flatten_into(item, &child(&index.to_string()), settings);
+                flatten_into(item, &child_path(&index.to_string()), settings);
             }
         }
         Value::Array(list) => {
@@ -58,8 +58,8 @@ pub(super) fn parse_extra_args(arguments: &Value) -> Settings {
     collect_flags(match arguments {
         Value::Object(map) => map.iter().map(|(name, value)| (name.clone(), value_text(value))).collect(),
         list => {
-            let value = |flag: &Value| flag.get("value").map(value_text).unwrap_or_default();
-            array_items(list).iter().map(|flag| (value_text(&flag["name"]), value(flag))).collect()
+            let flag_value = |flag: &Value| flag.get("value").map(value_text).unwrap_or_default();
+            array_items(list).iter().map(|flag| (value_text(&flag["name"]), flag_value(flag))).collect()
         }
     })
 }
@@ -86,27 +86,28 @@ pub fn environment_flags(file: &str, variable: &str) -> Settings {
     let file = file.replace("\\\n", " ");
     let mut assignments =
         file.lines().filter_map(|line| line.trim().strip_prefix(variable)?.strip_prefix('='));
-    let value = assignments.next_back().unwrap_or_default().replace(['"', '\''], "");
-    parse_flags(value.split_whitespace())
+    let assigned_flags = assignments.next_back().unwrap_or_default().replace(['"', '\''], "");
+    parse_flags(assigned_flags.split_whitespace())
 }
 
 /// Returns the setting for a mounted host path. `mount` has the fields `name`, `mountPath` and `readOnly`.
 pub(super) fn volume_setting(mount: &Value, host_path: &Value, path_type: &Value) -> (String, String) {
-    let mut value = format!("{}:{}", value_text(host_path), value_text(&mount["mountPath"]));
+    let mut mount_text = format!("{}:{}", value_text(host_path), value_text(&mount["mountPath"]));
     if mount["readOnly"] == true {
-        value.push_str(":ro");
+        mount_text.push_str(":ro");
     }
     if let Some(path_type) = path_type.as_str().filter(|path_type| !path_type.is_empty()) {
-        value.push_str(&format!(" ({path_type})"));
+        mount_text.push_str(&format!(" ({path_type})"));
     }
-    (format!("volume {}", value_text(&mount["name"])), value)
+    (format!("volume {}", value_text(&mount["name"])), mount_text)
 }
 
 /// Returns the setting for an environment variable. Its value may be a secret, so only a digest is stored and
 /// shown.
 pub(super) fn env_setting(variable: &Value) -> (String, String) {
-    let value = variable.get("valueFrom").or(variable.get("value")).map(value_text).unwrap_or_default();
-    let digest = files::sha256_hex(value.as_bytes());
+    let variable_value =
+        variable.get("valueFrom").or(variable.get("value")).map(value_text).unwrap_or_default();
+    let digest = files::sha256_hex(variable_value.as_bytes());
     (format!("env {}", value_text(&variable["name"])), format!("sha256:{}", &digest[..12]))
 }
 
@@ -134,21 +135,22 @@ pub(super) fn split_cluster_configuration(cluster: &Value) -> (Settings, Setting
         "scheduler",
     ];
     const IGNORED_PATHS: [&str; 4] = ["kubernetesVersion", "SANs", ".extra", "timeoutForControlPlane"];
-    let (mut on_nodes, api_only): (Settings, Settings) = flatten(cluster)
+    let (mut node_settings, api_only_settings): (Settings, Settings) = flatten(cluster)
         .into_iter()
         .filter(|(path, _)| !IGNORED_PATHS.iter().any(|part| path.contains(part)))
         .partition(|(path, _)| KEYS_ON_NODES.contains(&path.split('.').next().unwrap_or_default()));
     for path in ["apiServer", "controllerManager", "scheduler", "etcd/local"] {
         let settings = cluster.pointer(&format!("/{path}")).map(component_settings).unwrap_or_default();
         let prefix = path.replace('/', ".");
-        on_nodes.extend(settings.into_iter().map(|(name, value)| (format!("{prefix} {name}"), value)));
+        node_settings.extend(settings.into_iter().map(|(name, value)| (format!("{prefix} {name}"), value)));
     }
-    (on_nodes, api_only)
+    (node_settings, api_only_settings)
 }
 
 pub(super) fn taint_setting(taint: &Value) -> (String, String) {
-    let value = taint["value"].as_str().filter(|value| !value.is_empty()).unwrap_or(PRESENT);
-    (format!("taint {}:{}", value_text(&taint["key"]), value_text(&taint["effect"])), value.to_owned())
+    let taint_value =
+        taint["value"].as_str().filter(|taint_value| !taint_value.is_empty()).unwrap_or(PRESENT);
+    (format!("taint {}:{}", value_text(&taint["key"]), value_text(&taint["effect"])), taint_value.to_owned())
 }
 
 /// The value of a setting that is either present or absent, such as a name in a certificate.

@@ -9,7 +9,7 @@ use records::Status;
 use super::{DesiredSettings, InspectionScope};
 use crate::{ExtraConfig, InitOptions, NodeChecker, NodeRoot};
 
-const EXAMPLE: &str =
+const EXAMPLE_PLATFORM: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 const SCHEDULER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
 
@@ -28,7 +28,7 @@ impl TestNode {
         let node = Self {
             _dir: dir,
             root,
-            platform: platform::parse(EXAMPLE).unwrap(),
+            platform: platform::parse(EXAMPLE_PLATFORM).unwrap(),
             options: InitOptions::default(),
         };
         node.write("/var/lib/bareplane/kubeadm/lock", "");
@@ -99,8 +99,8 @@ fn accepts_an_unknown_flag_that_kubeadm_wrote() {
 fn accepts_a_document_change_that_was_applied_by_hand() {
     let mut node = TestNode::new();
     node.store_baseline();
-    let extra = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nscheduler: {extraArgs: [{name: v, value: '4'}]}";
-    node.options.extra_configs.push(ExtraConfig::parse(extra).unwrap());
+    let extra_config_yaml = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nscheduler: {extraArgs: [{name: v, value: '4'}]}";
+    node.options.extra_configs.push(ExtraConfig::parse(extra_config_yaml).unwrap());
     assert_eq!(node.failures(), ["--v is in the documents, but not in effect"]);
     node.write(SCHEDULER_MANIFEST, &scheduler_manifest("--leader-elect=true, --v=4"));
     assert!(node.failures().is_empty());
@@ -142,17 +142,17 @@ fn kubelet_extra_args_override_its_config_file() {
 #[test]
 fn certificate_needs_the_vip_but_not_the_names_of_new_control_planes() {
     let node = TestNode::new();
-    let issue = |names: &[&str]| {
+    let issue_certificate = |names: &[&str]| {
         let names: Vec<_> = names.iter().map(ToString::to_string).collect();
         node.write(
             "/etc/kubernetes/pki/apiserver.crt",
             &rcgen::generate_simple_self_signed(names).unwrap().cert.pem(),
         );
     };
-    issue(&["10.77.0.100", "cp1", "10.77.0.21", "cp2", "10.77.0.22"]);
+    issue_certificate(&["10.77.0.100", "cp1", "10.77.0.21", "cp2", "10.77.0.22"]);
     assert!(node.failures().is_empty());
     assert_eq!(node.messages(Status::Warn), ["apiserver.crt lacks names of control planes: cp3, 10.77.0.23"]);
-    issue(&["cp1", "10.77.0.21"]);
+    issue_certificate(&["cp1", "10.77.0.21"]);
     assert_eq!(node.failures(), ["apiserver.crt name 10.77.0.100 is in the documents, but not in effect"]);
 }
 
